@@ -32,7 +32,9 @@ func dialect(file string, always bool) *rowstore.Dialect {
 			prepareEmpty(ctx, conn)
 			return durability(ctx, conn, always)
 		},
-		Fault: fault,
+		Fault:         fault,
+		BeginErasure:  beginErasure,
+		FinishErasure: finishErasure,
 	}
 	switch {
 	case !always:

@@ -29,7 +29,7 @@ func (Driver) Describe() storage.Description {
 		Name:         "sqlite",
 		Summary:      "a SQLite database in one file",
 		Options:      table,
-		Capabilities: storage.Persistent | storage.Exclusive | storage.Local,
+		Capabilities: storage.Persistent | storage.Exclusive | storage.Local | storage.Erases,
 		Limits:       rowstore.Limits,
 	}
 }
@@ -97,6 +97,7 @@ func uri(file string, always bool) string {
 		// copied less often.
 		"wal_autocheckpoint(16000)", "journal_size_limit(" + strconv.Itoa(journalSize) + ")",
 		"trusted_schema(OFF)",
+		"secure_delete(FAST)", // see erase.go
 	}}
 	path := filepath.ToSlash(file)
 	if filepath.VolumeName(file) != "" {

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+
+	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
 const (
@@ -78,9 +80,16 @@ func vacuum(ctx context.Context, conn *sql.Conn) error {
 }
 
 // truncateLog copies the write-ahead log into the database and empties it. It does not wait for readers, as all batches
-// would wait with it: the log stays as it is then.
+// would wait with it: the log stays as it is then, and the error is rowstore.ErrReaders.
 func truncateLog(ctx context.Context, conn *sql.Conn) error {
-	_, err := conn.ExecContext(ctx, "PRAGMA busy_timeout = 0; PRAGMA wal_checkpoint(TRUNCATE)")
+	if _, err := conn.ExecContext(ctx, "PRAGMA busy_timeout = 0"); err != nil {
+		return err
+	}
+	var busy, frames, copied int
+	err := conn.QueryRowContext(ctx, "PRAGMA wal_checkpoint(TRUNCATE)").Scan(&busy, &frames, &copied)
+	if err == nil && busy != 0 {
+		err = rowstore.ErrReaders
+	}
 	_, restoring := conn.ExecContext(ctx, fmt.Sprintf("PRAGMA busy_timeout = %d", busyTimeout.Milliseconds()))
 	return errors.Join(err, restoring)
 }

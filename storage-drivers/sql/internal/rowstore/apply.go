@@ -88,6 +88,10 @@ func (s *Store) takeOver(g *group) {
 		s.tasks = true
 		s.wake()
 	}
+	if g.erases {
+		s.erasing = true
+		s.wake()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for id, log := range g.logs {
@@ -156,6 +160,9 @@ func (g *group) operate(ctx context.Context, op *storage.Op) error {
 		return g.append(log, op.Records)
 	case storage.Remove:
 		g.remove(log, op.Ranges)
+		if op.Erase {
+			return g.beginErasure(ctx)
+		}
 	case storage.TruncateBefore:
 		return g.truncateBefore(ctx, log, op.Seq)
 	case storage.TruncateAfter:

@@ -41,11 +41,11 @@ func (s *Store) background() {
 		case <-s.closed:
 			return
 		case <-s.kick:
-			s.inSlices("Deleting removed records failed", s.reapSome)
+			s.deleteRemoved()
 			continue
 		case <-ticker.C:
 		}
-		s.inSlices("Deleting removed records failed", s.reapSome)
+		s.deleteRemoved()
 		commits := s.commits.Load()
 		if s.tables.Shrink != nil && (!shrunk || commits != before) {
 			quiet := commits-before < quietCommits
@@ -58,12 +58,20 @@ func (s *Store) background() {
 	}
 }
 
+// deleteRemoved deletes the hidden rows, and then the remains of erased ones.
+func (s *Store) deleteRemoved() {
+	s.inSlices("Deleting removed records failed", s.reapSome)
+	if s.tables.FinishErasure != nil {
+		s.inSlices("Erasing removed records failed", s.eraseSome)
+	}
+}
+
 // inSlices repeats a piece of work while it returns true, and reports whether it has come to its end. While batches are
 // being written, it leaves them the connection half of the time.
 func (s *Store) inSlices(failure string, do func(context.Context) (more bool, err error)) bool {
 	for before := s.commits.Load(); ; {
 		more, took, err := s.slice(do)
-		if err != nil && !errors.Is(err, errHalted) {
+		if err != nil && !errors.Is(err, errHalted) && !errors.Is(err, ErrReaders) {
 			s.config.Log.Warn(failure, "error", err)
 		}
 		if err != nil || !more {

@@ -38,6 +38,11 @@ type Dialect struct {
 	// Shrink gives a bounded piece of free space back to the file system, outside a transaction, and reports whether there
 	// is more. quiet says that little has been written lately. It is nil if the database is left to itself.
 	Shrink func(ctx context.Context, conn *sql.Conn, quiet bool) (more bool, err error)
+	// BeginErasure makes the database overwrite the rows that are deleted from now on. It is called in a transaction.
+	// FinishErasure removes a bounded part of their earlier copies, outside a transaction, and reports whether there is
+	// more. Both are nil if the database cannot erase.
+	BeginErasure  func(ctx context.Context, conn *sql.Conn) error
+	FinishErasure func(ctx context.Context, conn *sql.Conn) (more bool, err error)
 	// Prepare makes a connection ready to write, and tells how durable what it commits will
 	// be. It fails if the database is too old or less durable than the settings ask for.
 	Prepare func(ctx context.Context, conn *sql.Conn) (storage.Class, error)

@@ -26,6 +26,7 @@ type group struct {
 
 	allowance int64 // work that deleting rows may still take
 	scheduled bool  // tasks were written
+	erases    bool  // a removal erases
 }
 
 // pendingRecord is a record and the number of its log.

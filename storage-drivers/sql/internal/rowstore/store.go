@@ -49,6 +49,7 @@ type Store struct {
 	inherited *storeRow // the row as Open found it
 	next      int64     // number for the next log or task
 	tasks     bool      // the table "removals" may have rows
+	erasing   bool      // Dialect.FinishErasure has work
 	outdated  bool      // that table is missing, as the database could not be migrated
 	halted    bool      // nothing is written before Reopen
 	unsure    bool      // a transaction in the background has failed; see resume
