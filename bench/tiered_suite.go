@@ -30,8 +30,36 @@ const (
 // tieredFigures are measured on one server.
 type tieredFigures struct {
 	publishRate, replayRate float64
-	disk, journal           float64 // bytes; disk includes the journal
 	putsPerGiB              float64
+	settled, peak           localUse // after the uploads; at the worst moment of the writing
+}
+
+// localUse is the disk use of a local store and its allowance, which is keep_local plus the journal. Both are bytes.
+type localUse struct{ disk, allowance float64 }
+
+func (r tieredRun) localUse(dir string) (localUse, error) {
+	disk, err := diskUse(dir)
+	journal, journalErr := diskUse(filepath.Join(dir, "journal"))
+	return localUse{disk, float64(r.keep) + journal}, cmp.Or(err, journalErr)
+}
+
+// peakDuring runs write, and returns the local use that has exceeded its allowance by the largest factor meanwhile.
+func (r tieredRun) peakDuring(dir string, write func() error) (peak localUse, err error) {
+	const interval = 250 * time.Millisecond
+	written := make(chan error, 1)
+	go func() { written <- write() }()
+	for writing := true; writing; {
+		select {
+		case err = <-written:
+			writing = false
+		case <-time.After(interval):
+		}
+		use, useErr := r.localUse(dir)
+		if useErr == nil && use.disk*peak.allowance >= peak.disk*use.allowance {
+			peak = use
+		}
+	}
+	return peak, err
 }
 
 // A tieredLoad is what one server of the suite does.
@@ -46,23 +74,25 @@ type tieredRow struct {
 	target
 	load    tieredLoad
 	against bool // the same load on the file driver
-	figures func(file, tiered tieredFigures, keep float64) []float64
+	figures func(file, tiered tieredFigures) []float64
 }
 
 func tieredRows() []tieredRow {
 	one, many := tieredLoad{tiered: true, streams: 1}, tieredLoad{tiered: true, streams: slowStreams}
-	disk := func(_, t tieredFigures, keep float64) []float64 { return []float64{keep + t.journal, t.disk} }
-	puts := func(_, t tieredFigures, _ float64) []float64 { return []float64{t.putsPerGiB} }
+	disk := func(_, t tieredFigures) []float64 { return []float64{t.settled.allowance, t.settled.disk} }
+	peak := func(_, t tieredFigures) []float64 { return []float64{t.peak.allowance, t.peak.disk} }
+	puts := func(_, t tieredFigures) []float64 { return []float64{t.putsPerGiB} }
 	return []tieredRow{{
 		target{name: "publish while uploading, against file", unit: perSecond, higher: true, floor: 0.7, aim: 0.9},
-		one, true, func(f, t tieredFigures, _ float64) []float64 { return []float64{f.publishRate, t.publishRate} },
+		one, true, func(f, t tieredFigures) []float64 { return []float64{f.publishRate, t.publishRate} },
 	}, {
 		target{name: "replay from objects, against file", unit: perSecond, higher: true, floor: 0.3, aim: 0.7},
 		tieredLoad{tiered: true, streams: 1, replays: true}, true,
-		func(f, t tieredFigures, _ float64) []float64 { return []float64{f.replayRate, t.replayRate} },
+		func(f, t tieredFigures) []float64 { return []float64{f.replayRate, t.replayRate} },
 	},
 		{target{name: "disk, against keep_local and journal", unit: bytesUsed, floor: 1.5, aim: 1.2}, one, false, disk},
 		{target{name: "disk, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, disk},
+		{target{name: "disk while writing, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, peak},
 		{target{name: "PUT requests per GiB", floor: 300, aim: 64}, one, false, puts},
 		{target{name: "PUT requests per GiB, many streams", floor: 300, aim: 64}, many, false, puts},
 	}
@@ -112,7 +142,13 @@ func (r tieredRun) measure(ctx context.Context, load tieredLoad) (f tieredFigure
 		return f, err
 	}
 	start := time.Now()
-	if err := s.publishRandom(messages, streams); err != nil {
+	publish := func() error { return s.publishRandom(messages, streams) }
+	if load.streams > 1 { // sampling would lower the rate of the others
+		f.peak, err = r.peakDuring(local, publish)
+	} else {
+		err = publish()
+	}
+	if err != nil {
 		return f, err
 	}
 	f.publishRate = float64(messages) / time.Since(start).Seconds()
@@ -127,10 +163,8 @@ func (r tieredRun) measure(ctx context.Context, load tieredLoad) (f tieredFigure
 		f.replayRate, err = s.replay(messages - r.keep/tieredMessage)
 		return f, err
 	}
-	var journalErr error
-	f.disk, err = diskUse(local)
-	f.journal, journalErr = diskUse(filepath.Join(local, "journal"))
-	return f, cmp.Or(err, journalErr)
+	f.settled, err = r.localUse(local)
+	return f, err
 }
 
 // publishRandom stores messages that do not compress in the streams S0, S1 and so on, in turn.
@@ -239,7 +273,7 @@ func (r tieredRun) round(ctx context.Context, rows []tieredRow) (figures [][]flo
 				return nil, fmt.Errorf("%s: %w", row.name, err)
 			}
 		}
-		figures = append(figures, row.figures(measured[onFile], measured[row.load], float64(r.keep)))
+		figures = append(figures, row.figures(measured[onFile], measured[row.load]))
 	}
 	return figures, nil
 }

@@ -29,6 +29,7 @@ const (
 // limiter is the state of a store's size limit.
 type limiter struct {
 	limit storelimit.Limit
+	waste int64 // see storelimit.WithWaste; 0 if there is no such limit
 
 	checkpoint atomic.Int64 // size of the last checkpoint in bytes
 	// pinned is the waste, in bytes, that the maintainer could not reclaim, such as that of damaged segments. It raises

@@ -22,7 +22,8 @@
 // that is more than half removed records. If the store as a whole wastes more than a tenth, it also rewrites segments
 // that waste a sixth and have stopped changing. A spare file that is not reused within 10 seconds is deleted, and the
 // journal shrinks to what the last 20 seconds needed. If the files waste more space than the live data takes, all this
-// happens two seconds after a burst of writes has ended; see reclaim.go.
+// happens two seconds after a burst of writes has ended; see reclaim.go. Under the tiered driver, which limits the
+// waste, each checkpoint begins with the compactions that the limit calls for.
 //
 // # Design
 //

@@ -131,7 +131,8 @@ func (m *maintainer) tick(ctx context.Context) error {
 	} else {
 		s.files.Expire(spareTicks)
 	}
-	if im.Untidy() || im.Shrunk() >= s.segment {
+	_, wasteful := m.planWaste()
+	if im.Untidy() || im.Shrunk() >= s.segment || wasteful {
 		s.needCheckpoint()
 	}
 	return m.maintainJournal()
@@ -195,6 +196,10 @@ func (m *maintainer) pass(ctx context.Context, idle bool) {
 // itself.
 func (m *maintainer) round(ctx context.Context) error {
 	s := m.store
+	if plan, _ := m.planWaste(); plan != nil { // first, so that this checkpoint frees the files
+		m.plan = plan
+		m.compact(ctx, s.budget(m.image), func() bool { return false })
+	}
 	rotated := s.rotated.Swap(false)
 	if err := s.writeCheckpoint(m.image, nil); err != nil {
 		return err

@@ -57,6 +57,26 @@ func (m *maintainer) reclaimAfterBurst(ctx context.Context) error {
 	return nil
 }
 
+// planWaste checks a store that has a limit for its waste. It returns the compactions that lower the waste to half of
+// that if it is exceeded, and reports whether a round would free any files.
+func (m *maintainer) planWaste() (plan *image.Plan, frees bool) {
+	s, limit := m.store, m.store.limiter.waste
+	if limit == 0 {
+		return nil, false
+	}
+	live, used := s.usage(m.image)
+	journal, _ := s.ring.Usage()
+	if used-journal-live <= limit {
+		return nil, false
+	}
+	plan = m.image.Plan(image.Pressed)
+	if plan.Waste() <= limit {
+		return nil, m.image.Retired()
+	}
+	plan.Limit(plan.Waste() - limit/2)
+	return plan, true
+}
+
 // bytesCommitted returns how many bytes commits have written so far, to the journal and out of line.
 func (s *Store) bytesCommitted() int64 {
 	_, journal := s.ring.Usage()

@@ -93,7 +93,7 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
 		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
 		packer:  packer{lock: make(chan struct{}, 1)},
-		limiter: limiter{limit: storelimit.From(ctx), progress: make(chan struct{}, 1)},
+		limiter: limiter{limit: storelimit.From(ctx), waste: storelimit.Waste(ctx), progress: make(chan struct{}, 1)},
 	}
 	s.effective = s.budget(nil).sizes
 	s.committing = s.commitHere

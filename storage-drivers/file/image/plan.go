@@ -76,6 +76,14 @@ func (im *Image) Plan(effort Effort) *Plan {
 // Empty reports whether no compaction is left. A nil plan is empty.
 func (p *Plan) Empty() bool { return p == nil || len(p.jobs) == 0 }
 
+// Waste returns the bytes that the compactions would reclaim.
+func (p *Plan) Waste() (bytes int64) {
+	for _, c := range p.jobs {
+		bytes += c.waste
+	}
+	return bytes
+}
+
 // Limit drops the compactions that are not needed to reclaim the given bytes.
 func (p *Plan) Limit(bytes int64) {
 	for i, c := range p.jobs {
