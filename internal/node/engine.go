@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 )
@@ -29,6 +30,7 @@ func engineComponent(n *Node) Component {
 			began := time.Now()
 			n.engine, closeEngine, err = open(pagecache.With(ctx, n.stores.IndexCache()), engine.Options{
 				Stores: NewStoreSet(n.stores), Clock: n.clock, Log: host.NewLog(n.log),
+				StaysLocal: func(name engine.Name) bool { return state.HoldsState(name.Stream) },
 			})
 			if err != nil {
 				return fmt.Errorf("cannot open the stream engine: %w", err)

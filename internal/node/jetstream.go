@@ -54,7 +54,7 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 		Broker: s.broker, Engine: s.engine, Clock: s.clock, Log: host.NewLog(s.log),
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
 		Store: s.storeFor, StaticAccounts: !operatorMode(o), Cluster: s.cluster(o), Transforms: s.transforms,
-		Remote: s.stores.Remote,
+		Remote: s.stores.Remote, Tiered: s.stores.Tiered,
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)

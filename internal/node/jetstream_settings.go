@@ -55,7 +55,7 @@ func (s jetStreamService) settings(o *config.Options) jetstream.Settings {
 			held += int64(e.State().Bytes)
 		}
 	}
-	_, remote, _ := s.stores.Remote()
+	_, remote := s.stores.Remote()
 	settings.MaxFile += max(held-int64(remote), 0) / 4 * 3
 	return settings
 }

@@ -64,7 +64,7 @@ func (r *Replication) localStores() map[string]meta.LocalStore {
 	for _, name := range *r.storeNames.Load() {
 		if s := r.stores.Store(name); s != nil {
 			described[name] = meta.LocalStore{
-				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(),
+				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(), Tiered: r.stores.Tiered(name),
 				MemoryOnly: !durable(s) && durable(r.stores.Of(store.Default)),
 			}
 		}
@@ -182,9 +182,6 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 // describe returns what placement needs to know of this server.
 func (s *replicationService) describe(r *Replication, o *config.Options) meta.ServerInfo {
 	settings := jetStreamSettings(o)
-	if _, _, tiered := s.stores.Remote(); tiered { // max_file does not bound the size of its streams
-		settings.MaxFile = config.Unset
-	}
 	describeStore := func(role store.Role, capacity int64) (info meta.StoreInfo) {
 		if name := s.stores.NameOf(role); slices.Contains(s.stores.Shared(), name) {
 			info.Shared, info.Capacity = name, capacity

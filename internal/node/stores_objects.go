@@ -13,7 +13,7 @@ func objectStats(remote storage.Remote) *monitor.StoreObjects {
 	s := remote.Status()
 	stats := &monitor.StoreObjects{
 		Prefix: s.Prefix, Online: s.Failure == nil, Objects: s.Objects, StoredBytes: s.ObjectBytes,
-		Backlog: s.Backlog, Erasing: s.Erasing, Borrowed: s.Borrowed, CacheBytes: s.CacheBytes,
+		Backlog: s.Backlog, Erasing: s.Erasing, Borrowed: s.Borrowed, Retained: s.Retained, CacheBytes: s.CacheBytes,
 		Puts: s.Puts, Gets: s.Gets, Deletes: s.Deletes, Errors: s.Errors,
 		Uploaded: s.Uploaded, Downloaded: s.Downloaded,
 	}

@@ -110,7 +110,8 @@ func (k *checkpointer) extendLocked(wb *writeBatch) {
 	s := k.stream
 	switch k.phase {
 	case checkpointsNone:
-		if k.dueLocked(wb.occasion) {
+		// The next batch may be a follower's last occasion to cover the messages that its store wants to upload.
+		if k.dueLocked(wb.occasion) || s.store.remote && s.followingLocked() && s.state.Messages > 0 {
 			k.phase = checkpointsPlacing
 			s.engine.tasks.Go(func() { placeCheckpoints(s) })
 		}

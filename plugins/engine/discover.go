@@ -134,7 +134,11 @@ func (e *Engine) loadStream(
 	if err := s.store.open(ctx, s, store); err != nil {
 		return nil, err
 	}
-	if err := s.reload(ctx); err != nil {
+	err = s.reload(ctx)
+	if errors.Is(err, storage.ErrRemote) {
+		err = s.loadStopped(ctx, err)
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("stream %q: %w", s.name.Stream, err), s.store.close(ctx))
 	}
 	// A catalogue that was rebuilt from an encrypted store lacks the label, which identifies the stream when offline.

@@ -11,6 +11,7 @@
 //
 // The index of old messages is in pages of the checkpoint log, which all streams load into one cache; see
 // index_pages.go. A request that removes many old messages takes several batches; see remove_steps.go.
+// A store with an object store uploads only messages that the log covers; see upload_gate.go.
 //
 // # Consumers
 //

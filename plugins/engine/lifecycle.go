@@ -58,6 +58,7 @@ func (s *Stream) create(ctx context.Context) error {
 		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Messages), first))
 	}
 	s.writer.submitted, s.metadata.lastMessage = s.state, s.state.Last
+	s.setUploadGateLocked()
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
 		return fmt.Errorf("creating stream %q: %w", s.name.Stream, err)
 	}

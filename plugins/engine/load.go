@@ -29,16 +29,22 @@ func (s *Stream) reload(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.installLocked(ctx, &l); err != nil {
+		return err
+	}
+	return s.index.Err()
+}
+
+// installLocked replaces the stream's contents with those of a loader, and loads its consumers.
+func (s *Stream) installLocked(ctx context.Context, l *loader) error {
 	s.writer.submitLocked() // changes made since the stream stopped are rejected
 	s.index.Evict()
 	s.contents, s.writer.submitted, s.expirer.agedTo = l.contents, l.state, 0
 	s.writer.queue.Reset(l.state)
 	s.reader.tail.Clear()
 	s.reader.dropValuesLocked()
-	if err := s.consumers.loadLocked(ctx); err != nil {
-		return err
-	}
-	return s.index.Err()
+	s.setUploadGateLocked()
+	return s.consumers.loadLocked(ctx)
 }
 
 // loader builds a stream's contents from its store. It runs without the stream's lock and only reads the store.
@@ -66,6 +72,10 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 		if from, err = l.readCheckpoints(ctx, &messages); err != nil {
 			return err
 		}
+	}
+	from, err = l.skipUploaded(ctx, from)
+	if err != nil {
+		return err
 	}
 	if err := l.readMessages(ctx, from); err != nil {
 		return err
@@ -160,10 +170,6 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 func (l *loader) readMessages(ctx context.Context, from uint64) error {
 	for {
 		err := l.stream.eachRecord(ctx, layout.Messages, from, l.readMessage)
-		if errors.Is(err, storage.ErrRemote) && from <= l.state.Last && l.state.LastTime == 0 {
-			from = l.state.Last + 1 // the newest message is always local, and has the time
-			continue
-		}
 		var damage *storage.DamageError
 		if !errors.As(err, &damage) || damage.Range.Last < from {
 			return err

@@ -275,8 +275,10 @@ func (m *move) switchStores(ctx context.Context) error {
 		return err
 	}
 	m.source = source
+	s.store.clearUploadGate()
 	s.store.describe(s.engine, m.to, &m.opened)
 	s.checkpoints.restartLocked()
+	s.setUploadGateLocked()
 	for _, log := range [...]layout.Log{layout.Consumers, layout.Metadata} {
 		if err := s.place(log, m.to); err != nil {
 			s.logger().Warn("Failed to update the catalogue of logs", "error", err)

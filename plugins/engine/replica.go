@@ -131,6 +131,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	if err := s.store.open(ctx, s, o.Settings.Store); err != nil {
 		return nil, err
 	}
+	writable := s.stopped == nil
 	s.stopped = ErrFollowing
 	r.local = storeio.NewLocal(s.store.Session)
 	r.ownLimits = replicable(s.store.limits)
@@ -144,7 +145,11 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
 	}
-	if r.load(ctx) == nil && r.lacksExtents() { // Incomplete reports a failure of either
+	err = r.load(ctx)
+	if errors.Is(err, storage.ErrRemote) { // that is no damage, so the replica must not be copied again
+		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
+	}
+	if err == nil && (r.lacksExtents() || writable && r.holdsUpUploads()) { // Incomplete reports a failure of either
 		_ = r.writeCheckpoints(ctx)
 	}
 	e.mu.Lock()

@@ -45,8 +45,10 @@ const maxBatchBytes = 32 << 20
 type streamStore struct {
 	storeio.Handle
 	name       string
-	persistent bool // its contents survive the process
-	remote     bool // it moves old messages to an object store
+	persistent bool           // its contents survive the process
+	remote     bool           // it moves old messages to an object store
+	objects    storage.Remote // nil unless remote
+	removeGate func()         // nil until the stream has had a gate
 	limits     storage.Limits
 	gauge      storage.Gauge
 	batchBytes int // a write batch holds at most this many bytes of messages, or a single larger one
@@ -72,6 +74,7 @@ func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	st.name, st.limits, st.gauge = name, session.Description.Limits, session.Opening.Gauge
 	st.persistent = session.Description.Capabilities&storage.Persistent != 0 || e.treatAllPersistent
 	st.remote = session.Opening.Remote != nil
+	st.objects = session.Opening.Remote
 	st.batchBytes = maxBatchBytes
 	for _, limit := range [...]int{st.limits.Batch / 2, session.Opening.BatchBytes} {
 		if limit > 0 {
@@ -80,7 +83,17 @@ func (st *streamStore) describe(e *Engine, name string, session *Session) {
 	}
 }
 
-func (st *streamStore) close(ctx context.Context) error { return storeio.Close(ctx, st.Store) }
+// clearUploadGate removes the stream's gate from its store.
+func (st *streamStore) clearUploadGate() {
+	if st.removeGate != nil {
+		st.removeGate()
+	}
+}
+
+func (st *streamStore) close(ctx context.Context) error {
+	st.clearUploadGate()
+	return storeio.Close(ctx, st.Store)
+}
 
 // logState returns the state of one of a stream's logs.
 func (st *streamStore) logState(ctx context.Context, s *Stream, log layout.Log) (storage.LogState, error) {

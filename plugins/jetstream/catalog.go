@@ -18,7 +18,8 @@ type catalog struct {
 	byName    btree.Map[string, *stream] // also finds a stream by its position
 	bySubject subjectindex.Index[*stream]
 	reserved  [storageTypes]int64 // sum of the streams' reservations
-	// serverReserved is the server's sum, which includes reserved. It is nil unless the account is enabled.
+	local     [storageTypes]int64 // the part of it that is not in tiered stores
+	// serverReserved is the server's sum, which includes local. It is nil unless the account is enabled.
 	serverReserved *storageBytes
 	// names caches byName for searches. It is nil after a change, and is set under the read lock.
 	names atomic.Pointer[nameindex.Index[namedStream]]
@@ -28,27 +29,29 @@ func (c *catalog) add(s *stream) {
 	c.byName.Set(s.Name, s)
 	c.names.Store(nil)
 	c.bySubject.Add(s, s.Config().Subjects...)
-	c.reserve(s.Config().Storage, reservation(s.Config()))
+	s.reservedLocally = s.js.localReservation(s.Config())
+	c.reserve(s.Config().Storage, reservation(s.Config()), s.reservedLocally)
 }
 
 func (c *catalog) remove(s *stream) {
 	c.byName.Delete(s.Name)
 	c.names.Store(nil)
 	c.bySubject.Remove(s, s.Config().Subjects...)
-	c.reserve(s.Config().Storage, -reservation(s.Config()))
+	c.reserve(s.Config().Storage, -reservation(s.Config()), -s.reservedLocally)
 }
 
-func (c *catalog) reserve(storage api.Storage, bytes int64) {
+func (c *catalog) reserve(storage api.Storage, bytes, local int64) {
 	c.reserved[storage] += bytes
+	c.local[storage] += local
 	if c.serverReserved != nil {
-		c.serverReserved[storage].Add(bytes)
+		c.serverReserved[storage].Add(local)
 	}
 }
 
 // detach takes the account's reservations out of the server's sum for good.
 func (c *catalog) detach() {
 	if c.serverReserved != nil {
-		for storage, bytes := range c.reserved {
+		for storage, bytes := range c.local {
 			c.serverReserved[storage].Add(-bytes)
 		}
 		c.serverReserved = nil

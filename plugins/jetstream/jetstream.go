@@ -30,9 +30,10 @@ type Options struct {
 	Log    *slog.Logger
 	// Store returns the name of the default store for new streams of a storage type.
 	Store func(api.Storage) string
-	// Remote returns the messages that the stores keep in object stores, which MaxFile does not count, and whether any
-	// store has an object store. It may be nil.
-	Remote func() (messages, bytes uint64, tiered bool)
+	// Remote returns the messages that the stores keep in object stores, which MaxFile does not count. Tiered reports
+	// whether a store has an object store. Both may be nil.
+	Remote func() (messages, bytes uint64)
+	Tiered func(store string) bool
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
 	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.

@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"cmp"
+
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -45,6 +47,19 @@ func accountStorageLimit(l *api.Limits, storage api.Storage) int64 {
 // reservation returns the bytes that a stream reserves by setting max_bytes.
 func reservation(c *api.StreamConfig) int64 { return max(c.MaxBytes, 0) }
 
+// isTiered reports whether a stream belongs in a tiered store, where max_bytes does not say how much disk it needs.
+func (js *JetStream) isTiered(c *api.StreamConfig) bool {
+	return js.Tiered != nil && js.Tiered(cmp.Or(c.Metadata[storeKey], js.Store(c.Storage)))
+}
+
+// localReservation returns the part of a stream's reservation that counts against the server's limit.
+func (js *JetStream) localReservation(c *api.StreamConfig) int64 {
+	if c.MaxBytes <= 0 || js.isTiered(c) {
+		return 0
+	}
+	return c.MaxBytes
+}
+
 // checkReservation returns an error if a stream does not fit beside the other streams of the account and the server.
 // The configuration need not be valid yet.
 func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
@@ -79,11 +94,11 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	if a.js.cluster != nil { // placement checks the limits of the servers
 		return nil
 	}
-	if _, tiered := a.js.remoteUsage(c.Storage); tiered { // max_bytes does not say how much local space it needs
+	if a.js.isTiered(c) {
 		return nil
 	}
 	if old != nil { // it keeps its reservation, also when it is created again
-		wanted = reservation(c) - reservation(old)
+		wanted = reservation(c) - a.js.localReservation(old)
 	}
 	limit := a.js.storageLimit(c.Storage)
 	if limit >= 0 && wanted > 0 && wanted > limit-a.js.reserved[c.Storage].Load() {

@@ -47,6 +47,8 @@ type stream struct {
 	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
 	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
 
+	reservedLocally int64 // the stream's part of catalog.local; guarded by account.mu
+
 	// emptyFirstSeq is reported as the first sequence while the stream has never had a message: 0, or what its snapshot
 	// stated.
 	emptyFirstSeq uint64

@@ -38,17 +38,16 @@ func (js *JetStream) storageFull(storage api.Storage, extra int64) bool {
 
 // localUsage returns the bytes that count against the server's limit for a storage type.
 func (js *JetStream) localUsage(storage api.Storage) int64 {
-	remote, _ := js.remoteUsage(storage)
-	return max(js.usage[storage].Load()-remote, 0)
+	return max(js.usage[storage].Load()-js.remoteUsage(storage), 0)
 }
 
-// remoteUsage returns the bytes of a storage type that are in object stores, and whether the server has any such store.
-func (js *JetStream) remoteUsage(storage api.Storage) (bytes int64, tiered bool) {
+// remoteUsage returns the bytes of a storage type that are in object stores.
+func (js *JetStream) remoteUsage(storage api.Storage) int64 {
 	if storage != api.FileStorage || js.Remote == nil {
-		return 0, false
+		return 0
 	}
-	messages, size, tiered := js.Remote()
-	return int64(size + messages*fileOverhead), tiered
+	messages, size := js.Remote()
+	return int64(size + messages*fileOverhead)
 }
 
 func (js *JetStream) describeFull(storage api.Storage) string {

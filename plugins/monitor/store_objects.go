@@ -16,6 +16,7 @@ type StoreObjects struct {
 	Backlog     uint64 `json:"backlog_bytes"`
 	Erasing     uint64 `json:"erasing"`
 	Borrowed    uint64 `json:"borrowed"`
+	Retained    uint64 `json:"retained"`
 	CacheBytes  uint64 `json:"cache_bytes"`
 	// These count since the start.
 	Puts       uint64 `json:"puts"`
@@ -55,6 +56,8 @@ var objectMetrics = []metric[*StoreObjects]{
 		func(o *StoreObjects) float64 { return float64(o.Erasing) }},
 	{"borrowed", "Objects under another store's prefix that are yet to be copied.", gauge,
 		func(o *StoreObjects) float64 { return float64(o.Borrowed) }},
+	{"retained", "Unused objects that are not deleted yet, because a copy of the store may need them.", gauge,
+		func(o *StoreObjects) float64 { return float64(o.Retained) }},
 	{"cache_bytes", "Size of the read cache.", gauge, func(o *StoreObjects) float64 { return float64(o.CacheBytes) }},
 	{"puts", "Uploads begun.", counter, func(o *StoreObjects) float64 { return float64(o.Puts) }},
 	{"gets", "Downloads begun.", counter, func(o *StoreObjects) float64 { return float64(o.Gets) }},

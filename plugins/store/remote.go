@@ -32,8 +32,8 @@ func (p *Planned) local() (storage.Description, *option.Settings) {
 }
 
 // Remote returns the number and the bytes of the records that the open stores keep in object stores, without the
-// overhead of sealing. tiered reports whether any of the stores has an object store.
-func (s *Stores) Remote() (records, bytes uint64, tiered bool) {
+// overhead of sealing.
+func (s *Stores) Remote() (records, bytes uint64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, managed := range s.open {
@@ -47,7 +47,12 @@ func (s *Stores) Remote() (records, bytes uint64, tiered bool) {
 		}
 		records += count
 		bytes += size
-		tiered = true
 	}
-	return records, bytes, tiered
+	return records, bytes
+}
+
+// Tiered reports whether a store is open and has an object store.
+func (s *Stores) Tiered(name string) bool {
+	store := s.Store(name)
+	return store != nil && store.remote != nil
 }

@@ -1,6 +1,9 @@
 package storage
 
-import "errors"
+import (
+	"context"
+	"errors"
+)
 
 // ErrRemote means that a read needs an object store that cannot be used now. The records are not damaged, and a later
 // read may succeed. It is returned wrapped together with the cause.
@@ -13,7 +16,16 @@ type Remote interface {
 	Held() (records, bytes uint64)
 	// Status returns the figures for monitoring.
 	Status() RemoteStatus
+	// SetUploadGate makes the store call gate before each upload from a log, so that the host can keep the records
+	// local that it needs at a start. nil removes the gate. It does not block.
+	SetUploadGate(log LogID, gate UploadGate)
+	// KeepLocal stops all uploads from a log until the next SetUploadGate. It does not block.
+	KeepLocal(log LogID)
 }
+
+// UploadGate returns the highest sequence of a log that may leave the local disk. It may first write to the store, and
+// should return when its context ends.
+type UploadGate func(ctx context.Context) uint64
 
 // RemoteStatus is the state of a store's objects.
 type RemoteStatus struct {
@@ -25,6 +37,7 @@ type RemoteStatus struct {
 	Backlog              uint64 // bytes of local records that are due for upload
 	Erasing              uint64 // objects that still hold erased records
 	Borrowed             uint64 // objects under the prefix of another store, which are yet to be copied
+	Retained             uint64 // unused objects that are not deleted yet, because a copy of the store may need them
 	CacheBytes           uint64
 
 	// These count since the store was opened.

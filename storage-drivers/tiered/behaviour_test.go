@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"os"
-	"path/filepath"
 	"reflect"
 	"runtime"
 	"slices"
@@ -17,7 +15,6 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -458,57 +455,51 @@ func TestReadersMissNothingWhileRecordsMove(t *testing.T) {
 	readers.Wait()
 }
 
-func TestACopyOfTheDirectoryLeavesTheObjectsOfTheOriginalAlone(t *testing.T) {
-	t.Parallel()
-	root := t.TempDir()
-	original := filled(t, onDirectory(filepath.Join(root, "original")))
-	prefix := original.Status().Prefix
-	original.close()
-	before := original.objects.snapshot()
-	original.check(os.CopyFS(filepath.Join(root, "copy"), os.DirFS(original.dir)))
-	copied := newRig(t, small, func(r *rig) {
-		r.objects = original.objects
-		r.model = original.model.Clone()
-	}, onDirectory(filepath.Join(root, "copy")))
-	copied.apply(storage.Op{Kind: storage.Drop, Log: logB}, erase(logA, 9))
-	copied.fill(logA, 100)
-	copied.await("its own objects", func() bool {
-		return copied.Status().Prefix != prefix && copied.Status().Borrowed == 0
+func TestAGateKeepsRecordsLocal(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		r := newRig(t, `"keep_local": 1`)
+		r.SetUploadGate(logA, func(context.Context) uint64 { return 30 })
+		r.SetUploadGate(logB, func(ctx context.Context) uint64 {
+			<-ctx.Done()
+			return 0
+		})
+		r.KeepLocal(logID(4))
+		for _, log := range []storage.LogID{logID(4), logB, logA, logID(3)} {
+			r.fill(log, 100)
+		}
+		time.Sleep(time.Minute)
+		if held := r.held(); held != 30+99 {
+			t.Errorf("%d records were uploaded, want 30 of a log with a gate and 99 of one without", held)
+		}
+		r.SetUploadGate(logA, nil)
+		r.SetUploadGate(logB, nil)
+		r.awaitUploads()
+		r.verify()
 	})
-	after := original.objects.snapshot()
-	maps.DeleteFunc(after, func(key string, _ []byte) bool { return !strings.HasPrefix(key, prefix) })
-	if !reflect.DeepEqual(before, after) {
-		t.Fatalf("the copy has changed the original's objects")
-	}
-	original.open()
-	original.verify()
-	original.apply(storage.Op{Kind: storage.Drop, Log: logA}, storage.Op{Kind: storage.Drop, Log: logB})
-	original.await("the deletions", func() bool { return len(original.objects.keys(prefix)) == 0 })
-	copied.restart()
-	copied.verify()
 }
 
-// The clone of a disk has the same files in the same place. Only the owner object tells that it is out of date.
-func TestAnOlderCloneLeavesTheObjectsOfTheOriginalAlone(t *testing.T) {
+func TestUploadedRecordsLeaveTheDiskWhileManyLogsAreWritten(t *testing.T) {
 	virtually(t, func(t *testing.T) {
+		const keep, logs = 1 << 20, 10
 		d := faulty.New()
-		original := filled(t, func(r *rig) { r.useDisk(file.Driver{Disk: d}) })
-		prefix := original.Status().Prefix
-		original.close()
-		snapshot := d.Crash(faulty.LoseNothing())
-		original.open()
-		time.Sleep(5 * time.Second)
-		clone := newRig(t, small, func(r *rig) {
-			r.objects = original.objects
-			r.model = original.model.Clone()
-			r.useDisk(file.Driver{Disk: snapshot})
+		r := newRig(t, `"keep_local": "1MB", "object_size": "512KB"`, onDisk(d), func(r *rig) {
+			r.sizes = `"journal_size": "16MB", "segment_size": "8MB"`
 		})
-		clone.apply(storage.Op{Kind: storage.Drop, Log: logA})
-		time.Sleep(2 * time.Minute)
-		if clone.Status().Prefix == prefix || clone.Status().Borrowed > 0 || original.Status().Prefix != prefix {
-			t.Errorf("clone %+v, original %+v", clone.Status(), original.Status())
+		for second := range 18 {
+			for n := range logs {
+				r.fill(logID(n), 100)
+				time.Sleep(time.Second / logs)
+			}
+			files, err := d.List("segments")
+			r.check(err)
+			size := int64(0)
+			for _, f := range files {
+				size += f.Size
+			}
+			if size > 2*keep {
+				t.Errorf("the segments have %d bytes after %d seconds", size, second+1)
+			}
 		}
-		original.verify()
-		clone.verify()
+		r.verify()
 	})
 }

@@ -31,7 +31,7 @@ func (w *worker) reviewObjects() (garbage []*remoteObject, rewrites []source) {
 			o.retryAt = time.Time{}
 		}
 		switch {
-		case now.Before(o.retryAt):
+		case now.Before(o.retryAt), v.isRetained(o, now):
 		case len(o.extents) == 0:
 			// Until the local store has synced, a power loss could bring its extents back.
 			if now.Sub(o.changed) >= w.syncDelay && len(garbage) < maxGarbage {
@@ -81,6 +81,10 @@ func (o *remoteObject) isSparse() bool {
 // under another prefix. It reports whether it has dropped any.
 func (w *worker) collect(ctx context.Context, garbage []*remoteObject) (bool, error) {
 	owner, _ := w.owner()
+	garbage, err := w.withoutLeased(ctx, garbage, owner.Prefix)
+	if err != nil {
+		return false, err
+	}
 	results := make([]error, len(garbage))
 	slots := make(chan struct{}, maxDeletions)
 	stoppable, stop := context.WithCancelCause(ctx)
@@ -117,7 +121,7 @@ func (w *worker) collect(ctx context.Context, garbage []*remoteObject) (bool, er
 	if len(gone) == 0 {
 		return false, failure
 	}
-	err := w.commit(ctx, func(u *update) {
+	err = w.commit(ctx, func(u *update) {
 		for _, o := range gone {
 			u.dropEntry(o.seq)
 			u.then(func(v *inventory) {
@@ -126,6 +130,10 @@ func (w *worker) collect(ctx context.Context, garbage []*remoteObject) (bool, er
 			})
 		}
 	})
+	if len(w.leased) > 0 {
+		w.leaseDue = time.Time{}
+		w.maintainLeases(ctx)
+	}
 	if _, objects := w.owner(); err == nil && objects == 0 {
 		w.probed = time.Time{} // the next probe releases the prefix
 	}

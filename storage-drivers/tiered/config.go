@@ -1,11 +1,13 @@
 package tiered
 
 import (
+	"context"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -20,6 +22,14 @@ var (
 	cacheOption = option.Size("cache").Default(64 << 20).
 			Doc("Memory for messages that were read from objects, or read ahead.").
 			Check(within(1<<20, 1<<40))
+	cloneGraceOption = option.Duration("clone_grace").Default(24 * time.Hour).
+				Doc("Time after a reboot or a move of the disk for which no earlier object is deleted, because the " +
+			"disk may be a clone whose original needs them.").
+		Check(func(n *option.Node, d time.Duration) {
+			if d < 0 {
+				n.Errorf("clone_grace is %v, but must not be negative", d)
+			}
+		})
 
 	prefixOption = option.Text("prefix").
 			Doc("Start of the keys of all objects. The store adds a random name of its own.").
@@ -55,6 +65,16 @@ func checkPrefix(n *option.Node, prefix string) {
 type keep struct {
 	size int64
 	age  time.Duration
+}
+
+// limitWaste returns a context in which the local store reclaims the space of uploaded records before that takes a
+// large part of the size.
+func (k keep) limitWaste(ctx context.Context) context.Context {
+	const wastePart, minWaste = 4, 256 << 10
+	if k.size == 0 {
+		return ctx
+	}
+	return storelimit.WithWaste(ctx, max(k.size/wastePart, minWaste))
 }
 
 // readKeep reads a size, a duration, or both: as a list, a block or a string with a comma.

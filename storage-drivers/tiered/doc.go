@@ -35,11 +35,18 @@
 // A store changes only objects under its own random prefix. It takes a new one if its local store is a copy (see
 // placeOf), or if the prefix's owner object holds a token that the manifest does not know. Tokens change at each start,
 // and at most once a minute while objects do. A store with a new prefix copies its objects there, by rewriting them.
+// Meanwhile it holds a lease on the old prefix, which the owner reads before each deletion; see lease.go.
+//
+// A fresh block-level clone knows the current token, and is indistinguishable from the original after a reboot. Taking
+// each reboot for a copy would copy all objects each time. So a store whose mount has changed keeps the prefix, writes
+// a new token, and retains its objects long enough for a twin to find that token and take a lease; see grace.go.
 //
 // # Design
 //
 //   - The sequence, time and size of every record stay local, in about four bytes. Totals are then exact, and limits,
 //     expiry and searches by time work during an outage.
+//   - The host may set a gate for a log, and so keep local what it reads at a start. Keeping a fixed tail of each log
+//     instead would fill the disk when there are many.
 //   - Logs share objects, or many slow streams would need a request each. In exchange, an object is freed by rewriting
 //     what is left of it.
 //   - An object is uploaded with one request. Multipart uploads leave parts that only a listing finds.

@@ -25,6 +25,7 @@ type Driver struct {
 	localOption   *option.Of[localStore]
 	objectsOption *option.Of[nested]
 	tuning        tuning
+	mountOf       func(path string) string // tests replace it
 }
 
 // holdsMessages reports whether a log holds the messages of a stream. Labels cannot tell, as sealed stores have none.
@@ -50,7 +51,7 @@ func New(drivers []storage.Driver, objects ...object.Driver) *Driver {
 	}
 	readLocal, localFields := nestedReader(localChoices)
 	readObjects, objectFields := nestedReader(objectChoices, prefixOption, timeoutOption)
-	d := &Driver{Movable: holdsMessages, buckets: objects, tuning: defaultTuning}
+	d := &Driver{Movable: holdsMessages, buckets: objects, tuning: defaultTuning, mountOf: mountOf}
 	d.localOption = option.Custom("local", option.TypeBlock, func(n *option.Node) localStore {
 		block := readLocal(n)
 		if block.settings == nil {
@@ -61,9 +62,10 @@ func New(drivers []storage.Driver, objects ...object.Driver) *Driver {
 	d.objectsOption = option.Custom("objects", option.TypeBlock, readObjects).Fields(objectFields).Required().
 		Doc("The object store for old messages.")
 	d.description = storage.Description{
-		Name:         Name,
-		Summary:      "a local store whose old messages move to an object store",
-		Options:      option.NewTable(keepOption, d.localOption, d.objectsOption, objectSizeOption, cacheOption),
+		Name:    Name,
+		Summary: "a local store whose old messages move to an object store",
+		Options: option.NewTable(
+			keepOption, d.localOption, d.objectsOption, objectSizeOption, cacheOption, cloneGraceOption),
 		Capabilities: needed | storage.Erases,
 		Limits:       withReserve(limits),
 	}
@@ -104,14 +106,18 @@ func (d *Driver) Open(
 ) (storage.Store, storage.Opening, error) {
 	s := newStore(d, settings, h, storelimit.From(ctx))
 	local := d.localOption.Get(settings)
+	if err := refuseHardLinks(local.path()); err != nil {
+		return nil, storage.Opening{}, err
+	}
 	var opening storage.Opening
 	var err error
-	s.local, opening, err = local.driver.Open(ctx, local.fitted(s.keep.size), h)
+	s.local, opening, err = local.driver.Open(s.keep.limitWaste(ctx), local.fitted(s.keep.size), h)
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
 	s.syncDelay = local.syncDelay(opening.Class)
 	s.place = placeOf(local.path())
+	s.mount = d.mountOf(local.path())
 	err = s.load(ctx, &opening)
 	if err == nil {
 		err = s.openBucket(d, settings)

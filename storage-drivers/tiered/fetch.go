@@ -90,6 +90,7 @@ func (s *store) markDamaged(e *extent, r storage.Range, cause error) error {
 	switch {
 	case v.objects[e.Object] != e.object: // it was deleted, or the store was reopened
 	case errors.Is(cause, object.ErrNotFound):
+		e.object.missing = true
 		for _, sibling := range e.object.extents {
 			v.markDamaged(sibling, sibling.Range, "the object is missing")
 		}
@@ -251,6 +252,7 @@ func (s *store) download(ctx context.Context, first blockRef, n int, use func(i 
 		} else if err == nil {
 			s.mu.Lock()
 			e.damage.Subtract(b.Range)
+			e.object.missing = false
 			s.mu.Unlock()
 		}
 		use(i, stored, err)

@@ -114,7 +114,10 @@ func (b *fakeBucket) keys(prefix string) []string {
 	})
 }
 
-func isOwner(key string) bool { return strings.HasSuffix(key, ownerName) }
+// isOwner reports whether an object is about the ownership of others, and holds no records.
+func isOwner(key string) bool {
+	return strings.HasSuffix(key, ownerName) || strings.HasSuffix(key, leaseKey(""))
+}
 
 func (b *fakeBucket) holds(text []byte) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(b.snapshot())), func(data []byte) bool {
@@ -136,6 +139,7 @@ type rig struct {
 	dir      string
 	settings string // besides local and objects
 	syncMode string
+	sizes    string // of the local store
 	model    *storagetest.Model
 	opening  storage.Opening
 	number   uint64
@@ -144,7 +148,7 @@ type rig struct {
 func newRig(t *testing.T, settings string, prepare ...func(*rig)) *rig {
 	r := &rig{
 		t: t, objects: newFakeBucket(), dir: "unused", settings: settings, syncMode: "always",
-		model: storagetest.NewModel(),
+		sizes: `"journal_size": "256KB", "segment_size": "64KB"`, model: storagetest.NewModel(),
 	}
 	r.useDisk(file.Driver{Disk: faulty.New()})
 	for _, p := range prepare {
@@ -168,13 +172,18 @@ func onDirectory(dir string) func(*rig) {
 	}
 }
 
-func (r *rig) open() {
+func (r *rig) parsedSettings() *option.Settings {
 	r.t.Helper()
-	text := fmt.Sprintf(`{"local": {"driver": "file", "dir": %q, "journal_size": "256KB", "segment_size": "64KB",
-		"sync": %q}, "objects": {"driver": "fake"}, %s}`, filepath.ToSlash(r.dir), r.syncMode, r.settings)
+	text := fmt.Sprintf(`{"local": {"driver": "file", "dir": %q, %s, "sync": %q},
+		"objects": {"driver": "fake"}, %s}`, filepath.ToSlash(r.dir), r.sizes, r.syncMode, r.settings)
 	settings, err := conformance.Settings(r.t, r.driver.Describe().Options, text)
 	r.check(err)
-	opened, opening, err := r.driver.Open(context.Background(), settings, new(conformance.Host))
+	return settings
+}
+
+func (r *rig) open() {
+	r.t.Helper()
+	opened, opening, err := r.driver.Open(context.Background(), r.parsedSettings(), new(conformance.Host))
 	r.check(err)
 	r.store = opened.(*store)
 	r.opening = opening

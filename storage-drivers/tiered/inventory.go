@@ -16,6 +16,7 @@ type inventory struct {
 	seq     uint64 // of the last entry applied
 	head    format.Head
 	headSeq uint64
+	grace   format.Grace                 // for the next token; see beginGrace
 	logs    map[storage.LogID]*remoteLog // those with extents
 	objects map[uint64]*remoteObject
 	patches map[storage.LogID][]patch
@@ -69,6 +70,9 @@ type remoteObject struct {
 	changed  time.Time // when the worker last saw that
 	sparse   time.Time // since when most of it is dead
 	retryAt  time.Time // before which it is neither rewritten nor deleted
+
+	retainUntil time.Time // before which it is not deleted, because a copy of the store may need it
+	missing     bool      // the latest download did not find it
 }
 
 type storedRemoval struct {

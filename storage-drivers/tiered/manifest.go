@@ -181,6 +181,7 @@ func (s *store) load(ctx context.Context, opening *storage.Opening) error {
 		return fmt.Errorf("reading the list of the store's objects: %w", err)
 	}
 	v.seq = state.Last
+	s.beginGrace(v)
 	previous := format.Position{Epoch: opening.Previous.Epoch, Number: opening.Previous.Number}
 	s.submitMu.Lock()
 	defer s.submitMu.Unlock()

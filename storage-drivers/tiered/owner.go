@@ -31,9 +31,16 @@ func (w *worker) setOwner(ctx context.Context, owner format.Owner) error {
 	return w.commit(ctx, func(u *update) { u.owner = owner })
 }
 
+func (s *store) newToken() string {
+	const nonceLength = 14
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return format.Token{Nonce: rand.Text()[:nonceLength], Mount: s.mount, Grace: s.inventory.grace}.String()
+}
+
 // readToken returns the content of the owner object under a prefix, or "" if there is none.
 func (w *worker) readToken(ctx context.Context, prefix string) (string, error) {
-	token := make([]byte, 64)
+	token := make([]byte, format.MaxToken)
 	n, err := w.bucket.get(ctx, prefix+ownerName, 0, token)
 	if err != nil && !errors.Is(err, object.ErrNotFound) {
 		return "", err
@@ -74,8 +81,9 @@ func (w *worker) checkOwner(ctx context.Context, rotate bool) error {
 	if reason != "" {
 		return w.fork(ctx, owner, reason)
 	}
+	w.maintainLeases(ctx)
 	if w.announced.IsZero() && (rotate || token == "") {
-		owner.Tokens = [2]string{token, rand.Text()}
+		owner.Tokens = [2]string{token, w.newToken()}
 		if err := w.setOwner(ctx, owner); err != nil {
 			return err
 		}
@@ -102,7 +110,7 @@ func (w *worker) disowned(ctx context.Context, owner format.Owner) (token, reaso
 	}
 	token, err = w.readToken(ctx, owner.Prefix)
 	if token != "" && token != owner.Tokens[0] && token != owner.Tokens[1] {
-		reason = "a newer copy of the local store has used the prefix"
+		reason = "a clone or a newer copy of the local store has used the prefix"
 	}
 	return token, reason, err
 }
@@ -118,8 +126,11 @@ func (w *worker) writeToken(ctx context.Context, owner format.Owner) error {
 
 // fork moves to a new prefix. The objects under the old one are read until they are copied, and never changed.
 func (w *worker) fork(ctx context.Context, old format.Owner, reason string) error {
+	w.mu.Lock()
+	w.inventory.grace = format.Grace{} // no other store has objects under the new prefix
+	w.mu.Unlock()
 	owner := format.Owner{
-		Prefix: w.basePrefix + strings.ToLower(rand.Text()) + "/", Place: w.place, Tokens: [2]string{1: rand.Text()},
+		Prefix: w.basePrefix + strings.ToLower(rand.Text()) + "/", Place: w.place, Tokens: [2]string{1: w.newToken()},
 	}
 	if err := w.setOwner(ctx, owner); err != nil {
 		return err
@@ -131,6 +142,8 @@ func (w *worker) fork(ctx context.Context, old format.Owner, reason string) erro
 		w.inventory.review[o] = true
 	}
 	w.mu.Unlock()
+	w.leaseDue = time.Time{}
+	w.maintainLeases(ctx)
 	if borrowed > 0 {
 		w.log.Warn("The store takes a new prefix and copies its objects there; it leaves the old ones in place",
 			"reason", reason, "old", old.Prefix, "new", owner.Prefix, "objects", borrowed)

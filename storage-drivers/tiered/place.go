@@ -1,6 +1,8 @@
 package tiered
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"path/filepath"
 )
@@ -13,4 +15,23 @@ func placeOf(path string) string {
 	hostname, _ := os.Hostname()      // without it, the path must do
 	absolute, _ := filepath.Abs(path) // likewise
 	return hostname + ":" + absolute
+}
+
+// mountOf identifies the boot and the device under which a local store is open. A block-level clone has the place of
+// its original, but not the mount. Neither has the original after a reboot.
+func mountOf(path string) string {
+	sum := sha256.Sum256([]byte(mountID(path)))
+	return fmt.Sprintf("%x", sum[:5])
+}
+
+// refuseHardLinks returns an error if a local store shares its files with another. Both drivers overwrite files in
+// place, so each store would change the other's messages and list of objects.
+func refuseHardLinks(path string) error {
+	for _, file := range []string{path, filepath.Join(path, "checkpoint.1")} {
+		if isHardLinked(file) {
+			return fmt.Errorf("%s has another hard link, so writing this store would damage the other: "+
+				"replace one of the two with a real copy", file)
+		}
+	}
+	return nil
 }

@@ -3,3 +3,7 @@
 package tiered
 
 func fileID(string) string { return "" }
+
+func mountID(string) string { return "" }
+
+func isHardLinked(string) bool { return false }

@@ -26,12 +26,13 @@ const (
 type planner struct {
 	overSince time.Time                   // since when the size is exceeded by too little for an upload
 	ageDue    time.Time                   // when to look for old records again
-	skipUntil map[storage.LogID]time.Time // logs whose first record cannot be read
+	skipUntil map[storage.LogID]time.Time // logs whose first record cannot be read, or may not leave yet
 }
 
 // source is a range of records to copy into objects.
 type source struct {
 	log    storage.LogID
+	first  uint64  // the lowest sequence; only set for records in the local store
 	last   uint64  // the highest sequence
 	before int64   // only records older than this
 	quota  int64   // about this footprint at most
@@ -48,7 +49,7 @@ type candidate struct {
 
 // source returns the candidate's records but the last. That stays local, because each start of the server reads it.
 func (c *candidate) source(before, quota int64) source {
-	return source{log: c.ID, last: c.Last - 1, before: before, quota: quota}
+	return source{log: c.ID, first: c.First, last: c.Last - 1, before: before, quota: quota}
 }
 
 // planOffload chooses local records for the next round of uploads, which may take budget bytes of them.
@@ -86,7 +87,7 @@ func (w *worker) planOffload(ctx context.Context) (sources []source, budget int6
 // candidates lists the movable logs that have more than one local record, and returns their total size.
 func (w *worker) candidates(ctx context.Context) (candidates []candidate, total int64, err error) {
 	err = storage.EachLog(ctx, w.local, func(l *storage.LogInfo) error {
-		if l.Count > 1 && !isHidden(l.ID) && w.movable(l.ID) {
+		if l.Count > 1 && w.mayUpload(l.ID) {
 			size := footprint(format.Totals{Count: l.Count, Bytes: l.Bytes})
 			size -= size / int64(l.Count)
 			candidates = append(candidates, candidate{LogInfo: *l, size: size})

@@ -24,8 +24,10 @@ type store struct {
 	limits     storage.Limits
 	movable    func(storage.LogID) bool
 	maxFile    storelimit.Limit
-	basePrefix string        // from the configuration; empty or with a final slash
-	place      string        // see placeOf
+	basePrefix string // from the configuration; empty or with a final slash
+	place      string // see placeOf
+	mount      string // see mountOf
+	cloneGrace time.Duration
 	syncDelay  time.Duration // see localStore.syncDelay
 	host       host.Host
 	log        *slog.Logger
@@ -52,6 +54,7 @@ type store struct {
 	layout    uint64   // counts the changes after which a reader may have looked in the wrong place
 	backlog   uint64
 	blocked   error
+	gates     map[storage.LogID]storage.UploadGate // nil for a log that stays local
 }
 
 func newStore(d *Driver, settings *option.Settings, h host.Host, maxFile storelimit.Limit) *store {
@@ -59,7 +62,8 @@ func newStore(d *Driver, settings *option.Settings, h host.Host, maxFile storeli
 		tuning: d.tuning, keep: keepOption.Get(settings), objectSize: objectSizeOption.Get(settings),
 		limits: d.description.Limits, movable: d.Movable, maxFile: maxFile, host: h, log: h.Log(),
 		cache: newCache(cacheOption.Get(settings)), fetchSlots: make(chan struct{}, maxFetches),
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), cloneGrace: cloneGraceOption.Get(settings),
+		gates: make(map[storage.LogID]storage.UploadGate),
 	}
 	s.fetchContext, s.cancelFetches = context.WithCancel(context.Background())
 	return s
@@ -77,6 +81,9 @@ func (s *store) resume(ctx context.Context, opening *storage.Opening) {
 	}
 	if opening.Unwritable != nil {
 		return
+	}
+	if owner, objects := s.owner(); objects > 0 && owner.Place != s.place {
+		s.wakeWorker() // a copy needs its lease before the original deletes anything
 	}
 	running, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
@@ -201,6 +208,7 @@ func (s *store) Status() storage.RemoteStatus {
 	status.Prefix = s.inventory.head.Prefix
 	status.Backlog = s.backlog
 	status.Blocked = s.blocked
+	now := time.Now()
 	for _, o := range s.inventory.objects {
 		if o.deleted {
 			continue
@@ -212,6 +220,9 @@ func (s *store) Status() storage.RemoteStatus {
 		}
 		if o.Prefix != status.Prefix {
 			status.Borrowed++
+		}
+		if s.inventory.isRetained(o, now) {
+			status.Retained++
 		}
 	}
 	return status

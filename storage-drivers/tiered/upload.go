@@ -3,9 +3,10 @@ package tiered
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -205,7 +206,7 @@ func (r *round) ship(ctx context.Context) error {
 	}
 	s, data := r.current, r.builder.Bytes()
 	r.builder = nil
-	s.object.ID = rand.Uint64()
+	s.object.ID = newObjectID()
 	s.object.Size = uint64(len(data))
 	err := r.commit(ctx, func(u *update) {
 		s.object.Prefix = u.owner.Prefix
@@ -223,6 +224,14 @@ func (r *round) ship(ctx context.Context) error {
 		s.result <- err
 	}()
 	return nil
+}
+
+// newObjectID returns a random ID. The kernel's generator, unlike the runtime's, differs between clones of a running
+// virtual machine.
+func newObjectID() uint64 {
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // never fails
+	return binary.LittleEndian.Uint64(id[:])
 }
 
 // confirm makes an uploaded object the place of its records. One batch lists its extents, and removes the records from

@@ -22,6 +22,7 @@ const (
 type worker struct {
 	*store
 	claim
+	lessee
 	planner
 	settled time.Time // when removals were last counted
 	problem error     // the latest reason for store.blocked
@@ -30,7 +31,9 @@ type worker struct {
 }
 
 func newWorker(s *store) *worker {
-	return &worker{store: s, planner: planner{skipUntil: make(map[storage.LogID]time.Time)}}
+	return &worker{
+		store: s, lessee: lessee{leased: set[string]{}}, planner: planner{skipUntil: make(map[storage.LogID]time.Time)},
+	}
 }
 
 func (w *worker) run(ctx context.Context) {
@@ -89,7 +92,7 @@ func (w *worker) pass(ctx context.Context) (busy bool, err error) {
 	if err := w.verifyOwner(ctx); err != nil {
 		return false, err
 	}
-	offloaded, offloadErr := w.upload(ctx, sources, budget)
+	offloaded, offloadErr := w.upload(ctx, w.passGates(ctx, sources), budget)
 	rewritten, rewriteErr := w.upload(ctx, rewrites, maxUploads*w.objectSize)
 	collected, collectErr := w.collect(ctx, garbage)
 	return offloaded || rewritten || collected, cmp.Or(offloadErr, rewriteErr, collectErr)

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/s3test"
 	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/tieredtest"
 )
 
 func TestReplicasKeepTheirOwnObjectsAndRepairThemFromEachOther(t *testing.T) {
@@ -76,4 +77,78 @@ func TestReplicasKeepTheirOwnObjectsAndRepairThemFromEachOther(t *testing.T) {
 		return nil
 	})
 	app.expectMessages("S", messages)
+}
+
+func TestReplicasWithoutACheckpointWaitOutAnOutage(t *testing.T) {
+	t.Parallel()
+	const messages = 200
+	fake, dir := s3test.NewFake(t), t.TempDir()
+	c := reserveCluster(t, 3)
+	local := func(s *testcluster.Server) string {
+		return fmt.Sprintf("driver: file, dir: %q", filepath.Join(dir, s.Name))
+	}
+	for _, s := range c.Servers {
+		s.Settings.Config += fmt.Sprintf("storage { main { %s } }\n", local(s))
+	}
+	app := connect(t, c.start().Servers[0], "app")
+	app.create("S", 3, "")
+	app.publish("S", 1, messages)
+	for _, s := range c.Servers {
+		connect(t, s, "sys").awaitStored(s, 1, messages)
+	}
+	for _, s := range c.Servers {
+		s.Stop()
+	}
+	for _, s := range c.Servers {
+		tieredtest.UploadUnindexed(t, filepath.Join(dir, s.Name), fake.URL)
+		s.Settings.Config = strings.Replace(s.Settings.Config, local(s), fmt.Sprintf(`driver: tiered, keep_local: 1MB
+			local { %s }, objects { driver: s3, timeout: "10m", %s }`, local(s), s3test.Settings(fake.URL)), 1)
+	}
+	fake.Fail(s3test.Throttle)
+	for _, s := range c.Servers {
+		s.Start()
+	}
+	c.AwaitMesh()
+	for _, s := range c.Servers {
+		s.Log.Await("attaching stream")
+	}
+	fake.Fail(nil)
+	c.awaitHealthy()
+	app = connect(t, c.Servers[0], "app")
+	app.settled("S")
+	app.publish("S", messages+1, messages+1)
+	app.expectMessages("S", messages+1)
+	for _, s := range c.Servers {
+		if s.Log.Count("catches up from another server") > 0 {
+			t.Errorf("%s has taken the outage for damage", s.Name)
+		}
+	}
+}
+
+func TestFiveReplicasMoveIntoAndOutOfATieredStoreWhileTheyScale(t *testing.T) {
+	t.Parallel()
+	fake, dir := s3test.NewFake(t), t.TempDir()
+	c := reserveCluster(t, 5)
+	for _, s := range c.Servers {
+		s.Settings.Config += fmt.Sprintf(`storage { default: default, cold { driver: tiered, keep_local: 2KB
+			object_size: 1KB, local { driver: file, dir: %q }, objects { driver: s3, timeout: "10m", %s } } }
+			`, filepath.Join(dir, s.Name), s3test.Settings(fake.URL))
+	}
+	awaitObjects := func(holds func(n int) bool) {
+		testcluster.Await(t, func() error {
+			if n := len(fake.Objects()); !holds(n) {
+				return fmt.Errorf("%d objects", n)
+			}
+			return nil
+		})
+	}
+	app := connect(t, c.start().Servers[0], "app")
+	app.create("S", 3, "")
+	app.publish("S", 1, 200)
+	app.must("STREAM.UPDATE.S", streamConfig("S", 3, inStore("cold")), nil)
+	last := app.publishDuring("S", 201, func() { app.moveTo("S", 5, inStore("cold")) })
+	awaitObjects(func(n int) bool { return n > 20 })
+	app.moveTo("S", 5, "")
+	app.expectMessages("S", last)
+	expectOnlyIn(t, "default", c.Servers...)
 }

@@ -208,3 +208,8 @@ func (a *account) transferLegacySessions() error {
 	}
 	return nil
 }
+
+// HoldsState reports whether a stream holds what clients need to connect and subscribe, and not their backlog.
+func HoldsState(stream string) bool {
+	return stream == sessionStream || stream == heldStream || stream == outStream || stream == retainedStream
+}

@@ -49,7 +49,7 @@ func (s *step) choose(q selection) ([]string, error) {
 			serverRecord: record, load: s.loads[name], holds: slices.Contains(q.prefer, name), online: s.online(name),
 		}
 		c.writable = record.CanWrite(q.spec.Store)
-		c.free = s.free(&c, q.spec.Memory)
+		c.free = s.free(&c, q.spec)
 		info := &record.ServerInfo
 		if matchesTags(info, tags, why) && s.hasStore(q.spec, info, why) && s.fits(&c, &q, why) {
 			candidates = append(candidates, c)
@@ -99,15 +99,15 @@ func matchesTags(server *ServerInfo, tags []string, why *PlacementError) bool {
 	return true
 }
 
-// free returns the bytes that a server neither uses nor has reserved.
-func (s *step) free(c *candidate, memory bool) int64 {
-	capacity := c.store(memory).Capacity
+// free returns the bytes that a server neither uses nor has reserved, of those that limit a stream.
+func (s *step) free(c *candidate, spec *Spec) int64 {
+	capacity := c.capacityFor(spec)
 	if capacity < 0 {
 		return math.MaxInt64
 	}
-	taken := c.reserved[storageIndex(memory)]
-	if p := s.peers[c.Name]; p != nil {
-		taken = max(taken, p.used[storageIndex(memory)])
+	taken := s.reservedOn(&c.ServerInfo, spec.Memory)
+	if p := s.peers[c.Name]; p != nil && (spec.Memory || !c.hasTieredStore()) { // usage includes uploaded messages
+		taken = max(taken, p.used[storageIndex(spec.Memory)])
 	}
 	return max(capacity-taken, 0)
 }

@@ -66,6 +66,7 @@ type state struct {
 	// Derived from streams, without tombstones.
 	accounts map[string]map[string]*Assignment // by account and name
 	loads    map[string]load
+	inStores map[serverStore]int64 // the reservations of file streams
 	// sorted caches the accounts that were listed since their last change.
 	sorted map[string]*nameindex.Index[*Assignment]
 }
@@ -77,6 +78,7 @@ func newState(knownLevel int) *state {
 		streams:    make(map[ID]*Assignment),
 		stores:     make(map[string]Ownership),
 		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
+		inStores: make(map[serverStore]int64),
 
 		sorted:      make(map[string]*nameindex.Index[*Assignment]),
 		deployments: make(map[string]*Deployment),
@@ -174,6 +176,7 @@ func (s *state) index(a *Assignment, sign int) {
 		l := s.loads[server]
 		l.streams += sign
 		l.reserved[storageIndex(a.Memory)] += int64(sign) * max(a.MaxBytes, 0)
+		s.reserveInStore(server, a, sign)
 		if a.Replicas > 1 {
 			l.groups += sign
 		}

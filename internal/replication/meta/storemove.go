@@ -20,6 +20,8 @@ type LocalStore struct {
 	MemoryOnly bool `json:"memory_only,omitempty"`
 	// Unwritable is set while the store refuses messages.
 	Unwritable bool `json:"unwritable,omitempty"`
+	// Tiered is set if the store moves old messages to an object store, so that the capacity does not bound them.
+	Tiered bool `json:"tiered,omitempty"`
 }
 
 // CanWrite reports whether a store of the server accepts messages. The empty name is the store for file streams.

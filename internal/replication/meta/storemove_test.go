@@ -112,3 +112,43 @@ func TestNamedStoresWaitForTheFormatLevel(t *testing.T) {
 		t.Error("the server would never be current")
 	}
 }
+
+func TestStreamMovesNeitherIntoNorOutOfASharedStore(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "").withStores(map[string][]string{"n1": {"lite"}})
+	l.change("n1", func(s *ServerInfo) { s.SharedStores = []string{"db"} })
+	l.must(func(s *step) error { return s.assignStores(s.now) })
+	opened := l.Owner("db")
+	opened.DataID = "x"
+	l.do(request{Op: opConfirmStore, Opened: opened})
+	for from, to := range map[string]string{"lite": "db", "db": "lite"} {
+		a := l.do(request{Op: opCreate, Spec: inStore(stream(from, 1), from)})
+		l.refuses(request{Op: opUpdate, ID: a.ID, Spec: inStore(stream(from, 1), to)}, ErrSharedStore)
+	}
+}
+
+func TestOnlyStreamsInTieredStoresReserveNoCapacity(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "")
+	l.change("n1", func(s *ServerInfo) {
+		s.Stores = map[string]LocalStore{
+			"main": {Incarnation: s.File.Incarnation, Tiered: true}, "plain": {Incarnation: 7},
+		}
+	})
+	sized := func(name, store string, maxBytes int64) Spec {
+		spec := inStore(stream(name, 1), store)
+		spec.MaxBytes = maxBytes
+		return spec
+	}
+	large := l.do(request{Op: opCreate, Spec: sized("A", "", 5000)})
+	l.do(request{Op: opCreate, Spec: sized("B", "main", 5000)})
+	l.do(request{Op: opCreate, Spec: sized("C", "plain", 800)})
+	for _, q := range []request{
+		{Op: opCreate, Spec: sized("D", "plain", 800)}, {Op: opUpdate, ID: large.ID, Spec: sized("A", "plain", 5000)},
+	} {
+		_, err := l.request("n1", q)
+		if why, ok := errors.AsType[*PlacementError](err); !ok || !why.NoStorage {
+			t.Errorf("%s got %v", q.Spec.Name, err)
+		}
+	}
+}

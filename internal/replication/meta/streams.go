@@ -140,13 +140,18 @@ func (s *step) survivors(members []string, leader string, count int) []string {
 
 // checkGrowth refuses a higher MaxBytes that a remaining member cannot reserve.
 func (s *step) checkGrowth(old *Assignment, spec *Spec, members []string) error {
-	growth := spec.MaxBytes - max(old.MaxBytes, 0)
 	for _, name := range members {
-		if record := s.member(name); growth > 0 && record != nil && slices.Contains(old.Members, name) {
-			capacity := record.store(spec.Memory).Capacity
-			if capacity >= 0 && growth > capacity-s.loads[name].reserved[storageIndex(spec.Memory)] {
-				return &PlacementError{NoStorage: true}
-			}
+		record := s.member(name)
+		if record == nil || !slices.Contains(old.Members, name) {
+			continue
+		}
+		growth := spec.MaxBytes
+		if old.Memory || !record.isTiered(old.Store) {
+			growth -= max(old.MaxBytes, 0)
+		}
+		capacity := record.capacityFor(spec)
+		if growth > 0 && capacity >= 0 && growth > capacity-s.reservedOn(&record.ServerInfo, spec.Memory) {
+			return &PlacementError{NoStorage: true}
 		}
 	}
 	return nil

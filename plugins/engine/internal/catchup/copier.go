@@ -125,10 +125,9 @@ func (c *Copier) keepCommonMessages(ctx context.Context) error {
 		return err
 	}
 	common := uint64(0)
-	if len(newest) == 1 && c.has(ctx, &newest[0]) {
-		common = newest[0].Seq
-	} else if len(newest) == 1 {
-		if err := c.CheckReplaceable(ctx, storage.Range{First: 1, Last: local.Last}); err != nil {
+	if len(newest) == 1 {
+		common, err = c.commonUpTo(ctx, &newest[0], local.Last)
+		if err != nil {
 			return err
 		}
 	}
@@ -152,14 +151,22 @@ func (c *Copier) removeHeadOps(first uint64) (ops []storage.Op) {
 	return append(ops, storeio.TruncateBefore(c.log(), first))
 }
 
-// has reports whether the local store has an equal message.
-func (c *Copier) has(ctx context.Context, want *storage.Record) bool {
+// commonUpTo returns the sequence of a message of the source if the local store has an equal one. Otherwise it returns
+// 0, once the source is known to have good copies of the local messages up to last.
+func (c *Copier) commonUpTo(ctx context.Context, want *storage.Record, last uint64) (uint64, error) {
 	var f storage.Frame
 	q := storage.Query{Log: c.log(), From: want.Seq, To: want.Seq, Fields: storage.AllFields}
-	if c.Repairing.Read(ctx, &q, &f) != nil || len(f.Records) == 0 {
-		return false
+	err := c.Repairing.Read(ctx, &q, &f)
+	switch {
+	case errors.Is(err, storage.ErrRemote): // an outage is no reason to discard the messages
+		return 0, err
+	case err == nil && len(f.Records) > 0 && equalRecords(&f.Records[0], want):
+		return want.Seq, nil
 	}
-	got := &f.Records[0]
+	return 0, c.CheckReplaceable(ctx, storage.Range{First: 1, Last: last})
+}
+
+func equalRecords(got, want *storage.Record) bool {
 	return got.Time == want.Time && bytes.Equal(got.Subject, want.Subject) && bytes.Equal(got.Header, want.Header) &&
 		bytes.Equal(got.Payload, want.Payload)
 }

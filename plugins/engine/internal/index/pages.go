@@ -30,6 +30,9 @@ type paging struct {
 // removals do nothing, so the caller must discard their results, and replace the index.
 func (x *Index) Err() error { return x.rows.err }
 
+// Fail makes Err return a cause, for an index whose messages could not be read.
+func (x *Index) Fail(cause error) { x.rows.err = cause }
+
 // PagedTo returns the sequence up to which the messages are in pages.
 func (x *Index) PagedTo() uint64 { return x.rows.pagedTo }
 

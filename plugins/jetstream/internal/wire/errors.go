@@ -47,7 +47,7 @@ func Redact(err error) error {
 	case errors.Is(err, engine.ErrSealed):
 		return api.ErrStreamSealed
 	case errors.Is(err, engine.ErrStopped), errors.Is(err, storage.ErrStopped):
-		for _, cause := range []error{storage.ErrFull, storage.ErrFenced, storage.ErrTooLarge} {
+		for _, cause := range []error{storage.ErrFull, storage.ErrFenced, storage.ErrTooLarge, storage.ErrRemote} {
 			if errors.Is(err, cause) {
 				return fmt.Errorf("%w: %w", engine.ErrStopped, cause)
 			}

@@ -1,0 +1,2 @@
+// Package tieredtest prepares tiered stores for tests of a server.
+package tieredtest
