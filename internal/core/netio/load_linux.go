@@ -23,7 +23,7 @@ const (
 	// A connection that is alone in soleBatches consecutive poll batches, less than soleGap apart, is cheaper to
 	// serve with its own goroutine. It rejoins after solePeriod, in case others have become active.
 	soleBatches = 64
-	soleGap     = 300 * time.Microsecond
+	soleGap     = 2 * time.Millisecond
 	solePeriod  = 200 * time.Millisecond
 	// busyBatches is the number of busy poll batches after which a connection leaves the runtime's poller.
 	busyBatches = 64
