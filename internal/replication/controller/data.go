@@ -43,6 +43,26 @@ func (c *Copy) storedState(ctx context.Context) (LocalState, error) {
 	return LocalState{Data: Stored, Lineage: lineage}, closing
 }
 
+// foundingStore returns the store for a founder's new replica. If the stream's store has changed since its creation,
+// that is the former one: the founders are known by its incarnation, and the group may need this one's vote.
+func (c *Copy) foundingStore(a *meta.Assignment, wanted string) string {
+	server := c.controller.server
+	former := *a
+	former.Store = a.StoreOn(server)
+	if former.Store == a.Store {
+		return wanted
+	}
+	settings, err := c.service.Settings(&former, true)
+	if err != nil {
+		return wanted
+	}
+	self := consensus.Member{Server: server, Incarnation: c.controller.options.Incarnation(settings.Store)}
+	if a.BootstrapFor(self) == nil {
+		return wanted
+	}
+	return settings.Store
+}
+
 // openReplica opens the stored replica, creates one, or converts the plain stream. The next action starts it.
 func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignment, have LocalState) error {
 	settings, err := c.service.Settings(a, true)
@@ -57,6 +77,10 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 		settings.Store = c.Stream().Settings().Store
 	case Bare, Stored:
 		settings.Store = c.replicaStore
+	case NoData:
+		if action == Found {
+			settings.Store = c.foundingStore(a, settings.Store)
+		}
 	}
 	options := c.replicaOptions(a, settings)
 	if options.Incarnation == 0 {

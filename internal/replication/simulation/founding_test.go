@@ -1,0 +1,56 @@
+package simulation
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"github.com/trellismq/trellis/internal/replication/invariant"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/simkit"
+)
+
+func TestStreamWhoseStoreChangesBeforeItsFoundersStartGetsALeader(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"a", "b", "c", "d", "e"}
+		s := &simulation{cluster: newCluster(t, 1, names, invariant.Mistakes{}), random: simkit.Random(1, 0)}
+		defer s.close()
+		defer func() {
+			if cause := recover(); cause != nil || len(s.Violations()) > 0 {
+				t.Errorf("%v: %q\n%s", cause, s.Violations(), s.Journal)
+			}
+		}()
+		s.start(names...)
+		s.settle()
+		s.moveBeforeFounding()
+		s.heal()
+		s.settle()
+	})
+}
+
+// moveBeforeFounding creates streams and changes their store, while two servers hear nothing.
+func (s *simulation) moveBeforeFounding() {
+	leader := s.server("a").meta.Status().Leader
+	absent := s.except(leader, "e")[:2]
+	for _, name := range absent {
+		s.network.Isolate(name)
+	}
+	for _, stream := range []string{"V", "W", "X", "Y", "Z"} { // so that some have both as founders
+		err := s.ask(leader, func(m *meta.Cluster, ctx context.Context) error {
+			spec := specOf(stream, 4)
+			a, err := m.Create(ctx, spec, "")
+			if err != nil {
+				return err
+			}
+			spec.Store = otherStore
+			_, err = m.Update(ctx, a.ID, spec, "")
+			return err
+		})
+		if err != nil {
+			s.abort("%v", err)
+		}
+	}
+	s.crash(faulty.LoseNothing(), absent...)
+}
