@@ -19,6 +19,9 @@ func (s *Stream) reload(ctx context.Context) error {
 	if err == nil {
 		err = l.load(ctx, true)
 	}
+	if errors.Is(err, checkpoint.ErrMismatch) && ctx.Err() != nil {
+		return ctx.Err() // an interrupted read says nothing about the checkpoint
+	}
 	if errors.Is(err, checkpoint.ErrMismatch) {
 		s.logger().Warn("Checkpoint is unusable, reading all messages", "reason", err)
 		err = l.load(ctx, false)
