@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -72,4 +73,40 @@ func TestReplicasServeOldMessagesWithinTheIndexBudget(t *testing.T) {
 	app.awaitInfo("S", "the purged state", func(info *api.StreamInfo) bool {
 		return info.State.Messages == left && info.State.FirstSeq == 101
 	})
+}
+
+func TestIndexPagesFollowReplicasThatCatchUpAndMove(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := reserveCluster(t, 3, `http: "127.0.0.1:-1"`)
+	for _, s := range c.Servers {
+		s.Settings.Config = strings.Replace(s.Settings.Config, "jetstream {", "jetstream { index_cache: 1KB,", 1) +
+			fmt.Sprintf("\nstorage { default: default, other { driver: file, dir: %q } }", filepath.Join(dir, s.Name))
+	}
+	first := c.start().named("n1")
+	app := connect(t, first, "app")
+	app.create("S", 1, on("n1"))
+	model := newLongStream()
+	model.add(app, pagedMessages())
+	first.Stop()
+	first.Start()
+	c.AwaitMesh()
+	c.awaitHealthy()
+	app = connect(t, first, "app")
+	model.thin(app, 0)
+	for round, change := range []func(){
+		func() { app.update("S", 3, "") },
+		func() { app.moveTo("S", 3, inStore("other")) },
+	} {
+		change()
+		model.thin(app, uint64(round+1))
+		app.stepDown("S")
+		model.verify(app)
+	}
+	for _, s := range c.Servers {
+		connect(t, s, "sys").awaitStored(s, 1, uint64(len(model.sequences(""))))
+		if cache := indexCacheOf(t, s); cache.Pages > 1 || cache.Evictions == 0 {
+			t.Errorf("the cache of %s is %+v", s.Name, cache)
+		}
+	}
 }
