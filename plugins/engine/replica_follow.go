@@ -63,7 +63,7 @@ func (f *follower) apply(ops []storage.Op) error {
 		}
 	}
 	for i := range ops {
-		if op := &ops[i]; op.Kind != storage.Put && op.Kind != storage.Delete {
+		if op := &ops[truncationFirst(ops, i)]; op.Kind != storage.Put && op.Kind != storage.Delete {
 			if err := f.applyToLog(op); err != nil {
 				return err
 			}
@@ -83,6 +83,22 @@ func (f *follower) apply(ops []storage.Op) error {
 		return f.checker.followLocked(f.check)
 	}
 	return nil
+}
+
+// truncationFirst returns which operation to apply in the ith place. A removal swaps places with the truncation that
+// follows it: the leader has removed the oldest messages first, which is the cheapest order for the index.
+func truncationFirst(ops []storage.Op, i int) int {
+	swaps := func(i int) bool {
+		return i >= 0 && i+1 < len(ops) && ops[i].Kind == storage.Remove &&
+			ops[i+1].Kind == storage.TruncateBefore && ops[i].Log == ops[i+1].Log
+	}
+	switch {
+	case swaps(i):
+		return i + 1
+	case swaps(i - 1):
+		return i - 1
+	}
+	return i
 }
 
 // beginMetadataSnapshot handles the truncation of the metadata log before a record. If this batch has that record, it

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -356,7 +357,9 @@ func (c *client) restore(saved *api.RestoreRequest, archive []byte) {
 	check(c.t, err)
 	var accepted api.RestoreResponse
 	c.must("STREAM.RESTORE."+saved.Config.Name, string(body), &accepted)
-	c.request(accepted.DeliverSubject, string(archive))
+	for chunk := range slices.Chunk(archive, 512<<10) {
+		c.request(accepted.DeliverSubject, string(chunk))
+	}
 	var result api.StreamResponse
 	check(c.t, json.Unmarshal([]byte(c.request(accepted.DeliverSubject, "")), &result))
 	if result.Error != nil {

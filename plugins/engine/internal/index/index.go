@@ -13,6 +13,7 @@ type Index struct {
 	subjectsAdded uint64 // counts the subjects ever added
 	rows          rows
 	loader        *extentLoader // its buffers are reused during a restore
+	bypasses      map[SubjectID]bypass
 
 	filters  map[string]*Filter      // all that are in use, by their patterns
 	resolved subject.Tree[[]*Filter] // the resolved ones, under each of their patterns
@@ -109,6 +110,7 @@ func (x *Index) Remove(seq uint64) (Message, bool) {
 	if e.count > 1 {
 		x.unlink(m, e, previous)
 	}
+	x.noteRemoval(m, previous)
 	x.rows.remove(c)
 	x.setCount(m.Subject, e, e.count-1)
 	return m, true

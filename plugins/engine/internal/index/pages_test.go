@@ -194,6 +194,32 @@ func TestLoadsDoNotGrowWithTheIndex(t *testing.T) {
 	}
 }
 
+func TestRemovingASeriesBehindAnOlderMessageLoadsEachPageOnce(t *testing.T) {
+	t.Parallel()
+	x, stored := pagedOrders(50_000)
+	x.rows.cache.SetLimit(1)
+	f := x.NewFilter("orders.1.2")
+	first, _ := x.Get(x.Next(1, f))
+	var seqs []uint64
+	for m := range x.Messages(first.Seq+1, f) {
+		seqs = append(seqs, m.Seq)
+	}
+	reads := func() (n int) {
+		for _, s := range stored {
+			n += s.reads
+		}
+		return n
+	}
+	before := reads()
+	for _, seq := range seqs {
+		x.Remove(seq)
+	}
+	n := reads() - before
+	if len(seqs) < 100 || n > 55 || x.CountOf(first.Subject) != 1 || x.FirstOf(first.Subject) != first.Seq {
+		t.Errorf("%d removals loaded %d pages, and left %d messages", len(seqs), n, x.CountOf(first.Subject))
+	}
+}
+
 func TestProbeLoadsNothing(t *testing.T) {
 	t.Parallel()
 	x, stored := pagedOrders(50_000)

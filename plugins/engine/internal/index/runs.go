@@ -184,7 +184,16 @@ func (x *Index) predecessor(c cursor) uint64 {
 	if back == 0 || back != unknownBack && seq-back < x.subjects.firstBound(id) {
 		return 0
 	}
-	if back < unknownBack && (seq-back > x.rows.pagedTo || x.rows.pagesContain(seq-back)) {
+	if back < unknownBack && seq-back > x.rows.pagedTo {
+		return seq - back
+	}
+	if b, ok := x.bypasses[id]; ok && back < unknownBack && seq-back == b.removed {
+		if b.previous < x.subjects.firstBound(id) {
+			return 0
+		}
+		return b.previous
+	}
+	if back < unknownBack && x.rows.pagesContain(seq-back) {
 		return seq - back
 	}
 	previous := x.searchBack(id, seq, back)
@@ -192,6 +201,24 @@ func (x *Index) predecessor(c cursor) uint64 {
 		c.linkTo(previous)
 	}
 	return previous
+}
+
+// bypass is the link of the message that a subject has lost last, if that was in a page. The page's own copy is lost
+// with its eviction, and removing a series of messages would then walk back over all of them for each.
+type bypass struct{ removed, previous uint64 }
+
+const maxBypasses = 1 << 10
+
+// noteRemoval replaces the bypass of a message's subject. So only RemoveBefore can take the message that one leads to.
+func (x *Index) noteRemoval(m Message, previous uint64) {
+	delete(x.bypasses, m.Subject)
+	if m.Seq > x.rows.pagedTo || previous == 0 {
+		return
+	}
+	if x.bypasses == nil || len(x.bypasses) == maxBypasses {
+		x.bypasses = make(map[SubjectID]bypass)
+	}
+	x.bypasses[m.Subject] = bypass{m.Seq, previous}
 }
 
 // searchBack returns the subject's highest sequence below seq, given a link that is inexact or may be stale.
