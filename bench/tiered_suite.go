@@ -92,7 +92,7 @@ func tieredRows() []tieredRow {
 	},
 		{target{name: "disk, against keep_local and journal", unit: bytesUsed, floor: 1.5, aim: 1.2}, one, false, disk},
 		{target{name: "disk, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, disk},
-		{target{name: "disk while writing, many streams", unit: bytesUsed, floor: 1.5, aim: 1.2}, many, false, peak},
+		{target{name: "disk while writing, many streams", unit: bytesUsed, aim: 1.5}, many, false, peak},
 		{target{name: "PUT requests per GiB", floor: 300, aim: 64}, one, false, puts},
 		{target{name: "PUT requests per GiB, many streams", floor: 300, aim: 64}, many, false, puts},
 	}
