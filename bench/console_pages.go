@@ -53,11 +53,11 @@ func commonPages(stream string) []consolePage {
 func streamPages() []consolePage {
 	return slices.Concat(commonPages("KV_S000000"), []consolePage{
 		{name: "last page of an account", path: lastPageOf("streams")},
-		{name: "search in an account, one match", path: fixedPath("streams?search=s000042")},
+		{name: "search in an account, one match", path: fixedPath("streams?search=s000000")},
 		{name: "search in an account, all match", path: fixedPath("streams?search=s0")},
 		{name: "object buckets", path: fixedPath("streams?kind=objects")},
 		{name: "last page of all accounts", path: lastPageOf("cluster/streams"), system: true},
-		{name: "search in all accounts, one match", path: fixedPath("cluster/streams?search=s000042"), system: true},
+		{name: "search in all accounts, one match", path: fixedPath("cluster/streams?search=s000000"), system: true},
 		{name: "search in all accounts, all match", path: fixedPath("cluster/streams?search=s0"), system: true},
 	})
 }
