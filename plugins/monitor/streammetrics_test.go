@@ -43,7 +43,7 @@ func TestListingsShareOneSnapshotForAMultipleOfItsCost(t *testing.T) {
 			return []StreamStats{{Name: "S"}}
 		}})}
 		for range 600 { // a minute of requests
-			if s := c.get(envelope{}); len(s.streams) != 1 {
+			if s := c.get(envelope{}); len(s.streams.rows) != 1 {
 				t.Fatalf("got %+v", s)
 			}
 			time.Sleep(100 * time.Millisecond)
