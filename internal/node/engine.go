@@ -30,7 +30,7 @@ func engineComponent(n *Node) Component {
 			began := time.Now()
 			n.engine, closeEngine, err = open(pagecache.With(ctx, n.stores.IndexCache()), engine.Options{
 				Stores: NewStoreSet(n.stores), Clock: n.clock, Log: host.NewLog(n.log),
-				StaysLocal: func(name engine.Name) bool { return state.HoldsState(name.Stream) },
+				Tiering: localState{},
 			})
 			if err != nil {
 				return fmt.Errorf("cannot open the stream engine: %w", err)
@@ -57,3 +57,8 @@ func openEngine(ctx context.Context, o engine.Options) (*engine.Engine, func(con
 	}
 	return e, e.Close, nil
 }
+
+// localState keeps the streams with MQTT's state out of object stores.
+type localState struct{}
+
+func (localState) StaysLocal(name engine.Name) bool { return state.HoldsState(name.Stream) }

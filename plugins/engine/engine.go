@@ -30,8 +30,8 @@ type Options struct {
 	// NoExpiry keeps messages past their age limit and TTL. It is for tools that must find what they have stored. The
 	// messages expire when the stores are next opened without it.
 	NoExpiry bool
-	// StaysLocal reports whether a stream holds state that no store may move to an object store. It may be nil.
-	StaysLocal func(Name) bool
+	// Tiering may be nil, which lets a store move the messages of any stream.
+	Tiering TieringPolicy
 
 	// For tests:
 	indexCache         *pagecache.Cache // replaces the one that the context of Open carries
@@ -55,7 +55,7 @@ type Engine struct {
 	treatAllPersistent bool
 	replicasAsStreams  bool
 	noExpiry           bool
-	staysLocal         func(Name) bool
+	tiering            TieringPolicy
 
 	tailBudget, valueBudget cache.Budget
 	indexCache              *pagecache.Cache
@@ -88,7 +88,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		treatAllPersistent: o.treatAllPersistent,
 		replicasAsStreams:  o.ReplicasAsStreams,
 		noExpiry:           o.NoExpiry,
-		staysLocal:         o.StaysLocal,
+		tiering:            o.Tiering,
 		streams:            make(map[layout.StreamID]*Stream),
 		replicas:           make(map[layout.StreamID]*Replica),
 		storedReplicas:     make(map[layout.StreamID]StoredReplica),

@@ -11,6 +11,12 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// TieringPolicy selects the streams whose messages a store may move to an object store.
+type TieringPolicy interface {
+	// StaysLocal reports whether a stream holds state that must stay on the local disk.
+	StaysLocal(Name) bool
+}
+
 // A start reads the messages that the checkpoint log does not cover. So that it needs no object store, a stream lets
 // its store upload only covered messages.
 
@@ -20,7 +26,7 @@ func (s *Stream) setUploadGateLocked() {
 	if objects == nil {
 		return
 	}
-	if staysLocal := s.engine.staysLocal; staysLocal != nil && staysLocal(s.name) {
+	if policy := s.engine.tiering; policy != nil && policy.StaysLocal(s.name) {
 		objects.KeepLocal(log)
 	} else {
 		objects.SetUploadGate(log, s.coverForUpload)
