@@ -112,7 +112,7 @@ func (s *stores) watchMarkers(batch *storage.Batch) {
 		}
 		s.mu.Unlock()
 		early := begins && local != nil && local.Leads() && len(local.Assignment().Unmoved()) > 1
-		s.server.cluster.moves.add(moveEvent{id, s.server.name, early})
+		s.server.cluster.moves.add(moveEvent{id, s.server.name, begins, early})
 	}
 }
 
@@ -120,6 +120,7 @@ func (s *stores) watchMarkers(batch *storage.Batch) {
 type moveEvent struct {
 	stream meta.ID
 	server string
+	begins bool
 	early  bool // a leader has begun before its followers were done
 }
 
@@ -194,7 +195,9 @@ func (s *simulation) moveInOrder() {
 		if e.early {
 			s.Violate("the leader %s has moved before its followers", e.server)
 		}
-		order = append(order, e.server)
+		if e.begins || slices.Contains(order, e.server) { // a leaving server deletes the marker with its copy
+			order = append(order, e.server)
+		}
 	}
 	order = slices.Compact(order)
 	if len(slices.Compact(slices.Sorted(slices.Values(order)))) < len(order) {
