@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -43,12 +44,13 @@ func (c *Copy) storedState(ctx context.Context) (LocalState, error) {
 	return LocalState{Data: Stored, Lineage: lineage}, closing
 }
 
-// foundingStore returns the store for a founder's new replica. If the stream's store has changed since its creation,
-// that is the former one: the founders are known by its incarnation, and the group may need this one's vote.
-func (c *Copy) foundingStore(a *meta.Assignment, wanted string) string {
-	server := c.controller.server
+// newReplicaStore returns the store for a new replica. During a move, a group that has never had a leader may need one
+// in the former store: from a founder, which is known by that store's incarnation, or from a leaving server that lacks
+// the wanted store.
+func (c *Copy) newReplicaStore(action Action, a *meta.Assignment, wanted string) string {
+	owner := c.controller
 	former := *a
-	former.Store = a.StoreOn(server)
+	former.Store = a.StoreOn(owner.server)
 	if former.Store == a.Store {
 		return wanted
 	}
@@ -56,11 +58,13 @@ func (c *Copy) foundingStore(a *meta.Assignment, wanted string) string {
 	if err != nil {
 		return wanted
 	}
-	self := consensus.Member{Server: server, Incarnation: c.controller.options.Incarnation(settings.Store)}
-	if a.BootstrapFor(self) == nil {
-		return wanted
+	self := consensus.Member{Server: owner.server, Incarnation: owner.options.Incarnation(settings.Store)}
+	founds := action == Found && a.BootstrapFor(self) != nil
+	leaves := slices.Contains(a.Leaving, owner.server) && owner.options.Incarnation(wanted) == 0
+	if founds || leaves {
+		return settings.Store
 	}
-	return settings.Store
+	return wanted
 }
 
 // openReplica opens the stored replica, creates one, or converts the plain stream. The next action starts it.
@@ -78,9 +82,7 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	case Bare, Stored:
 		settings.Store = c.replicaStore
 	case NoData:
-		if action == Found {
-			settings.Store = c.foundingStore(a, settings.Store)
-		}
+		settings.Store = c.newReplicaStore(action, a, settings.Store)
 	}
 	options := c.replicaOptions(a, settings)
 	if options.Incarnation == 0 {

@@ -54,3 +54,13 @@ func (s *simulation) moveBeforeFounding() {
 	}
 	s.crash(faulty.LoseNothing(), absent...)
 }
+
+// With this seed, a stream is created right after a rescue. Its store changes before two of its founders have heard of
+// it, and one of them lacks the new store.
+func TestLeavingServerWithoutTheNewStoreHelpsToStartAGroup(t *testing.T) {
+	t.Parallel()
+	journal := simulate(t, 900697, allEpisodes, invariant.Mistakes{})
+	if violations := journal.Violations(); len(violations) > 0 {
+		t.Errorf("%q\n%s", violations, journal)
+	}
+}
