@@ -140,6 +140,7 @@ func TestServerLimitsInConnack(t *testing.T) {
 	c := Dial(t, b.addr, 5)
 	p := c.Connect(Connect{Props: Properties{SessionExpiryInterval: new(uint32(3600))}}).Props
 	equal(t, "limits", []int{int(*p.ServerKeepAlive), int(*p.SessionExpiryInterval), int(*p.MaximumQOS)}, []int{10, 60, 1})
+	c.Ping() // the server has then finished with the CONNECT, so the silence starts before the clock moves
 	b.clock.Elapse(16 * time.Second)
 	c.ExpectDisconnect(0x8d)
 }

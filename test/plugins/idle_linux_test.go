@@ -45,7 +45,10 @@ func TestIdlePlugins(t *testing.T) {
 		}
 		row = append(row, fmt.Sprintf(`{ name: stamp-%d, %s, config: { version: 1 }, on: publish, subjects: "a.>" }`, i, place))
 	}
-	s := server.Start(t, server.Options{Config: "transforms: [ " + strings.Join(row, ", ") + " ]"})
+	s := server.Start(t, server.Options{
+		Config:  "transforms: [ " + strings.Join(row, ", ") + " ]",
+		Timeout: 3 * time.Minute, // with the race detector, loading the modules takes many seconds of CPU
+	})
 	all := append(children(t, s), s.PID())
 	if len(all) != 6 {
 		t.Fatalf("there are %d processes", len(all))

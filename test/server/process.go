@@ -33,6 +33,9 @@ type Options struct {
 	Env     []string // further NAME=value pairs
 	Dir     string   // working directory; default: a fresh one that the test removes
 
+	// Timeout replaces the usual limit on the wait for a log line, for a server that computes for long.
+	Timeout time.Duration
+
 	// InProcess, if set, runs in place of a child process; see package test/virtual. Program and Env are ignored, and
 	// Dir is not the working directory.
 	InProcess RunFunc
@@ -51,6 +54,8 @@ type Server struct {
 	stdout bytes.Buffer
 	exited chan struct{} // closed after the process ended and its output was read
 
+	timeout time.Duration // see Options.Timeout
+
 	exitCode int // valid once exited is closed
 }
 
@@ -61,6 +66,7 @@ const listening = "Listening for client connections on "
 func Start(tb testing.TB, o Options) *Server {
 	tb.Helper()
 	s := Launch(tb, o)
+	s.timeout = o.Timeout
 	s.addr = strings.TrimPrefix(s.WaitFor(listening).Text, listening)
 	s.WaitFor("Server is ready")
 	return s
@@ -179,7 +185,8 @@ func (s *Server) WaitForAt(level, text string) Line {
 // await returns the first line behind the first seen ones that is meant, waiting for it if need be.
 func (s *Server) await(seen int, what string, meant func(Line) bool) Line {
 	s.tb.Helper()
-	deadline := time.After(Patience)
+	limit := max(s.timeout, Patience)
+	deadline := time.After(limit)
 	for {
 		lines, closed, grown := s.stderr.from(seen)
 		if i := slices.IndexFunc(lines, meant); i >= 0 {
@@ -192,7 +199,7 @@ func (s *Server) await(seen int, what string, meant func(Line) bool) Line {
 		select {
 		case <-grown:
 		case <-deadline:
-			s.tb.Fatalf("%s was not logged within %s; the log:\n%s", what, Patience, s.stderr)
+			s.tb.Fatalf("%s was not logged within %s; the log:\n%s", what, limit, s.stderr)
 		}
 	}
 }
