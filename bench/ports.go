@@ -45,3 +45,19 @@ func freeAddresses(n int) (free []netip.AddrPort, err error) {
 	}
 	return free, nil
 }
+
+// listenFree listens on a port that no server has been given recently.
+func listenFree() (net.Listener, error) {
+	recentPorts.Lock()
+	defer recentPorts.Unlock()
+	for {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(recentPorts.ports[:], l.Addr().(*net.TCPAddr).AddrPort().Port()) {
+			return l, nil
+		}
+		defer l.Close()
+	}
+}

@@ -11,14 +11,11 @@ import (
 // startProxy forwards TCP connections to the target until ctx ends, and delays the bytes of each direction. It returns
 // the address on which it listens.
 func startProxy(ctx context.Context, target netip.AddrPort, delay time.Duration) (netip.AddrPort, error) {
-	addr, err := freeAddress()
+	listener, err := listenFree()
 	if err != nil {
-		return addr, err
+		return netip.AddrPort{}, err
 	}
-	listener, err := net.Listen("tcp", addr.String())
-	if err != nil {
-		return addr, err
-	}
+	addr := listener.Addr().(*net.TCPAddr).AddrPort()
 	context.AfterFunc(ctx, func() { listener.Close() })
 	go func() {
 		for {
