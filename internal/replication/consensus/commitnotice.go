@@ -6,8 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// How soon a follower hears of a commit depends on whether it serves reads, because only those wait for it. One that
-// does is told at once. The others apply several entries together, which saves them writes and wake-ups.
+// The leader sends a new commit index at once to followers that serve reads, because their reads wait for it. Other
+// followers receive it less often and apply several entries together, which saves writes and wake-ups.
 
 const (
 	// commitInterval is how often the entries for a follower without reads carry a new commit index.
