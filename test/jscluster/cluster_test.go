@@ -24,9 +24,9 @@ import (
 	"github.com/trellismq/trellis/test/testsize"
 )
 
-// maxClusters limits the tests that run at a time. On a busy machine, many clusters that start together miss the
-// timeouts of their handshakes.
-const maxClusters = 8
+// maxClusters limits the tests that run at a time. Their servers share this process's scheduler, and with too many of
+// them a handshake or an election outlasts its timeout. The race detector multiplies the work of each.
+var maxClusters = testsize.ForRace(8, 3)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -342,18 +342,20 @@ func (c *client) awaitSubscriptionsOf(s *testcluster.Server) {
 	})
 }
 
-// tryPublish stores a message whose body is its ID. It repeats the attempt until it is acknowledged.
-func (c *client) tryPublish(subject, id string) (ack *jetstream.PubAck, err error) {
-	for start := time.Now(); time.Since(start) < testcluster.Patience && c.ctx.Err() == nil; {
+// tryPublish stores a message whose body is its ID. It repeats the attempt until a leader stores or refuses it.
+func (c *client) tryPublish(subject, id string) (*jetstream.PubAck, error) {
+	deadline := time.Now().Add(testcluster.Patience)
+	for {
 		ctx, cancel := context.WithTimeout(c.ctx, time.Second)
-		ack, err = c.Publish(ctx, subject, []byte(id), jetstream.WithMsgID(id),
+		ack, err := c.Publish(ctx, subject, []byte(id), jetstream.WithMsgID(id),
 			jetstream.WithRetryWait(10*time.Millisecond))
 		cancel()
-		if refusal := new(jetstream.APIError); err == nil || errors.As(err, &refusal) {
-			break
+		refusal := new(jetstream.APIError)
+		refused := errors.As(err, &refusal) && !isLeaderless(err)
+		if err == nil || refused || c.ctx.Err() != nil || time.Now().After(deadline) {
+			return ack, err
 		}
 	}
-	return ack, err
 }
 
 // publish stores the messages numbered from first to last, and expects them at those sequences.

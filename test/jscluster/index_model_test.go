@@ -133,7 +133,8 @@ func (m *longStream) verifyConsumer(c *client, subject string, seqs []uint64) {
 	}
 	seqs = seqs[:min(len(seqs), 1000)]
 	testcluster.Await(c.t, func() error { // a pull may precede the consumer's subscription on another server
-		batch, err := consumer.FetchNoWait(len(seqs))
+		// FetchNoWait would give up after a second, and lose the messages that were still being read.
+		batch, err := consumer.Fetch(len(seqs), jetstream.FetchMaxWait(testcluster.Patience))
 		if err != nil {
 			return err
 		}
