@@ -7,6 +7,7 @@
 //
 //	checklist [-root DIR] [-results FILE,...]     FILE holds the output of go test -json
 //	checklist -failures FILE,...                  prints the output of the failed tests
+//	checklist -causes FILE,...                    prints only their messages, one line each
 //	checklist -slowest FILE,...                   prints the ten slowest packages
 //
 // It is called by .ci/run.

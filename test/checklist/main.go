@@ -21,6 +21,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	root := flags.String("root", ".", "top folder of the repository")
 	results := flags.String("results", "", "comma-separated files with the output of go test -json")
 	failures := flags.String("failures", "", "print what the failed tests in these files wrote, and nothing else")
+	causes := flags.String("causes", "", "print the messages of the failed tests in these files, and nothing else")
 	slowest := flags.String("slowest", "", "print the slowest packages in these files, and nothing else")
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -28,12 +29,11 @@ func run(args []string, stdout, stderr io.Writer) int {
 	if *failures != "" {
 		return showFailures(*failures, stdout, stderr)
 	}
+	if *causes != "" {
+		return showSummary(printCauses, *causes, stdout, stderr)
+	}
 	if *slowest != "" {
-		if err := printSlowest(strings.Split(*slowest, ","), stdout); err != nil {
-			fmt.Fprintln(stderr, "checklist:", err)
-			return 2
-		}
-		return 0
+		return showSummary(printSlowest, *slowest, stdout, stderr)
 	}
 	r, err := check(*root, *results)
 	if err != nil {
@@ -67,6 +67,14 @@ func check(root, results string) (report, error) {
 		}
 	}
 	return compare(entries, names, outcomes), nil
+}
+
+func showSummary(summarize func([]string, io.Writer) error, paths string, stdout, stderr io.Writer) int {
+	if err := summarize(strings.Split(paths, ","), stdout); err != nil {
+		fmt.Fprintln(stderr, "checklist:", err)
+		return 2
+	}
+	return 0
 }
 
 func showFailures(paths string, stdout, stderr io.Writer) int {

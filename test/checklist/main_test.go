@@ -21,6 +21,7 @@ func TestReports(t *testing.T) {
 		{"names", []string{"-root", "testdata/repo"}, 1},
 		{"results", []string{"-root", "testdata/repo", "-results", "testdata/first.json,testdata/second.json"}, 1},
 		{"failures", []string{"-failures", "testdata/first.json,testdata/second.json"}, 1},
+		{"causes", []string{"-causes", "testdata/first.json,testdata/logged.json"}, 0},
 		{"slowest", []string{"-slowest", "testdata/timed.json"}, 0},
 		{"no-failures", []string{"-failures", "testdata/second.json"}, 0},
 	} {
@@ -52,6 +53,7 @@ func TestBadInput(t *testing.T) {
 		{"-root", "testdata/nowhere"},
 		{"-root", "testdata/repo", "-results", "testdata/nowhere.json"},
 		{"-failures", "testdata/nowhere.json"},
+		{"-causes", "testdata/nowhere.json"},
 		{"-slowest", "testdata/nowhere.json"},
 		{"-nosuchflag"},
 	} {
