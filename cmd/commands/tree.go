@@ -63,6 +63,7 @@ func settle(cmd *cli.Command) {
 		cmd.Action = chosen
 	} else {
 		cmd.HideHelpCommand = true
+		cmd.CommandNotFound = showOwnHelp
 	}
 	if cmd.Action != nil {
 		cmd.Action = blaming(cmd.Action)
@@ -70,6 +71,11 @@ func settle(cmd *cli.Command) {
 	for _, sub := range cmd.Commands {
 		settle(sub)
 	}
+}
+
+// showOwnHelp answers "COMMAND ARGUMENT --help", in which the library takes the argument for a subcommand.
+func showOwnHelp(ctx context.Context, cmd *cli.Command, _ string) {
+	_ = cli.ShowCommandHelp(ctx, cmd.Lineage()[1], cmd.Name) // fails only for a name that the parent lacks
 }
 
 // printUsage prints how the program is used: the daemon's flags, as the daemon does,

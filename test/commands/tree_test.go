@@ -16,6 +16,13 @@ var every = []string{
 	"top", "health", "account-server", "version", "completion",
 }
 
+func TestHelpFlagFollowsAnArgument(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"pub", "plugin tap", "store inspect"} {
+		run(t, append(strings.Fields(name), "orders", "--help")...).expect(t, succeeds, "trellis "+name, "USAGE:")
+	}
+}
+
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	all := run(t, "help").expect(t, succeeds, "Server Options:", "\nCommands:\n")
