@@ -126,7 +126,8 @@ func reserveSystem(c *testcluster.Cluster, s *system) (hosts []*onceServer) {
 }
 
 // exchange subscribes every client to a new subject, and waits until it hears from every client that can reach it.
-// Earlier interest and messages have then crossed every connection.
+// Earlier interest and messages have then crossed every connection. Each client is a queue group of its own, because a
+// plain subscriber can get a message that another one's interest has drawn across a gateway.
 func (w *onceWorld) exchange() {
 	w.rounds++
 	name := fmt.Sprint("round-", w.rounds)
@@ -135,7 +136,7 @@ func (w *onceWorld) exchange() {
 		for _, to := range hosts {
 			for account, nc := range to.clients {
 				key := name + account + to.Name
-				must(nc.Subscribe(name, func(m *nats.Msg) { w.record(key, m.Data) }))(w.t)
+				must(nc.QueueSubscribe(name, key, func(m *nats.Msg) { w.record(key, m.Data) }))(w.t)
 				for other, senders := range w.hosts {
 					for _, from := range senders {
 						if account == linked || other == s || s.linkServices {
