@@ -124,11 +124,17 @@ func (w *world) settle() {
 	}
 }
 
-// markers subscribes each client to a new subject.
+// markers subscribes each client to a new subject. Each is a queue group of its own, because a plain subscriber can get
+// a message that another one's interest has drawn across a gateway.
 func (w *world) markers() (subs []*nats.Subscription) {
 	name := strings.ReplaceAll(nats.NewInbox(), ".", "")
-	for _, c := range w.clients {
-		subs = append(subs, natsgo.Subscribe(w.t, c.Conn, name))
+	for i, c := range w.clients {
+		sub, err := c.QueueSubscribeSync(name, fmt.Sprint("client", i))
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		natsgo.Flush(w.t, c.Conn)
+		subs = append(subs, sub)
 	}
 	return subs
 }
