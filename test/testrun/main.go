@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/trellismq/trellis/test/testsize"
 )
 
 // parallel is the default of -parallel. Go's own default, the number of processors, suits only tests that compute.
-const parallel = "16"
+// The race detector makes servers compute so much more that 16 of them would miss their timeouts.
+var parallel = testsize.ForRace("16", "6")
 
 // Main runs the tests of a package, many at a time, and returns the exit code:
 //
