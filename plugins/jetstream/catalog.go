@@ -7,9 +7,9 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/nameindex"
+	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/listing"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
 )
 
 // catalog indexes the served streams of an account, so that no API request has to visit all of them. account.mu guards

@@ -25,7 +25,7 @@
 //	snapshot             backup and restore
 //
 // They share the packages wire (formats), env (broker, clock, advisories), intake (write batches), document (stored
-// configurations), subjectindex, listing and nanotime. Package dispatch orders API requests.
+// configurations), listing and nanotime. Package dispatch orders API requests.
 //
 // # In a cluster
 //

@@ -199,6 +199,21 @@ func TestNamesAndSubjectsAreUniqueInAnAccount(t *testing.T) {
 	}
 }
 
+func TestUpdateFreesTheSubjectsThatItDrops(t *testing.T) {
+	t.Parallel()
+	l := newLeader(t, "")
+	on := func(name string, subjects ...string) Spec {
+		return Spec{Account: "A", Name: name, Replicas: 1, Subjects: subjects}
+	}
+	l.do(request{Op: opCreate, Spec: on("MIRROR")})
+	id := l.do(request{Op: opCreate, Spec: on("S", "kept.>", "dropped.*")}).ID
+	l.do(request{Op: opUpdate, ID: id, Spec: on("S", "kept.>", "added")})
+	l.do(request{Op: opCreate, Spec: on("T", "dropped.x")})
+	for _, taken := range []string{"kept.x.y", "added", "*", "dropped.>"} {
+		l.refuses(request{Op: opCreate, Spec: on("U", "free.x", taken)}, ErrSubjectOverlap)
+	}
+}
+
 func TestFormerMemberDeletesItsCopyBeforeItReturns(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "", "", "")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/nameindex"
+	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -64,7 +65,8 @@ type state struct {
 	deployments map[string]*Deployment // by key
 
 	// Derived from streams, without tombstones.
-	accounts map[string]map[string]*Assignment // by account and name
+	accounts map[string]map[string]*Assignment  // by account and name
+	subjects map[string]*subjectindex.Index[ID] // by account
 	loads    map[string]load
 	inStores map[serverStore]int64 // the reservations of file streams
 	// sorted caches the accounts that were listed since their last change.
@@ -78,6 +80,7 @@ func newState(knownLevel int) *state {
 		streams:    make(map[ID]*Assignment),
 		stores:     make(map[string]Ownership),
 		accounts:   make(map[string]map[string]*Assignment), loads: make(map[string]load),
+		subjects: make(map[string]*subjectindex.Index[ID]),
 		inStores: make(map[serverStore]int64),
 
 		sorted:      make(map[string]*nameindex.Index[*Assignment]),
@@ -160,17 +163,21 @@ func (s *state) index(a *Assignment, sign int) {
 		return
 	}
 	delete(s.sorted, a.Account)
-	names := s.accounts[a.Account]
-	switch {
-	case sign > 0 && names == nil:
-		s.accounts[a.Account] = map[string]*Assignment{a.Name: a}
-	case sign > 0:
+	if s.accounts[a.Account] == nil {
+		s.accounts[a.Account] = make(map[string]*Assignment)
+		s.subjects[a.Account] = new(subjectindex.Index[ID])
+	}
+	names, subjects := s.accounts[a.Account], s.subjects[a.Account]
+	if sign > 0 {
 		names[a.Name] = a
-	default:
+		subjects.Add(a.ID, a.Subjects...)
+	} else {
 		delete(names, a.Name)
-		if len(names) == 0 {
-			delete(s.accounts, a.Account)
-		}
+		subjects.Remove(a.ID, a.Subjects...)
+	}
+	if len(names) == 0 {
+		delete(s.accounts, a.Account)
+		delete(s.subjects, a.Account)
 	}
 	for i, server := range a.Members {
 		l := s.loads[server]

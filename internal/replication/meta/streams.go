@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
@@ -17,14 +16,12 @@ func (s *step) check(spec *Spec, id ID) (existing *Assignment, err error) {
 	if spec.Account == "" || spec.Name == "" || spec.Replicas < 1 {
 		return nil, fmt.Errorf("%w: a stream needs an account, a name and at least one replica", ErrInvalid)
 	}
-	others := s.accounts[spec.Account]
-	if other := others[spec.Name]; other != nil && other.ID != id {
+	if other := s.accounts[spec.Account][spec.Name]; other != nil && other.ID != id {
 		return other, ErrNameInUse
 	}
-	for _, other := range others {
-		for _, theirs := range other.Subjects {
-			overlaps := func(ours string) bool { return subject.Intersects(ours, theirs) }
-			if other.ID != id && slices.ContainsFunc(spec.Subjects, overlaps) {
+	if subjects := s.subjects[spec.Account]; subjects != nil {
+		for other := range subjects.Overlapping(spec.Subjects...) {
+			if other != id {
 				return nil, ErrSubjectOverlap
 			}
 		}

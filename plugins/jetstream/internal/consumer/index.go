@@ -8,9 +8,9 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/listing"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
 )
 
 // index finds and counts the consumers of a set without visiting all of them. Set.mu guards it.

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/subjectindex"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 

@@ -48,7 +48,8 @@ func (n *node[Owner]) remove(owner Owner, rest string) {
 	}
 	token, rest, _ := strings.Cut(rest, ".")
 	if child := n.children[token]; child != nil {
-		if child.remove(owner, rest); len(child.owners) == 0 && len(child.children) == 0 {
+		child.remove(owner, rest)
+		if len(child.owners) == 0 && len(child.children) == 0 {
 			delete(n.children, token)
 		}
 	}
