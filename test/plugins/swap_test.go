@@ -41,6 +41,9 @@ const (
 	publishers = 4
 	// fewest is how many messages each publisher sends, however soon the swaps are over.
 	fewest = 100
+	// window is by how many messages a publisher may be ahead of its receiver. Without a limit, socket buffers would
+	// hold more than a slow server delivers before the test's timeout.
+	window = 2000
 )
 
 // While versions of a transform take each other's place, no message is lost, doubled or out of
@@ -62,7 +65,7 @@ func testHotSwap(t *testing.T, configuration func(version int) string) {
 	var publishing sync.WaitGroup
 	var watched []*watcher
 	for p := range publishers {
-		w := &watcher{subject: fmt.Sprintf("a.%d", p), ended: make(chan struct{})}
+		w := &watcher{subject: fmt.Sprint("a.", p), inFlight: make(chan struct{}, window), ended: make(chan struct{})}
 		watched = append(watched, w)
 		receiver := natsgo.Connect(t, s.URL(""))
 		if _, err := receiver.Subscribe(w.subject, w.take); err != nil {
@@ -98,8 +101,9 @@ func testHotSwap(t *testing.T, configuration func(version int) string) {
 
 // watcher publishes numbers and follows them.
 type watcher struct {
-	subject string
-	err     error
+	subject  string
+	inFlight chan struct{}
+	err      error
 	// The rest belongs to whoever receives, until ended is closed.
 	next, version int
 	faults        []string
@@ -117,7 +121,7 @@ func (w *watcher) publish(nc *nats.Conn, stop chan struct{}) {
 				w.err = nc.Publish(w.subject, []byte(last))
 				return
 			}
-		default:
+		case w.inFlight <- struct{}{}:
 		}
 		if w.err = nc.Publish(w.subject, []byte(strconv.Itoa(i))); w.err != nil {
 			return
@@ -129,6 +133,10 @@ func (w *watcher) publish(nc *nats.Conn, stop chan struct{}) {
 }
 
 func (w *watcher) take(m *nats.Msg) {
+	select {
+	case <-w.inFlight:
+	default: // it was sent after the swaps
+	}
 	versions := m.Header.Values("Version")
 	if len(versions) != 1 {
 		w.fault("%s has passed %d versions", m.Data, len(versions))
