@@ -20,7 +20,8 @@ var Postgres = Kind{
 			"-E", "UTF8", "--locale=C")
 	},
 	run: func(s *Server) *exec.Cmd {
-		flags := []string{"-D", "data", "-k", s.dir, "-c", "listen_addresses="}
+		// With mmap, a server that is killed leaves its shared memory in its folder and not in /dev/shm.
+		flags := []string{"-D", "data", "-k", s.dir, "-c", "listen_addresses=", "-c", "dynamic_shared_memory_type=mmap"}
 		return exec.Command(s.programs["postgres"], append(flags, s.flags("-c", "")...)...)
 	},
 	dsn: func(s *Server) string { return fmt.Sprintf("host=%s user=trellis dbname=postgres", s.dir) },
