@@ -25,6 +25,24 @@ var (
 	ErrOutOfRange = errors.New("out of range")
 )
 
+// The two failures of a read. Both match ErrUnreadable.
+var (
+	// ErrUnavailable reports messages that cannot be read now. The reader must wait and try again.
+	ErrUnavailable = storeio.ErrUnavailable
+	// ErrLost reports messages of which every copy is damaged, or that an operator has declared lost. The reader may
+	// pass over them; see [LostRange].
+	ErrLost = storeio.ErrLost
+)
+
+// LostRange returns the sequences that an [ErrLost] is about. A reader continues after the last one.
+func LostRange(err error) (storage.Range, bool) {
+	lost, ok := errors.AsType[*storeio.LostError](err)
+	if !ok {
+		return storage.Range{}, false
+	}
+	return lost.Range, true
+}
+
 // Errors of replicated streams.
 var (
 	// ErrFollowing reports that this replica does not lead its stream. The request has changed nothing.

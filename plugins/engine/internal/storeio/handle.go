@@ -9,9 +9,6 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ErrUnreadable wraps the error of a failed read.
-var ErrUnreadable = errors.New("stream cannot be read")
-
 // Handle is a stream's current session. Read and Sync are safe for concurrent use, also with Switch. Everything else
 // requires the stream's lock, or that the stream has stopped.
 type Handle struct {
@@ -35,7 +32,10 @@ func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) e
 	if errors.Is(err, storage.ErrNoLog) {
 		h.OnMissingLog()
 	}
-	return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	if damage, ok := errors.AsType[*storage.DamageError](err); ok && damage.Range.First > 0 {
+		return &LostError{Range: damage.Range, Cause: err}
+	}
+	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
 // Sync waits until the store has written all batches.
