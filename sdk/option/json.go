@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 )
 
 // JSON is a configuration tree encoded for a driver in a plugin.
@@ -16,7 +18,8 @@ type JSON struct {
 	lines []Position
 }
 
-// WriteJSON encodes a tree. A timestamp becomes a string.
+// WriteJSON encodes a tree. A timestamp becomes a string. Strings keep their bytes, so Text is valid UTF-8 only if
+// they are.
 func WriteJSON(v *Value) JSON {
 	w := jsonWriter{lines: []Position{v.Pos}}
 	w.value(v)
@@ -45,7 +48,7 @@ func (w *jsonWriter) value(v *Value) {
 	case Int:
 		w.text = strconv.AppendInt(w.text, v.Int, 10)
 	case Float:
-		w.float(v.Float)
+		w.float(v.Float, v.Text)
 	case Time:
 		w.string(v.Time.Format("2006-01-02T15:04:05.999999999Z07:00"))
 	case List:
@@ -81,13 +84,28 @@ func (w *jsonWriter) line(index int, pos Position) {
 	w.lines = append(w.lines, pos)
 }
 
+// string escapes only what JSON requires, because a guest may read a string without decoding it.
 func (w *jsonWriter) string(s string) {
-	quoted, _ := json.Marshal(s) // cannot fail for a string
-	w.text = append(w.text, quoted...)
+	w.text = append(w.text, '"')
+	for _, c := range []byte(s) {
+		switch short := strings.IndexByte("\"\\\b\f\n\r\t", c); {
+		case short >= 0:
+			w.text = append(w.text, '\\', `"\bfnrt`[short])
+		case c < ' ':
+			w.text = fmt.Appendf(w.text, `\u%04x`, c)
+		default:
+			w.text = append(w.text, c)
+		}
+	}
+	w.text = append(w.text, '"')
 }
 
-// float writes f so that it is not decoded as an integer.
-func (w *jsonWriter) float(f float64) {
+// float writes the literal of f if it has one, and otherwise f in a form that is not decoded as an integer.
+func (w *jsonWriter) float(f float64, literal string) {
+	if parsed, err := strconv.ParseFloat(literal, 64); err == nil && parsed == f && json.Valid([]byte(literal)) {
+		w.text = append(w.text, literal...)
+		return
+	}
 	if math.IsNaN(f) || math.IsInf(f, 0) {
 		w.string(strconv.FormatFloat(f, 'g', -1, 64))
 		return
@@ -99,8 +117,14 @@ func (w *jsonWriter) float(f float64) {
 	}
 }
 
+// exactDigits is the number of decimal digits that a float64 always preserves.
+const exactDigits = 15
+
 // ParseJSON parses JSON text into a tree. file is used only in positions. Lines and columns count from 1.
 func ParseJSON(file string, text []byte) (*Value, error) {
+	if !utf8.Valid(text) {
+		return nil, fmt.Errorf("%s: the text is not valid UTF-8", file)
+	}
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
 	r := jsonReader{decoder: decoder, text: text, pos: Position{File: file, Line: 1, Column: 1}}
@@ -150,7 +174,11 @@ func (r *jsonReader) value() (*Value, error) {
 			return &Value{Kind: Int, Pos: pos, Int: i}, nil
 		}
 		f, err := t.Float64()
-		return &Value{Kind: Float, Pos: pos, Float: f}, err
+		v := &Value{Kind: Float, Pos: pos, Float: f}
+		if len(t) > exactDigits || f == 0 {
+			v.Text = t.String()
+		}
+		return v, err
 	case json.Delim:
 		if t == '[' {
 			return r.list(pos)

@@ -125,3 +125,22 @@ func TestTableAsJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestJSONKeepsCharactersAndDigits(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		`"at&t <a.>"`, "\"Köln \u2028\u2029\x7f😀\"", `"\"\\\b\f\n\r\t\u0000\u001f"`,
+		"1790000000123456789", "12345678901234567891", "12.345678901234567891", "1e-400",
+	} {
+		v, err := option.ParseJSON("", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := string(option.WriteJSON(v).Text); got != text {
+			t.Errorf("%s became %s", text, got)
+		}
+	}
+	if _, err := option.ParseJSON("", []byte("\"\xb0C\"")); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+		t.Errorf("Latin-1: %v", err)
+	}
+}

@@ -46,6 +46,7 @@ type Value struct {
 	// of its key, for a list element the position of the element.
 	Pos Position
 
+	// Text also holds the literal of a Float that a float64 may not preserve.
 	Text  string
 	Bool  bool
 	Int   int64
