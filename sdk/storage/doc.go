@@ -30,6 +30,7 @@
 //  8. A log keeps its last sequence when it is emptied and when the store is reopened. Sequences are reused only after
 //     TruncateAfter.
 //  9. Damage is reported as an error that names the range. Damaged data is never silently skipped and never returned.
+//     A failure that may pass, such as an I/O error or a lost connection, is neither damage nor an absent record.
 //  10. A page is consistent: each record in it is complete. A record that is removed during the read may be absent.
 //  11. The store owns a batch, and everything it points to, until the batch is done, and does not modify it. The reader
 //     owns a frame.

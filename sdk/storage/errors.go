@@ -62,6 +62,9 @@ type Damage struct {
 	Why   string // what was found
 	// Acknowledged means that the damage may affect batches that were reported done.
 	Acknowledged bool
+	// Missing means that the data was not read at all: its file or object is absent, or another is in its place. It
+	// may come back, so the host repairs it from another copy or waits, and never takes it for lost by itself.
+	Missing bool `json:",omitempty"`
 }
 
 // DamageError is returned by a read that would otherwise have to return damaged bytes.
@@ -71,6 +74,9 @@ func (e *DamageError) Error() string {
 	switch {
 	case e.Key != nil:
 		return fmt.Sprintf("document %q is damaged: %s (%s)", e.Key, e.Why, e.Where)
+	case e.Missing && e.Range != Range{}:
+		return fmt.Sprintf("log %v cannot be read from %d to %d: %s (%s)",
+			e.Log, e.Range.First, e.Range.Last, e.Why, e.Where)
 	case e.Range != Range{}:
 		return fmt.Sprintf("log %v is damaged from %d to %d: %s (%s)",
 			e.Log, e.Range.First, e.Range.Last, e.Why, e.Where)

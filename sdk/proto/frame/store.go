@@ -79,6 +79,7 @@ func damage(r *fieldCodec, d *storage.Damage) {
 	integer(r, 5, &d.Bytes)
 	r.text(6, &d.Why)
 	r.flag(7, &d.Acknowledged)
+	r.flag(8, &d.Missing)
 }
 
 func logInfo(r *fieldCodec, l *storage.LogInfo) {

@@ -8,8 +8,8 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// ErrNotFound means that the bucket works and has no object with the key. The caller treats the object as lost, so a
-// driver must not return it for a missing bucket, a denied request or any other failure.
+// ErrNotFound means that the bucket works and has no object with the key. The caller reports the object as missing, so
+// a driver must not return it for a missing bucket, a denied request or any other failure.
 var ErrNotFound = errors.New("no such object")
 
 // Driver opens buckets. It is safe for concurrent use.
@@ -33,7 +33,8 @@ type Description struct {
 // does not begin with a dot.
 type Bucket interface {
 	// Put creates or replaces an object, atomically. After a nil result the object is durable and Get returns it: the
-	// caller then removes its only other copy. After an error the object may or may not exist. Put does not keep data.
+	// caller reads it back, and removes its only other copy. After an error the object may or may not exist. Put does
+	// not keep data.
 	Put(ctx context.Context, key string, data []byte) error
 	// Get fills p, which is not empty, with the bytes of an object from an offset, and returns their number. That is
 	// less than len(p) only if the object ends; an interrupted transfer is an error.
