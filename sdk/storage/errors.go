@@ -67,7 +67,9 @@ type Damage struct {
 	Missing bool `json:",omitempty"`
 }
 
-// DamageError is returned by a read that would otherwise have to return damaged bytes.
+// DamageError is returned by a read that would otherwise have to return damaged bytes. It is a verdict on this copy, so
+// a driver returns it only for data that it has read. Every other error of a read means that the records are
+// unavailable for now, and the reader waits. A read never omits a stored record that it cannot reach.
 type DamageError struct{ Damage }
 
 func (e *DamageError) Error() string {
