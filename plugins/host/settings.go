@@ -102,7 +102,11 @@ func (t settingsBuilder) permissions(p *auth.Permissions) *option.Value {
 }
 
 func (t settingsBuilder) subjects(s auth.Subjects) *option.Value {
-	return t.block(t.field("allow", texts(t, s.Allow, asText)), t.field("deny", texts(t, s.Deny, asText)))
+	deny := t.field("deny", texts(t, s.Deny, asText))
+	if s.Allow == nil {
+		return t.block(deny)
+	}
+	return t.block(t.field("allow", texts(t, s.Allow, asText)), deny)
 }
 
 // sameSettings reports whether two values are equal, ignoring their positions.

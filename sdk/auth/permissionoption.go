@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -12,8 +13,29 @@ const (
 	DefaultResponseExpires = 2 * time.Minute
 )
 
-// PermissionsOption returns an option that holds a permissions block in the NATS configuration language.
+// PermissionsOption returns an option that holds a permissions block in the NATS configuration language. As in
+// nats-server, an empty allow list is treated as absent; it gets a warning.
 func PermissionsOption(name string) *option.Of[*Permissions] {
+	return permissionsBlock(name, ignoreEmptyLists)
+}
+
+func ignoreEmptyLists(n *option.Node, p *Permissions) {
+	lists := []*Subjects{&p.Subscribe}
+	if p.Responses == nil {
+		lists = append(lists, &p.Publish)
+	}
+	for _, s := range lists {
+		if s.Allow != nil && len(s.Allow) == 0 {
+			s.Allow = nil
+			if !slices.Contains(s.Deny, ">") {
+				n.Warnf(`an empty allow list permits every subject; write { deny: ">" } to permit none`)
+			}
+		}
+	}
+}
+
+// permissionsBlock returns an option in which an empty allow list permits nothing. adjust may be nil.
+func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *option.Of[*Permissions] {
 	return option.Custom(name, option.TypeBlock, func(n *option.Node) *Permissions {
 		if n.Kind() != option.Map {
 			n.Errorf("Expected permissions to be a map/struct, got %v", n)
@@ -28,6 +50,9 @@ func PermissionsOption(name string) *option.Of[*Permissions] {
 		if p.Responses != nil && p.Publish.Allow == nil {
 			// With allow_responses, publishing is no longer allowed by default.
 			p.Publish.Allow = []string{}
+		}
+		if adjust != nil {
+			adjust(n, p)
 		}
 		return p
 	}).Fields(permissionsTable)
@@ -45,8 +70,7 @@ var (
 				Unknown(`Unknown field "{key}" parsing permissions`)
 )
 
-// subjectsOption returns the option for publish or subscribe permissions. A plain list is an allow list. An empty list
-// is treated as absent, because only allow_responses can deny everything.
+// subjectsOption returns the option for publish or subscribe permissions. A plain list is an allow list.
 func subjectsOption(name string, valid func(entry string) error) *option.Of[Subjects] {
 	list := func(n *option.Node) (subjects []string) {
 		if k := n.Kind(); k != option.String && k != option.List {
@@ -65,13 +89,19 @@ func subjectsOption(name string, valid func(entry string) error) *option.Of[Subj
 		}
 		return subjects
 	}
-	allow := option.Custom("allow", option.TypeTextOrList, list).Doc("Allowed subjects.")
+	allowList := func(n *option.Node) []string {
+		if n.Kind() == option.List && len(n.Items()) == 0 {
+			return []string{}
+		}
+		return list(n)
+	}
+	allow := option.Custom("allow", option.TypeTextOrList, allowList).Doc("Allowed subjects.")
 	deny := option.Custom("deny", option.TypeTextOrList, list).Doc("Denied subjects; deny wins over allow.")
 	table := option.NewTable(allow, deny).
 		Unknown(`Unknown field name "{key}" parsing subject permissions, only 'allow' or 'deny' are permitted`)
 	return option.Custom(name, "subjects", func(n *option.Node) Subjects {
 		if n.Kind() != option.Map {
-			return Subjects{Allow: list(n)}
+			return Subjects{Allow: allowList(n)}
 		}
 		s := table.Read(n)
 		return Subjects{Allow: allow.Get(s), Deny: deny.Get(s)}

@@ -32,7 +32,7 @@ func (t *Terms) Admit(attempt *Attempt, now time.Time, id Identity) Verdict {
 var (
 	accountOption = option.Text("account").
 			Doc("Account of the user; default: the global account.")
-	permissionsOption = PermissionsOption("permissions").Alias("permission", "authorization").
+	permissionsOption = permissionsBlock("permissions", nil).Alias("permission", "authorization").
 				Doc("Publish and subscribe permissions; default: the account's.")
 	typesOption = ConnectionTypesOption("allowed_connection_types").Alias("connection_types", "clients").
 			Doc("Allowed connection types; default: all.")

@@ -286,15 +286,17 @@ enum {
 typedef struct {
     trellis_bytes user, account, key;
     uint64_t expires;
-    /* Comma-separated lists of allowed subjects. An empty list allows all. */
+    /* Comma-separated lists of allowed subjects. A list that is not set (at is 0) allows all, an empty one none. */
     trellis_bytes publish, subscribe;
 } trellis_identity;
 
 static inline void trellis_subjects(uint32_t number, trellis_bytes list) {
-    if (list.size == 0)
+    if (list.at == 0)
         return;
     uint32_t subjects = trellis_begin(number);
-    for (uint32_t from = 0, to = 0; to <= list.size; to++)
+    if (list.size == 0)
+        trellis_number(3, 1);
+    for (uint32_t from = 0, to = 0; list.size > 0 && to <= list.size; to++)
         if (to == list.size || list.at[to] == ',') {
             trellis_text(1, (trellis_bytes){list.at + from, to - from});
             from = to + 1;
@@ -309,7 +311,7 @@ static inline void trellis_accept(const trellis_identity *id) {
     uint32_t identity = trellis_begin(2);
     trellis_text(1, id->user);
     trellis_text(4, id->account);
-    if (id->publish.size > 0 || id->subscribe.size > 0) {
+    if (id->publish.at != 0 || id->subscribe.at != 0) {
         uint32_t permissions = trellis_begin(5);
         trellis_subjects(1, id->publish);
         trellis_subjects(2, id->subscribe);
