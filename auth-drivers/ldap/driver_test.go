@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/test/freeport"
+	"github.com/trellismq/trellis/test/proptest"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/sso"
 	"github.com/trellismq/trellis/test/testsize"
@@ -258,7 +259,7 @@ func checkEscaping(t interface{ Fatalf(string, ...any) }, name string) {
 func TestLoginNameStaysOneValue(t *testing.T) {
 	t.Parallel()
 	parts := rapid.SampledFrom(append(strings.Split(`aé ,+=#;"<>\*()&|`, ""), `\2a`, dnPlaceholder))
-	rapid.Check(t, func(t *rapid.T) { checkEscaping(t, strings.Join(rapid.SliceOf(parts).Draw(t, "name"), "")) })
+	proptest.Check(t, func(t *rapid.T) { checkEscaping(t, strings.Join(rapid.SliceOf(parts).Draw(t, "name"), "")) })
 }
 
 func FuzzLoginName(f *testing.F) {

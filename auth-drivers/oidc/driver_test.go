@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
+	"github.com/trellismq/trellis/test/proptest"
 	"github.com/trellismq/trellis/test/runtimes"
 	"github.com/trellismq/trellis/test/sso"
 	"github.com/trellismq/trellis/test/testsize"
@@ -248,7 +249,7 @@ func expect(t *testing.T, a auth.Authenticator, token string, want auth.Outcome)
 
 func TestNestedClaimsAreFoundByTheirPath(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		path := rapid.SliceOfN(rapid.StringMatching(`[ab/:][ab./:]{0,4}`), 1, 4).Draw(t, "path")
 		want := rapid.SliceOf(rapid.String()).Draw(t, "values")
 		var claim any = want

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // recorder is a transport that keeps what is written.
@@ -123,7 +124,7 @@ func mayReach(definitions []account.Definition, from, to, name string) bool {
 // reach.
 func TestAccountsLeakNothing(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		definitions := drawParties(t)
 		accounts := account.NewSet()
 		change, err := accounts.Prepare(account.Definitions{Accounts: definitions})

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestVersionFollowsTagsAndCommits(t *testing.T) {
@@ -91,7 +93,7 @@ func checkVersionIsSafe(t interface{ Errorf(string, ...any) }, text string) {
 
 func TestAcceptedVersionsAreSafe(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		checkVersionIsSafe(t, rapid.StringMatching(`v?\d\.\d\.\d(-[a-z0-9./ \n'-]{0,5})?`).Draw(t, "version"))
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 var (
@@ -214,7 +215,7 @@ func TestAnyCombinationOfValuesEvaluatesOrFailsCleanly(t *testing.T) {
 		"{A: B}", "A.map(x, x + B)", "A.join(B)", "A.split(B)", "A.replace(B, B)",
 		"'%s'.format([A, B])", "size(A) + int(B)",
 	})
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		source := leaf.Draw(t, "leaf")
 		for range rapid.IntRange(1, 3).Draw(t, "depth") {
 			operands := rapid.Permutation([]string{source, leaf.Draw(t, "leaf")}).Draw(t, "operands")

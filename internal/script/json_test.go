@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // comparer reads the payload with the engine's JSON reader and with QuickJS's, and rejects it if they differ. Otherwise
@@ -58,7 +59,7 @@ func TestJSONIsReadAndWrittenAsJavaScriptDoes(t *testing.T) {
 	t.Parallel()
 	o := open(t, comparer, "{}")
 	values := rapid.SliceOfN(jsonValue(2), 5, 20)
-	rapid.Check(t, func(r *rapid.T) {
+	proptest.Check(t, func(r *rapid.T) {
 		valid, err := json.Marshal(values.Draw(r, "values"))
 		if err != nil {
 			r.Fatal(err)

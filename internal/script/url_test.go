@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 const urlParts = `export default (msg) => {
@@ -42,7 +44,7 @@ func TestURLSplitsAbsoluteURLs(t *testing.T) {
 func TestURLAcceptsTheIPv6AddressesThatGoAccepts(t *testing.T) {
 	t.Parallel()
 	o := open(t, urlParts, "{}")
-	rapid.Check(t, func(r *rapid.T) {
+	proptest.Check(t, func(r *rapid.T) {
 		host := rapid.StringMatching(`(([0-9a-f]{1,4}|):){1,8}([0-9a-g]{0,5}|1\.2\.3\.[0-9]{1,3})`).Draw(r, "host")
 		_, err := netip.ParseAddr(host)
 		if got := o.run(text(fmt.Sprintf("http://[%s]", host)))[0]; (got == "dropped") != (err != nil) {

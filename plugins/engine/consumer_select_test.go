@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // bySubject selects by subjects of the form KEY.VERDICT. The key "none" is no key, and the verdicts "skip" and "fail"
@@ -354,7 +355,7 @@ func (m *selectionModel) finish(retention engine.Retention) {
 // one at a time and in order, and holds back no other.
 func TestSelectionModel(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(rt *rapid.T) {
+	proptest.Check(t, func(rt *rapid.T) {
 		retention := rapid.SampledFrom([]engine.Retention{engine.Limits, engine.Interest, engine.WorkQueue}).
 			Draw(rt, "retention")
 		m := &selectionModel{

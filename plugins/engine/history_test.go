@@ -11,6 +11,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // naiveStream is what a stream with consumers means: lists, gone through from end to end each time.
@@ -518,7 +520,7 @@ func (h *history) check() {
 // Whatever happens to a stream, it and its consumers are what the naive one is, also after they were read from the store.
 func TestHistories(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(rt *rapid.T) {
+	proptest.Check(t, func(rt *rapid.T) {
 		settings := engine.Settings{
 			Retention:     rapid.SampledFrom([]engine.Retention{engine.Limits, engine.Interest, engine.WorkQueue}).Draw(rt, "retention"),
 			MaxMessages:   rapid.SampledFrom([]int64{0, 0, 20}).Draw(rt, "max messages"),

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // naive is a stream as one would write it down without a thought for speed.
@@ -210,7 +211,7 @@ func TestModel(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	outer := t
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		stores := storeSet{"main": openStore(outer, "memory", "")}
 		e, err := engine.Open(ctx, engine.Options{Stores: stores}.OftenCheckpointed())
 		if err != nil {

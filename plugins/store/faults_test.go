@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // impatient is a clock on which everything is due at once.
@@ -324,7 +325,7 @@ func (w *teller) position(t *rapid.T, number uint64) {
 // Random histories of several sessions over a disk that fails, refuses, forgets what was deferred, is busy and goes
 // away: what was acknowledged is there, of the rest the first part, and nobody is refused what another did wrong.
 func TestFaults(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	proptest.Check(t, func(r *rapid.T) {
 		d := newDisk()
 		f := &faults{disk: d, store: openFake(t, d, Options{Clock: impatient{}})}
 		for n := range byte(3) {

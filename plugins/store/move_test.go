@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // sortedDocuments is a reader of documents alone.
@@ -31,7 +32,7 @@ func (r sortedDocuments) Documents(_ context.Context, from, _ []byte, n int) (pa
 
 func TestHidingTheIdentityLosesNoOtherDocument(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var want, got []string
 		for _, prefix := range []string{"s/", "z/"} {
 			for i := range rapid.IntRange(0, 600).Draw(t, prefix) {
@@ -54,7 +55,7 @@ func TestHidingTheIdentityLosesNoOtherDocument(t *testing.T) {
 func TestMoveRecordIsReadBack(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		want := &moveRecord{From: Implicit, To: "to " + rapid.String().Draw(t, "name")}
 		phase := rapid.SampledFrom([]movePhase{copying, copied, switched}).Draw(t, "phase")
 		if err := want.advance(dir, phase); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/objects/dir"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+	"github.com/trellismq/trellis/test/proptest"
 	"github.com/trellismq/trellis/test/testrun"
 	"github.com/trellismq/trellis/test/testsize"
 )
@@ -108,7 +109,7 @@ func TestKeepLocalTakesASizeADurationOrBoth(t *testing.T) {
 			t.Errorf("%s: error %v", text, err)
 		}
 	}
-	rapid.Check(t, func(rt *rapid.T) {
+	proptest.Check(t, func(rt *rapid.T) {
 		size := rapid.Int64Range(1, 1<<20).Draw(rt, "size") << 10
 		want := keep{size, time.Duration(rapid.Int64Min(1).Draw(rt, "age"))}
 		if got, err := parseKeep(t, fmt.Sprintf(`"%v %dKB"`, want.age, want.size>>10)); err != nil || got != want {

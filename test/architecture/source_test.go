@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -171,6 +172,25 @@ func TestDriverFolders(t *testing.T) {
 				if _, err := os.Stat(filepath.Join(root(t), kind, folder.Name(), name)); err != nil {
 					t.Errorf("%s/%s: %s is missing", kind, folder.Name(), name)
 				}
+			}
+		}
+	}
+}
+
+func TestPropertyTestsHaveFixedSeeds(t *testing.T) {
+	unseeded := regexp.MustCompile(`rapid\.(Make)?Check\(`)
+	for _, p := range packages(t) {
+		tests, err := filepath.Glob(filepath.Join(p.Dir, "*_test.go"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range tests {
+			source, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if unseeded.Match(source) {
+				t.Errorf("%s: use proptest.Check, which fixes the seed", path)
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package consumers
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/simkit"
 )
 
 // selecting returns the configuration of the consumer C with pairs of metadata, whose keys lack "trellis.".
@@ -271,6 +271,7 @@ func TestWorkersGetEachKeyInOrder(t *testing.T) {
 				c.check(err)
 			}
 			var mu sync.Mutex
+			answers, choices := simkit.Random(1, 1), simkit.Random(1, 2)
 			next, busy := map[string]int{}, map[string]bool{}
 			finished := make(chan struct{}, messages)
 			handle := func(subject string, body []byte, reply string) {
@@ -280,7 +281,7 @@ func TestWorkersGetEachKeyInOrder(t *testing.T) {
 				}
 				busy[subject] = true
 				mu.Unlock()
-				answer := []string{"-NAK", "+TERM", "+ACK", "+ACK", "+ACK"}[rand.IntN(5)]
+				answer := []string{"-NAK", "+TERM", "+ACK", "+ACK", "+ACK"}[answers.IntN(5)]
 				mu.Lock()
 				defer mu.Unlock()
 				busy[subject] = false
@@ -305,7 +306,7 @@ func TestWorkersGetEachKeyInOrder(t *testing.T) {
 			}
 			sent := make([]int, keys)
 			for range messages {
-				key := min(rand.IntN(keys), rand.IntN(keys))
+				key := min(choices.IntN(keys), choices.IntN(keys))
 				c.check(c.conn.Publish(subject(key), fmt.Append(nil, sent[key])))
 				sent[key]++
 			}

@@ -2,7 +2,6 @@ package monitoring
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"net/url"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/simkit"
 	"github.com/trellismq/trellis/test/web"
 	"github.com/trellismq/trellis/test/wire"
 )
@@ -166,6 +166,8 @@ func TestChurn(t *testing.T) {
 	}
 }
 
+var crowdRandom = simkit.Random(1, 1)
+
 // comeAndGo is the life of one client of a crowd.
 func comeAndGo(t *testing.T, s *server.Server) {
 	c, err := dial(s)
@@ -174,7 +176,7 @@ func comeAndGo(t *testing.T, s *server.Server) {
 		return
 	}
 	defer c.Close()
-	n := rand.IntN(5)
+	n := crowdRandom.IntN(5)
 	fmt.Fprint(c, wire.Login(fmt.Sprintf(`"name":"crowd-%d"`, n)))
 	for i := range n {
 		fmt.Fprintf(c, "SUB crowd.%d %d\r\n", i, i)

@@ -7,13 +7,19 @@ import (
 	"sync"
 )
 
+// regressionSeeds have each found a fault in one of the simulations.
+var regressionSeeds = []uint64{64230001}
+
 // Seeds returns the seeds to run. TRELLIS_SIMULATION_SEEDS overrides their number, and TRELLIS_SIMULATION_FIRST_SEED
-// the first one, which is otherwise 0.
+// the first one, which is otherwise 0. Without the latter, the seeds that have found a fault are added.
 func Seeds(count int) (seeds []uint64) {
 	if n, err := strconv.Atoi(os.Getenv("TRELLIS_SIMULATION_SEEDS")); err == nil {
 		count = n
 	}
-	first, _ := strconv.ParseUint(os.Getenv("TRELLIS_SIMULATION_FIRST_SEED"), 10, 64) // 0 if it is not set
+	first, err := strconv.ParseUint(os.Getenv("TRELLIS_SIMULATION_FIRST_SEED"), 10, 64)
+	if err != nil {
+		seeds = append(seeds, regressionSeeds...)
+	}
 	for i := range uint64(count) {
 		seeds = append(seeds, first+i)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -136,7 +137,7 @@ func checkExpansion(t interface{ Fatalf(string, ...any) }, subject, value string
 func TestValuesNeverWidenASubject(t *testing.T) {
 	t.Parallel()
 	parts := rapid.SampledFrom([]string{"a", ".", "*", ">", " ", "\n", "%2E", "$", "é", "{{user()}}", "{{claim(a.b)}}"})
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		checkExpansion(t, strings.Join(rapid.SliceOf(parts).Draw(t, "subject"), ""),
 			strings.Join(rapid.SliceOf(parts).Draw(t, "value"), ""))
 	})

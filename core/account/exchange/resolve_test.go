@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func stream(subject string, accounts ...string) *Export {
@@ -185,7 +186,7 @@ func TestRewriting(t *testing.T) {
 
 // What goes out and comes back is the same, for every order of the wildcards.
 func TestRewritingThereAndBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		order := rapid.Permutation([]int{1, 2, 3}).Draw(t, "order")
 		i := fromStream("A", "a.*.b.*.*", fmt.Sprintf("x.$%d.$%d.y.$%d", order[0], order[1], order[2]))
 		r, err := i.rewriting()

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func decode(v jsonindex.Value) any {
@@ -64,7 +65,7 @@ const sample = ` {"a":[1,-0.5e+3,0,true,false,null,[],{}],"a\u00e9":"\ud83d\ude0
 func TestEditedTextsReadAsInEncodingJSON(t *testing.T) {
 	t.Parallel()
 	pieces := rapid.SampledFrom(append(strings.Split(`{}[],:"\ue.-+01 `, ""), "", "\xff", "\x00", `\udc00`))
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		piece := pieces.Draw(t, "piece")
 		removed := rapid.IntRange(0, 3).Draw(t, "removed")
 		for at := range len(sample) - removed {

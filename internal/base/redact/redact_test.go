@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestURLKeepsWhatIsNoSecret(t *testing.T) {
@@ -42,7 +44,7 @@ func checkHidden(t rapid.TB, noise string) {
 
 func TestSecretsWithAnyCharactersAreHidden(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) { checkHidden(t, rapid.StringMatching(`[a@:/?#%, ]{0,6}`).Draw(t, "noise")) })
+	proptest.Check(t, func(t *rapid.T) { checkHidden(t, rapid.StringMatching(`[a@:/?#%, ]{0,6}`).Draw(t, "noise")) })
 }
 
 func FuzzURL(f *testing.F) {

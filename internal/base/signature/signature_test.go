@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // test/registry checks the formats against cosign itself.
@@ -70,7 +72,7 @@ func TestAnyChangedByteIsRefused(t *testing.T) {
 	key := newKey(t, elliptic.P256())
 	keys := Keys{&newKey(t, elliptic.P256()).PublicKey, &key.PublicKey}
 	purposes := map[string]string{SimpleSigning: simpleSigningType, InToto: signPredicate}
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		module := rapid.SliceOfN(rapid.Byte(), 1, 100).Draw(t, "module")
 		payloadType := rapid.SampledFrom([]string{"", SimpleSigning, InToto}).Draw(t, "type")
 		manifests := 0
@@ -171,7 +173,7 @@ func TestParseFindsTheSignatureInEveryForm(t *testing.T) {
 	t.Parallel()
 	value := sign(newKey(t, elliptic.P256()), crypto.SHA256, newMessage(nil))
 	space := rapid.StringOf(rapid.RuneFrom([]rune(" \t\r\n")))
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		text := fmt.Sprintf(rapid.SampledFrom(fileForms).Draw(t, "form"), base64.StdEncoding.EncodeToString(value))
 		for _, file := range []string{string(value), space.Draw(t, "before") + text + space.Draw(t, "after")} {
 			found, err := Parse([]byte(file))

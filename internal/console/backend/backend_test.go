@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // Package test/console has the tests against servers. These need addresses and times that it cannot produce.
@@ -113,7 +114,7 @@ func TestSessionIsUnknownAtAnotherAddress(t *testing.T) {
 
 func TestTopicFiltersAreShownAsSubscribed(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		levels := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "", "+", "x.y", "ü b", "<b>"}), 1, 5).Draw(t, "levels")
 		filter := strings.Join(levels, "/") + rapid.SampledFrom([]string{"/#", "/z"}).Draw(t, "end")
 		subject, err := topic.FilterSubject(filter)
@@ -148,7 +149,7 @@ func checkText(t interface{ Fatalf(string, ...any) }, text string) {
 func TestUsersTextStaysText(t *testing.T) {
 	t.Parallel()
 	parts := rapid.SampledFrom([]string{"a", ".", "*", ">", " ", "\r\n", "\t", "/", `"`, "\u202e", "\xff", "999999"})
-	rapid.Check(t, func(t *rapid.T) { checkText(t, strings.Join(rapid.SliceOfN(parts, 0, 5).Draw(t, "parts"), "")) })
+	proptest.Check(t, func(t *rapid.T) { checkText(t, strings.Join(rapid.SliceOfN(parts, 0, 5).Draw(t, "parts"), "")) })
 }
 
 func FuzzParameters(f *testing.F) {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestNegotiationPicksTheMode(t *testing.T) {
@@ -53,7 +55,7 @@ func decodeAll(stream []byte) (plain []byte, err error) {
 
 func TestChunksAgreeWithTheLibrarysStreams(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		ours, plain := []byte(StreamHeader), []byte(nil)
 		var theirs bytes.Buffer
 		for range rapid.IntRange(1, 3).Draw(t, "writes") {

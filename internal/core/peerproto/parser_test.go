@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func routeParser() *Parser {
@@ -117,7 +119,7 @@ func TestParserReadsWhatTheWritersWrite(t *testing.T) {
 	t.Parallel()
 	word := rapid.StringMatching(`[a-c0-9.$+|é]{1,20}`)
 	optional := rapid.OneOf(rapid.Just(""), word)
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		p := routeParser()
 		p.Dialect = rapid.SampledFrom([]Dialect{Route, Gateway, Leaf}).Draw(t, "dialect")
 		p.MaxControlLine, p.ImpliedAccount = 1000, p.Dialect == Leaf || rapid.Bool().Draw(t, "dedicated")

@@ -17,6 +17,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // These tests write the files themselves. test/differential has those that read the files of real servers.
@@ -228,7 +230,7 @@ func TestHugeDamagedFilesAreNotReadIntoMemory(t *testing.T) {
 // Whatever byte changes, no record is altered, and only the one with that byte is lost.
 func TestOneChangedByteLosesOneRecord(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var block []byte
 		var want []string
 		var starts []int
@@ -259,7 +261,7 @@ func TestOneChangedByteLosesOneRecord(t *testing.T) {
 
 func TestIndexesOfAllVersionsAreDecoded(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		first := rapid.Uint64Range(1, 1<<40).Draw(t, "first")
 		deleted := rapid.SliceOfNDistinct(rapid.Uint64Range(first, first+4999), 0, 5, rapid.ID).Draw(t, "deleted")
 		version := byte(rapid.IntRange(1, maxIndexVersion).Draw(t, "version"))
@@ -280,7 +282,7 @@ func TestIndexesOfAllVersionsAreDecoded(t *testing.T) {
 
 func TestConsumerStatesAndSourcesAreDecoded(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		n := rapid.SliceOfN(rapid.Uint64Range(1, 1<<30), 6, 6).Draw(t, "numbers")
 		file := binary.AppendVarint(uvarints([]byte{consumerMagic, 2}, n[0], n[1], n[2], n[3], 1), 100)
 		file = uvarints(binary.AppendVarint(uvarints(file, n[4], n[5]), 30), 1, n[4], 7)

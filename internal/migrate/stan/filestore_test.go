@@ -20,6 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // contents is a sink that keeps one channel.
@@ -160,7 +161,7 @@ func drawFile(t *rapid.T, f files) (string, *fstest.MapFile) {
 
 func TestFileStoreReadsAsWritten(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		f, want := drawStore(t)
 		_, padded := drawFile(t, f)
 		padded.Data = append(padded.Data, make([]byte, rapid.IntRange(0, 40).Draw(t, "padding"))...)
@@ -172,7 +173,7 @@ func TestFileStoreReadsAsWritten(t *testing.T) {
 
 func TestDamageIsReportedByFileAndOffset(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		f, want := drawStore(t)
 		const name = "orders/msgs.99.dat"
 		next := streaming.ImportedMessage{Sequence: want.Last + 1, Data: []byte{}, Timestamp: 1}

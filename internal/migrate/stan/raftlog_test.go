@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func operation(kind uint64, field int, body []byte) []byte {
@@ -79,7 +81,7 @@ func replayed(t *testing.T, db []byte) (l *raftLog, err error) {
 
 func TestRaftLogKeepsEveryUnacknowledgedMessageOfAQueueGroup(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(r *rapid.T) {
+	proptest.Check(t, func(r *rapid.T) {
 		log, held := [][]byte{connectOp("a"), subscribeOp("a", "q")}, map[string][]byte{"a": nil}
 		var last byte
 		var want []uint64

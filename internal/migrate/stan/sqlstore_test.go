@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 const schema = `
@@ -39,7 +40,7 @@ func database(t rapid.TB) (Source, func(string, ...any)) {
 
 func TestDatabaseReadsAsWritten(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		s, exec := database(t)
 		defer s.Close()
 		exec(schema)

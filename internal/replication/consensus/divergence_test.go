@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // forkHistory leaves a stopped, with 10 values that b and c do not know. Those two were restored together, so nothing
@@ -89,7 +90,7 @@ func TestHeartbeatsShowALeaderWhoseLogLacksAppliedEntries(t *testing.T) {
 
 func TestLeaderStateRoundTrips(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		n := rapid.SliceOfN(rapid.Uint64(), 4, 4).Draw(t, "numbers")
 		want := leaderState{appliedStep{n[0], n[1], n[2]}, n[3]}
 		data := want.encode()

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // someBytes draws nil for no bytes, as the decoder returns.
@@ -77,7 +78,7 @@ func checkStrict(t *rapid.T, data []byte, decode func([]byte) error) {
 
 func TestEntriesRoundTrip(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		group := rapid.Make[GroupID]().Draw(t, "group")
 		want := entry{rapid.Uint64().Draw(t, "epoch"), rapid.Uint64().Draw(t, "number"), [][]storage.Op{}}
 		var steps []step
@@ -108,7 +109,7 @@ func drawConfirmations(t *rapid.T) (list confirmations) {
 
 func TestFramesRoundTrip(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		want := &frame{
 			kind:    frameKind(rapid.IntRange(int(kindAnswer), int(kindEnd)-1).Draw(t, "kind")),
 			outcome: outcome(rapid.IntRange(0, int(outcomeEnd)-1).Draw(t, "outcome")),
@@ -153,7 +154,7 @@ func TestFramesRoundTrip(t *testing.T) {
 
 func TestDocumentsRoundTrip(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		at := position{members: drawMembership(t), confirmed: drawConfirmations(t)}
 		v := vote{votedFor: rapid.String().Draw(t, "candidate")}
 		for _, n := range []*uint64{

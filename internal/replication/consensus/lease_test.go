@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // longPromise is much longer than an election takes, but ends before a candidate gives up and another one competes.
@@ -146,7 +148,7 @@ func TestLeaseEndsByEitherClock(t *testing.T) {
 
 func TestPromisesRoundTripWithinTheirLimit(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		promise := time.Duration(rapid.Int64Min(0).Draw(t, "promise"))
 		body := encodePromise(promise)
 		if got := decodePromise(body, time.Second); got != min(promise, time.Second) {

@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestNext(t *testing.T) {
@@ -65,7 +66,7 @@ func TestNext(t *testing.T) {
 
 func TestNextNeverRisksData(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		upTo := func(most uint8, name string) uint8 { return rapid.Uint8Max(most).Draw(t, name) }
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		want := Assignment{

@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // leader makes decisions and applies them at once, without a group.
@@ -399,7 +400,7 @@ func TestSharedStoreMovesWithItsStreams(t *testing.T) {
 // No sequence of requests may leave a stream without a copy, or tell a server to delete one before a change converged.
 func TestRandomRequestsNeverDiscardALiveCopy(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		l := newLeader(t, "a", "a", "b", "b", "a b")
 		id := l.do(request{Op: opCreate, Spec: stream("S", rapid.IntRange(1, 3).Draw(t, "replicas"))}).ID
 		for range 30 {

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestFramesSurviveAnyPacketSize(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var q sendQueue
 		var a assembler
 		var sent, received []frame
@@ -41,7 +43,7 @@ func TestFramesSurviveAnyPacketSize(t *testing.T) {
 
 func TestPacketsAndCallsRoundTrip(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		number := func() uint64 { return rapid.Uint64().Draw(t, "number") }
 		body := rapid.SliceOfN(rapid.Byte(), 1, 100).Draw(t, "body")
 		for _, want := range []packet{

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // build writes files into a new folder and bundles main.ts.
@@ -125,7 +127,7 @@ func TestOtherDataIsNotABundle(t *testing.T) {
 
 func TestEveryStatementMapsToItsLine(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(r *rapid.T) {
+	proptest.Check(t, func(r *rapid.T) {
 		source := "export default function (call: any) {\n"
 		want := make(map[string]string)
 		for n, gap := range rapid.SliceOfN(rapid.IntRange(0, 2000), 1, 10).Draw(r, "gaps") {

@@ -8,11 +8,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestSequencesAreReadFromJetStream(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		seq, at := rapid.Uint64Range(1, 1<<62).Draw(t, "seq"), rapid.Int64Min(0).Draw(t, "time")
 		r, previous, ok := parseDirect(&natsconn.Message{Header: fmt.Appendf(nil,
 			"NATS/1.0\r\nNats-Sequence: 1\r\nNats-Sequence: %d\r\nNats-Time-Stamp: %s\r\nNats-Last-Sequence: %d\r\n\r\n",

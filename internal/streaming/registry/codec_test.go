@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestGroupsSurviveEncoding(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		g := rapid.Make[Group]().Draw(t, "group")
 		for i := range g.Members {
 			seqs := rapid.SliceOf(rapid.Uint64Range(1, 1<<63)).Draw(t, "pending")

@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func marshal(t interface{ Fatal(...any) }, m interface{ Marshal() ([]byte, error) }) []byte {
@@ -54,7 +56,7 @@ func checkDecoders(t interface{ Fatal(...any) }, data []byte) {
 
 func TestAgreesWithThePublishedMessages(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		a, b := rapid.String().Draw(t, "a"), rapid.String().Draw(t, "b")
 		data, n := rapid.SliceOf(rapid.Byte()).Draw(t, "data"), rapid.Uint64().Draw(t, "n")
 		count := rapid.Uint32().Draw(t, "count")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,7 +179,7 @@ func (k *kit) wholeBatches() {
 // must returns true is present.
 func (s *session) scan(log storage.LogID, reverse bool, must func(seq uint64) bool, last func() uint64) error {
 	to := last()
-	q := storage.Query{Log: log, Fields: storage.AllFields, MaxRecords: 1 + rand.IntN(20), Reverse: reverse}
+	q := storage.Query{Log: log, Fields: storage.AllFields, MaxRecords: 1 + int(to%20), Reverse: reverse}
 	records, err := Records(context.Background(), s.store, q)
 	if err != nil {
 		return err

@@ -61,7 +61,7 @@ type rapidFlags struct {
 }
 
 // set sets the flags for one check and locks them. Call the returned function once rapid has read them. Only the first
-// call in the process sets the number of steps.
+// call in the process sets the number of steps and the seed.
 func (e *rapidFlags) set(t testing.TB, histories, steps int) (unlock func()) {
 	t.Helper()
 	e.Lock()
@@ -80,6 +80,10 @@ func (e *rapidFlags) set(t testing.TB, histories, steps int) (unlock func()) {
 		})
 		if e.steps {
 			set("rapid.steps", steps)
+		}
+		if flag.Lookup("rapid.seed").Value.String() == "0" { // a fixed seed repeats a failure without a file
+			set("rapid.seed", 1)
+			set("rapid.nofailfile", 1)
 		}
 	}
 	if e.checks {

@@ -26,7 +26,7 @@ type Suite struct {
 	Class storage.Class
 	// Histories is the number of random operation sequences in the model check, and Steps is their average length. Both
 	// default to 30. Only a fraction of the sequences run with -short, or with the race detector, which gains little
-	// from them. The flags -rapid.checks and -rapid.steps override both.
+	// from them. The flags -rapid.checks and -rapid.steps override both, and -rapid.seed the fixed seed.
 	Histories, Steps int
 	// Slow means that the kit takes minutes with the race detector. A race run then includes only the checks of
 	// ordering, concurrency and shutdown. Other runs include all checks.

@@ -159,7 +159,7 @@ func (c *child) kill(t *testing.T, seen uint64) uint64 {
 // A process that is killed at any moment leaves all that it has acknowledged.
 func TestKilledProcess(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
-	random := rand.New(rand.NewPCG(5, uint64(time.Now().UnixNano())))
+	random := rand.New(rand.NewPCG(5, 1))
 	model, rounds := storagetest.NewModel(), 8
 	if testing.Short() {
 		rounds = 3

@@ -9,11 +9,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // A set of ranges must hold what a set of sequences would, in as few ranges as it takes.
 func TestRanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		const most = 40
 		var set ranges
 		var model [most + 2]bool
@@ -53,7 +54,7 @@ func TestRanges(t *testing.T) {
 // A sorted list must hold what a map would, in order, also when its chunks split and go.
 func TestSorted(t *testing.T) {
 	type value struct{ key, version int }
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		list := sorted[int, value]{key: func(v value) int { return v.key }, compare: cmp.Compare[int]}
 		model := make(map[int]value)
 		insert := func(v value) {

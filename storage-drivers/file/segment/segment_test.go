@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 const dir = "segments"
@@ -87,7 +88,7 @@ func content(t rapid.TB, s *Segment, f *Files) map[uint64]int {
 
 // A segment must hold what a map would, through any order of additions, removals, writes and openings.
 func TestAgainstMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		f := files(t, faulty.New())
 		s := New(Head{Store: [16]byte{1}, Log: storage.LogID{2}, File: f.Take(), Life: 0x1234567812345678}, 1<<20)
 		model := make(map[uint64]int)

@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/objecttest"
 	"github.com/trellismq/trellis/sdk/storage/object"
+	"github.com/trellismq/trellis/test/proptest"
 	"github.com/trellismq/trellis/test/s3test"
 )
 
@@ -218,7 +219,7 @@ func TestInvalidSettingsAreRefusedWithoutTheirSecrets(t *testing.T) {
 
 func TestOnlyTheRequestedRangeIsAccepted(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		total := rapid.Int64Range(1, 50).Draw(t, "total")
 		offset, wanted := rapid.Int64Range(0, total-1).Draw(t, "offset"), rapid.IntRange(1, 60).Draw(t, "wanted")
 		last := min(offset+int64(wanted), total) - 1

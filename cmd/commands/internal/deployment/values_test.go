@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/oci"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 var testBlock = option.NewTable(option.Switch("clock"), option.Size("state"), option.Number("fuel"),
@@ -52,7 +53,7 @@ func TestMembersInEachSyntax(t *testing.T) {
 
 func TestAnyListSurvivesAsJSON(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		items := rapid.SliceOfN(rapid.StringOf(rapid.RuneFrom([]rune(`ab.>*,=[]{}"\ $é`))), 1, 5).Draw(t, "items")
 		encoded, err := json.Marshal(items)
 		if err != nil {

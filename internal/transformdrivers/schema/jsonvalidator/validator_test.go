@@ -10,6 +10,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func compile(text string) (*Validator, error) {
@@ -189,7 +191,7 @@ var someKeywords = rapid.Custom(func(t *rapid.T) []string {
 
 func TestTheWalkAgreesWithTheLibrary(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		draft := rapid.SampledFrom(drafts).Draw(t, "draft")
 		anchor := `"$dynamicAnchor": "node"`
 		if draft == "draft/2019-09" {

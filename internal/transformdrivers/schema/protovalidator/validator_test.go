@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func compile(text, name string, rejectUnknown bool) (*Validator, error) {
@@ -98,7 +100,7 @@ func compare(t interface{ Fatalf(string, ...any) }, v *Validator, payload []byte
 func TestDamagedMessagesGetTheVerdictOfTheParser(t *testing.T) {
 	t.Parallel()
 	v, sample := descriptors(t)
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		at := rapid.IntRange(0, len(sample)-1).Draw(t, "at")
 		damaged := append([]byte(nil), sample...)
 		damaged[at] = rapid.Byte().Draw(t, "byte")

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // naiveState is the reference model: one list, scanned for every question.
@@ -274,7 +276,7 @@ func (r *modelRun) check() {
 // After any history the state equals the model, and replaying its log reproduces it.
 func TestStateMatchesNaiveModel(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		drawn := drawPolicy(t, rapid.SampledFrom([]Mode{AckExplicit, AckExplicit, AckAll, AckNone}).Draw(t, "policy"))
 		r := &modelRun{T: t, l: New(drawn, 1), plain: &naiveState{policy: drawn}}
 		r.l.Log = &r.changes

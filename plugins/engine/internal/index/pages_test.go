@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // storedPages is the source of one extent.
@@ -240,7 +241,7 @@ func TestProbeLoadsNothing(t *testing.T) {
 
 func TestPagesKeepEveryBit(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var encoder pageEncoder
 		var want []string
 		seq := rapid.Uint64Range(1, 1<<62).Draw(t, "first")

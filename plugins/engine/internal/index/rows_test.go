@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // A message takes 8 bytes, with a million subjects, a header and 16 KiB, too.
@@ -36,7 +38,7 @@ func TestColumns(t *testing.T) {
 			Size(rapid.Uint32().Draw(t, "size")),
 		}
 	})
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var c columns
 		want := rapid.SliceOfN(cells, 1, 20).Draw(t, "cells")
 		for _, v := range want {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func encode(e *Encoder, entry *Entry) {
@@ -42,7 +43,7 @@ func drawEntry(t *rapid.T) Entry {
 
 func TestEntriesSurviveEncoding(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var e Encoder
 		var want, got []string
 		for _, entry := range rapid.SliceOfN(rapid.Custom(drawEntry), 1, 10).Draw(t, "entries") {

@@ -7,11 +7,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 // Ranges hold what a set of sequences would, as few and as wide as can be.
 func TestRanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var list ranges
 		set := make(map[uint64]bool)
 		t.Repeat(map[string]func(*rapid.T){

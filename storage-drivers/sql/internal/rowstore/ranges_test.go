@@ -7,11 +7,12 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func TestRangesSurviveEncodingAndMatchASet(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		const most = 60
 		var list ranges
 		var set [most + 2]bool

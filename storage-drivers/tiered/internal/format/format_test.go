@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/proptest"
 )
 
 func drawRange(t *rapid.T, most uint64) storage.Range {
@@ -26,7 +27,7 @@ func drawRanges(t *rapid.T, most uint64) (set Ranges) {
 
 func TestRangesAreASet(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		var set Ranges
 		var model [41]bool
 		for range 10 {
@@ -56,7 +57,7 @@ func TestRangesAreASet(t *testing.T) {
 
 func TestAnExtentHasItsRecords(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		b := NewBuilder(nil, 100)
 		b.Add(&storage.Record{Seq: 9, Payload: make([]byte, 200)})
 		b.DiscardExtent()
@@ -110,7 +111,7 @@ func TestAnExtentHasItsRecords(t *testing.T) {
 
 func TestEntriesComeBack(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	proptest.Check(t, func(t *rapid.T) {
 		n := func() uint64 { return rapid.Uint64().Draw(t, "number") }
 		text := func() string { return rapid.String().Draw(t, "text") }
 		log, most := storage.LogID{3: byte(n())}, uint64(storage.MaxSequence)
