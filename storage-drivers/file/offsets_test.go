@@ -87,25 +87,53 @@ func TestDamagedIndexIsRebuiltAtItsFirstUse(t *testing.T) {
 	}
 }
 
-func TestRemovalThatCannotReadTheIndexIsRepeatedFromTheJournal(t *testing.T) {
+func TestGroupThatCannotReadTheIndexChangesNothing(t *testing.T) {
 	t.Parallel()
-	d := pagedDisk(t)
-	s := startWith(t, d, pagedSettings)
-	file := firstSegment(d)
-	d.Inject(faulty.Fault{Kind: faulty.Read, Name: func(name string) bool { return name == file }})
-	var damage *storage.DamageError
-	if _, err := s.count(t); !errors.Is(err, syscall.EIO) || errors.As(err, &damage) {
-		t.Errorf("reading: %v", err)
+	ranges := []storage.Range{{First: 5, Last: 104}}
+	for _, c := range []struct {
+		name    string
+		fault   faulty.Kind
+		removal storage.Op
+		left    int
+	}{
+		{"truncation", faulty.Read, storage.Op{Kind: storage.TruncateBefore, Seq: 101}, pagedRecords - 99},
+		{"rewind", faulty.Open, storage.Op{Kind: storage.TruncateAfter, Seq: 100}, 100},
+		{"erasure", faulty.Open, storage.Op{Kind: storage.Remove, Ranges: ranges, Erase: true}, pagedRecords - 99},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			d := pagedDisk(t)
+			s := startWith(t, d, map[string]any{"segment_size": 256 << 10, "max_open_files": 1})
+			file := firstSegment(d)
+			d.Inject(faulty.Fault{Kind: c.fault, Name: func(name string) bool { return name == file }})
+			var damage *storage.DamageError
+			if _, err := s.count(t); !errors.Is(err, syscall.EIO) || errors.As(err, &damage) {
+				t.Errorf("reading: %v", err)
+			}
+			c.removal.Log = pagedLog
+			if err := s.submit(one(pagedLog, pagedRecords+1), c.removal); !errors.Is(err, syscall.EIO) {
+				t.Errorf("removing: %v", err)
+			}
+			d.Heal()
+			s.holds(t, pagedRecords)
+			opening, err := s.Reopen(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.holds(t, pagedRecords)
+			s = &started{Store: s.Store, opening: opening}
+			s.must(t, one(pagedLog, pagedRecords+1), c.removal)
+			s.holds(t, c.left)
+		})
 	}
-	err := s.submit(storage.Op{Kind: storage.TruncateBefore, Log: pagedLog, Seq: 101})
-	if !errors.Is(err, syscall.EIO) {
-		t.Errorf("removing: %v", err)
-	}
-	d.Heal()
-	if _, err := s.Reopen(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := s.count(t); got != pagedRecords-100 || err != nil || s.state(t, pagedLog).Bytes != uint64(10*got) {
-		t.Errorf("%d records in %+v: %v", got, s.state(t, pagedLog), err)
+}
+
+// holds checks that the log has so many records, and no damage.
+func (s *started) holds(t *testing.T, want int) {
+	t.Helper()
+	got, err := s.count(t)
+	state := s.state(t, pagedLog)
+	if got != want || err != nil || state.Bytes != uint64(10*want) || len(state.Damage) > 0 || state.Cut != nil {
+		t.Fatalf("%d of %d records in %+v: %v", got, want, state, err)
 	}
 }

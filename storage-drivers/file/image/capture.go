@@ -72,9 +72,6 @@ func (im *Image) Capture(change func(*Mark)) *Capture {
 func (c *Capture) Write() error {
 	c.image.mu.Lock()
 	defer c.image.mu.Unlock()
-	if c.image.inexact != nil {
-		return c.image.inexact
-	}
 	for _, s := range c.unsaved {
 		if err := c.image.flush(s); err != nil {
 			return err
@@ -298,12 +295,14 @@ func (im *Image) loadLog(d *decoder) (*log, error) {
 		}
 	}
 	im.sweep(l) // a lost segment counts as sealed, and may be the empty one that was open
+	im.recheckDamage(l)
 	return l, nil
 }
 
 // loadSegment reads a segment's index. If the segment is lost, it marks its records as damaged.
 func (im *Image) loadSegment(l *log, s *segment.Segment) error {
 	if s.Lost {
+		im.reload(l, len(l.segments)-1)
 		return nil
 	}
 	err := s.Load(im.files)
@@ -326,6 +325,7 @@ func (im *Image) noteDamage(l *log, s *segment.Segment, err error) storage.Damag
 	if s.Lost {
 		s.Sealed = true
 		found.Acknowledged = true
+		found.Missing = s.Missing
 		s.Ascend(0, func(p segment.Place) bool {
 			if l.patches[p.Seq] == nil {
 				l.damage = l.damage.add(storage.Range{First: p.Seq, Last: p.Seq})

@@ -73,10 +73,8 @@ type Image struct {
 
 	observed map[*segment.Segment]observation // by the last periodic Plan
 
-	unreported []storage.Damage // see takeUnreported
-	// inexact is why a removal could not read the sizes of its records. The image may then only be read, and the store
-	// recovers from its journal.
-	inexact error
+	unreported []storage.Damage   // see takeUnreported
+	pinned     []*segment.Segment // see pinOffsets
 
 	failed error // a segment could not be written; nothing more is written
 	closed bool
@@ -207,10 +205,14 @@ func (im *Image) Files() map[uint64]bool {
 }
 
 // Apply applies the frames of a group, one for each batch. last identifies the last batch, and after is the journal
-// position that follows the group.
+// position that follows the group. If the offsets for its removals cannot be read, nothing of it is applied.
 func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.Position) error {
 	im.mu.Lock()
 	defer im.mu.Unlock()
+	defer im.unpinOffsets()
+	if err := eachOp(frames, batches, frame.ReadKnown, im.pinOffsets, func() {}); err != nil {
+		return err
+	}
 	if err := eachOp(frames, batches, frame.Read, im.applyOp, func() {}); err != nil {
 		return err
 	}
@@ -228,7 +230,7 @@ func (im *Image) Apply(frames []byte, batches int, last Applied, after journal.P
 	if im.lowOnMemory() {
 		im.changed.Broadcast()
 	}
-	return im.inexact
+	return nil
 }
 
 // eachOp calls visit for each operation of the frames, and ended after each frame.

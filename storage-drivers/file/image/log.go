@@ -161,9 +161,6 @@ func (im *Image) change(l *log, s *segment.Segment, do func()) {
 	do()
 	l.records += uint64(s.Count())
 	l.size += s.Bytes()
-	if err := im.takeFault(l, s); err != nil && im.inexact == nil {
-		im.inexact = fmt.Errorf("reading %s: %w", im.files.Place(s.File), err)
-	}
 }
 
 // sweep retires the empty sealed segments of a log.

@@ -4,15 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
+	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
 )
 
 // Sealed segments load the offsets of their records on demand. A read does that without the lock, and then plans its
-// page again. A removal does it with the lock held.
+// page again. A group does it for all its removals with the lock held, before it changes anything.
 
 // maxOffsetReads is how many pieces of offsets one read loads. The page ends before the record that needs another.
 const maxOffsetReads = 32
@@ -70,6 +72,55 @@ func (im *Image) recoverSegment(l *log, s *segment.Segment, cause error) error {
 	}
 	s.Recover(cause)
 	return im.takeFault(l, s)
+}
+
+// pinOffsets loads the offsets that applying an operation needs, and keeps them until unpinOffsets.
+func (im *Image) pinOffsets(op *frame.Op) error {
+	switch {
+	case op.Kind == storage.TruncateBefore && op.Seq > 1:
+		return im.pinRange(im.logs[op.Log], storage.Range{Last: op.Seq - 1}, false)
+	case op.Kind == storage.TruncateAfter && op.Seq < math.MaxUint64:
+		return im.pinRange(im.logs[op.Log], storage.Range{First: op.Seq + 1, Last: math.MaxUint64}, false)
+	case op.Kind == storage.Remove:
+		l := im.logs[op.Log]
+		for r := range op.Ranges() {
+			if err := im.pinRange(l, r, op.Erase); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// pinRange is pinOffsets for one range. l is nil if the same group creates the log.
+func (im *Image) pinRange(l *log, r storage.Range, erase bool) error {
+	if l == nil {
+		return nil
+	}
+	for _, s := range l.segments[l.at(r.First):] {
+		first, ok := s.First()
+		if !ok || first > r.Last {
+			break
+		}
+		whole := r.First <= first && r.Last >= s.Last()
+		if !s.Paged() || whole && !erase {
+			continue
+		}
+		im.pinned = append(im.pinned, s)
+		s.Pin(r.First, r.Last)
+		if err := im.takeFault(l, s); err != nil {
+			return fmt.Errorf("reading %s: %w", im.files.Place(s.File), err)
+		}
+	}
+	return nil
+}
+
+func (im *Image) unpinOffsets() {
+	for _, s := range im.pinned {
+		s.Unpin()
+	}
+	clear(im.pinned)
+	im.pinned = im.pinned[:0]
 }
 
 // takeFault records the damage that a segment has found in its index. It returns any other error of reading that.

@@ -62,6 +62,9 @@ func (im *Image) readPage(q *storage.Query, f *storage.Frame, keepOffsets bool) 
 		err := im.read(q, f, p, keepOffsets)
 		again := errors.Is(err, errMoved) || err == nil && p.missing != nil
 		im.releasePage(p)
+		if damage, ok := errors.AsType[*storage.DamageError](err); ok && damage.Missing {
+			again = im.reloadMissing(&damage.Damage)
+		}
 		if !again {
 			p.offsets = nil
 			return err
@@ -172,9 +175,7 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 		p.more = true
 		p.next = index
 		if damaged && len(p.items) == 0 {
-			known := im.damaged(p.log, place, "known to be damaged")
-			known.Range.Last = p.log.damage[p.log.damage.at(place.Seq)].Last // readers skip the whole range at once
-			p.damage = known
+			p.damage = im.knownDamage(p.log, place)
 		}
 		return false
 	}
@@ -202,7 +203,12 @@ func (im *Image) openFiles(p *page) error {
 		file, err := im.files.Use(it.place.Segment.File, disk.ReadOnly)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && i == 0:
-			return im.damaged(p.log, it.place, "the file is gone")
+			gone := im.damaged(p.log, it.place, "the file is gone")
+			if s := it.place.Segment; s.Tail() == 0 && len(p.log.patches) == 0 { // no later record is in memory
+				gone.Range.Last = s.Last()
+			}
+			gone.Missing = true
+			return gone
 		case err != nil && i == 0:
 			return fmt.Errorf("reading %s: %w", im.files.Place(it.place.Segment.File), err)
 		case err != nil:
@@ -337,4 +343,16 @@ func (im *Image) damaged(l *log, place segment.Place, why string) *storage.Damag
 		Where: fmt.Sprintf("%s at %d", im.files.Place(place.Segment.File), place.From),
 		Bytes: uint64(place.To - place.From), Why: why, Acknowledged: true,
 	}}
+}
+
+// knownDamage returns the error for a record that is marked as damaged. Readers pass over its whole range at once, so
+// that ends with the segment: the next one may only be missing.
+func (im *Image) knownDamage(l *log, place segment.Place) *storage.DamageError {
+	known := im.damaged(l, place, "known to be damaged")
+	known.Range.Last = min(l.damage[l.damage.at(place.Seq)].Last, place.Segment.Last())
+	if place.Segment.Missing {
+		known.Why = "the file is gone, or another is in its place"
+		known.Missing = true
+	}
+	return known
 }

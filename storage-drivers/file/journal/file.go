@@ -170,10 +170,12 @@ var errIdentity = errors.New("not this journal's file")
 
 func (f *file) identify(store Store) error {
 	head := make([]byte, fileHead)
-	if n, err := f.ReadAt(head, 0); n < len(head) {
-		return fmt.Errorf("%w: its header cannot be read: %w", errIdentity, err)
-	}
+	n, err := readAt(f, head, 0)
 	switch {
+	case err != nil:
+		return err
+	case n < len(head):
+		return fmt.Errorf("%w: its header is cut off", errIdentity)
 	case !bytes.Equal(head[:len(fileMagic)], fileMagic):
 		return fmt.Errorf("%w: it begins with %q", errIdentity, head[:len(fileMagic)])
 	case binary.LittleEndian.Uint32(head[atFileSum:]) != crc32.Checksum(head[:atFileSum], castagnoli):

@@ -160,8 +160,7 @@ func uvarints(b []byte, fields []uint64) ([]byte, bool) {
 func (s *Segment) Load(files *Files) error {
 	file, err := files.Use(s.File, disk.ReadOnly)
 	if errors.Is(err, fs.ErrNotExist) {
-		s.Lost = true
-		return fmt.Errorf("%w: it is gone", ErrDamaged)
+		return s.markMissing(errGone)
 	}
 	if err != nil {
 		return err
@@ -169,7 +168,7 @@ func (s *Segment) Load(files *Files) error {
 	known := make(map[uint32]uint32)
 	err = s.load(file, known)
 	if errors.Is(err, ErrDamaged) && !s.Lost {
-		err = fmt.Errorf("%w; %s", err, s.rebuild(file, known))
+		err = s.rebuild(file, known, err)
 	}
 	return errors.Join(err, files.Done(file))
 }
@@ -197,9 +196,10 @@ func (s *Segment) load(file *File, known map[uint32]uint32) error {
 	head, headErr := file.head()
 	if headErr == nil {
 		if err := head.mismatch(&s.Head); err != nil {
-			s.Lost = true
-			return err
+			return s.markMissing(err)
 		}
+	} else if !errors.Is(headErr, ErrDamaged) {
+		return headErr
 	}
 	if s.Packed() {
 		err := s.loadCompression(file)
@@ -215,6 +215,9 @@ func (s *Segment) load(file *File, known map[uint32]uint32) error {
 		return nil
 	}
 	blocks, err := s.chain(file, known)
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return err
+	}
 	if err := cmp.Or(headErr, err); err != nil {
 		return err
 	}
@@ -308,10 +311,20 @@ func (s *Segment) validateRuns() error {
 	return nil
 }
 
-// rebuild builds the index from the records in the file. If that fails too, the segment is lost.
-func (s *Segment) rebuild(file *File, known map[uint32]uint32) string {
+// rebuild builds the index from the records in the file, and returns cause with the outcome. If the records are damaged
+// too, the segment is lost. An error of the disk is returned alone, and changes nothing.
+func (s *Segment) rebuild(file *File, known map[uint32]uint32, cause error) error {
 	content := make([]byte, s.end)
-	if n, err := readAt(s.Content(file), content, 0); err != nil || n < len(content) {
+	n, err := readAt(s.Content(file), content, 0)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("%w; %s", cause, s.indexRecords(content[:n], known))
+}
+
+// indexRecords is rebuild once the file is read. It describes the outcome.
+func (s *Segment) indexRecords(content []byte, known map[uint32]uint32) string {
+	if len(content) < int(s.end) {
 		s.Lost = true
 		return "its records cannot be read either"
 	}

@@ -28,10 +28,11 @@ type Paging struct {
 // Appending to it would require reading all of that index.
 const piecesToSeal = 16
 
-// pagedOffsets replaces Segment.starts. It is safe for concurrent use.
+// pagedOffsets replaces Segment.starts. Apart from pinning, it is safe for concurrent use.
 type pagedOffsets struct {
 	files  *Files
 	pieces atomic.Pointer[[]piece] // by entry; nil until the first use
+	pinned []*piece                // see Segment.Pin
 }
 
 // piece is a part of an index block.
@@ -40,6 +41,7 @@ type piece struct {
 	start        uint32 // offset of the first
 	lengths      Block  // where their lengths are in the file
 	cached       pagecache.Slot[[]uint32]
+	pinned       *[]uint32 // see Segment.Pin
 }
 
 // entries returns a lower bound of the number of entries that the index of a segment has.
@@ -102,7 +104,10 @@ func (p *pagedOffsets) span(entry uint32) (from, to uint32) {
 	if piece == nil {
 		return 0, 0
 	}
-	starts := piece.cached.Get()
+	starts := piece.pinned
+	if starts == nil {
+		starts = piece.cached.Get()
+	}
 	if starts == nil {
 		return 0, 0
 	}
@@ -255,24 +260,29 @@ func (s *Segment) Recover(cause error) {
 	if s.paged == nil {
 		return
 	}
-	files := s.paged.files
-	file, err := files.Use(s.File, disk.ReadOnly)
-	gone := errors.Is(err, fs.ErrNotExist)
-	if err != nil && !gone {
-		s.fault = err
-		return
+	s.fault = s.recoverIndex(s.paged.files, cause)
+	if errors.Is(s.fault, ErrDamaged) {
+		s.Evict()
+		s.paged = nil
+		s.rebuilt = true
 	}
-	s.Evict()
-	s.paged, s.rebuilt = nil, true
-	if gone {
-		s.Lost = true
-		s.fault = fmt.Errorf("%w: it is gone", ErrDamaged)
-		return
+}
+
+func (s *Segment) recoverIndex(files *Files, cause error) error {
+	file, err := files.Use(s.File, disk.ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.markMissing(errGone)
+	}
+	if err != nil {
+		return err
 	}
 	defer files.Done(file)
 	known := make(map[uint32]uint32)
-	_, _ = s.chain(file, known) // for the blocks that it gets to
-	s.fault = fmt.Errorf("%w; %s", cause, s.rebuild(file, known))
+	_, err = s.chain(file, known) // for the blocks that it gets to
+	if err != nil && !errors.Is(err, ErrDamaged) {
+		return err
+	}
+	return s.rebuild(file, known, cause)
 }
 
 // Fault returns, once, why the offsets could not be read during a change. After an [ErrDamaged], the index was rebuilt
@@ -298,7 +308,18 @@ func (s *Segment) locate(seq uint64, entry uint32) Place {
 	if !p.Unknown() || s.fault != nil {
 		return p
 	}
-	o := Offsets{segment: s, paged: s.paged, entry: entry}
+	o := s.readOffsets(entry)
+	if o == nil {
+		return s.place(seq, entry)
+	}
+	p.From = o.starts[entry-o.first]
+	p.To = o.starts[entry-o.first+1]
+	return p
+}
+
+// readOffsets reads the piece that lists an entry. It returns nil if that fails; see Fault.
+func (s *Segment) readOffsets(entry uint32) *Offsets {
+	o := &Offsets{segment: s, paged: s.paged, entry: entry}
 	file, err := o.paged.files.Use(s.File, disk.ReadOnly)
 	if err == nil {
 		err = o.Read(file, true)
@@ -306,12 +327,11 @@ func (s *Segment) locate(seq uint64, entry uint32) Place {
 	}
 	switch {
 	case err == nil:
-		p.From, p.To = o.starts[entry-o.first], o.starts[entry-o.first+1]
+		return o
 	case errors.Is(err, ErrDamaged), errors.Is(err, fs.ErrNotExist):
 		s.Recover(err)
-		p = s.place(seq, entry)
 	default:
 		s.fault = err
 	}
-	return p
+	return nil
 }

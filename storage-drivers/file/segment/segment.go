@@ -15,6 +15,7 @@ type Segment struct {
 	Head
 	Sealed  bool // it takes no more records
 	Lost    bool // the file is unusable: the sequences are known, but the records are gone
+	Missing bool // it is Lost because the file is absent, or another is in its place
 	Tainted bool // it holds a record that cannot be overwritten in place, so it is rewritten and then overwritten
 
 	compression *compression // nil unless the segment is compressed
@@ -310,6 +311,10 @@ func (s *Segment) RemoveBefore(seq uint64) {
 
 // RemoveAfter removes all records above a sequence. Later records may reuse their sequences.
 func (s *Segment) RemoveAfter(seq uint64) {
+	if first, _ := s.First(); seq < first {
+		s.removeAll()
+		return
+	}
 	for len(s.runs) > 0 {
 		r := &s.runs[len(s.runs)-1]
 		if r.seq+uint64(r.n)-1 <= seq {

@@ -1,0 +1,88 @@
+package file
+
+import (
+	"bytes"
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The store was killed with a record in its journal, and has an index to rebuild.
+func TestOneIOErrorAtAnyPointOfRecoveryLosesNothing(t *testing.T) {
+	t.Parallel()
+	live := pagedDisk(t)
+	startWith(t, live, pagedSettings).must(t, one(pagedLog, pagedRecords+1))
+	killed := live.Crash(faulty.LoseNothing())
+	file := firstSegment(killed)
+	check(t, killed.Flip(file, int64(bytes.LastIndex(killed.Bytes(file), []byte("TIDX")))+100, 1))
+	read, err := conformance.Settings(t, table, settings(t, pagedSettings))
+	check(t, err)
+	for _, kind := range []faulty.Kind{faulty.Read, faulty.Open} {
+		for skip, triggered := 0, true; triggered; skip++ {
+			d := killed.Crash(faulty.LoseNothing())
+			d.Inject(faulty.Fault{Kind: kind, Skip: skip, Times: 1})
+			store, _, err := Driver{Disk: d}.Open(t.Context(), read, new(conformance.Host))
+			if err == nil {
+				_, err = (&started{Store: store}).count(t)
+				_, closeErr := store.Close(t.Context())
+				err = errors.Join(err, closeErr)
+			}
+			if err != nil && !errors.Is(err, syscall.EIO) {
+				t.Fatalf("%v %d: %v", kind, skip, err)
+			}
+			triggered = d.Heal()
+			startWith(t, d, pagedSettings).holds(t, pagedRecords+1)
+		}
+	}
+}
+
+func TestSegmentFileThatIsAwayIsMissingUntilItIsBack(t *testing.T) {
+	t.Parallel()
+	d := pagedDisk(t)
+	file := firstSegment(d)
+	check(t, d.Rename(file, "segments/away"))
+	var s *started
+	for start := range uint64(2) {
+		d = d.Crash(faulty.LoseNothing())
+		s = startWith(t, d, pagedSettings)
+		s.must(t, storage.Op{Kind: storage.TruncateBefore, Log: pagedLog, Seq: start + 2})
+		_, err := s.count(t)
+		if damage, ok := errors.AsType[*storage.DamageError](err); !ok || !damage.Missing {
+			t.Fatalf("start %d: %v", start, err)
+		}
+	}
+	stopped := d.Crash(faulty.LoseNothing())
+	check(t, d.Rename("segments/away", file))
+	s.holds(t, pagedRecords-2)
+	check(t, stopped.Rename("segments/away", file))
+	startWith(t, stopped, pagedSettings).holds(t, pagedRecords-2)
+}
+
+func TestDamageEndsWhenTheFileIsRestored(t *testing.T) {
+	t.Parallel()
+	d := pagedDisk(t)
+	file := firstSegment(d)
+	at := int64(bytes.Index(d.Bytes(file), []byte("payload")))
+	check(t, d.Flip(file, at, 1))
+	s := startWith(t, d, pagedSettings)
+	_, err := s.count(t)
+	if damage, ok := errors.AsType[*storage.DamageError](err); !ok || damage.Missing {
+		t.Fatal(err)
+	}
+	_, err = s.Reopen(t.Context()) // writes a checkpoint
+	check(t, err)
+	d = d.Crash(faulty.LoseNothing())
+	check(t, d.Flip(file, at, 1))
+	startWith(t, d, pagedSettings).holds(t, pagedRecords)
+}
