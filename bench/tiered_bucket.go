@@ -19,7 +19,7 @@ type objectStore struct {
 	server *http.Server
 	url    string
 	puts   atomic.Int64
-	// discards makes it forget large objects. A real object store takes neither this machine's memory nor its time.
+	// discards makes it forget large objects once they are read back. A real one takes none of this machine's memory.
 	discards bool
 	objects  sync.Map // []byte by path
 }
@@ -53,16 +53,16 @@ func (b *objectStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
 		fmt.Fprint(w, "<Error><Code>NoSuchKey</Code></Error>")
 	default:
-		http.ServeContent(w, r, "", time.Now(), bytes.NewReader(stored.([]byte)))
+		const large = 256 << 10
+		content := bytes.NewReader(stored.([]byte))
+		http.ServeContent(w, r, "", time.Now(), content)
+		if b.discards && content.Size() > large && content.Len() == 0 {
+			b.objects.Delete(r.URL.Path)
+		}
 	}
 }
 
 func (b *objectStore) put(r *http.Request) error {
-	const piece = 256 << 10
-	if b.discards && r.ContentLength > piece {
-		_, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, r.Body, make([]byte, piece))
-		return err
-	}
 	data := make([]byte, max(r.ContentLength, 0))
 	_, err := io.ReadFull(r.Body, data)
 	if err == nil {

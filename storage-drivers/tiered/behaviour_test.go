@@ -301,6 +301,7 @@ func TestDamagedObjectsAreReportedAndRepaired(t *testing.T) {
 	for name, spoil := range map[string]func(objects map[string][]byte, key string){
 		"missing":   func(objects map[string][]byte, key string) { delete(objects, key) },
 		"truncated": func(objects map[string][]byte, key string) { objects[key] = objects[key][:100] },
+		"replaced":  func(objects map[string][]byte, key string) { slices.Reverse(objects[key]) },
 		"corrupt":   func(objects map[string][]byte, key string) { objects[key][100] ^= 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -313,6 +314,9 @@ func TestDamagedObjectsAreReportedAndRepaired(t *testing.T) {
 				damage, ok := errors.AsType[*storage.DamageError](r.readOne(logA, 1))
 				if !ok || damage.Log != logA || !damage.Range.Contains(1) || !strings.Contains(damage.Where, key) {
 					t.Fatalf("damage %v", damage)
+				}
+				if damage.Missing != (name != "corrupt") {
+					t.Errorf("damage %+v", damage.Damage)
 				}
 				r.check(r.readOne(logA, 100))
 				if len(r.scrub()) == 0 {
@@ -352,7 +356,9 @@ func TestAnObjectThatReturnsIsReadAgain(t *testing.T) {
 	virtually(t, func(t *testing.T) {
 		r := filled(t)
 		saved := r.objects.snapshot()
-		r.objects.locked(func() { clear(r.objects.objects) })
+		for _, key := range r.objects.keys("") {
+			r.check(r.objects.Delete(t.Context(), key))
+		}
 		r.apply(erase(logA, 2))
 		r.await("the report", func() bool { return r.Status().Blocked != nil })
 		r.objects.locked(func() { maps.Copy(r.objects.objects, saved) })

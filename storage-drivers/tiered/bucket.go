@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ const (
 	maxPatience = 16
 	// slowPart is the ratio of a request's timeout to the time from which it is reported as slow.
 	slowPart = 4
+	// readBackSpan is the most bytes of an upload that one request reads back.
+	readBackSpan = 8 << 20
 )
 
 var errSlow = errors.New("the object store is slow: a request has used a quarter of its timeout")
@@ -45,15 +48,37 @@ type bucket struct {
 	requests [requestKinds]uint64
 	bytes    [requestKinds]uint64
 	failures [requestKinds]error // of the latest request of each kind
+	mismatch error               // why this is not the store's bucket; see store.checkBucket
 	errors   uint64
 	slow     int // requests in progress that are slow
 	patience int // by how many times the timeout of uploads is lengthened
 }
 
+// put uploads an object and reads it back. The answer to the upload proves nothing, since a proxy may have given it.
 func (b *bucket) put(ctx context.Context, key string, data []byte) error {
 	return b.do(ctx, putRequest, key, len(data), func(ctx context.Context) error {
-		return b.driver.Put(ctx, key, data)
+		if err := b.driver.Put(ctx, key, data); err != nil {
+			return err
+		}
+		return b.readBack(ctx, key, data)
 	})
+}
+
+func (b *bucket) readBack(ctx context.Context, key string, data []byte) error {
+	buffer := spanBuffer(min(len(data), readBackSpan))
+	defer spanBuffers.Put(buffer)
+	for offset := 0; offset < len(data); offset += readBackSpan {
+		want := data[offset:min(offset+readBackSpan, len(data))]
+		got := (*buffer)[:len(want)]
+		n, err := b.driver.Get(ctx, key, int64(offset), got)
+		if err != nil {
+			return fmt.Errorf("the upload was acknowledged, but cannot be read back: %w", err)
+		}
+		if !bytes.Equal(got[:n], want) {
+			return errors.New("the upload was acknowledged, but the object has other contents")
+		}
+	}
+	return nil
 }
 
 func (b *bucket) get(ctx context.Context, key string, offset int64, p []byte) (n int, err error) {
@@ -64,8 +89,21 @@ func (b *bucket) get(ctx context.Context, key string, offset int64, p []byte) (n
 	return n, err
 }
 
+// delete deletes an object and verifies that it is gone. Once its key is forgotten, nothing would delete it again.
 func (b *bucket) delete(ctx context.Context, key string) error {
-	return b.do(ctx, deleteRequest, key, 0, func(ctx context.Context) error { return b.driver.Delete(ctx, key) })
+	return b.do(ctx, deleteRequest, key, 0, func(ctx context.Context) error {
+		if err := b.driver.Delete(ctx, key); err != nil {
+			return err
+		}
+		_, err := b.driver.Get(ctx, key, 0, make([]byte, 1))
+		if errors.Is(err, object.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("the deletion was acknowledged, but cannot be verified: %w", err)
+		}
+		return errors.New("the deletion was acknowledged, but the object is still there")
+	})
 }
 
 // do makes a request. Its error is object.ErrNotFound, that of ctx, or wraps storage.ErrRemote.
@@ -73,7 +111,11 @@ func (b *bucket) do(ctx context.Context, kind request, key string, size int, cal
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	timeout := b.timeout + time.Duration(size)*time.Second/minRate
+	transfer := time.Duration(size) * time.Second / minRate
+	if kind == putRequest {
+		transfer *= 2 // it is read back
+	}
+	timeout := b.timeout + transfer
 	watch := time.AfterFunc(timeout/slowPart, func() { b.addSlow(1) })
 	b.mu.Lock()
 	b.requests[kind]++
@@ -124,7 +166,7 @@ func (b *bucket) record(kind request, size int, err error, timedOut bool) {
 	if kind == putRequest && timedOut {
 		b.patience = min(b.patience+1, maxPatience)
 	}
-	b.setFailureLocked(kind, err)
+	b.setFailureLocked(&b.failures[kind], err)
 }
 
 // forget ends the report of a failed upload or deletion that is no longer needed, and resets the timeout.
@@ -132,14 +174,20 @@ func (b *bucket) forget() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.patience = 0
-	b.setFailureLocked(putRequest, nil)
-	b.setFailureLocked(deleteRequest, nil)
+	b.setFailureLocked(&b.failures[putRequest], nil)
+	b.setFailureLocked(&b.failures[deleteRequest], nil)
+}
+
+func (b *bucket) setMismatch(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.setFailureLocked(&b.mismatch, err)
 }
 
 // setFailureLocked logs the start and the end of an outage.
-func (b *bucket) setFailureLocked(kind request, err error) {
+func (b *bucket) setFailureLocked(failure *error, err error) {
 	before := b.failureLocked()
-	b.failures[kind] = err
+	*failure = err
 	switch after := b.failureLocked(); {
 	case before == nil && after != nil:
 		b.log.Error("The object store has failed; uploads wait, and old messages may be unreadable", "error", after)
@@ -154,14 +202,14 @@ func (b *bucket) failureLocked() error {
 			return err
 		}
 	}
-	return nil
+	return b.mismatch
 }
 
-// readsFail reports whether the latest download has failed.
+// readsFail reports whether the latest download has failed, or came from the wrong bucket.
 func (b *bucket) readsFail() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.failures[getRequest] != nil
+	return b.failures[getRequest] != nil || b.mismatch != nil
 }
 
 func (b *bucket) status() storage.RemoteStatus {

@@ -11,10 +11,10 @@
 // Each step is durable before the next begins:
 //
 //  1. The manifest lists the object's key.
-//  2. The object is uploaded.
+//  2. The object is uploaded, read back and compared, and the owner object is found beside it.
 //  3. One batch lists its extents, and truncates the local logs or drops the extents that they replace.
 //  4. When all its extents are removed or replaced, a batch drops them.
-//  5. The object is deleted.
+//  5. The object is deleted, and found to be absent.
 //  6. The manifest drops its key.
 //
 // An object without extents is therefore garbage, whether a crash came after step 1, 2, 4 or 5. Only listed keys are

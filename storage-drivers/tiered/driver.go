@@ -100,7 +100,7 @@ func withReserve(l storage.Limits) storage.Limits {
 // Describe returns the driver's name, options, capabilities and limits.
 func (d *Driver) Describe() storage.Description { return d.description }
 
-// Open opens the local store. It does not wait for the object store.
+// Open opens the local store. It fails on the wrong bucket, but not if the object store is down.
 func (d *Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (storage.Store, storage.Opening, error) {
@@ -120,7 +120,7 @@ func (d *Driver) Open(
 	s.mount = d.mountOf(local.path())
 	err = s.load(ctx, &opening)
 	if err == nil {
-		err = s.openBucket(d, settings)
+		err = s.openBucket(ctx, d, settings)
 	}
 	if err != nil {
 		s.cancelFetches()
@@ -132,19 +132,22 @@ func (d *Driver) Open(
 	return s, opening, nil
 }
 
-func (s *store) openBucket(d *Driver, settings *option.Settings) error {
-	ctx := s.fetchContext
+func (s *store) openBucket(ctx context.Context, d *Driver, settings *option.Settings) error {
+	lifetime := s.fetchContext
 	if len(s.inventory.logs) > 0 {
-		ctx = storage.RequireExisting(ctx)
+		lifetime = storage.RequireExisting(lifetime)
 	}
 	block := d.objectsOption.Get(settings)
-	opened, err := d.buckets[block.index].Open(ctx, block.settings, s.host)
+	opened, err := d.buckets[block.index].Open(lifetime, block.settings, s.host)
 	if err != nil {
 		return fmt.Errorf("opening the object store: %w", err)
 	}
 	s.bucket = &bucket{driver: opened, timeout: timeoutOption.Get(block.common), log: s.log}
 	if prefix := prefixOption.Get(block.common); prefix != "" {
 		s.basePrefix = prefix + "/"
+	}
+	if err := s.refuseWrongBucket(ctx); err != nil {
+		return errors.Join(err, opened.Close())
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/sdk/storage/object"
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
 )
 
@@ -19,9 +18,6 @@ const (
 	maxWindow   = 32 << 20
 	maxSpan     = 2 << 20 // bytes that one request reads ahead
 )
-
-// errDamaged means that a part of an object is missing or corrupt. The extent's damage has the details.
-var errDamaged = errors.New("the object is damaged")
 
 // blockRef names a block of an extent.
 type blockRef struct {
@@ -53,7 +49,7 @@ func (s *store) table(ctx context.Context, e *extent) (*format.Table, error) {
 	}
 	t, err := format.DecodeTable(stored)
 	if err != nil {
-		return nil, s.markDamaged(e, e.Range, err)
+		return nil, s.markCorrupt(e, e.Range, err)
 	}
 	s.cache.addTable(e, t)
 	return t, nil
@@ -66,38 +62,18 @@ func (s *store) downloadTable(ctx context.Context, e *extent) ([]byte, error) {
 	if retired { // its table is not damaged but removed, and the caller will find that the layout has changed
 		return nil, errDamaged
 	}
+	stored, err := s.getTable(ctx, e)
+	return stored, s.noteMissing(ctx, e, e.Range, err)
+}
+
+// getTable downloads and verifies the object's copy of an extent's table.
+func (s *store) getTable(ctx context.Context, e *extent) ([]byte, error) {
 	stored := make([]byte, e.Table.Length)
 	n, err := s.bucket.get(ctx, e.object.Key(), int64(e.Table.Offset), stored)
-	if err == nil {
-		err = e.Table.Verify(stored[:n])
-	}
-	if isDamage(err) {
-		err = s.markDamaged(e, e.Range, err)
+	if err == nil && e.Table.Verify(stored[:n]) != nil {
+		err = errOtherObject
 	}
 	return stored, err
-}
-
-func isDamage(err error) bool {
-	return errors.Is(err, object.ErrNotFound) || errors.Is(err, format.ErrChecksum) ||
-		errors.Is(err, format.ErrMalformed)
-}
-
-// markDamaged records damage to a range of an extent, or to all extents if the object is missing.
-func (s *store) markDamaged(e *extent, r storage.Range, cause error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	v := s.inventory
-	switch {
-	case v.objects[e.Object] != e.object: // it was deleted, or the store was reopened
-	case errors.Is(cause, object.ErrNotFound):
-		e.object.missing = true
-		for _, sibling := range e.object.extents {
-			v.markDamaged(sibling, sibling.Range, "the object is missing")
-		}
-	default:
-		v.markDamaged(e, r, cause.Error())
-	}
-	return errDamaged
 }
 
 // block returns a block from the cache or the object store, and reads ahead.
@@ -218,7 +194,7 @@ func (s *store) fetch(first blockRef, items []*item) {
 			info := &first.table.Blocks[first.index+i]
 			block, err = format.DecodeBlock(stored, int(info.Count))
 			if err != nil {
-				err = s.markDamaged(first.extent, info.Range, err)
+				err = s.markCorrupt(first.extent, info.Range, err)
 			}
 		}
 		s.cache.finish(items[i], block, err)
@@ -228,41 +204,37 @@ func (s *store) fetch(first blockRef, items []*item) {
 // spanBuffers holds *[]byte for downloads.
 var spanBuffers sync.Pool
 
+// spanBuffer returns a buffer from spanBuffers with a capacity of at least size bytes.
+func spanBuffer(size int) *[]byte {
+	buffer, _ := spanBuffers.Get().(*[]byte)
+	if buffer == nil || cap(*buffer) < size {
+		buffer = new(make([]byte, size+size/8))
+	}
+	return buffer
+}
+
 // download reads n consecutive blocks with one request, and calls use for each with its verified bytes or an error. It
 // updates the extent's known damage.
 func (s *store) download(ctx context.Context, first blockRef, n int, use func(i int, stored []byte, err error)) {
 	e, blocks := first.extent, first.table.Blocks[first.index:][:n]
 	start := blocks[0].Offset
 	size := int(blocks[n-1].End() - start)
-	buffer, _ := spanBuffers.Get().(*[]byte)
-	if buffer == nil || cap(*buffer) < size {
-		buffer = new(make([]byte, size+size/8))
-	}
+	buffer := spanBuffer(size)
 	defer spanBuffers.Put(buffer)
 	got, failure := s.bucket.get(ctx, e.object.Key(), int64(start), (*buffer)[:size])
+	failure = s.noteMissing(ctx, e, e.Range, failure)
 	for i := range blocks {
 		b := &blocks[i]
 		stored := (*buffer)[b.Offset-start : b.End()-start]
 		err := failure
 		if err == nil && (b.End()-start > uint64(got) || b.Verify(stored) != nil) {
-			err = s.downloadAgain(ctx, e, b, stored) // the transfer may be at fault
+			err = s.noteMissing(ctx, e, b.Range, s.examine(ctx, e, b, stored))
 		}
-		if isDamage(err) {
-			err = s.markDamaged(e, b.Range, err)
-		} else if err == nil {
-			s.mu.Lock()
-			e.damage.Subtract(b.Range)
-			e.object.missing = false
-			s.mu.Unlock()
+		if err == nil {
+			s.markIntact(e, b.Range)
+		} else if errors.Is(err, storage.ErrRemote) {
+			failure = err
 		}
 		use(i, stored, err)
 	}
-}
-
-func (s *store) downloadAgain(ctx context.Context, e *extent, b *format.BlockInfo, into []byte) error {
-	n, err := s.bucket.get(ctx, e.object.Key(), int64(b.Offset), into)
-	if err != nil {
-		return err
-	}
-	return b.Verify(into[:n])
 }

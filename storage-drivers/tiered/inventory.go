@@ -52,6 +52,7 @@ type extent struct {
 	revision  uint64          // how often Dead has grown
 
 	damage     format.Ranges // known to be unreadable
+	corrupt    format.Ranges // the part of damage that was read; the rest is missing
 	damageWhy  string
 	damageSeen time.Time
 }
@@ -310,5 +311,8 @@ func (v *inventory) unrepaired(e *extent) (ranges format.Ranges) {
 
 // damageOf describes damage in a range of an extent.
 func (e *extent) damageOf(r storage.Range) storage.Damage {
-	return storage.Damage{Log: e.Log, Range: r, Where: "object " + e.object.Key(), Why: e.damageWhy, Acknowledged: true}
+	return storage.Damage{
+		Log: e.Log, Range: r, Where: "object " + e.object.Key(), Why: e.damageWhy, Acknowledged: true,
+		Missing: !format.Empty(e.corrupt.Trim(r)),
+	}
 }

@@ -3,6 +3,7 @@ package tiered
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"time"
@@ -30,8 +31,12 @@ func leaseKey(prefix string) string { return strings.TrimSuffix(prefix, "/") + "
 func (w *worker) readLeases(ctx context.Context, prefix string) (format.Leases, error) {
 	text := make([]byte, maxLeaseBytes)
 	n, err := w.bucket.get(ctx, leaseKey(prefix), 0, text)
-	if err != nil && !errors.Is(err, object.ErrNotFound) {
+	switch {
+	case errors.Is(err, object.ErrNotFound):
+	case err != nil:
 		return nil, err
+	case len(format.ParseLeases(text[:n], 0)) == 0: // an empty list is deleted, never written
+		return nil, fmt.Errorf("the object %s lists no leases; delete it if the store has no copy", leaseKey(prefix))
 	}
 	return format.ParseLeases(text[:n], time.Now().Unix()), nil
 }

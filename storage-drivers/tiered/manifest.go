@@ -30,7 +30,7 @@ func isHidden(id storage.LogID) bool {
 func hideLog(d *storage.Damage) {
 	if i := slices.Index(hiddenLogs[:], d.Log); i >= 0 {
 		why := fmt.Sprintf("records %d to %d of the %s: %s", d.Range.First, d.Range.Last, hiddenLabels[i], d.Why)
-		*d = storage.Damage{Where: d.Where, Bytes: d.Bytes, Why: why}
+		*d = storage.Damage{Where: d.Where, Bytes: d.Bytes, Why: why, Missing: d.Missing}
 	}
 }
 

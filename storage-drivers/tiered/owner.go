@@ -32,21 +32,20 @@ func (w *worker) setOwner(ctx context.Context, owner format.Owner) error {
 }
 
 func (s *store) newToken() string {
-	const nonceLength = 14
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return format.Token{Nonce: rand.Text()[:nonceLength], Mount: s.mount, Grace: s.inventory.grace}.String()
+	return format.Token{Nonce: rand.Text()[:format.NonceLength], Mount: s.mount, Grace: s.inventory.grace}.String()
 }
 
-// readToken returns the content of the owner object under a prefix, or "" if there is none.
-func (w *worker) readToken(ctx context.Context, prefix string) (string, error) {
-	token := make([]byte, format.MaxToken)
-	n, err := w.bucket.get(ctx, prefix+ownerName, 0, token)
+// ping checks that the object store answers a store without a prefix.
+func (w *worker) ping(ctx context.Context) error {
+	_, err := w.bucket.get(ctx, w.basePrefix+ownerName, 0, make([]byte, 1))
 	if err != nil && !errors.Is(err, object.ErrNotFound) {
-		return "", err
+		return err
 	}
+	w.bucket.setMismatch(nil)
 	w.probed = time.Now()
-	return string(token[:n]), nil
+	return nil
 }
 
 // probe checks from time to time that the object store answers, and that the prefix is still the store's own.
@@ -61,8 +60,7 @@ func (w *worker) probe(ctx context.Context) error {
 	if owner.Prefix != "" {
 		return w.release(ctx)
 	}
-	_, err := w.readToken(ctx, w.basePrefix)
-	return err
+	return w.ping(ctx)
 }
 
 // verifyOwner makes sure that the store has a prefix of its own. It precedes all uploads and deletions.
@@ -78,11 +76,17 @@ func (w *worker) checkOwner(ctx context.Context, rotate bool) error {
 	if err != nil {
 		return err
 	}
+	if token == "" {
+		if err := w.checkBucket(ctx); err != nil {
+			return err
+		}
+	}
+	w.bucket.setMismatch(nil)
 	if reason != "" {
 		return w.fork(ctx, owner, reason)
 	}
 	w.maintainLeases(ctx)
-	if w.announced.IsZero() && (rotate || token == "") {
+	if w.announced.IsZero() && (rotate || token == "" || token == acceptToken) {
 		owner.Tokens = [2]string{token, w.newToken()}
 		if err := w.setOwner(ctx, owner); err != nil {
 			return err
@@ -101,7 +105,7 @@ func (w *worker) disowned(ctx context.Context, owner format.Owner) (token, reaso
 	name, configured := strings.CutPrefix(owner.Prefix, w.basePrefix)
 	switch {
 	case owner.Prefix == "":
-		_, err = w.readToken(ctx, w.basePrefix) // a store that cannot upload stays an ordinary local store
+		err = w.ping(ctx) // a store that cannot upload stays an ordinary local store
 		return "", "it has none", err
 	case owner.Place != w.place:
 		return "", "the local store is a copy", nil
@@ -109,10 +113,14 @@ func (w *worker) disowned(ctx context.Context, owner format.Owner) (token, reaso
 		return "", "the configured prefix has changed", nil
 	}
 	token, err = w.readToken(ctx, owner.Prefix)
-	if token != "" && token != owner.Tokens[0] && token != owner.Tokens[1] {
+	if err != nil {
+		return "", "", err
+	}
+	w.probed = time.Now()
+	if token != "" && token != acceptToken && token != owner.Tokens[0] && token != owner.Tokens[1] {
 		reason = "a clone or a newer copy of the local store has used the prefix"
 	}
-	return token, reason, err
+	return token, reason, nil
 }
 
 func (w *worker) writeToken(ctx context.Context, owner format.Owner) error {

@@ -300,5 +300,10 @@ func (p *pager) explain(e *extent, seq uint64, err error) error {
 	if !found {
 		r = single(seq)
 	}
-	return &storage.DamageError{Damage: e.damageOf(r)}
+	if corrupt, ok := e.corrupt.Find(seq); ok {
+		r = format.Overlap(r, corrupt)
+	}
+	damage := e.damageOf(r)
+	damage.Missing = damage.Missing || !found // it has a patch, which could not be read
+	return &storage.DamageError{Damage: damage}
 }

@@ -220,6 +220,7 @@ func (r *round) ship(ctx context.Context) error {
 		err := r.bucket.put(ctx, s.object.Key(), data)
 		if err == nil { // otherwise an abandoned request may still be reading it
 			objectBuffers.Put(&data)
+			err = r.requireOwner(ctx, s.object.Prefix) // a mount or a route may have changed during the round
 		}
 		s.result <- err
 	}()

@@ -21,6 +21,9 @@ type Grace struct {
 	Seq uint64 // the last sequence of the manifest at its beginning
 }
 
+// NonceLength is the least length of a token's nonce.
+const NonceLength = 14
+
 // MaxToken is the most bytes of a token.
 const MaxToken = 64
 
@@ -35,6 +38,12 @@ func ParseToken(text string) Token {
 		return Token{Nonce: text}
 	}
 	return t
+}
+
+// IsToken reports whether a store may have written a text: it begins with a nonce in base32.
+func IsToken(text string) bool {
+	nonce, _, _ := strings.Cut(text, " ")
+	return len(nonce) >= NonceLength && strings.Trim(nonce, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
 // Leases lists the stores that still read the objects under another store's prefix. It maps their own prefixes to the
