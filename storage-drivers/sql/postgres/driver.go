@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/trellismq/trellis/sdk/host"
@@ -37,6 +39,10 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	connection, err := pgx.ParseConfig(dsn)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err) // it blanks the password
+	}
+	if connection.ValidateConnect == nil && !strings.Contains(dsn, "target_session_attrs") {
+		// At a start, nothing tells how far a standby lags.
+		connection.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	config := rowstore.Configure(settings, dialect(settings, h.Log()))
 	config.Log = h.Log()

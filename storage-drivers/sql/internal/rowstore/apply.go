@@ -94,6 +94,7 @@ func (s *Store) takeOver(g *group) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.committed.applied = g.applied
 	for id, log := range g.logs {
 		if old := s.logs[id]; old != nil && len(old.hidden) > 0 && (log == nil || len(log.hidden) == 0) {
 			s.unhidden++

@@ -3,9 +3,7 @@ package rowstore
 import (
 	"bytes"
 	"context"
-	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -124,11 +122,15 @@ func (c *check) someRecords(ctx context.Context, log *logRow) (more bool, err er
 // compare holds the row of a log against its records. One statement sees both as they are at one moment.
 func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 	var last, count, found, highest uint64
-	err := c.store.reads.first(ctx, c.store.texts.reality, []any{no}, &last, &count, &found, &highest)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil // dropped meanwhile
-	}
+	rows, err := c.store.queryInTransaction(ctx, c.store.texts.reality, no)
 	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	if !rows.Next() {
+		return rows.Err() // or it was dropped meanwhile
+	}
+	if err := rows.Scan(&last, &count, &found, &highest); err != nil {
 		return err
 	}
 	c.slice.Bytes += rowBytes
@@ -144,14 +146,14 @@ func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 
 // documents checks some documents from the cursor on.
 func (c *check) documents(ctx context.Context) (done bool, err error) {
-	rows, err := c.store.reads.query(ctx, c.store.texts.documents, solid(c.at.Name), checkRows)
+	rows, err := c.store.query(ctx, c.store.texts.documents, solid(c.at.Name), checkRows)
 	if err != nil {
 		return false, err
 	}
 	defer rows.Close()
 	n := 0
 	for rows.Next() && c.slice.Bytes < c.budget {
-		d, err := scanDocument(rows)
+		d, err := scanDocument(rows.Rows)
 		if err != nil {
 			return false, err
 		}
@@ -167,7 +169,7 @@ func (c *check) documents(ctx context.Context) (done bool, err error) {
 
 // missing finds the documents of which only the names are left. One statement sees both as they are at one moment.
 func (c *check) missing(ctx context.Context) error {
-	rows, err := c.store.reads.query(ctx, c.store.texts.missing)
+	rows, err := c.store.queryInTransaction(ctx, c.store.texts.missing)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,8 @@
 // statement of each raises the batch number in the store's row, if that is still of the epoch in which the
 // store was opened: it fences, locks, and makes the number as durable as the rest. What a batch may
 // do is judged by the states of the logs, which the writer knows by heart; they are taken over
-// when the transaction is committed. Readers have connections of their own.
+// when the transaction is committed. Readers have connections of their own, and accept only a database that has the
+// last commit (current.go).
 //
 // No statement grows with the size of a log. Pages are limited by bytes (read.go), and large removals are hidden at once
 // and deleted in the background (removals.go, background.go).

@@ -80,14 +80,14 @@ func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storag
 	}
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
-	rows, err := s.reads.query(ctx, text, args...)
+	rows, err := s.query(ctx, text, args...)
 	if err != nil {
 		return nil, s.failed("listing documents", err)
 	}
 	defer rows.Close()
 	var list []storage.Document
 	for rows.Next() {
-		document, err := scanDocument(rows)
+		document, err := scanDocument(rows.Rows)
 		if err != nil {
 			return nil, s.failed("listing documents", err)
 		}

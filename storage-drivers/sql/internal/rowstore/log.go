@@ -60,11 +60,15 @@ func (s *Store) readLogs(ctx context.Context, from *statements, text string, arg
 	if err != nil {
 		return nil, err
 	}
+	return scanLogs(&currentRows{Rows: rows})
+}
+
+func scanLogs(rows *currentRows) ([]*logRow, error) {
 	defer rows.Close()
 	var logs []*logRow
 	for rows.Next() {
 		log := new(logRow)
-		if err := log.scan(rows); err != nil {
+		if err := log.scan(rows.Rows); err != nil {
 			return nil, err
 		}
 		logs = append(logs, log)
@@ -131,7 +135,11 @@ func (s *Store) listLogs(
 		s.mu.RLock()
 		before := s.unhidden
 		s.mu.RUnlock()
-		if rows, err = s.readLogs(ctx, &s.reads, s.texts.logs, from[:], n); err != nil {
+		result, err := s.query(ctx, s.texts.logs, from[:], n)
+		if err == nil {
+			rows, err = scanLogs(result)
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 		hiding = make(map[storage.LogID]bool)

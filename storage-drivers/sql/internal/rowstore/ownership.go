@@ -33,11 +33,15 @@ func newHolder() string {
 	return fmt.Sprintf("process %d on %s (%s)", os.Getpid(), name, rand.Text())
 }
 
+func (s *Store) readRow(ctx context.Context, from source) (row storeRow, err error) {
+	err = from.QueryRowContext(ctx, s.texts.storeRow).
+		Scan(&row.epoch, &row.applied.epoch, &row.applied.number, &row.holder)
+	return row, err
+}
+
 // ownRow reads the store's row. It fails with ErrFenced, from then on, if another server has opened the store.
 func (s *Store) ownRow(ctx context.Context, conn *sql.Conn) (storeRow, error) {
-	var row storeRow
-	err := conn.QueryRowContext(ctx, s.texts.storeRow).
-		Scan(&row.epoch, &row.applied.epoch, &row.applied.number, &row.holder)
+	row, err := s.readRow(ctx, conn)
 	switch {
 	case err != nil:
 		return row, err

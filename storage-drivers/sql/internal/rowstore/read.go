@@ -219,14 +219,14 @@ func (p *page) probe(
 	if inline < math.MaxInt {
 		text, args = from.probe, append([]any{int64(inline), int64(inline), int64(inline)}, args...)
 	}
-	rows, err := p.store.reads.query(ctx, text, args...)
+	rows, err := p.store.query(ctx, text, args...)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	var scanned recordScan
 	for rows.Next() {
-		r, err := scanned.next(rows, inline < math.MaxInt)
+		r, err := scanned.next(rows.Rows, inline < math.MaxInt)
 		if err != nil {
 			return err
 		}

@@ -211,7 +211,7 @@ func (s *Store) visible(ctx context.Context, from *statements, log *logRow) (cou
 // readVisible reads the row of a log that has hidden rows, and takes those out of its count and bytes. One read
 // transaction sees all of it at one moment, and holds no writer up. It returns nil if the log is gone.
 func (s *Store) readVisible(ctx context.Context, id storage.LogID) (*logRow, error) {
-	tx, err := s.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	tx, err := s.beginRead(ctx)
 	if err != nil {
 		return nil, err
 	}

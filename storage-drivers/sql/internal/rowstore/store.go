@@ -54,10 +54,11 @@ type Store struct {
 	halted    bool      // nothing is written before Reopen
 	unsure    bool      // a transaction in the background has failed; see resume
 
-	mu       sync.RWMutex // guards what follows
-	logs     map[storage.LogID]*logRow
-	damage   map[storage.LogID]ranges
-	unhidden uint64 // counts the times that a log has ceased to have hidden rows
+	mu        sync.RWMutex // guards what follows
+	logs      map[storage.LogID]*logRow
+	damage    map[storage.LogID]ranges
+	committed storeRow // see lastCommit
+	unhidden  uint64   // counts the times that a log has ceased to have hidden rows
 }
 
 // position is a batch: the last one applied, or the one under way.
@@ -140,8 +141,7 @@ func (s *Store) connect(ctx context.Context) (*writer, error) {
 	s.writer.discard()
 	s.writer = nil
 	// A connection that has been idle may lead to a server that is no more, or has been told otherwise since.
-	s.db.SetMaxIdleConns(0)
-	s.db.SetMaxIdleConns(s.config.Readers + 1)
+	s.closeIdle()
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
 		return nil, err
@@ -163,9 +163,13 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 			return err
 		})
 	}
+	if err == nil {
+		s.setLastCommit(storeRow{s.epoch, s.applied, s.holder})
+	}
 	if fault := s.tables.Fault(err); err != nil && (fault == Full || fault == ReadOnly) {
 		unwritable := s.meaning("opening the store", err)
-		if opening, err = s.load(ctx, w); err == nil {
+		opening, err = s.loadUnwritable(ctx, w)
+		if err == nil {
 			opening.Unwritable = unwritable
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -63,5 +64,33 @@ func (s Subject) wentBack(t *testing.T) {
 		}
 		w = NewWriter(store, next, 0)
 		w.Must(t, Create(logA))
+	}
+}
+
+// lagging hides the last batch from connections that stay up, as a proxy does that sends reads to a standby.
+func (s Subject) lagging(t *testing.T) {
+	settings := s.Settings(t)
+	store, opening := s.Open(t, settings)
+	defer store.Close(context.Background())
+	w := NewWriter(store, opening, 0)
+	w.Must(t, Create(logA), w.Append(logA, 3, 10))
+	w.Must(t, w.Append(logA, 3, 10))
+	var f storage.Frame
+	readAll := func() []error {
+		_, logsErr := store.Logs(t.Context(), storage.LogID{}, 9)
+		_, documentsErr := store.Documents(t.Context(), nil, nil, 9)
+		_, checkErr := store.Check(t.Context(), nil, 1<<20)
+		listErr := store.Read(t.Context(), &storage.Query{Log: logA, Seqs: []uint64{2, 5}}, &f)
+		return []error{logsErr, documentsErr, checkErr, listErr, store.Read(t.Context(), &storage.Query{Log: logA}, &f)}
+	}
+	s.Execute(t, settings, "UPDATE {store} SET batch = 1", "UPDATE {records} SET log = log + 9 WHERE seq > 3")
+	for i, err := range readAll() {
+		if err == nil || !strings.Contains(err.Error(), "standby") {
+			t.Errorf("read %d: %v", i, err)
+		}
+	}
+	s.Execute(t, settings, "UPDATE {store} SET batch = 2", "UPDATE {records} SET log = log - 9 WHERE seq > 3")
+	if err := errors.Join(readAll()...); err != nil || len(f.Records) != 6 {
+		t.Errorf("%d records after it has caught up: %v", len(f.Records), err)
 	}
 }

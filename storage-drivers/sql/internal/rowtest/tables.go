@@ -19,6 +19,9 @@ func (s Subject) Tables(t *testing.T) {
 	t.Run("reopening does not take the store back", s.reopenAfterTakeover)
 	t.Run("reopening after a reopening that was not confirmed", s.reopenAfterUnconfirmed)
 	t.Run("a database that went back in time", s.wentBack)
+	if s.Driver.Describe().Capabilities&storage.Local == 0 {
+		t.Run("a database that lags is not read", s.lagging)
+	}
 	t.Run("tables of a newer program", s.newerTables)
 	t.Run("a row deleted by hand", s.deletedRow)
 	t.Run("a damaged document", s.damagedDocument)
