@@ -70,9 +70,9 @@ func (a *analysis) visit(e ast.Expr) {
 	}
 }
 
-// meterKey charges for a computed key, which is hashed without a call.
+// meterKey charges for a computed key, which is hashed without a call. The step also refuses bytes.
 func (a *analysis) meterKey(key ast.Expr) {
-	if key.Kind() != ast.LiteralKind {
+	if _, isBytes := key.AsLiteral().(types.Bytes); isBytes || key.Kind() != ast.LiteralKind {
 		a.metered[key.ID()] = 0
 	}
 }

@@ -5,6 +5,7 @@ package expression
 import (
 	"fmt"
 	"strings"
+	"unicode/utf8"
 
 	"cel.dev/cel-go/common/functions"
 	"cel.dev/cel-go/common/operators"
@@ -43,9 +44,11 @@ func (a *analysis) newCall(original interpreter.InterpretableCall) (*call, error
 	c.surcharge = surcharge(c.name, len(c.args))
 	switch c.name {
 	case operators.Equals:
-		c.function = &functions.Overload{Binary: types.Equal}
+		c.function = &functions.Overload{Binary: func(a, b ref.Val) ref.Val { return types.Bool(equal(a, b)) }}
 	case operators.NotEquals:
-		c.function = &functions.Overload{Binary: notEqual}
+		c.function = &functions.Overload{Binary: func(a, b ref.Val) ref.Val { return types.Bool(!equal(a, b)) }}
+	case operators.In:
+		c.function = &functions.Overload{Binary: contains}
 	case operators.Add, operators.Subtract, operators.Multiply, operators.Divide:
 		c.arithmetic = true
 	case overloads.Matches:
@@ -60,8 +63,6 @@ func (a *analysis) newCall(original interpreter.InterpretableCall) (*call, error
 	}
 	return c, nil
 }
-
-func notEqual(a, b ref.Val) ref.Val { return types.Bool(types.Equal(a, b) != types.True) }
 
 func (c *call) usePattern(p *pattern.Pattern) {
 	c.surcharge = func(args []ref.Val) int64 { return (1 + length(args[0])) * int64(p.Size) / 4 }
@@ -106,6 +107,9 @@ func (c *call) run(s *Scope, frame *interpreter.ExecutionFrame) ref.Val {
 	if c.surcharge != nil {
 		s.charge(c.surcharge(args))
 	}
+	if failure := c.adapt(args); failure != nil {
+		return failure
+	}
 	if c.arithmetic {
 		promote(args)
 	}
@@ -114,6 +118,30 @@ func (c *call) run(s *Scope, frame *interpreter.ExecutionFrame) ref.Val {
 		return c.mismatch(args)
 	}
 	return result
+}
+
+// adapt converts the arguments for the library. It returns an error if the function would silently alter one.
+func (c *call) adapt(args []ref.Val) ref.Val {
+	switch c.name {
+	case "charAt", "substring", "lowerAscii", "upperAscii", "reverse", "strings.quote":
+		if text, _ := args[0].(types.String); !utf8.ValidString(string(text)) {
+			return types.NewErr("%s: %v", c.name, errNotUTF8)
+		}
+	case "format":
+		format, _ := args[0].(types.String)
+		if list, ok := args[1].(traits.Lister); ok {
+			args[1] = formatArguments(format, list)
+		}
+	case overloads.TypeConvertInt, overloads.TypeConvertUint:
+		if n, ok := args[0].(*number); ok {
+			args[0] = n.integer()
+		}
+		if types.IsError(args[0]) {
+			return args[0]
+		}
+	}
+	convertNumbers(c.name, args)
+	return nil
 }
 
 func (c *call) invoke(s *Scope, args []ref.Val) ref.Val {

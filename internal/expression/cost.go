@@ -5,6 +5,7 @@ package expression
 import (
 	"strings"
 
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -39,6 +40,8 @@ func (s *Scope) chargeValue(v ref.Val) {
 	switch v := v.(type) {
 	case types.Bool, types.Int, types.Double:
 		s.charge(1)
+	case *number:
+		s.chargeBytes(len(v.raw))
 	case types.String:
 		s.chargeBytes(len(v))
 	case types.Bytes:
@@ -83,6 +86,14 @@ func surcharge(function string, arguments int) func(args []ref.Val) int64 {
 	case "charAt", "substring", "lowerAscii", "upperAscii", "reverse", "format", "strings.quote":
 		return func(args []ref.Val) int64 { return length(args[0]) / 4 } // they convert the text to runes
 	}
+	if function == operators.In { // a number is parsed again for each element that is close to it
+		return func(args []ref.Val) int64 {
+			if n, ok := args[0].(*number); ok {
+				return length(args[1]) * int64(len(n.raw)/bytesPerUnit)
+			}
+			return 0
+		}
+	}
 	if function == overloads.TypeConvertDouble {
 		return func(args []ref.Val) int64 {
 			text, _ := args[0].(types.String)
@@ -114,7 +125,7 @@ func occurrences(args []ref.Val) int64 {
 	return int64(strings.Count(string(text), string(part)))
 }
 
-// meteredStep charges a fixed cost and the size of its result.
+// meteredStep charges a fixed cost and the size of its result, which is a key or a loop condition.
 type meteredStep struct {
 	interpreter.InterpretableV2
 	cost int
@@ -125,7 +136,7 @@ func (m *meteredStep) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	s := scopeOf(frame)
 	s.charge(int64(m.cost))
 	s.chargeValue(result)
-	return result
+	return keyOf(result)
 }
 
 func (m *meteredStep) Eval(vars interpreter.Activation) ref.Val {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"strconv"
+	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -16,11 +17,21 @@ import (
 	"github.com/trellismq/trellis/internal/base/jsonindex"
 )
 
+var errNotUTF8 = errors.New("a string is not valid UTF-8")
+
 // encode appends the result of a program.
 func (s *Scope) encode(dst []byte, v ref.Val, kind resultKind) ([]byte, error) {
 	switch v := v.(type) {
+	case *number:
+		if kind == textResult && !v.rounded() {
+			return s.encodeJSON(dst, v.Double)
+		}
+		return s.encodeJSON(dst, v)
 	case types.String:
 		s.chargeBytes(len(v))
+		if jsonindex.HasSurrogate(string(v)) {
+			return dst, errNotUTF8
+		}
 		return append(dst, v...), nil
 	case types.Bytes:
 		s.chargeBytes(len(v))
@@ -50,11 +61,14 @@ func (s *Scope) encodeJSON(dst []byte, v ref.Val) ([]byte, error) {
 	case types.Double:
 		return appendFloat(dst, float64(v))
 	case types.String:
-		return s.appendQuoted(dst, string(v)), nil
+		return s.appendQuoted(dst, string(v))
 	case types.Bytes:
-		return s.appendQuoted(dst, base64.StdEncoding.EncodeToString(v)), nil
+		return s.appendQuoted(dst, base64.StdEncoding.EncodeToString(v))
 	case types.Timestamp, types.Duration:
 		return s.encodeJSON(dst, v.ConvertToType(types.StringType))
+	case *number:
+		s.chargeBytes(len(v.raw))
+		return append(dst, v.raw...), nil
 	case *array:
 		return s.appendRaw(dst, v.json), nil
 	case traits.Lister:
@@ -65,11 +79,22 @@ func (s *Scope) encodeJSON(dst []byte, v ref.Val) ([]byte, error) {
 	return dst, fmt.Errorf("a value of type %s cannot be written as JSON", v.Type().TypeName())
 }
 
-func (s *Scope) appendQuoted(dst []byte, text string) []byte {
+func (s *Scope) appendQuoted(dst []byte, text string) ([]byte, error) {
 	s.chargeBytes(len(text))
+	if !utf8.ValidString(text) {
+		return dst, errNotUTF8
+	}
 	quoted := jsonindex.AppendQuoted(dst, text)
 	s.charge(int64(len(quoted)-len(dst)-len(text)) / bytesPerUnit)
-	return quoted
+	return quoted, nil
+}
+
+func (s *Scope) appendName(dst []byte, m *member) ([]byte, error) {
+	if m.quoted == nil {
+		return s.appendQuoted(dst, m.name)
+	}
+	s.chargeBytes(len(m.quoted))
+	return append(dst, m.quoted...), nil
 }
 
 func (s *Scope) appendRaw(dst []byte, v jsonindex.Value) []byte {
@@ -114,12 +139,16 @@ func (s *Scope) encodeMap(dst []byte, entries traits.Mapper) ([]byte, error) {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = append(s.appendQuoted(dst, m.name), ':')
+		var err error
+		dst, err = s.appendName(dst, &m)
+		if err != nil {
+			return dst, err
+		}
+		dst = append(dst, ':')
 		if m.value == nil {
 			dst = s.appendRaw(dst, m.json)
 			continue
 		}
-		var err error
 		dst, err = s.encodeJSON(dst, m.value)
 		if err != nil {
 			return dst, err

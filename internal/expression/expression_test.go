@@ -87,6 +87,8 @@ func TestFailuresNameTheirCause(t *testing.T) {
 		`json.total / 0`:          "division by zero",
 		`json.price / 0.0`:        "the result has a number that is not finite",
 		`json["a\nb"]`:            "no such key: a b",
+		`dyn({dyn(b'a'): json})`:  "a value of type bytes cannot be a key",
+		`{b'a': 1}`:               "a value of type bytes cannot be a key",
 		`{1: 2}`:                  "a map whose keys are not strings cannot be written as JSON",
 	} {
 		if _, err := evaluate(source, order); err == nil || err.Error() != want {

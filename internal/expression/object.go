@@ -40,9 +40,10 @@ const (
 
 // member is one entry of an object.
 type member struct {
-	name  string
-	value ref.Val // nil if the value is json, which is then encoded as it was written
-	json  jsonindex.Value
+	name   string
+	quoted []byte  // the name as the payload has it; nil if it comes from elsewhere
+	value  ref.Val // nil if the value is json, which is then encoded as it was written
+	json   jsonindex.Value
 }
 
 // memberCost is the cost of listing a member.
@@ -55,7 +56,7 @@ func (o *object) list() []member {
 	switch source {
 	case fromJSON:
 		for name, value := range o.json.Members() {
-			o.set(member{name: string(name.Text()), json: value})
+			o.set(member{name: string(name.ExactText()), quoted: name.Raw(), json: value})
 		}
 	case fromHeader:
 		o.scope.chargeBytes(len(o.scope.message.Header))
@@ -121,7 +122,7 @@ func (o *object) findInJSON(name string) (ref.Val, bool) {
 	scanned := 0
 	for key, value := range o.json.Members() {
 		scanned += len(key.Raw())
-		if string(key.Text()) == name {
+		if string(key.ExactText()) == name {
 			last = value
 			found = true
 		}
@@ -169,7 +170,7 @@ func (o *object) Equal(other ref.Val) ref.Val {
 		o.scope.chargeBytes(len(o.members[i].name))
 		o.scope.chargeValue(own)
 		value, found := entries.Find(types.String(o.members[i].name))
-		if !found || types.Equal(own, value) != types.True {
+		if !found || !equal(own, value) {
 			return types.False
 		}
 	}

@@ -239,10 +239,10 @@ func (s *Scope) decode(v jsonindex.Value) ref.Val {
 			return types.Int(n)
 		}
 		s.charge(floatCost(v.Raw()))
-		return types.Double(v.Float())
+		return &number{types.Double(v.Float()), v.Raw()}
 	case jsonindex.String:
 		s.chargeBytes(len(v.Raw()))
-		return s.text(v.Text())
+		return s.text(v.ExactText())
 	case jsonindex.Array:
 		s.charge(2)
 		return &array{scope: s, json: v}

@@ -1,8 +1,10 @@
 package jsonindex
 
 import (
+	"bytes"
 	"iter"
 	"strconv"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -98,6 +100,42 @@ func (v Value) Text() []byte {
 		return content
 	}
 	return unescape(content)
+}
+
+// ExactText is Text without replacement characters, so strings that differ stay different. It keeps invalid UTF-8, and
+// encodes an unpaired surrogate as if it were a character, which is invalid too.
+func (v Value) ExactText() []byte {
+	n := v.node()
+	content := v.doc.text[n.start+1 : n.end-1]
+	if n.plain {
+		return content
+	}
+	text := make([]byte, 0, len(content))
+	for {
+		escape := bytes.IndexByte(content, '\\')
+		if escape < 0 {
+			return append(text, content...)
+		}
+		text = append(text, content[:escape]...)
+		r, size := decodeEscape(content[escape:])
+		if utf16.IsSurrogate(r) {
+			text = append(text, 0xed, 0x80|byte(r>>6)&0x3f, 0x80|byte(r)&0x3f)
+		} else {
+			text = utf8.AppendRune(text, r)
+		}
+		content = content[escape+size:]
+	}
+}
+
+// HasSurrogate reports whether text has an unpaired surrogate in the form that ExactText gives it.
+func HasSurrogate(text string) bool {
+	for len(text) > 0 {
+		_, text, _ = strings.Cut(text, "\xed")
+		if len(text) >= 2 && text[0]&0xe0 == 0xa0 && text[1]&0xc0 == 0x80 {
+			return true
+		}
+	}
+	return false
 }
 
 // unescape decodes the content of a valid string. Invalid UTF-8 and unpaired surrogates become U+FFFD.
