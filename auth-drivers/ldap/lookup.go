@@ -10,9 +10,6 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// maxGroups limits the results of a group search.
-const maxGroups = 10000
-
 // refusedBind lists the results of a bind that concern the user rather than the server. Directories report locked and
 // disabled users with several of them.
 var refusedBind = []uint16{
@@ -29,6 +26,7 @@ type lookup struct {
 	userAttribute           string
 	groupAttribute          string
 	attributes              []string // to read from the user's entry
+	exceptedGroups          []string // of the rules before the one that matches every user; nil without such a rule
 }
 
 // result is an authenticated user, or the reason why there is none.
@@ -66,7 +64,10 @@ func (l *lookup) run(conn *ldap.Conn, login, password string) (result, error) {
 	}
 	r.name = names[0]
 	r.groups, err = l.readGroups(conn, r)
-	return r, err
+	if err != nil || r.memberOfAny(l.exceptedGroups) {
+		return r, err
+	}
+	return r, l.confirmNoMembership(conn, r)
 }
 
 func (l *lookup) bindDirectly(conn *ldap.Conn, login, password string) (result, error) {
@@ -77,19 +78,60 @@ func (l *lookup) bindDirectly(conn *ldap.Conn, login, password string) (result, 
 	} else if err != nil {
 		return result{}, requestError("bind", err)
 	}
-	if err := l.bindService(conn); err != nil {
+	entry, err := l.readEntry(conn, dn)
+	if err != nil {
 		return result{}, err
 	}
+	if l.bindDN != "" {
+		if err := l.bindService(conn); err != nil {
+			return result{}, err
+		}
+		serviceView, err := l.readEntry(conn, dn)
+		if err != nil {
+			return result{}, err
+		}
+		entry = complete(serviceView, entry)
+	}
+	if entry == nil {
+		return refusal(auth.Reject, "the bind succeeded, but the entry %q cannot be read", dn), nil
+	}
+	return result{entry: entry}, nil
+}
+
+// readEntry returns what the bound identity may see of an entry, or nil.
+func (l *lookup) readEntry(conn *ldap.Conn, dn string) (*ldap.Entry, error) {
 	found, err := conn.Search(&ldap.SearchRequest{
 		BaseDN: dn, Scope: ldap.ScopeBaseObject, Filter: "(objectClass=*)", Attributes: l.attributes,
 	})
-	if err != nil && !ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
-		return result{}, requestError("reading the user's entry", err)
+	switch {
+	case ldap.IsErrorAnyOf(err, ldap.LDAPResultNoSuchObject, ldap.LDAPResultInsufficientAccessRights):
+		return nil, nil
+	case err != nil:
+		return nil, requestError("reading the user's entry", err)
+	case len(found.Entries) != 1:
+		return nil, nil
 	}
-	if err != nil || len(found.Entries) != 1 {
-		return refusal(auth.Reject, "the bind succeeded, but the entry %q cannot be read", dn), nil
+	return found.Entries[0], nil
+}
+
+// complete adds the values of the user's own view to an entry, since a directory silently omits what the reader may not
+// see. Both may be nil.
+func complete(entry, own *ldap.Entry) *ldap.Entry {
+	if entry == nil || own == nil {
+		return entry
 	}
-	return result{entry: found.Entries[0]}, nil
+	values := make(map[string][]string)
+	seen := make(map[[2]string]bool)
+	for _, attribute := range slices.Concat(entry.Attributes, own.Attributes) {
+		name := strings.ToLower(attribute.Name)
+		for _, value := range attribute.Values {
+			if key := [2]string{name, value}; !seen[key] {
+				seen[key] = true
+				values[name] = append(values[name], value)
+			}
+		}
+	}
+	return ldap.NewEntry(entry.DN, values)
 }
 
 func (l *lookup) searchAndBind(conn *ldap.Conn, login, password string) (result, error) {
@@ -102,6 +144,8 @@ func (l *lookup) searchAndBind(conn *ldap.Conn, login, password string) (result,
 		return refusal(auth.Reject, "several entries match user %q", login), nil
 	case err != nil:
 		return result{}, requestError("user_search", err)
+	case len(found.Entries) == 0 && len(found.Referrals) > 0:
+		return result{}, referralError("user_search", found)
 	case len(found.Entries) == 0 || found.Entries[0].DN == "": // an empty DN would bind anonymously
 		return refusal(auth.NotMine, "user_search found no entry"), nil
 	}
@@ -111,10 +155,11 @@ func (l *lookup) searchAndBind(conn *ldap.Conn, login, password string) (result,
 	} else if err != nil {
 		return result{}, requestError("bind", err)
 	}
-	if l.groupSearch != nil {
-		err = l.bindService(conn)
+	own, err := l.readEntry(conn, entry.DN)
+	if err != nil {
+		return result{}, err
 	}
-	return result{entry: entry}, err
+	return result{entry: complete(entry, own)}, l.bindService(conn)
 }
 
 // bindService binds as the service account, if there is one.
@@ -128,43 +173,9 @@ func (l *lookup) bindService(conn *ldap.Conn) error {
 	return nil
 }
 
-// readGroups returns all of a user's groups or an error. With only some, a restrictive rule could be skipped.
-func (l *lookup) readGroups(conn *ldap.Conn, user result) ([]*ldap.DN, error) {
-	var names []string
-	if l.groupSearch == nil {
-		names = user.entry.GetEqualFoldAttributeValues(l.groupAttribute)
-		for _, attribute := range user.entry.Attributes {
-			// Active Directory returns a long list in ranges.
-			if strings.HasPrefix(strings.ToLower(attribute.Name), strings.ToLower(l.groupAttribute)+";range=") {
-				return nil, fmt.Errorf("%s of %q is incomplete: use group_search", l.groupAttribute, user.entry.DN)
-			}
-		}
-	} else {
-		const noAttributes = "1.1"
-		found, err := conn.Search(l.groupSearch.request(user.name, user.entry.DN, []string{noAttributes}, maxGroups))
-		if err != nil {
-			return nil, requestError("group_search", err)
-		}
-		for _, entry := range found.Entries {
-			names = append(names, entry.DN)
-		}
-	}
-	groups := make([]*ldap.DN, len(names))
-	for i, name := range names {
-		var err error
-		if groups[i], err = ldap.ParseDN(name); err != nil {
-			return nil, fmt.Errorf("group %.200q of %q is not a DN", name, user.entry.DN)
-		}
-	}
-	return groups, nil
-}
-
-// memberOfAny reports whether the user is in one of a rule's groups. A rule without groups matches every user.
-func (r *result) memberOfAny(groups []string) bool {
-	return len(groups) == 0 || slices.ContainsFunc(groups, func(group string) bool {
-		dn, err := ldap.ParseDN(group)
-		return err == nil && slices.ContainsFunc(r.groups, dn.EqualFold)
-	})
+func referralError(search string, found *ldap.SearchResult) error {
+	return fmt.Errorf("%s is incomplete, because the directory refers to %.200q: choose a base without referrals",
+		search, found.Referrals[0])
 }
 
 func userDN(template, login string) string {

@@ -83,6 +83,30 @@ func (c claims) meets(rule conditions) bool {
 	return true
 }
 
+// omits reports whether a claim exists but is not in the token, as when a user has too many groups for one.
+func (c claims) omits(name string) bool {
+	distributed, _ := c["_claim_names"].(map[string]any)
+	return c[name] == nil && (distributed[name] != nil || name == "groups" && c["hasgroups"] != nil)
+}
+
+// decidingOmission returns an omitted claim on which the choice of the rule depends, or "".
+func (c claims) decidingOmission(rules []conditions) string {
+	for _, rule := range rules {
+		omitted, possible := "", true
+		for name, accepted := range rule {
+			if c.omits(name) {
+				omitted = name
+			} else if !intersects(c.values(name), accepted) {
+				possible = false
+			}
+		}
+		if possible {
+			return omitted
+		}
+	}
+	return ""
+}
+
 func intersects(a, b []string) bool {
 	return slices.ContainsFunc(a, func(value string) bool { return slices.Contains(b, value) })
 }

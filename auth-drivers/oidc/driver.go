@@ -122,6 +122,9 @@ func (a *authenticator) verify(attempt *auth.Attempt, header jose.Header, c clai
 		!slices.Equal(c.values("email_verified"), []string{"true"}) {
 		return reject(auth.BadCredentials, "the email address %q is not verified", user)
 	}
+	if name := c.decidingOmission(a.rules.Conditions()); name != "" {
+		return reject(auth.BadCredentials, "the rules need the claim %q, which the token only refers to", name)
+	}
 	return a.rules.Admit(attempt, now, rules.User[conditions]{
 		Identity: auth.Identity{
 			User: user, Renamed: true, Key: cmp.Or(subject, user), Expires: expiry,

@@ -49,6 +49,7 @@ rootdn %q
 rootpw %q
 overlay memberof
 access to attrs=userPassword by anonymous auth
+%s
 access to dn.subtree="ou=groups,dc=example,dc=com" by dn.exact=%q read
 access to * by * read
 `
@@ -65,7 +66,8 @@ type Directory struct {
 }
 
 // StartDirectory starts a directory that ends with the test. It skips the test if Debian's slapd is not installed.
-func StartDirectory(tb testing.TB) *Directory {
+// The access rules take precedence over the usual ones.
+func StartDirectory(tb testing.TB, access ...string) *Directory {
 	tb.Helper()
 	if _, err := os.Stat("/usr/lib/ldap/memberof.so"); err != nil {
 		tb.Skip("NOT TESTED: LDAP, because Debian's slapd is not installed")
@@ -76,7 +78,8 @@ func StartDirectory(tb testing.TB) *Directory {
 		URL: "ldap://" + freeport.Addr(tb), TLSURL: "ldaps://" + freeport.Addr(tb), CAFile: certFile,
 		tb: tb, config: filepath.Join(dir, "slapd.conf"),
 	}
-	config := fmt.Appendf(nil, slapdConfig, certFile, keyFile, dir, rootDN, rootPassword, ServiceDN)
+	config := fmt.Appendf(nil, slapdConfig, certFile, keyFile, dir, rootDN, rootPassword,
+		strings.Join(access, "\n"), ServiceDN)
 	check(tb, os.WriteFile(d.config, config, 0o600))
 	tb.Cleanup(d.Stop)
 	d.Start()

@@ -91,3 +91,12 @@ func (l List[C]) Names() []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
+
+// Conditions returns the condition of each rule.
+func (l List[C]) Conditions() []C {
+	conditions := make([]C, len(l))
+	for i, rule := range l {
+		conditions[i] = rule.condition
+	}
+	return conditions
+}
