@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -46,9 +47,14 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (a
 	if to.Scheme != "http" && to.Scheme != "https" || to.Host == "" {
 		return nil, fmt.Errorf("%q is no address of a web service", to.Redacted())
 	}
-	return &hook{url: to.String(), secret: secret.Get(settings), client: &http.Client{Transport: &http.Transport{
-		Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute,
-	}}}, nil
+	client := &http.Client{
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute,
+		},
+		// The status 200 of a page that a redirect leads to is no verdict on the credentials.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	return &hook{url: to.String(), secret: secret.Get(settings), client: client}, nil
 }
 
 type hook struct {
@@ -71,7 +77,7 @@ type attempt struct {
 type decision struct {
 	User      string   `json:"user"`    // default: what the client called itself
 	Account   string   `json:"account"` // default: the broker's default account
-	Publish   []string `json:"publish"` // subjects; none: all
+	Publish   []string `json:"publish"` // allowed subjects; all if absent, none if empty
 	Subscribe []string `json:"subscribe"`
 	Expires   int64    `json:"expires"` // seconds since 1970; 0: never
 }
@@ -96,9 +102,9 @@ func (h *hook) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict,
 	case status != http.StatusOK:
 		return auth.Verdict{}, fmt.Errorf("the service answers with status %d", status)
 	}
-	var d decision
-	if err := json.Unmarshal(answer, &d); err != nil {
-		return auth.Verdict{}, fmt.Errorf("the service answers nonsense: %w", err)
+	d, err := parseDecision(answer)
+	if err != nil {
+		return auth.Verdict{}, fmt.Errorf("invalid response of the service: %w", err)
 	}
 	if d.User == "" {
 		d.User = a.User
@@ -135,12 +141,33 @@ func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []
 	return response.StatusCode, answer, err
 }
 
+// parseDecision refuses what could be a restriction that it does not understand: an unknown member, or null in place
+// of a list, which is how many services encode an empty one.
+func parseDecision(body []byte) (*decision, error) {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(body, &members); err != nil {
+		return nil, err
+	}
+	if members == nil {
+		return nil, errors.New("it is null")
+	}
+	for name, value := range members {
+		if string(value) == "null" && (strings.EqualFold(name, "publish") || strings.EqualFold(name, "subscribe")) {
+			return nil, fmt.Errorf("%s is null: send [] for no subjects, or leave it out for all", name)
+		}
+	}
+	decoder := json.NewDecoder(bytes.NewReader(body))
+	decoder.DisallowUnknownFields()
+	d := new(decision)
+	return d, decoder.Decode(d)
+}
+
 func (d *decision) identity() *auth.Identity {
 	id := &auth.Identity{User: d.User, Key: d.User, Account: d.Account}
-	if len(d.Publish)+len(d.Subscribe) > 0 {
+	if d.Publish != nil || d.Subscribe != nil {
 		id.Permissions = &auth.Permissions{Publish: auth.Subjects{Allow: d.Publish}, Subscribe: auth.Subjects{Allow: d.Subscribe}}
 	}
-	if d.Expires > 0 {
+	if d.Expires != 0 {
 		id.Expires = time.Unix(d.Expires, 0)
 	}
 	return id

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -23,6 +24,8 @@ func serve(t *testing.T) string {
 		switch {
 		case a.User == "ann" && a.Password == "ann-secret":
 			fmt.Fprint(w, `{"account": "SHOP", "publish": ["orders.>"]}`)
+		case a.User == "echo":
+			fmt.Fprint(w, a.Password)
 		case a.Token == "nobody":
 			fmt.Fprint(w, `{}`)
 		case a.User == "ann":
@@ -67,5 +70,22 @@ func TestFailures(t *testing.T) {
 	stranger, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, serve(t)))
 	if verdict, err := stranger.Authenticate(t.Context(), &auth.Attempt{User: "ann", Password: "ann-secret"}); err == nil {
 		t.Errorf("without the secret: %+v", verdict)
+	}
+}
+
+func TestEmptyListsPermitNothingAndUnclearOnesFail(t *testing.T) {
+	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q, "secret": "s3cret"}`, serve(t)))
+	verdict, err := a.Authenticate(t.Context(), &auth.Attempt{User: "echo", Password: `{"publish":[],"subscribe":[]}`})
+	if err != nil {
+		t.Fatal(err)
+	}
+	none := auth.Subjects{Allow: []string{}}
+	if got := verdict.Identity.Permissions; !reflect.DeepEqual(got, &auth.Permissions{Publish: none, Subscribe: none}) {
+		t.Errorf("the permissions are %#v", got)
+	}
+	for _, response := range []string{`null`, `{"publish":null}`, `{"pubish":[]}`, `{"error":"no such user"}`} {
+		if verdict, err := a.Authenticate(t.Context(), &auth.Attempt{User: "echo", Password: response}); err == nil {
+			t.Errorf("%s gives %+v", response, verdict)
+		}
 	}
 }
