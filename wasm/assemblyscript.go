@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"unicode/utf16"
 
 	"github.com/tetratelabs/wazero/api"
@@ -12,11 +13,12 @@ import (
 // traceValues is how many numbers AssemblyScript's trace takes after its message.
 const traceValues = 5
 
-// assemblyScriptFunctions implement abort, trace and console of the AssemblyScript standard library. Like the standard
-// output of a WASI guest, they need no grant and share the rate limit of the log.
+// assemblyScriptFunctions implement abort, trace, seed and console of the AssemblyScript standard library. Like the
+// standard output of a WASI guest, they need no grant and share the rate limit of the log.
 var assemblyScriptFunctions = map[string]function{
 	"abort":          {parameters: types{i32, i32, i32, i32}, run: abort},
 	"trace":          {parameters: types{i32, i32, f64, f64, f64, f64, f64}, run: trace},
+	"seed":           {results: types{f64}, run: seed},
 	"console.assert": {parameters: types{i32, i32}, run: consoleAssert},
 	"console.debug":  console(slog.LevelDebug),
 	"console.log":    console(slog.LevelInfo),
@@ -58,6 +60,9 @@ func trace(i *instance, stack []uint64) {
 	}
 	i.seat.log(slog.LevelInfo, line)
 }
+
+// seed seeds Math.random.
+func seed(_ *instance, stack []uint64) { stack[0] = api.EncodeF64(rand.Float64()) }
 
 func console(level slog.Level) function {
 	return function{parameters: types{i32}, run: func(i *instance, stack []uint64) {

@@ -24,8 +24,8 @@ func TestAssemblyScriptLogsAndReportsAborts(t *testing.T) {
 		return host.Logged()[before:], err
 	}
 	for action, want := range map[string]string{
-		"throw":  "trapped: aborted at sources/console.ts:13:28: grüße 🌍",
-		"assert": "trapped: aborted at sources/console.ts:14:29",
+		"throw":  "trapped: aborted at sources/console.ts:14:28: grüße 🌍",
+		"assert": "trapped: aborted at sources/console.ts:15:29",
 		"index":  ": Index out of range",
 		"wild":   "out-of-bounds memory",
 	} {
@@ -49,5 +49,24 @@ func TestAssemblyScriptLogsAndReportsAborts(t *testing.T) {
 	}
 	if _, err := call("throw", strings.Repeat("x", 100_000)); err == nil || len(err.Error()) > 5000 {
 		t.Errorf("a long message is not shortened: %.100v", err)
+	}
+}
+
+func TestGuestsWithoutAGrantDrawNewRandomNumbers(t *testing.T) {
+	t.Parallel()
+	p, err := load(t, "testdata/console.wasm", `{}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]bool{}
+	for _, action := range []string{"random", "random", "wasi", "wasi"} {
+		opened, host := transformtest.Open(t, p.Transform, `{}`)
+		batch := &transform.Batch{Hook: transform.OnPublish, Messages: []transform.Message{message(action, "")}}
+		err := opened.Transform(t.Context(), batch, new(transform.Answer))
+		_, number, found := strings.Cut(host.Logged(), "drew")
+		if err != nil || !found || seen[number] {
+			t.Errorf("%s drew %q: %v", action, number, err)
+		}
+		seen[number] = true
 	}
 }

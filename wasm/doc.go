@@ -20,8 +20,8 @@
 //   - In a frame, each item carries its own lengths; an offset table would force a writer to know its output size in
 //     advance. Other calls use numbered fields, which C reads in ten lines and old guests can skip. Reserved bytes must
 //     be zero, or plugins would leave garbage in them.
-//   - Go guests need a clock and randomness to start, so without a grant they get the time of the call and a fixed
-//     seed.
+//   - Go guests need a clock and randomness to start, so without a grant they get the time of the call and real
+//     random bytes. With a fixed seed, IDs would repeat, and streams would drop their messages as duplicates.
 //   - File paths are checked against an os.Root, because wazero's file systems follow links out of a folder.
 //   - A budget is also the longest GC pause, hence about a millisecond per call. Guests with imports get theirs in
 //     slices, and yield in between. Slices make tight loops up to 50 % slower, so pure guests use them only for large

@@ -63,6 +63,7 @@ var functions = map[string]function{
 		stack[0] = uint64(i.seat.host.Now().UnixNano())
 	}},
 	"random": {"random", types{i32, i32}, nil, func(i *instance, stack []uint64) {
+		i.drewRandom = true
 		rand.Read(i.piece(stack[0], stack[1])) // never fails
 	}},
 	"count":         {"metrics", types{i32, i32, i64}, types{i32}, count},

@@ -15,7 +15,7 @@ var (
 	clockOption = option.Switch("clock").
 			Doc("Allow reading the clock. Otherwise the module sees the time of the call.")
 	randomOption = option.Switch("random").
-			Doc("Allow randomness. Otherwise Go guests get the same numbers in every instance.")
+			Doc("Allow the host function random, and crypto in scripts.")
 	logOption   = option.Switch("log").Doc("Allow logging, at most 100 lines per second.")
 	stateOption = option.Size("state").Unit("bytes").Doc("Size of the key-value state shared by the module's instances.")
 	filesOption = option.Custom("files", option.TypeTextOrList, readFileGrant).

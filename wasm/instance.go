@@ -35,7 +35,8 @@ type instance struct {
 	shown   transform.Batch    // what the guest is shown
 	reader  frame.AnswerReader // of what it answers
 
-	extraTime time.Duration // added to the timeout of the next call
+	extraTime  time.Duration // added to the timeout of the next call
+	drewRandom bool          // it has called the import random
 
 	// What an authenticator was asked last, and what it said. In here they need no memory for each call.
 	question frame.Question

@@ -96,7 +96,7 @@ type opened struct {
 	seat     *seat
 	contract frame.Contract
 	settings []byte
-	snapshot *snapshot // of an opened script; nil for a module
+	snapshot *snapshot // of an opened script whose instances are copies; otherwise nil
 
 	// alone is how much memory the one instance of a store has, 0 when there is none.
 	alone atomic.Uint64
@@ -143,6 +143,9 @@ func (o *opened) newPoolOf(p *program, most int) *pool {
 	q := newPool(most, func() (*instance, error) {
 		if o.snapshot != nil {
 			return o.snapshot.restore(p, o.seat)
+		}
+		if p.script != nil {
+			return o.openScript(context.Background())
 		}
 		i, _, err := o.startProgram(p)
 		return i, err

@@ -26,7 +26,8 @@ type scriptDriver struct{ plugin *plugin }
 // Describe implements transform.Driver.
 func (d *scriptDriver) Describe() transform.Description { return *d.plugin.manifest.Transform }
 
-// Open implements transform.Driver. It runs the script's top level once; all instances start from the result.
+// Open implements transform.Driver. It runs the script's top level, and instances start as copies of the result. If
+// that has drawn random numbers, such as a prefix for IDs, each instance runs the top level itself.
 func (d *scriptDriver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (transform.Transformer, error) {
@@ -34,35 +35,48 @@ func (d *scriptDriver) Open(
 	if err != nil {
 		return nil, err
 	}
-	o.snapshot, err = o.openScript(ctx)
+	first, err := o.openScript(ctx)
 	if err != nil {
 		return nil, errors.Join(err, o.close())
+	}
+	defer first.close()
+	if !first.drewRandom {
+		o.snapshot = first.snapshot()
 	}
 	described := d.Describe()
 	t := &transformer{opened: o, reads: described.Reads, effects: described.Effects || grantsEffects(h)}
 	return scriptTransformer{t}, nil
 }
 
-func (o *opened) openScript(ctx context.Context) (*snapshot, error) {
+// openScript makes an instance that has run the top level.
+func (o *opened) openScript(ctx context.Context) (*instance, error) {
 	i, err := o.program.start(o.seat)
 	if err != nil {
 		return nil, fmt.Errorf("%w; a script needs at least 2 MiB of limits.memory", err)
 	}
-	defer i.close()
+	err = o.runTopLevel(ctx, i)
+	if err != nil {
+		i.close()
+		return nil, err
+	}
+	return i, nil
+}
+
+func (o *opened) runTopLevel(ctx context.Context, i *instance) error {
 	s := o.plugin.script
 	settings := s.Settings(o.settings, o.plugin.grants.list())
 	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.contract, Settings: settings}
 	i.extraTime = scriptTimePerByte * time.Duration(len(settings))
 	var r frame.Reply
-	err = i.call(ctx, &q, &r, scriptOpenFuel)
+	err := i.call(ctx, &q, &r, scriptOpenFuel)
 	if err != nil {
-		return nil, s.explainStop(i, err)
+		return s.explainStop(i, err)
 	}
 	if r.Failure != nil {
 		text, _ := s.Explain(r.Failure.Error())
-		return nil, errors.New(text)
+		return errors.New(text)
 	}
-	return i.snapshot(), nil
+	return nil
 }
 
 // explainStop adds the script's stack to the error that has ended an instance.

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
-	mathrand "math/rand/v2"
 	"time"
 
 	"github.com/tetratelabs/wazero/sys"
@@ -23,7 +22,7 @@ const (
 
 // wasiFunctions are what guests whose language has a runtime of its own, such as Go, need to start: all else answers that it is not there.
 // There are no arguments, no files, and one variable in the environment; output goes to the log; time passes only when the guest sleeps, unless it
-// was granted a clock; and randomness is always the same, unless that was granted.
+// was granted a clock.
 var wasiFunctions = map[string]function{
 	"args_sizes_get":    {parameters: types{i32, i32}, results: types{i32}, run: nothingToGet},
 	"args_get":          {parameters: types{i32, i32}, results: types{i32}, run: succeed},
@@ -161,11 +160,6 @@ func poll(i *instance, stack []uint64) {
 }
 
 func random(i *instance, stack []uint64) {
-	b := i.piece(stack[0], stack[1])
-	if i.program.grants.random {
-		rand.Read(b) // never fails
-	} else {
-		mathrand.NewChaCha8([32]byte{}).Read(b) // always the same, which never fails either
-	}
+	rand.Read(i.piece(stack[0], stack[1])) // never fails
 	stack[0] = errnoSuccess
 }

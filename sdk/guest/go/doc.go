@@ -12,7 +12,7 @@
 //	GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -o tenant.wasm .
 //
 // The sandbox has no files, network or environment. Unless the configuration grants more, the clock returns the time of
-// the call and random numbers are deterministic. Output goes to the broker's log. A guest runs on one thread: a call
+// the call. Random numbers need no grant. Output goes to the broker's log. A guest runs on one thread: a call
 // ends when the driver returns, and goroutines that are still running resume during the next call.
 //
 // On other platforms Serve has no effect, so a guest's package can be vetted and tested like any other.

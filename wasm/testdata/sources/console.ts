@@ -1,5 +1,6 @@
 // Logs or fails as the subject says. assemblyscript_test.go depends on the line numbers.
 import { Answer, Message, Transform, serve } from "../../../sdk/guest/assemblyscript/assembly";
+import { random_get } from "./wasi_snapshot_preview1";
 export { trellis_abi_1, trellis_buffer, trellis_call, trellis_transform } from "../../../sdk/guest/assemblyscript/assembly";
 
 class Console extends Transform {
@@ -19,7 +20,15 @@ class Console extends Transform {
     if (action == "error") console.error(text);
     if (action == "check") console.assert(text == "", text);
     if (action == "trace") trace(text, 2, 1.5, -3);
+    if (action == "random") trace("drew", 1, Math.random());
+    if (action == "wasi") trace("drew", 1, wasiRandom());
   }
+}
+
+function wasiRandom(): f64 {
+  const into = memory.data(8);
+  random_get(into, 8);
+  return f64(load<u64>(into));
 }
 
 serve(new Console());
