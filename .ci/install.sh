@@ -25,6 +25,7 @@ rpm rpm
 slapd slapd
 systemd-analyze systemd
 wasm-ld clang lld
+patch patch
 /usr/include/nats/nats.h libnats-dev
 /usr/lib/llvm-14/lib/clang/*/lib/wasi libclang-rt-14-dev-wasm32
 /usr/lib/wasm32-wasi wasi-libc

@@ -146,3 +146,24 @@ func TestAMessageCannotBeReadAfterItsCall(t *testing.T) {
 	got := o.run(text(`globalThis.kept = msg`), text(`kept.text()`), transform.Message{Subject: []byte("in")})
 	expect(t, got, "unchanged", thrown+"TypeError: a message can be read only during the call...", "unchanged")
 }
+
+func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
+	t.Parallel()
+	const source = `export default (msg, ctx) => new Function("msg", "ctx", msg.subject)(msg, ctx);`
+	marker := func(body string) transform.Message {
+		return transform.Message{Subject: []byte(body), Reply: []byte(" ")}
+	}
+	o := open(t, source, "{}")
+	for body, want := range map[string]string{
+		`msg.json()`:                         "rejected:  payload",
+		`return {json: msg}`:                 "rejected:  payload",
+		`if (!msg.data.length) ctx.reject()`: "rejected:  payload",
+		`ctx.reject("no"); msg.json()`:       "rejected: no",
+		`console.log(msg); return null`:      "dropped",
+		`return {subject: "a" + msg.reply}`:  "subject=a",
+	} {
+		expect(t, o.run(marker(body), marker("return")), want, "unchanged")
+	}
+	o = open(t, `export default (msg) => ({headers: msg.json()})`, "{}")
+	expect(t, o.run(marker("in")), "rejected:  payload headers")
+}

@@ -9,7 +9,8 @@
 //   - A bundle is JavaScript, not a module that contains the engine. It is small, all scripts share one compiled
 //     engine, and upgrading a server upgrades the engine of deployed scripts.
 //   - The top level of a script runs once, and instances are copies of the result. So an instance for another account,
-//     or after a trap, costs no parsing, however many libraries the script imports.
+//     or after a trap, costs no parsing, however many libraries the script imports. The exception is a top level that
+//     draws random numbers, which copies would share.
 //   - A script's global variables outlive a call, so each account has its own instances.
 //   - A publisher sees the file and line of an exception but not its text, which may quote data of other messages.
 package script

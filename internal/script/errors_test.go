@@ -123,3 +123,28 @@ func TestDeployedSourceIsNotBundled(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAMistakeNeverDeliversTheOriginal(t *testing.T) {
+	t.Parallel()
+	o := open(t, calculator, "{}")
+	expect(t, o.run(calculation(`void (globalThis.earlier = msg)`, "1")), "unchanged")
+	for result, cause := range map[string]string{
+		`{json: o.summary}`:                     "json is undefined",
+		`{subject: "a", text: o.summary}`:       "text is undefined",
+		`[{json: 1}, {data: o.summary}]`:        "data is undefined",
+		`{subject: o.route}`:                    "subject is undefined",
+		`{headers: o.headers}`:                  "headers is undefined",
+		`{data: msg.data, json: o.summary}`:     "json is undefined",
+		`Object.assign(msg, {data: o.summary})`: "data is undefined",
+		`new (class { get json() {} })`:         "json is undefined",
+		`{json: {a: Promise.resolve(1)}}`:       "await it",
+		`{headers: Promise.resolve({})}`:        "not a Promise",
+		`earlier`:                               "only during the call",
+		`void (async () => o.summary.total)()`:  "'total' of undefined",
+		`queueMicrotask(() => o.summary.total)`: "'total' of undefined",
+	} {
+		expectFailure(t, o.run(calculation(result, `{"card":"4111"}`))[0], cause)
+	}
+	expect(t, o.run(calculation(`Promise.reject(1).catch((json) => ({json}))`, "0"),
+		calculation(`new (class { get json() { return 2 } })`, "0")), "payload=1", "payload=2")
+}

@@ -132,3 +132,11 @@ func expect(tb testing.TB, got []string, want ...string) {
 		}
 	}
 }
+
+// expectFailure fails unless a result is a failure whose text contains cause.
+func expectFailure(tb testing.TB, got, cause string) {
+	tb.Helper()
+	if !strings.HasPrefix(got, "failed") || !strings.Contains(got, cause) {
+		tb.Errorf("got %.300q, want a failure with %q", got, cause)
+	}
+}

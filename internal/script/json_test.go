@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/proptest"
 )
 
@@ -30,10 +30,18 @@ func sameTwice(result string) bool {
 	return strings.HasPrefix(result, "payload=") && result == result[:half]+" | "+result[:half]
 }
 
+// agrees reports whether the comparer's result is right. It cannot write a payload that was not UTF-8.
+func agrees(payload, result string) bool {
+	if !utf8.ValidString(payload) {
+		return strings.HasPrefix(result, "failed") && strings.Contains(result, "the payload is not valid UTF-8")
+	}
+	return sameTwice(result)
+}
+
 var jsonSamples = []string{
 	`{"a":1,"a":2,"":[],"1":{},"__proto__":{"b":true},"é":null,"\u00e9x":false,"toJSON":1}`,
 	`[0,-0,-0.0,1.50,0.1,1e3,1E-7,0.000001,123456789012345,1234567890123456789,2147483648,-2147483648,1e400,4.35]`,
-	`["\ud83d\ude00","\ud83d","😀","\u0000\b\f\n\r\t\"\\\/","` + "\xff\xed\xa0\x80\xc3" + `"]`,
+	`["\ud83d\ude00","\ud83d","😀","\u0000\b\f\n\r\t\"\\\/"]`, `["` + "\xff\xed\xa0\x80\xc3" + `"]`,
 	" [ 1 ,\t{ \"a\" :\r\n2 } ] ", strings.Repeat("[", 70) + strings.Repeat("]", 70),
 	``, `01`, `1.`, `-`, `1e`, `[1,]`, `{"a"}`, `{"a":1,}`, `"a`, `"\`, `"\x"`, "\"\n\"",
 	`tru`, `nulls`, "1\x00", "\ufeff1",
@@ -66,8 +74,8 @@ func TestJSONIsReadAndWrittenAsJavaScriptDoes(t *testing.T) {
 		}
 		damaged := []byte(string(valid))
 		damaged[rapid.IntRange(0, len(valid)-1).Draw(r, "at")] = rapid.Byte().Draw(r, "byte")
-		for _, result := range o.run(transform.Message{Payload: valid}, transform.Message{Payload: damaged}) {
-			if !sameTwice(result) {
+		for _, payload := range []string{string(valid), string(damaged)} {
+			if result := o.run(text(payload))[0]; !agrees(payload, result) {
 				r.Fatal(result)
 			}
 		}
@@ -99,7 +107,7 @@ func FuzzJSON(f *testing.F) {
 		own := *o
 		own.tb = t
 		// Nesting near the limit of the stack can overflow in one reader only.
-		if result := own.run(text(payload))[0]; len(payload) < 1000 && !sameTwice(result) {
+		if result := own.run(text(payload))[0]; len(payload) < 1000 && !agrees(payload, result) {
 			t.Errorf("%q: %s", payload, result)
 		}
 	})

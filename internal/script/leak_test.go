@@ -27,6 +27,9 @@ const paths = [
   async () => { throw new Error("text " + calls) },
   () => [{ text: "a" + calls }, { subject: "a" + calls, unknown: 1 }],
   () => ({ subject: [calls], json: [calls] }),
+  () => { Promise.reject([calls]); Promise.reject([calls]).catch(() => {}); return { json: [calls] } },
+  (m) => new (class { get json() { return BigInt(m.json().a[1]) } }),
+  () => ({ text: new TextDecoder().decode(Uint8Array.of(255)) + "\ud800" }),
 ];
 export default (m, ctx) => paths[calls++ % paths.length](m, ctx);`
 
@@ -37,7 +40,7 @@ func TestAnInstanceDoesNotGrow(t *testing.T) {
 		for round := range n {
 			m := text(`{"a":["é\n",1e3,{"name` + strconv.Itoa(round) + `":null}]}`)
 			m.Header = []byte("NATS/1.0\r\nName: value\r\n\r\n")
-			o.run(slices.Repeat([]transform.Message{m}, 12)...)
+			o.run(slices.Repeat([]transform.Message{m}, 15)...)
 		}
 	}
 	rounds(400)

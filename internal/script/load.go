@@ -81,5 +81,5 @@ func (p program) Settings(config []byte, grants []artefact.Grant) []byte {
 	for _, grant := range grants {
 		names = append(names, grant.Name)
 	}
-	return engine.Settings(p.Code, config, names)
+	return engine.Settings(p.Linked(), config, names)
 }

@@ -16,6 +16,7 @@ import (
 const urlParts = `export default (msg) => {
   if (!URL.canParse(msg.text())) return null;
   const u = new URL(msg.text());
+  u.searchParams.sort();
   return { text: [u.protocol, u.username, u.password, u.hostname, u.port, u.pathname, u.search, u.hash].join("|") };
 }`
 
@@ -23,7 +24,7 @@ func TestURLSplitsAbsoluteURLs(t *testing.T) {
 	t.Parallel()
 	o := open(t, urlParts, "{}")
 	for input, parts := range map[string]string{
-		"HTTPS://ann:a:b@Example.com:443/a/b?q=1#top": "https:|ann|a:b|example.com||/a/b|?q=1|#top",
+		"HTTPS://ann:a:b@Example.com:443/a/b?q=1#top": "https:|ann|a%3Ab|example.com||/a/b|?q=1|#top",
 
 		"http://10.0.0.1:8080":   "http:|||10.0.0.1|8080|/||",
 		"http://[::1]/?":         "http:|||[::1]||/||",
@@ -59,7 +60,8 @@ func FuzzURL(f *testing.F) {
 	f.Fuzz(func(t *testing.T, input string) {
 		own := *o
 		own.tb = t
-		if result := own.run(text(input))[0]; strings.HasPrefix(result, "failed") {
+		result := own.run(text(strings.ToValidUTF8(input, "\ufffd")))[0]
+		if strings.HasPrefix(result, "failed") && !strings.Contains(result, "RangeError: URL ") {
 			t.Errorf("%q: %s", input, result)
 		}
 	})

@@ -24,8 +24,8 @@ func TestReadmeTransformMasksTheCard(t *testing.T) {
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	expectRejection(t, nc, `{"total":-1}`, "rejected by mask: negative total")
-	natsgo.Publish(t, nc, "orders.new", `{"total":5,"card":"4111 1111 1111 1111"}`)
-	natsgo.Expect(t, sub, "orders.new", `{"total":5,"card":"***"}`)
+	natsgo.Publish(t, nc, "orders.new", `{"id":1790000000123456789,"total":5,"card":"4111 1111 1111 1111"}`)
+	natsgo.Expect(t, sub, "orders.new", `{"id":1790000000123456789,"total":5,"card":"***"}`)
 }
 
 func TestExampleEnrichesFromABucketAndThePublisher(t *testing.T) {

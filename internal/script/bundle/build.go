@@ -93,12 +93,20 @@ func loadSources(build api.PluginBuild) {
 	options := api.OnLoadOptions{Filter: `(?i)\.([cm]?[jt]s|json)$`, Namespace: "file"}
 	build.OnLoad(options, func(args api.OnLoadArgs) (api.OnLoadResult, error) {
 		source, err := readSource(args.Path)
-		contents := string(source)
+		contents := string(requireLong(source))
 		if strings.HasPrefix(contents, "#!") { // the bundler would put that line before the banner
 			contents = "//" + contents[len("#!"):]
 		}
 		return api.OnLoadResult{Contents: &contents, Loader: loaderOf(args.Path)}, err
 	})
+}
+
+// requireLong makes the search of protobuf.js for the package long visible to the bundler.
+func requireLong(source []byte) []byte {
+	if !bytes.Contains(source, []byte(inquiry)) {
+		return source
+	}
+	return inquireLong.ReplaceAll(source, []byte(`(() => { try { return require("long") } catch { return $0 } })()`))
 }
 
 func loaderOf(path string) api.Loader {

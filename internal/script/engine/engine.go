@@ -1,7 +1,7 @@
 package engine
 
 import (
-	_ "embed"
+	"embed"
 	"encoding/json"
 	"slices"
 )
@@ -11,11 +11,18 @@ import (
 //go:embed engine.wasm
 var Module []byte
 
-//go:embed prelude.js
-var prelude []byte
+//go:embed *.js
+var sources embed.FS
 
-//go:embed url.js
-var url []byte
+// prelude joins the JavaScript files in a block, which hides their names from scripts and has the value of the last.
+func prelude() []byte {
+	code := []byte("{")
+	for _, name := range []string{"encoding.js", "locale.js", "url.js", "url_host.js", "url_query.js", "prelude.js"} {
+		source, _ := sources.ReadFile(name) // it is embedded
+		code = append(code, source...)
+	}
+	return append(code, '}')
+}
 
 // BundleName is the file name of the script in a stack.
 const BundleName = "<bundle>"
@@ -24,5 +31,5 @@ const BundleName = "<bundle>"
 func Settings(code, config []byte, grants []string) []byte {
 	options, _ := json.Marshal(map[string]any{"config": string(config), "grants": grants}) // these types cannot fail
 	end := []byte{0}
-	return slices.Concat(url, prelude, end, options, end, code, end)
+	return slices.Concat(prelude(), end, options, end, code, end)
 }

@@ -4,7 +4,7 @@
 
 /**
  * @typedef {object} Native the functions of src/native.h
- * @property {(reason?: unknown) => undefined} reject
+ * @property {(reason: string) => undefined} reject
  * @property {(index: number) => any} batch
  * @property {() => object} publisher
  * @property {(bucket: string, key: string) => Uint8Array | undefined} lookup
@@ -14,9 +14,11 @@
  * @property {(key: string, value: Uint8Array) => boolean} statePut
  * @property {(name: string, n: number) => boolean} count
  * @property {(level: number, line: string) => void} log
+ * @property {(message: object) => Uint8Array} peek
  * @property {(into: Uint8Array) => void} random
+ * @property {() => number} randomNumber
  * @property {(text: string) => Uint8Array} encode
- * @property {(bytes: Uint8Array) => string} decode
+ * @property {(bytes: Uint8Array, fatal: boolean) => string} decode
  */
 
 // oxlint-disable-next-line no-unused-expressions
@@ -47,13 +49,43 @@ function (native, messagePrototype, optionsText) {
   /** @param {unknown} data @returns {Uint8Array} */
   function toBytes(data) {
     if (data instanceof Uint8Array) return data;
-    if (typeof data === "string") return native.encode(data.toWellFormed());
+    if (typeof data === "string") return native.encode(data);
     if (data instanceof ArrayBuffer) return new Uint8Array(data);
     if (ArrayBuffer.isView(data)) return new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
     throw new TypeError(`data must be a Uint8Array or a string, not ${typeName(data)}`);
   }
 
+  /** Writes a BigInt as a JSON number. @param {string} _ @param {unknown} value */
+  function jsonReplacer(_, value) {
+    if (value instanceof Promise) throw new TypeError("a Promise cannot be written as JSON; await it");
+    return typeof value === "bigint" ? /** @type {any} */ (JSON).rawJSON(String(value)) : value;
+  }
+
   // --- Headers ---
+
+  /** @param {string} character */
+  const isBlank = (character) => character === " " || character === "\t";
+
+  /** Returns the value of a header line. Unlike trim, it keeps the spaces of Unicode. @param {string} line */
+  function valueOfLine(line) {
+    let start = line.indexOf(":") + 1;
+    let end = line.length;
+    while (isBlank(line[start])) start++;
+    while (end > start && isBlank(line[end - 1])) end--;
+    return line.slice(start, end);
+  }
+
+  /**
+   * Returns the lines of a block with their blanks, last first, by the line that headerLine makes of each.
+   * @param {string[]} lines
+   */
+  function originalLines(lines) {
+    return Map.groupBy(lines.filter(Boolean).reverse(), (line) => {
+      const colon = line.indexOf(":");
+      if (colon <= 0) throw new TypeError("the message has a header line without a name, which would be lost");
+      return `${line.slice(0, colon)}: ${valueOfLine(line)}`;
+    });
+  }
 
   /** @param {object} headers @param {string} name */
   function spellings(headers, name) {
@@ -115,7 +147,7 @@ function (native, messagePrototype, optionsText) {
       if (colon <= 0) continue;
       const name = line.slice(0, colon);
       if (!values.has(name)) values.set(name, []);
-      values.get(name)?.push(line.slice(colon + 1).trim());
+      values.get(name)?.push(valueOfLine(line));
     }
     const headers = new Headers();
     for (const [name, all] of values) {
@@ -128,14 +160,14 @@ function (native, messagePrototype, optionsText) {
   /** @param {string} name @param {unknown} value */
   function headerLine(name, value) {
     if (!/^[!-9;-~]+$/.test(name)) throw new TypeError(`${JSON.stringify(name)} is not a valid header name`);
-    if (typeof value === "object" || typeof value === "function") {
+    if (typeof value === "object" || typeof value === "function" || typeof value === "symbol") {
       throw new TypeError(`the header ${name} must be a string, not ${typeName(value)}`);
     }
     const text = String(value);
     if (text.includes("\r") || text.includes("\n") || text.includes("\0")) {
       throw new TypeError(`the header ${name} has a line break or a NUL`);
     }
-    return `${name}: ${text}\r\n`;
+    return `${name}: ${text}`;
   }
 
   /**
@@ -144,34 +176,59 @@ function (native, messagePrototype, optionsText) {
    */
   function formatHeaders(headers, original) {
     if (headers === null) return "";
-    if (typeof headers !== "object" || Array.isArray(headers)) {
+    if (typeof headers !== "object" || !(headers instanceof Map || typeName(headers) === "an Object")) {
       throw new TypeError(`the result's headers must be an object, not ${typeName(headers)}`);
     }
+    const [status, ...before] = (original || "NATS/1.0").split("\r\n");
+    const originals = originalLines(before);
     let lines = "";
     for (const [name, values] of headers instanceof Map ? headers : Object.entries(headers)) {
       for (const value of Array.isArray(values) ? values : [values]) {
-        if (value !== undefined && value !== null) lines += headerLine(name, value);
+        if (value === undefined || value === null) continue;
+        const line = headerLine(name, value);
+        const untouched = originals.get(line)?.pop();
+        lines += (untouched?.replace(/: ?/, ": ") ?? line) + "\r\n";
       }
     }
-    const status = original.split("\r\n", 1)[0] || "NATS/1.0";
     return lines === "" && status === "NATS/1.0" ? "" : `${status}\r\n${lines}\r\n`;
   }
 
   // --- Logging ---
 
+  let showing = false; // logging a message does not count as reading its payload
+
   /** @param {unknown} value */
   function show(value) {
     if (typeof value !== "object" || value === null || value instanceof Error) return String(value);
     try {
-      return JSON.stringify(value) ?? typeName(value);
+      showing = true;
+      return JSON.stringify(value, jsonReplacer) ?? typeName(value);
     } catch {
-      return typeName(value); // it is cyclic, or has a BigInt
+      return typeName(value); // it is cyclic
+    } finally {
+      showing = false;
     }
+  }
+
+  /** @type {Record<string, (value: any) => unknown>} */
+  const conversions = { "%d": Number, "%i": parseInt, "%f": parseFloat, "%j": JSON.stringify, "%c": () => "" };
+
+  /** Joins values, of which the first may have placeholders such as %s. @param {unknown[]} values */
+  function format(values) {
+    const [first, ...rest] = values;
+    if (typeof first !== "string" || rest.length === 0) return values.map(show).join(" ");
+    const text = first.replace(/%[sdifjoOc%]/g, (placeholder) => {
+      if (placeholder === "%%") return "%";
+      if (rest.length === 0) return placeholder;
+      const value = rest.shift();
+      return String(typeof value === "bigint" ? value : (conversions[placeholder] ?? show)(value));
+    });
+    return [text, ...rest.map(show)].join(" ");
   }
 
   /** @param {number} level */
   function logger(level) {
-    return (/** @type {unknown[]} */ ...values) => native.log(level, values.map(show).join(" "));
+    return (/** @type {unknown[]} */ ...values) => native.log(level, format(values).toWellFormed());
   }
 
   const levels = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
@@ -195,7 +252,7 @@ function (native, messagePrototype, optionsText) {
     try {
       const isError = thrown instanceof Error;
       const text = isError ? `${thrown.name}: ${thrown.message}` : `uncaught ${show(thrown)}`;
-      return `${text.slice(0, 2000)}\0${(isError && thrown.stack) || backtrace || parserStack}`;
+      return `${text.slice(0, 2000).toWellFormed()}\0${(isError && thrown.stack) || backtrace || parserStack}`;
     } catch {
       return `uncaught exception\0${backtrace || ""}`;
     }
@@ -209,10 +266,10 @@ function (native, messagePrototype, optionsText) {
       this.data = data;
     }
     text() {
-      return native.decode(this.data);
+      return native.decode(this.data, true);
     }
     json() {
-      return JSON.parse(native.decode(this.data));
+      return JSON.parse(native.decode(this.data, true));
     }
   }
 
@@ -223,7 +280,7 @@ function (native, messagePrototype, optionsText) {
   function bodyOf(value) {
     const isBytes = value instanceof ArrayBuffer || ArrayBuffer.isView(value);
     if (value instanceof Value) return value.data;
-    return toBytes(isBytes || typeof value === "string" ? value : (JSON.stringify(value) ?? ""));
+    return toBytes(isBytes || typeof value === "string" ? value : (JSON.stringify(value, jsonReplacer) ?? ""));
   }
 
   /** @param {string} name @param {number} n */
@@ -240,7 +297,7 @@ function (native, messagePrototype, optionsText) {
 
   const context = {
     config: JSON.parse(options.config),
-    reject: native.reject,
+    reject: (reason = "rejected") => native.reject(`${reason}`.toWellFormed()),
     log: Object.assign(logger(0), levels),
     now: () => Date.now(),
     get publisher() {
@@ -287,34 +344,14 @@ function (native, messagePrototype, optionsText) {
 
   // --- Globals ---
 
-  class TextEncoder {
-    encoding = "utf-8";
-    encode(text = "") {
-      return toBytes(`${text}`);
-    }
-  }
-
-  class TextDecoder {
-    encoding = "utf-8";
-    constructor(label = "utf-8", { fatal = false, ignoreBOM = false } = {}) {
-      if (!/^utf-?8$/i.test(label)) throw new RangeError(`TextDecoder supports only UTF-8, not ${label}`);
-      this.fatal = fatal;
-      this.ignoreBOM = ignoreBOM;
-    }
-    decode(data = new Uint8Array()) {
-      const bytes = toBytes(data);
-      const text = native.decode(bytes);
-      if (this.fatal && text.includes("\ufffd") && native.encode(text).join() !== bytes.join()) {
-        throw new TypeError("the data is not valid UTF-8");
-      }
-      return !this.ignoreBOM && text.startsWith("\ufeff") ? text.slice(1) : text;
-    }
-  }
-
   const fillRandom = granted("random", "crypto", native.random);
 
   /** @template {ArrayBufferView} T @param {T} array */
   function getRandomValues(array) {
+    if (!/(Int|Uint)\d+(Clamped)?Array$/.test(typeName(array))) {
+      throw new TypeError(`getRandomValues takes an array of integers, not ${typeName(array)}`);
+    }
+    if (array.byteLength > 65536) throw new RangeError("getRandomValues fills at most 65536 bytes");
     fillRandom(toBytes(array));
     return array;
   }
@@ -327,26 +364,36 @@ function (native, messagePrototype, optionsText) {
     return hex.replace(/(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
   }
 
-  if (grants.includes("random")) {
-    Math.random = () => {
-      const [high, low] = getRandomValues(new Uint32Array(2));
-      return ((high >>> 11) * 2 ** 32 + low) / 2 ** 53;
-    };
-  }
+  Math.random = native.randomNumber;
+
+  // Binary encoders write a long integer of JSON with this method.
+  const { setFloat64 } = DataView.prototype;
+  DataView.prototype.setFloat64 = function (at, value, littleEndian) {
+    const digits = Math.abs(value) > Number.MAX_SAFE_INTEGER ? String(value) : "";
+    // The digits of an ordinary number are the shortest that identify it.
+    if (/^-?\d+$/.test(digits) && BigInt(digits) != value) {
+      const shortest = Number(value).toExponential().replace(/\.|e.*/g, "");
+      if (digits !== shortest.padEnd(digits.length, "0")) {
+        throw new RangeError(`a float cannot hold ${digits}; encode BigInt(value)`);
+      }
+    }
+    setFloat64.call(this, at, value, littleEndian);
+  };
 
   Object.assign(Error, { stackTraceLimit: 30 }); // enough to reach the script from inside a library
   Object.assign(globalThis, {
     console: { ...levels, log: levels.info },
     crypto: { getRandomValues, randomUUID },
-    TextEncoder,
-    TextDecoder,
+    ...encodingClasses(native, toBytes),
+    ...urlClasses(native),
   });
   Object.defineProperty(messagePrototype, "toJSON", {
     /** @this {{subject: string, reply: string, headers: object, text(): string}} */
     value() {
-      return { subject: this.subject, reply: this.reply, headers: this.headers, text: this.text() };
+      const text = showing ? native.decode(native.peek(this), false) : this.text();
+      return { subject: this.subject, reply: this.reply, headers: this.headers, text };
     },
   });
 
-  return { context, parseHeaders, formatHeaders, toBytes, typeName, watchParser, report };
+  return { context, jsonReplacer, parseHeaders, formatHeaders, toBytes, typeName, watchParser, report };
 });

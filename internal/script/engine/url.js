@@ -1,73 +1,176 @@
 // @ts-check
-// Defines a read-only URL for absolute URLs, on which validation libraries rely. It accepts the common forms that the
-// WHATWG standard accepts, but does not encode or resolve any part.
-{
+// URL of the URL Standard, for absolute URLs. Only its searchParams can be changed. What it does not support throws a
+// RangeError, also in canParse.
+
+/** @param {Native} native */
+// oxlint-disable-next-line no-unused-vars -- prelude.js calls it
+function urlClasses(native) {
+  const { URLSearchParams, changed, percentEncode, percentDecode } = urlQueries(native);
+  const { invalid, parseIPv6, parseDomain } = urlHosts();
   const defaultPorts = new Map([["http:", 80], ["https:", 443], ["ws:", 80], ["wss:", 443], ["ftp:", 21]]);
-
-  /** @param {string} text */
-  const isIPv4 = (text) => /^((0|[1-9]\d{0,2})\.){4}$/.test(text + ".") && text.split(".").every((n) => +n < 256);
-
-  /** @param {string} text */
-  const isIPv6 = (text) => {
-    const tail = text.slice(text.lastIndexOf(":") + 1);
-    const halves = (isIPv4(tail) ? text.slice(0, -tail.length) + "0:0" : text).split("::");
-    const groups = halves.flatMap((half) => (half === "" ? [] : half.split(":")));
-    const complete = halves.length === 1 ? groups.length === 8 : halves.length === 2 && groups.length < 8;
-    return complete && groups.every((group) => /^[0-9a-f]{1,4}$/i.test(group));
+  const reserved = {
+    opaque: /[^ -~]/gu,
+    fragment: /[^!-~]|["<>`]/gu,
+    query: /[^!-~]|["<>]/gu,
+    specialQuery: /[^!-~]|["<>']/gu,
+    path: /[^!-~]|["<>`{}]/gu,
+    userinfo: /[^\w!$%&'()*+,.~-]/gu,
   };
 
-  /** @param {string} host @param {boolean} special whether the scheme is one of the web */
-  const isHost = (host, special) => {
-    if (host.startsWith("[")) return isIPv6(host.slice(1, -1));
-    if (/[^!-~\u00a0-\uffff]|[<>[\\\]^|]/.test(host)) return false;
-    return !special || (host !== "" && !host.includes("%") && (!/(^|\.)\d+$/.test(host) || isIPv4(host)));
-  };
+  /** @param {string} protocol */
+  const isSpecial = (protocol) => defaultPorts.has(protocol) || protocol === "file:";
+
+  /** @param {string} host @param {string} protocol */
+  function parseHost(host, protocol) {
+    if (host.startsWith("[") && host.endsWith("]")) return `[${parseIPv6(host.slice(1, -1))}]`;
+    if (protocol === "file:") return host && parseDomain(percentDecode(host)).replace(/^localhost$/, "");
+    if (isSpecial(protocol)) return parseDomain(percentDecode(host));
+    if (host.includes("\0") || /[ <>[\\\]^|]/.test(host)) throw invalid();
+    return percentEncode(host, reserved.opaque);
+  }
+
+  /** @param {string} authority @param {string} protocol */
+  function parseAuthority(authority, protocol) {
+    const userinfo = authority.slice(0, authority.lastIndexOf("@") + 1);
+    const [, host, digits = ""] = /^(\[.*\]|[^:]*)(?::(\d*))?$/.exec(authority.slice(userinfo.length)) ?? [];
+    const hostOnly = host === "" || protocol === "file:";
+    if (host === undefined || +digits > 65535 || (hostOnly && host !== authority)) throw invalid();
+    const [username, ...password] = userinfo.slice(0, -1).split(":");
+    const hostname = parseHost(host, protocol);
+    const port = digits === "" || +digits === defaultPorts.get(protocol) ? "" : String(+digits);
+    return {
+      username: percentEncode(username, reserved.userinfo),
+      password: percentEncode(password.join(":"), reserved.userinfo),
+      hostname,
+      port,
+      host: hostname + (port && ":" + port),
+    };
+  }
+
+  /** @param {string} path */
+  function parsePath(path) {
+    if (!path.startsWith("/")) return percentEncode(path, reserved.opaque);
+    const given = percentEncode(path, reserved.path).slice(1).split("/");
+    const segments = [];
+    for (const [i, segment] of given.entries()) {
+      const dots = segment.replace(/%2e/gi, ".");
+      if (dots === "..") segments.pop();
+      if (dots !== "." && dots !== "..") segments.push(segment);
+      else if (i === given.length - 1) segments.push("");
+    }
+    return "/" + segments.join("/");
+  }
+
+  /** Returns the authority, if there is one, and the path. @param {string} text @param {string} protocol */
+  function splitLocation(text, protocol) {
+    const rest = isSpecial(protocol) ? text.replaceAll("\\", "/") : text;
+    const hasDrive = protocol === "file:" && /(^|\/)[a-z][:|]/i.test(rest);
+    if (hasDrive && (!rest.startsWith("///") || /\||\.\.|%2e/i.test(rest))) {
+      throw new RangeError("URL supports a drive letter only as in file:///C:/folder");
+    }
+    const pattern = defaultPorts.has(protocol) ? /^\/*([^/]*)(.*)$/s : /^\/\/([^/]*)(.*)$/s;
+    const [, authority, path = rest] = pattern.exec(rest) ?? [];
+    return isSpecial(protocol) ? { authority: authority ?? "", path: path.replace(/^\/?/, "/") } : { authority, path };
+  }
+
+  /** Removes the spaces and control characters that the standard ignores. @param {string} text */
+  const strip = (text) => /[!-\uffff](.*[!-\uffff])?/s.exec(text)?.[0].replace(/[\t\n\r]/g, "") ?? "";
+
+  /** @param {string} text */
+  function parse(text) {
+    const match = /^([a-z][a-z0-9+.-]*:)([^?#]*)(\?[^#]*)?(#.*)?$/is.exec(strip(text));
+    if (!match) throw invalid();
+    const [, scheme, location, query = "", fragment = ""] = match;
+    const protocol = scheme.toLowerCase();
+    const { authority, path } = splitLocation(location, protocol);
+    const server = parseAuthority(authority ?? "", protocol);
+    const pathname = parsePath(path);
+    const userinfo = server.username + (server.password && ":" + server.password);
+    const noAuthority = pathname.startsWith("//") ? "/." : "";
+    const prefix = authority === undefined ? noAuthority : `//${userinfo}${userinfo && "@"}${server.host}`;
+    return {
+      ...server,
+      protocol,
+      pathname,
+      beforeQuery: protocol + prefix + pathname,
+      query: percentEncode(query, isSpecial(protocol) ? reserved.specialQuery : reserved.query),
+      fragment: percentEncode(fragment, reserved.fragment),
+    };
+  }
 
   class URL {
+    #parts;
+    /** @type {InstanceType<typeof URLSearchParams> | undefined} */
+    #parameters;
+
     /** @param {unknown} input @param {unknown} [base] */
     constructor(input, base) {
-      if (base !== undefined) throw new TypeError("URL does not support a base");
-      const parts = /^([a-z][a-z0-9+.-]*:)([^?#]*)(\?[^#]*)?(#.*)?$/is.exec(String(input).trim());
-      if (!parts) throw new TypeError("Invalid URL");
-      const [, scheme, rest, search = "", hash = ""] = parts;
-      this.protocol = scheme.toLowerCase();
-      const special = defaultPorts.has(this.protocol);
-      const location = (special ? /^\/*([^/]*)(.*)$/s : /^\/\/([^/]*)(.*)$/s).exec(rest);
-      const authority = location?.[1] ?? "";
-      const userinfo = authority.slice(0, authority.lastIndexOf("@") + 1);
-      const [, host, port = ""] = /^(\[.*\]|[^:]*)(?::(\d*))?$/.exec(authority.slice(userinfo.length)) ?? [];
-      if (host === undefined || !isHost(host, special) || +port > 65535) throw new TypeError("Invalid URL");
-      const [username, ...password] = userinfo.slice(0, -1).split(":");
-      this.username = username;
-      this.password = password.join(":");
-      this.hostname = special ? host.toLowerCase() : host;
-      this.port = port === "" || +port === defaultPorts.get(this.protocol) ? "" : String(+port);
-      this.host = this.hostname + (this.port && ":" + this.port);
-      this.origin = special ? `${this.protocol}//${this.host}` : "null";
-      this.pathname = location ? location[2] || (special ? "/" : "") : rest;
-      this.search = search === "?" ? "" : search;
-      this.hash = hash === "#" ? "" : hash;
-      this.href = this.protocol + (location ? "//" + userinfo + this.host : "") + this.pathname + search + hash;
-      Object.freeze(this);
+      if (base !== undefined) throw new RangeError("URL does not support a base");
+      this.#parts = parse(`${input}`.toWellFormed());
     }
 
-    /** @param {unknown} input */
-    static canParse(input) {
+    /** @param {unknown} input @param {unknown} [base] */
+    static canParse(input, base) {
       try {
-        return Boolean(new URL(input));
-      } catch {
-        return false;
+        return Boolean(new URL(input, base));
+      } catch (error) {
+        if (error instanceof TypeError) return false;
+        throw error;
       }
     }
 
+    #query() {
+      if (!this.#parameters || !changed.has(this.#parameters)) return this.#parts.query;
+      return this.#parameters.size > 0 ? `?${this.#parameters}` : "";
+    }
+
+    /** @returns {string} */
+    #origin() {
+      const { protocol, host, pathname } = this.#parts;
+      if (protocol === "blob:" && /^https?:/i.test(pathname) && URL.canParse(pathname)) {
+        return new URL(pathname).#origin();
+      }
+      return defaultPorts.has(protocol) ? `${protocol}//${host}` : "null";
+    }
+
+    get searchParams() {
+      this.#parameters ??= new URLSearchParams(this.#parts.query);
+      return this.#parameters;
+    }
+
     toString() {
-      return this.href;
+      return this.#parts.beforeQuery + this.#query() + this.#parts.fragment;
     }
 
     toJSON() {
-      return this.href;
+      return this.toString();
+    }
+
+    get [Symbol.toStringTag]() {
+      return "URL";
+    }
+
+    static {
+      /** @param {string} name @param {(url: URL) => string} read */
+      const define = (name, read) =>
+        Object.defineProperty(this.prototype, name, {
+          enumerable: true,
+          get() {
+            return read(this);
+          },
+          set() {
+            throw new RangeError(`URL does not support setting ${name}`);
+          },
+        });
+      for (const name of ["protocol", "username", "password", "host", "hostname", "port", "pathname"]) {
+        define(name, (url) => Reflect.get(url.#parts, name));
+      }
+      define("href", (url) => url.toString());
+      define("origin", (url) => url.#origin());
+      define("search", (url) => url.#query().replace(/^\?$/, ""));
+      define("hash", (url) => url.#parts.fragment.replace(/^#$/, ""));
     }
   }
 
-  Object.assign(globalThis, { URL });
+  return { URL, URLSearchParams };
 }

@@ -14,9 +14,9 @@ declare module "trellis" {
     reply: string;
     headers: Headers;
     data: Uint8Array;
-    /** The payload, decoded as UTF-8. */
+    /** The payload, decoded as UTF-8. If it is not UTF-8, replacing the payload then fails the message. */
     text(): string;
-    /** The payload, parsed as JSON. It throws a SyntaxError for any other payload. */
+    /** The payload, parsed as JSON, or a SyntaxError. Numbers keep their digits, and BigInt(number) is exact. */
     json<T = any>(): T;
   }
 
@@ -32,7 +32,7 @@ declare module "trellis" {
     delete(name: string): void;
   }
 
-  /** The parts that change; the others are kept. At most one of json, text and data may be given. */
+  /** The parts that change, none of them undefined. At most one of json, text and data may be given. */
   export interface Replacement {
     subject?: string;
     reply?: string;
@@ -104,17 +104,18 @@ declare const crypto: {
 
 declare class TextEncoder {
   encode(text?: string): Uint8Array;
+  encodeInto(text: string, into: Uint8Array): { read: number; written: number };
 }
 
 declare class TextDecoder {
   constructor(encoding?: "utf-8", options?: { fatal?: boolean; ignoreBOM?: boolean });
-  decode(data?: ArrayBuffer | ArrayBufferView): string;
+  decode(data?: ArrayBuffer | ArrayBufferView, options?: { stream?: boolean }): string;
 }
 
 declare function atob(base64: string): string;
 declare function btoa(bytes: string): string;
 
-/** Splits an absolute URL into its parts, without encoding or resolving them. */
+/** An absolute URL. Only its searchParams can be changed. */
 declare class URL {
   constructor(url: string);
   static canParse(url: string): boolean;
@@ -128,5 +129,23 @@ declare class URL {
   readonly port: string;
   readonly pathname: string;
   readonly search: string;
+  readonly searchParams: URLSearchParams;
   readonly hash: string;
+}
+
+declare class URLSearchParams {
+  constructor(init?: string | Record<string, string> | Iterable<[string, string]>);
+  readonly size: number;
+  get(name: string): string | null;
+  getAll(name: string): string[];
+  has(name: string, value?: string): boolean;
+  set(name: string, value: string): void;
+  append(name: string, value: string): void;
+  delete(name: string, value?: string): void;
+  sort(): void;
+  forEach(visit: (value: string, name: string) => void): void;
+  keys(): IterableIterator<string>;
+  values(): IterableIterator<string>;
+  entries(): IterableIterator<[string, string]>;
+  [Symbol.iterator](): IterableIterator<[string, string]>;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "native.h"
+#include "promises.h"
 #include "result.h"
 
 /* The module carries the licences of the libraries that it contains. */
@@ -15,12 +16,7 @@ __asm__(".section .custom_section.licenses,\"\",@\n"
 /* The script's default export, and its second argument. */
 static JSValue handler, context;
 
-/* A failed allocation traps, so that the host replaces the instance and a script cannot catch it. */
-static void *checked(void *allocated) {
-    if (!allocated)
-        __builtin_trap();
-    return allocated;
-}
+static const char *marker_reason;
 
 static void *engine_calloc(void *opaque, size_t count, size_t size) { return checked(calloc(count, size)); }
 
@@ -42,26 +38,8 @@ __attribute__((constructor)) static void start_quickjs(void) {
     enum { UNCHECKED_STACK = 64 << 10 }; /* for the C functions that run between two checks */
     JSRuntime *runtime = checked(JS_NewRuntime2(&allocator, NULL));
     JS_SetMaxStackSize(runtime, STACK_SIZE - UNCHECKED_STACK);
+    JS_SetHostPromiseRejectionTracker(runtime, track_rejection, NULL);
     js = checked(JS_NewContext(runtime));
-}
-
-/* Runs the queued jobs, and returns the value that a promise settles with. Any other value is returned as it is. */
-static JSValue settle(JSValue value) {
-    JSValue thrown = JS_IsException(value) ? JS_GetException(js) : JS_UNINITIALIZED;
-    JSContext *of_job;
-    while (JS_IsJobPending(JS_GetRuntime(js)))
-        if (JS_ExecutePendingJob(JS_GetRuntime(js), &of_job) < 0)
-            JS_FreeValue(js, JS_GetException(js));
-    if (!JS_IsUninitialized(thrown))
-        return JS_Throw(js, thrown);
-    if (!JS_IsPromise(value))
-        return value;
-    JSPromiseStateEnum state = JS_PromiseState(js, value);
-    JSValue result = JS_PromiseResult(js, value);
-    JS_FreeValue(js, value);
-    if (state == JS_PROMISE_PENDING)
-        return JS_ThrowTypeError(js, "the script waits for a promise that nothing can settle");
-    return state == JS_PROMISE_REJECTED ? JS_Throw(js, result) : result;
 }
 
 /* Returns and clears the stack of the last throw, which QuickJS keeps also for values that are not errors. */
@@ -101,6 +79,7 @@ static bool run_prelude(trellis_bytes code, trellis_bytes options) {
     if (JS_IsException(prelude))
         return false;
     context = JS_GetPropertyStr(js, prelude, "context");
+    json_replacer = JS_GetPropertyStr(js, prelude, "jsonReplacer");
     return true;
 }
 
@@ -134,7 +113,9 @@ void trellis_open(trellis_bytes settings) {
     trellis_bytes prelude_code = next_setting(&settings);
     trellis_bytes options = next_setting(&settings);
     trellis_bytes code = {settings.at, settings.size - 1};
+    marker_reason = marker_reason_of(code);
     if (run_prelude(prelude_code, options) && run_module(code)) {
+        literals_end_call();
         JS_RunGC(JS_GetRuntime(js));
         return;
     }
@@ -151,7 +132,12 @@ void trellis_message(const trellis_message_t *m) {
         JS_FreeValue(js, take_backtrace());
         result = JS_GetException(js);
     }
-    if (JS_IsException(result) || !put_result(result)) {
+    bool written = !JS_IsException(result) && put_result(result);
+    if (has_read_marker()) {
+        JS_FreeValue(js, take_backtrace());
+        JS_FreeValue(js, JS_GetException(js));
+        trellis_reject(marker_reason);
+    } else if (!written) {
         trellis_bytes report = take_report();
         trellis_fail(report);
         free_text(report);

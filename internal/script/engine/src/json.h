@@ -35,10 +35,11 @@ static inline const uint8_t *json_skip_plain(const uint8_t *at, const uint8_t *e
     return at;
 }
 
-/* JSON.parse of UTF-8 text. */
+/* JSON.parse of valid UTF-8. */
 JSValue json_parse(JSContext *js, const uint8_t *text, uint32_t size);
 
-/* JSON.stringify as UTF-8 text, which is valid until the next call. It returns NULL after an exception. */
-const uint8_t *json_write(JSContext *js, JSValueConst value, uint32_t *size);
+/* JSON.stringify as UTF-8 text, which is valid until the next call. It returns NULL after an exception. The replacer
+   must not change plain data, for which it is not called. */
+const uint8_t *json_write(JSContext *js, JSValueConst value, JSValueConst replacer, uint32_t *size);
 
 #endif

@@ -14,7 +14,7 @@ static struct cached_name {
     uint8_t size, text[MAX_CACHED_NAME];
 } names[CACHED_NAMES];
 
-/* QuickJS wants valid UTF-8 that ends with a NUL, which the conversion to a string and back provides. */
+/* QuickJS wants text that ends with a NUL, which the conversion to a string and back provides. */
 static JSValue parse_with_quickjs(JSContext *js, const uint8_t *text, uint32_t size) {
     JSValue string = JS_NewStringLen(js, (const char *)text, size);
     size_t length;
@@ -140,7 +140,8 @@ static JSValue parse_number(parser *p) {
     if (whole + fraction > JSON_EXACT_DIGITS)
         return parse_token(p, start);
     double value = (double)(int64_t)number / json_powers[fraction];
-    return JS_NewNumber(p->js, negative ? -value : value);
+    JSValue parsed = JS_NewNumber(p->js, negative ? -value : value);
+    return fraction == 0 && number != 0 ? parsed : js_literal_new(parsed, start, p->at - start);
 }
 
 static JSValue parse_literal(parser *p, const char *word, JSValue value) {

@@ -140,6 +140,12 @@ static void put_decimal(int64_t number, int fraction) {
 
 static bool put_float(JSContext *js, JSValueConst value) {
     enum { MAX_FRACTION = 6 }; /* JavaScript writes numbers below 1e-6 with an exponent */
+    JSValue literal = js_literal_json(js, value);
+    if (!JS_IsUndefined(literal)) {
+        bool written = !JS_IsException(literal) && put_text(js, literal);
+        JS_FreeValue(js, literal);
+        return written;
+    }
     double number = JS_VALUE_GET_FLOAT64(value);
     if (!isfinite(number)) {
         put("null", 4);
@@ -231,8 +237,8 @@ static bool put_value(JSContext *js, JSValueConst value, int depth) {
     }
 }
 
-static bool put_with_quickjs(JSContext *js, JSValueConst value) {
-    JSValue text = JS_JSONStringify(js, value, JS_UNDEFINED, JS_UNDEFINED);
+static bool put_with_quickjs(JSContext *js, JSValueConst value, JSValueConst replacer) {
+    JSValue text = JS_JSONStringify(js, value, replacer, JS_UNDEFINED);
     if (JS_IsUndefined(text))
         text = JS_ThrowTypeError(js, "the result's json is a function or a symbol, which JSON cannot represent");
     out.used = 0;
@@ -241,7 +247,7 @@ static bool put_with_quickjs(JSContext *js, JSValueConst value) {
     return written;
 }
 
-const uint8_t *json_write(JSContext *js, JSValueConst value, uint32_t *size) {
+const uint8_t *json_write(JSContext *js, JSValueConst value, JSValueConst replacer, uint32_t *size) {
     if (to_json == JS_ATOM_NULL) {
         to_json = JS_NewAtom(js, "toJSON");
         JSValue plain = JS_NewObject(js);
@@ -249,7 +255,7 @@ const uint8_t *json_write(JSContext *js, JSValueConst value, uint32_t *size) {
         JS_FreeValue(js, plain);
     }
     out.used = 0;
-    bool written = put_value(js, value, 0) || (!JS_HasException(js) && put_with_quickjs(js, value));
+    bool written = put_value(js, value, 0) || (!JS_HasException(js) && put_with_quickjs(js, value, replacer));
     *size = out.used;
     return written ? out.at : NULL;
 }

@@ -3,7 +3,9 @@
 #define MESSAGE_H
 
 #include "json.h"
-#include "values.h"
+#include "literal.h"
+#include "marker.h"
+#include "text.h"
 
 /* The members of a message and of a result. The last three are the ways to give a payload. */
 enum { SUBJECT, REPLY, HEADERS, DATA, TEXT, JSON, MEMBERS };
@@ -18,7 +20,15 @@ static struct {
     JSValue object;
     JSValue data;      /* the array that msg.data returned, or undefined */
     JSValue rejection; /* the reason given to ctx.reject, or undefined */
+    bool read_payload; /* before any rejection */
 } current;
+
+static trellis_bytes read_payload(void) {
+    current.read_payload |= JS_IsUndefined(current.rejection);
+    return current.parts->payload;
+}
+
+static bool has_read_marker(void) { return current.read_payload && is_marker(current.parts); }
 
 /* Reports whether a method may read the current message, and throws if not. A method that was taken off its message,
    as in ({json}) => json(), reads the current one. */
@@ -50,24 +60,28 @@ static JSValue get_member(JSContext *js, JSValueConst self, int member) {
     case SUBJECT:
         return new_string(current.parts->subject);
     case REPLY:
-        return new_string(current.parts->reply);
+        return is_marker(current.parts) ? JS_NewString(js, "") : new_string(current.parts->reply);
     case HEADERS: {
         JSValue block = new_string(current.parts->header);
         return keep_member(self, call_prelude("parseHeaders", 1, &block), member);
     }
     default:
         if (JS_IsUndefined(current.data))
-            current.data = new_array(current.parts->payload);
+            current.data = new_array(read_payload());
         return keep_member(self, JS_DupValue(js, current.data), member);
     }
 }
 
 static JSValue message_text(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
-    return is_readable(self) ? new_string(current.parts->payload) : JS_EXCEPTION;
+    if (!is_readable(self))
+        return JS_EXCEPTION;
+    return decode_with(string_of_utf8, read_payload(), &lossy.payload);
 }
 
 static JSValue message_json(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
-    return is_readable(self) ? json_parse(js, current.parts->payload.at, current.parts->payload.size) : JS_EXCEPTION;
+    if (!is_readable(self))
+        return JS_EXCEPTION;
+    return decode_with(json_parse, read_payload(), &lossy.payload);
 }
 
 static const JSCFunctionListEntry message_members[] = {
@@ -96,6 +110,7 @@ static void begin_message(const trellis_message_t *parts) {
     current.object = JS_NewObjectClass(js, message_class);
     current.data = JS_UNDEFINED;
     current.rejection = JS_UNDEFINED;
+    current.read_payload = false;
 }
 
 static void end_message(void) {
@@ -103,6 +118,9 @@ static void end_message(void) {
     JS_FreeValue(js, current.data);
     JS_FreeValue(js, current.rejection);
     current.parts = NULL;
+    lossy.payload = false;
+    lossy.other = false;
+    literals_end_call();
 }
 
 #endif

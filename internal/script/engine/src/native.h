@@ -30,7 +30,7 @@ static JSValue throw_failure(trellis_bytes reason) {
 NATIVE(reject) {
     if (!current.parts)
         return throw_outside_call();
-    JSValue reason = JS_IsUndefined(arguments[0]) ? JS_NewString(js, "rejected") : JS_ToString(js, arguments[0]);
+    JSValue reason = JS_ToString(js, arguments[0]);
     if (JS_IsException(reason))
         return reason;
     JS_FreeValue(js, current.rejection);
@@ -127,6 +127,9 @@ NATIVE(log) {
     return JS_UNDEFINED;
 }
 
+/* Returns the payload of a message for the log, which does not count as reading it. */
+NATIVE(peek) { return is_readable(arguments[0]) ? new_array(current.parts->payload) : JS_EXCEPTION; }
+
 NATIVE(random) {
     trellis_bytes into = bytes_of(arguments[0]);
     if (!into.at)
@@ -135,16 +138,36 @@ NATIVE(random) {
     return JS_UNDEFINED;
 }
 
+/* Random numbers are fetched in blocks, because a call of the host costs far more than one number. */
+NATIVE(random_number) {
+    static uint64_t block[32];
+    static uint32_t left;
+    if (left == 0) {
+        host_random((uint8_t *)block, sizeof block);
+        left = COUNT_OF(block);
+    }
+    left--;
+    return JS_NewFloat64(js, (double)(block[left] >> 11) * 0x1p-53);
+}
+
 NATIVE(encode) {
     trellis_bytes text = text_of(arguments[0]);
-    JSValue array = text.at ? new_array(text) : JS_EXCEPTION;
+    JSValue array = text.at && check_output(text) ? new_array(text) : JS_EXCEPTION;
     free_text(text);
     return array;
 }
 
+/* Invalid UTF-8 throws if the second argument is true, and otherwise becomes U+FFFD. */
 NATIVE(decode) {
     trellis_bytes bytes = bytes_of(arguments[0]);
-    return bytes.at ? new_string(bytes) : JS_EXCEPTION;
+    if (!bytes.at)
+        return JS_EXCEPTION;
+    bool replaced = false;
+    JSValue string = decode_with(string_of_utf8, bytes, &replaced);
+    if (!replaced || !JS_ToBool(js, arguments[1]))
+        return string;
+    JS_FreeValue(js, string);
+    return JS_ThrowTypeError(js, "the data is not valid UTF-8");
 }
 
 static const JSCFunctionListEntry native_functions[] = {
@@ -158,9 +181,11 @@ static const JSCFunctionListEntry native_functions[] = {
     JS_CFUNC_DEF("statePut", 2, native_state_put),
     JS_CFUNC_DEF("count", 2, native_count),
     JS_CFUNC_DEF("log", 2, native_log),
+    JS_CFUNC_DEF("peek", 1, native_peek),
     JS_CFUNC_DEF("random", 1, native_random),
+    JS_CFUNC_DEF("randomNumber", 0, native_random_number),
     JS_CFUNC_DEF("encode", 1, native_encode),
-    JS_CFUNC_DEF("decode", 1, native_decode),
+    JS_CFUNC_DEF("decode", 2, native_decode),
 };
 
 #endif

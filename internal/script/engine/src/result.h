@@ -6,6 +6,7 @@
 #include "message.h"
 
 enum { MAX_EXPANSION = 256 };
+enum { PLAIN_CLASS = 1 }; /* QuickJS does not export its class ids */
 
 /* Throws a TypeError whose format has one %s for the type of a value. */
 static bool refuse_type(const char *format, JSValueConst value) {
@@ -29,7 +30,7 @@ static bool put_string(uint32_t part, JSValueConst string, const char *refusal) 
     if (!JS_IsString(string))
         return refuse_type(refusal, string);
     trellis_bytes text = text_of(string);
-    bool written = put_part(part, text);
+    bool written = text.at && check_output(text) && put_part(part, text);
     free_text(text);
     return written;
 }
@@ -51,8 +52,8 @@ static bool put_data(JSValueConst data) {
 
 static bool put_json(JSValueConst value) {
     trellis_bytes text;
-    text.at = json_write(js, value, &text.size);
-    return put_part(TRELLIS_PAYLOAD, text);
+    text.at = json_write(js, value, json_replacer, &text.size);
+    return text.at && check_not_lossy(text) && put_part(TRELLIS_PAYLOAD, text);
 }
 
 static bool put_member(int member, JSValueConst value) {
@@ -77,6 +78,8 @@ static bool read_member(JSValueConst object, JSAtom name, JSValue *values) {
         if (name != member_atoms[member])
             continue;
         values[member] = JS_GetProperty(js, object, name);
+        if (JS_IsUndefined(values[member]))
+            values[member] = JS_ThrowTypeError(js, "the result's %s is undefined", member_names[member]);
         return !JS_IsException(values[member]);
     }
     const char *text = JS_AtomToCString(js, name);
@@ -86,11 +89,27 @@ static bool read_member(JSValueConst object, JSAtom name, JSValue *values) {
     return false;
 }
 
+/* Adds the members that an instance of a class inherits, or that a proxy does not list. */
+static bool read_inherited(JSValueConst object, JSValue *values) {
+    if (JS_GetClassID(object) == message_class)
+        return is_readable(object);
+    JSValue prototype = JS_GetPrototype(js, object), plain = JS_GetClassProto(js, PLAIN_CLASS);
+    bool is_plain = prototype == plain && !JS_IsProxy(object);
+    bool read = !JS_IsException(prototype);
+    JS_FreeValue(js, prototype);
+    JS_FreeValue(js, plain);
+    for (int member = 0; member < MEMBERS && read && !is_plain; member++) {
+        int found = JS_IsUndefined(values[member]) ? JS_HasProperty(js, object, member_atoms[member]) : 0;
+        read = found == 0 || (found > 0 && read_member(object, member_atoms[member], values));
+    }
+    return read;
+}
+
 /* Stores the own properties of an object in values, by member. */
 static bool read_members(JSValueConst object, JSValue *values) {
     JSPropertyEnum *names;
     uint32_t count;
-    if (JS_GetOwnPropertyNames(js, &names, &count, object, JS_GPN_STRING_MASK | JS_GPN_ENUM_ONLY) < 0)
+    if (JS_GetOwnPropertyNames(js, &names, &count, object, JS_GPN_STRING_MASK) < 0)
         return false;
     bool read = true;
     for (uint32_t i = 0; i < count && read; i++)
@@ -112,19 +131,27 @@ static bool choose_payload(JSValue *values) {
     return false;
 }
 
+/* A new payload may be made of the decoded one in any encoding, so looking for U+FFFD in it is not enough. */
+static bool check_payload(int member, JSValueConst value) {
+    if (!lossy.payload || member < DATA || JS_IsStrictEqual(js, value, current.data))
+        return true;
+    JS_ThrowTypeError(js, "the payload is not valid UTF-8, and text() or json() has lost some of its bytes; "
+                          "read msg.data to make a new payload");
+    return false;
+}
+
 static bool put_replacement(JSValueConst object) {
-    enum { PLAIN_CLASS = 1 }; /* QuickJS does not export its class ids */
     if (JS_GetClassID(object) != PLAIN_CLASS && JS_GetClassID(object) != message_class && !JS_IsProxy(object))
         return refuse_type("a script returns undefined, null, an object or an array of objects, not %s", object);
     JSValue values[MEMBERS];
     for (int member = 0; member < MEMBERS; member++)
         values[member] = JS_UNDEFINED;
-    bool written = read_members(object, values) && choose_payload(values);
+    bool written = read_members(object, values) && read_inherited(object, values) && choose_payload(values);
     trellis_replace();
     for (int member = 0; member < MEMBERS; member++) {
         if (JS_IsUndefined(values[member]))
             continue;
-        written = written && put_member(member, values[member]);
+        written = written && put_member(member, values[member]) && check_payload(member, values[member]);
         JS_FreeValue(js, values[member]);
     }
     return written;
@@ -156,7 +183,7 @@ static void put_rejection(void) {
     free_text(reason);
 }
 
-/* Records the result for the current message. After an exception it has recorded nothing. */
+/* Records the result for the current message. After an exception or has_read_marker it has recorded nothing. */
 static bool put_result(JSValueConst value) {
     uint32_t used = trellis_state.answer.used, count = trellis_state.count;
     bool written = true;
@@ -168,7 +195,7 @@ static bool put_result(JSValueConst value) {
         trellis_drop();
     else
         written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value);
-    if (!written) {
+    if (!written || has_read_marker()) { /* a getter or toJSON can read it this late */
         trellis_state.answer.used = used;
         trellis_state.count = count;
     }

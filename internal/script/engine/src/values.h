@@ -2,6 +2,7 @@
 #ifndef VALUES_H
 #define VALUES_H
 
+#include "checked.h"
 #include "quickjs.h"
 #include "trellis.h"
 
@@ -9,10 +10,8 @@
 
 static JSContext *js;
 
-/* The object that prelude.js returns. */
-static JSValue prelude;
-
-static JSValue new_string(trellis_bytes b) { return JS_NewStringLen(js, (const char *)b.at, b.size); }
+/* The object that prelude.js returns, and its member jsonReplacer. */
+static JSValue prelude, json_replacer;
 
 static JSValue new_array(trellis_bytes b) { return JS_NewUint8ArrayCopy(js, b.size ? b.at : (uint8_t *)"", b.size); }
 
