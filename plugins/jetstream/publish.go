@@ -117,11 +117,6 @@ func (p *publisher) addToAtomic(c *api.StreamConfig, m *engine.Message, h *wire.
 	}
 	m.Reply = nil // the last message of the atomic batch has it
 	p.submit()
-	if c.AllowCounter {
-		for i := range complete.Messages {
-			p.stream.counters.Preload(p.stream.js.ctx, complete.Messages[i].Subject)
-		}
-	}
 	p.append(complete)
 }
 
@@ -145,6 +140,14 @@ func (p *publisher) submit() {
 
 // append hands a validated batch to the engine, after waiting for room in the window. Any goroutine may call it.
 func (p *publisher) append(b *engine.Batch) {
+	if p.stream.Config().AllowCounter {
+		p.stream.totals.Prepare(p.stream.js.ctx, b)
+	}
+	p.appendPrepared(b)
+}
+
+// appendPrepared is append for a batch whose counters have been read.
+func (p *publisher) appendPrepared(b *engine.Batch) {
 	if p.window.Acquire(b) {
 		p.stream.engine.Append(b)
 	} else {

@@ -39,6 +39,7 @@ type stream struct {
 	upstreams *mirror.Set
 	scheduler *schedule.Scheduler
 	counters  *counter.Cache
+	totals    *counter.Loader
 	migration migration
 	// directGets is nil unless the configuration allows them. It is guarded by account.changeMu, or in a
 	// cluster by localCopy.serviceMu.
@@ -95,6 +96,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
 	s.counters = counter.NewCache(s.Stream, s)
+	s.totals = counter.NewLoader(s.counters, s.publisher.appendPrepared)
 	return s, nil
 }
 

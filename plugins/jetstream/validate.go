@@ -58,9 +58,6 @@ func (s *stream) validate(c *api.StreamConfig, m *engine.Message, h *wire.Publis
 	}
 	if c.AllowCounter {
 		s.counters.Attach(m, h.Increment)
-		if len(h.BatchID) == 0 { // an atomic batch reads its counters when it is committed
-			s.counters.Preload(s.js.ctx, m.Subject)
-		}
 	}
 }
 

@@ -29,6 +29,8 @@ type Stream interface {
 	Engine() *engine.Stream
 	// CheckSize returns an error if the stream cannot store a message with a header and a body of these sizes.
 	CheckSize(header, body int) error
+	// Go runs a task in the background. Its context ends when JetStream closes.
+	Go(task func(context.Context))
 }
 
 // Cache holds the recently used totals of one stream and implements [engine.Deriver]. It is safe for concurrent use.
@@ -53,12 +55,12 @@ func (c *Cache) Attach(m *engine.Message, increment []byte) {
 	}
 }
 
-// Preload makes sure that the cache has the current total of a subject.
-func (c *Cache) Preload(ctx context.Context, name []byte) {
+// preload makes sure that the cache has the current total of a subject.
+func (c *Cache) preload(ctx context.Context, name []byte) error {
 	stream := c.stream.Engine()
 	for range preloadAttempts {
 		if last := stream.LastOf(name); last == 0 || c.get(name, last).seq == last {
-			return
+			return nil
 		}
 		var page storage.Frame
 		_, err := stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: []string{string(name)}}, &page)
@@ -66,10 +68,10 @@ func (c *Cache) Preload(ctx context.Context, name []byte) {
 		case err == nil:
 			c.put(name, parseTotal(&page.Records[0]))
 		case !errors.Is(err, engine.ErrNotFound):
-			c.env.Log.Warn("Failed to read a counter", "subject", string(name), "error", err)
-			return
+			return err
 		}
 	}
+	return nil
 }
 
 // Derive implements [engine.Deriver]. It replaces the message's body with the new total.
