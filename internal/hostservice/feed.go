@@ -39,6 +39,7 @@ type feed struct {
 	table    *table
 
 	received uint64 // the consumer sequence of the last delivery
+	consumer string // its name
 	initial  uint64 // the number of deliveries that complete the first load
 	live     bool   // look-ups use the table
 	heard    bool   // a message has arrived since the last check
@@ -74,6 +75,7 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 	if err != nil {
 		return err
 	}
+	f.consumer = consumer.Name
 	f.initial = consumer.Delivered.Consumer + consumer.NumPending
 	err = f.run(ctx)
 	if errors.Is(err, errTooLarge) {
@@ -202,8 +204,25 @@ func (f *feed) control(m *broker.Message) error {
 	case err != nil:
 	case last != f.received:
 		return errGap
-	default: // messages that were pending at first have been removed since
-		f.initial = min(f.initial, last)
+	case !f.live:
+		return f.recount()
+	}
+	return nil
+}
+
+// recount asks why the consumer is idle before the table is complete. The rest may have been removed since, or the
+// store may be unable to read it, and then its keys must not look absent.
+func (f *feed) recount() error {
+	info, err := f.client.ConsumerInfo(f.stream, f.consumer)
+	switch {
+	case err != nil:
+		return err
+	case info == nil:
+		return errSilent
+	case info.NumPending == 0:
+		f.initial = min(f.initial, info.Delivered.Consumer)
+	default:
+		f.noteFailure(errStalled)
 	}
 	return nil
 }

@@ -27,6 +27,7 @@ const (
 
 var (
 	errTooLarge = errors.New("the bucket exceeds its memory limit")
+	errStalled  = errors.New("the stream does not deliver all its keys; its store may be unavailable")
 	errChanged  = errors.New("the stream has changed")
 )
 
@@ -135,6 +136,12 @@ func (w *watcher) handle(err error) (retry bool) {
 		w.copy.set(nil, nil)
 		w.warned = true
 	}
+	w.noteFailure(err)
+	return true
+}
+
+// noteFailure warns once if the copy stays out of date.
+func (w *watcher) noteFailure(err error) {
 	if w.failing.IsZero() {
 		w.failing = time.Now()
 	}
@@ -142,7 +149,6 @@ func (w *watcher) handle(err error) (retry bool) {
 		w.warned = true
 		w.log.Warn("The copy of a key-value bucket cannot be updated", "error", err)
 	}
-	return true
 }
 
 func (w *watcher) recovered() {

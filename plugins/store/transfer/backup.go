@@ -87,6 +87,9 @@ func (b *backup) log(ctx context.Context, l *storage.LogInfo) error {
 			b.onProgress(b.progress)
 			return nil
 		})
+		if err == nil {
+			err = checkComplete(ctx, b.from, l, written)
+		}
 		if err != nil {
 			return err
 		}
@@ -100,6 +103,18 @@ func (b *backup) log(ctx context.Context, l *storage.LogInfo) error {
 	b.report.Bytes = b.progress.Bytes
 	b.out.bytes(sum[:])
 	return b.out.flush(endLog)
+}
+
+// checkComplete fails if a log has yielded fewer records than it counts, unless it has changed meanwhile.
+func checkComplete(ctx context.Context, from storage.Reader, l *storage.LogInfo, read uint64) error {
+	if read >= l.Count {
+		return nil
+	}
+	now, err := find(ctx, from, l.ID)
+	if err != nil || now == nil || now.Count != l.Count || now.Last != l.Last {
+		return err
+	}
+	return fmt.Errorf("the store has returned only %d of its %d records", read, l.Count)
 }
 
 func (b *backup) documents(ctx context.Context) error {

@@ -103,6 +103,9 @@ func Export(ctx context.Context, from storage.Reader, l *storage.LogInfo, to io.
 		}
 		return nil
 	})
+	if err == nil {
+		err = checkComplete(ctx, from, l, at.Records)
+	}
 	if err != nil {
 		return err
 	}

@@ -82,8 +82,8 @@ func (r *responder) sendPages(ctx context.Context, q *engine.Lookup, notFound st
 			return
 		}
 		if err != nil {
-			if pastEnd := found.Subjects > 0 && errors.Is(err, engine.ErrNotFound); b.lastSeq == 0 && !pastEnd {
-				r.addError(b.reply, err, notFound)
+			if !errors.Is(err, engine.ErrNotFound) || b.lastSeq == 0 && found.Subjects == 0 {
+				r.addError(b.reply, err, notFound) // an end-of-batch status would pass for a complete result
 				return
 			}
 			break // the client has already had every page, or the rest was removed meanwhile

@@ -49,14 +49,19 @@ func (w *worker) scanOffset(ctx context.Context) (offset uint64, identity string
 	var page storage.Frame
 	for end := state.Last; end >= state.First && end > 0 && offset == 0; {
 		start := max(state.First, end-min(end, scanPage)+1)
-		for next := start; next <= end; next = page.Records[len(page.Records)-1].Seq + 1 {
+		for next := start; next <= end; {
 			_, err := stream.Get(ctx, &engine.Lookup{Select: engine.From, Seq: next, Messages: scanPage}, &page)
 			if errors.Is(err, engine.ErrNotFound) {
 				break
 			}
+			if lost, ok := engine.LostRange(err); ok { // if it was the last copy, it is copied again
+				next = lost.Last + 1
+				continue
+			}
 			if err != nil {
 				return 0, "", err
 			}
+			next = page.Records[len(page.Records)-1].Seq + 1
 			for i := range page.Records {
 				if r := &page.Records[i]; r.Seq <= end {
 					if seq, id, ok := w.parseSourceHeader(r.Header); ok {

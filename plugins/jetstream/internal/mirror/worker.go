@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 const (
@@ -165,6 +166,9 @@ func (w *worker) runSession(ctx context.Context) error {
 		return err
 	}
 	offset, err := w.loadOffset(ctx)
+	if errors.Is(err, engine.ErrUnreadable) {
+		return w.setupError("searching for the last copied message: " + wire.Redact(err).Error())
+	}
 	if err != nil {
 		return err
 	}

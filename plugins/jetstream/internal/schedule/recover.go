@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -38,23 +39,35 @@ type recovered struct {
 	pattern *pattern
 }
 
-// scan reads the last message of every subject, in stream order, and returns the schedules by subject.
+// scan reads the last message of every subject, in stream order, and returns the schedules by subject. It waits for
+// messages that are unavailable: any of them may be a schedule, or say that one has fired.
 func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 	found := make(map[string]*recovered)
 	var page storage.Frame
-	for next := uint64(1); ; next = page.Records[len(page.Records)-1].Seq + 1 {
-		q := engine.Lookup{Select: engine.LatestOfEach, Seq: next, Messages: recoverPage}
+	q := engine.Lookup{Select: engine.LatestOfEach, Seq: 1, Messages: recoverPage}
+	for warned := false; ctx.Err() == nil && !s.closed.Load(); {
 		_, err := s.stream.Engine().Get(ctx, &q, &page)
-		if err != nil && !errors.Is(err, engine.ErrNotFound) && ctx.Err() == nil {
-			s.env.Log.Error("Failed to recover schedules", "error", err)
-		}
-		if err != nil || len(page.Records) == 0 {
+		lost, isLost := engine.LostRange(err)
+		switch {
+		case err == nil:
+			for i := range page.Records {
+				recoverFrom(&page.Records[i], found)
+				q.Seq = page.Records[i].Seq + 1
+			}
+		case errors.Is(err, engine.ErrNotFound):
 			return found
-		}
-		for i := range page.Records {
-			recoverFrom(&page.Records[i], found)
+		case isLost:
+			s.env.Log.Warn("Schedules in lost messages do not fire", "first", lost.First, "last", lost.Last)
+			q.Seq = lost.Last + 1
+		default:
+			if !warned && ctx.Err() == nil {
+				s.env.Log.Warn("Schedules wait until the stream can be read", "error", err)
+			}
+			warned = true
+			wait.SleepOn(ctx, s.env.Clock, retryDelay)
 		}
 	}
+	return nil
 }
 
 // recoverFrom records a schedule, or the next due time that a produced message states. Messages produced by a replaced

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidwall/btree"
@@ -44,6 +45,7 @@ type Scheduler struct {
 	timer     clock.Timer           // fires at the head of the queue
 
 	recoverTimer clock.Timer
+	closed       atomic.Bool
 }
 
 // Entry is one active schedule, and the [engine.Message.Tag] of the messages that it produces.
@@ -57,8 +59,9 @@ type Entry struct {
 // New returns a scheduler without schedules.
 func New(e *env.Stream, stream Stream) *Scheduler { return &Scheduler{env: e, stream: stream} }
 
-// Close stops the timers.
+// Close stops the timers and the recovery.
 func (s *Scheduler) Close() {
+	s.closed.Store(true)
 	s.env.Wheel.Stop(&s.recoverTimer)
 	s.env.Wheel.Stop(&s.timer)
 }

@@ -46,8 +46,9 @@ func (s *Scheduler) Validate(
 			return api.ErrMessageSchedulesSchedulerInvalid
 		case !c.AllowSchedules:
 			return api.ErrMessageSchedulesDisabled
-		case !s.cancelable(ctx, name):
-			return api.ErrMessageSchedulesSchedulerInvalid
+		}
+		if err := s.checkCancelable(ctx, name); err != nil {
+			return err
 		}
 		m.Replaces = h.Scheduler
 	case len(h.Scheduler) > 0:
@@ -56,12 +57,15 @@ func (s *Scheduler) Validate(
 	return nil
 }
 
-// cancelable reports whether a subject is empty or ends with a schedule. A cancellation must not purge other messages.
-func (s *Scheduler) cancelable(ctx context.Context, name string) bool {
+// checkCancelable fails unless a subject is empty or ends with a schedule: other messages must not be purged.
+func (s *Scheduler) checkCancelable(ctx context.Context, name string) error {
 	var page storage.Frame
 	_, err := s.stream.Engine().Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: []string{name}}, &page)
-	if err != nil {
-		return errors.Is(err, engine.ErrNotFound)
+	switch {
+	case errors.Is(err, engine.ErrNotFound):
+		return nil
+	case err == nil && !header.Has(page.Records[0].Header, wire.HeaderSchedule):
+		return api.ErrMessageSchedulesSchedulerInvalid
 	}
-	return header.Has(page.Records[0].Header, wire.HeaderSchedule)
+	return err
 }

@@ -1,0 +1,24 @@
+package hostservice
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/jsclient"
+)
+
+func TestAHeartbeatCompletesACopyOnlyIfNoKeyIsPending(t *testing.T) {
+	t.Parallel()
+	heartbeat := []byte("NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: 2\r\n\r\n")
+	for pending, complete := range map[int]bool{0: true, 3: false} {
+		f := &feed{watcher: &watcher{stream: "KV_B"}, consumer: "C", received: 2, initial: 5}
+		f.client.Transport = func(jsclient.Operation, string, []byte) ([]byte, error) {
+			return fmt.Appendf(nil, `{"config":{},"delivered":{"consumer_seq":2},"num_pending":%d}`, pending), nil
+		}
+		err := f.apply(&broker.Message{Payload: heartbeat, HeaderSize: len(heartbeat)})
+		if err != nil || (f.received >= f.initial) != complete {
+			t.Errorf("with %d pending, the copy waits for %d deliveries: %v", pending, f.initial, err)
+		}
+	}
+}
