@@ -34,6 +34,9 @@ type Consumer struct {
 	stored    storedConsumer
 	selection selection
 	activity  Activity
+
+	missed      missedMessages
+	unavailable error // why the last read has failed
 }
 
 func newConsumer(s *Stream, name string) *Consumer {
@@ -49,7 +52,7 @@ type Position struct{ Consumer, Stream uint64 }
 // ConsumerState is the progress of a consumer.
 type ConsumerState struct {
 	Delivered Position // of the last delivery
-	Floor     Position // the ack floor: no message up to here is pending
+	Floor     Position // the ack floor: no message up to here is pending, or was lost before its delivery
 	Scanned   uint64   // highest stream sequence that the consumer has passed, whether or not it matched
 	Remaining uint64   // matching messages that were never delivered or are held; the selector may skip some
 	Pending   int      // delivered messages that are neither acknowledged nor exhausted
@@ -105,7 +108,7 @@ func (c *Consumer) State() ConsumerState {
 	}
 	acks := c.acks
 	state := ConsumerState{
-		Delivered: Position(acks.Delivered()), Floor: Position(acks.Floor()),
+		Delivered: Position(acks.Delivered()), Floor: c.floorLocked(),
 		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked() + uint64(acks.NumHeld()),
 		Pending: acks.NumPending(), Repeated: acks.NumRedelivered(), Queued: acks.NumQueued(),
 		Held: acks.NumHeld(), Skipped: acks.Skipped().Messages, Failures: acks.Skipped().Failures,
@@ -144,6 +147,9 @@ func (c *Consumer) windowLocked() int {
 // exhausted ones, schedules the write of the changes, wakes the frontend and arms the timer.
 func (c *Consumer) propagateLocked() {
 	s, acks := c.stream, c.acks
+	if c.missed.unsaved {
+		c.saveMissedLocked()
+	}
 	for _, seq := range acks.Acked {
 		s.consumers.releaseLocked(seq)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 )
 
 // Acknowledgement is a client's response to a delivery.
@@ -71,6 +72,9 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 			})
 		}
 	}
+	if r.Effective && r.Attempts > 0 && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
+		c.missed.remove(seqset.One(a.Seq))
+	}
 	c.propagateLocked()
 	if durable != nil && !r.Ahead {
 		s.writer.confirmLocked(durable)
@@ -93,6 +97,9 @@ func (c *Consumer) Return(seqs []uint64) {
 	case c.settings.Ack != AckNone:
 		c.acks.Return(seqs)
 		c.exhaustOverLimitLocked(len(seqs))
+	case seqs[0] == c.missed.latest:
+		c.missed.add(seqset.One(seqs[0]))
+		c.missed.checked = 0
 	case newest || c.areNewestDeliveriesLocked(seqs):
 		c.acks.Rewind(seqs)
 		if seqs[0] <= c.acks.SelectedTo() && !c.settings.Volatile && c.stored.selectedTo == 0 {

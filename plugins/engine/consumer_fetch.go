@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
@@ -38,8 +37,11 @@ type Page struct {
 }
 
 // Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
-// With a [Selector] it may deliver none and still set p.More.
+// With a [Selector], or at lost messages, it may deliver none and still set p.More.
 // It may wait for the store, so it must not be called from Frontend.Ready.
+//
+// It passes over lost messages, and fails with ErrUnavailable at one that cannot be read now. Frontend.Ready then says
+// when to try again.
 //
 // In a replicated stream, deliveries that a stored consumer expects acknowledgements for are committed first, so that
 // a change of leader takes back no consumer sequence or delivery count that a client has seen.
@@ -47,8 +49,12 @@ func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
 	c.fetchMu.Lock()
 	defer c.fetchMu.Unlock()
 	p.commit = commit.Waiter{}
-	if err := c.fill(ctx, limit, p); err != nil || p.commit.Committed() {
+	if err := c.fill(ctx, limit, p); err != nil {
+		c.noteFailure(err)
 		return err
+	}
+	if p.commit.Committed() {
+		return nil
 	}
 	if err := p.commit.Wait(ctx, &c.stream.store); err != nil {
 		p.Deliveries, p.More = p.Deliveries[:0], false
@@ -72,16 +78,17 @@ func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 			}
 			return nil
 		}
-		var damage *storage.DamageError
 		switch err := c.stream.reader.read(ctx, p.seqs, &p.frame); {
-		case errors.As(err, &damage):
-			f.skipDamaged(damage)
 		case err != nil:
-			return fmt.Errorf("consumer %q: %w", c.name, err)
+			if err := f.passOver(err); err != nil {
+				return fmt.Errorf("consumer %q: %w", c.name, err)
+			}
+			p.More = true
+			return nil
 		case f.deliver():
 			return nil
-		case f.lost != nil:
-			return fmt.Errorf("consumer %q: %w", c.name, f.lost)
+		case f.absent != nil:
+			return fmt.Errorf("consumer %q: %w", c.name, f.absent)
 		}
 	}
 }
@@ -96,7 +103,7 @@ type fetch struct {
 	epoch        uint64 // of the consumer's cursor at planning time
 	redeliveries int    // the first so many planned sequences are redeliveries
 	end          uint64 // the stream's committed last sequence if the plan has every match up to it, or else 0
-	lost         error  // the store lacks a planned message that was not removed
+	absent       error  // the store lacks a planned message that was not removed
 	selective    bool   // nothing was planned, because the consumer needs a selectiveFetch
 }
 
@@ -116,6 +123,10 @@ func (f *fetch) plan() (done bool, err error) {
 	if err := c.usableLocked(); err != nil {
 		return false, err
 	}
+	if len(c.missed.set) > 0 {
+		f.planMissedLocked()
+	}
+	c.missed.latest = 0
 	f.selective = c.selectsLocked()
 	if f.selective {
 		return false, nil
@@ -138,6 +149,18 @@ func (f *fetch) plan() (done bool, err error) {
 		c.live.setActiveLocked(false) // the consumer has fallen behind the tail
 	}
 	return len(p.Deliveries) > 0, nil
+}
+
+// planMissedLocked queues the missed messages that may be back. With AckNone each gets a page of its own, since Return
+// can only rewind consecutive deliveries.
+func (f *fetch) planMissedLocked() {
+	c := f.consumer
+	if c.missedDueLocked() {
+		c.requeueMissedLocked(f.limit)
+	}
+	if c.settings.Ack == AckNone && c.acks.NumQueued() > 0 {
+		f.limit = min(f.limit, 1)
+	}
 }
 
 // planRedeliveriesLocked starts the plan, and reports whether other messages may follow.
@@ -216,26 +239,6 @@ func (f *fetch) currentLocked() bool {
 	return f.consumer.usableLocked() == nil && f.consumer.cursor.epoch == f.epoch
 }
 
-// skipDamaged gives up on the first planned message, which the store cannot read, so that later ones are delivered.
-// The message stays in the stream.
-func (f *fetch) skipDamaged(damage error) {
-	c, s := f.consumer, f.consumer.stream
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !f.currentLocked() {
-		return
-	}
-	seq := f.page.seqs[0]
-	s.logger().Error("Skipping a damaged message", "consumer", c.name, "sequence", seq, "error", damage)
-	if seq >= c.acks.Next() {
-		c.acks.SkipTo(seq + 1)
-	} else if c.acks.Holds(seq) {
-		c.acks.Exhaust(seq)
-	}
-	c.invalidateLocked()
-	c.propagateLocked()
-}
-
 // deliver records the messages that were read as delivered. It returns false if there are none, because they were
 // removed meanwhile or the plan is out of date.
 func (f *fetch) deliver() bool {
@@ -267,7 +270,7 @@ func (f *fetch) deliverLocked() {
 			break
 		} else if record != nil {
 			f.deliverStoredLocked(record, i < f.redeliveries)
-		} else if f.lost = s.checkMissingLocked(seq); f.lost != nil {
+		} else if f.absent = s.checkMissingLocked(seq); f.absent != nil {
 			f.end = 0
 			break
 		}
@@ -279,6 +282,7 @@ func (f *fetch) deliverLocked() {
 func (f *fetch) finishLocked() {
 	c, p := f.consumer, f.page
 	s := c.stream
+	c.unavailable = nil
 	c.live.dropBeforeLocked(c.acks.Next())
 	c.propagateLocked()
 	if s.replica != nil && len(p.Deliveries) > 0 && c.settings.Ack != AckNone && !c.settings.Volatile {
@@ -286,7 +290,7 @@ func (f *fetch) finishLocked() {
 		p.commit = s.writer.queue.Watch(s.writer.serial)
 	}
 	p.More = true
-	if f.end != 0 && !p.frame.More {
+	if f.end != 0 && !p.frame.More && !c.missedDueLocked() {
 		c.cursor.startWaitingLocked()
 		c.cursor.reachedEndLocked(f.end)
 		if p.More = s.State().Last != f.end; p.More {
@@ -334,6 +338,9 @@ func (f *fetch) deliverRetainedLocked(r *storage.Record) {
 // emitLocked adds the consumer's latest delivery to the page.
 func (f *fetch) emitLocked(r *storage.Record, attempts int) {
 	c := f.consumer
+	if c.missed.set.Contains(r.Seq) {
+		c.deliveredMissedLocked(r.Seq)
+	}
 	d := Delivery{*r, c.acks.Delivered().Consumer, attempts, c.remaining.count}
 	f.page.Deliveries = append(f.page.Deliveries, d)
 }

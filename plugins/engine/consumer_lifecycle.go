@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // AddConsumer creates a consumer, and returns when it is durable. The engine stores config for the frontend without
@@ -79,6 +80,11 @@ func (cs *consumerSet) create(
 		c.filter.Release()
 		s.mu.Unlock()
 		return nil, fmt.Errorf("creating consumer %q: %w", name, err)
+	}
+	if settings.Start == StartWithAll && c.acks.Delivered().Consumer == 0 {
+		c.missUnindexedLocked(1)
+	} else {
+		c.missUnindexedLocked(max(c.acks.Next(), c.acks.SelectedTo()+1))
 	}
 	c.connectLocked()
 	cs.addLocked(c)
@@ -261,7 +267,9 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 		return err
 	}
 	lowest := c.lowestHeldLocked()
-	c.acks.Reset(cmp.Or(seq, c.acks.Floor().Stream+1))
+	c.acks.Reset(cmp.Or(seq, c.floorLocked().Stream+1))
+	c.missed.remove(storage.Range{First: 1, Last: storage.MaxSequence})
+	c.missUnindexedLocked(c.acks.Next())
 	c.selection.counted = 0
 	if c.stored.selectedTo != 0 { // the document must not bring the selection back
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)

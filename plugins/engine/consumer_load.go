@@ -75,6 +75,7 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 	c.rebuildFilterLocked()
 	c.remaining.valid = false
 	c.acks = ackstate.New(c.settings.policy(), 1)
+	c.missed = missedMessages{set: document.Missed}
 	st := &c.stored
 	st.id, st.revision, st.changes, st.dirty = document.ID, d.Revision, ackstate.Changes{}, false
 	st.hasDelivered = false
@@ -134,8 +135,12 @@ func (c *Consumer) reconcileLocked() {
 	c.connectLocked()
 	acks.ForgetKeys()
 	c.selection.counted = 0
+	c.missed.checked = 0
+	c.missUnindexedLocked(acks.Next())
 	for d := range acks.Unacked {
-		if m, ok := s.index.Get(d.Seq); !ok && s.index.Err() == nil {
+		if m, ok := s.index.Get(d.Seq); !ok && s.unindexed.Contains(d.Seq) {
+			c.missUnackedLocked(d.Seq)
+		} else if !ok && s.index.Err() == nil {
 			acks.Drop(d.Seq)
 		} else if ok && !c.filter.Matches(m.Subject) {
 			s.consumers.refiltered.add(c)

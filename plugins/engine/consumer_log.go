@@ -164,7 +164,8 @@ func (l *consumerLog) saveLocked(wb *writeBatch, c *Consumer) {
 	l.snapshotLocked(wb, c)
 	st := &c.stored
 	st.revision++
-	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config, st.selectedTo}
+	document := consumerDocument{st.id, st.record, c.created, c.settings, c.config, st.selectedTo, c.missed.stored()}
+	c.missed.unsaved = false
 	wb.putDocument(l.stream.id.ConsumerKey(c.name), document, st.revision, &st.document)
 }
 

@@ -6,8 +6,8 @@ import "github.com/trellismq/trellis/sdk/storage"
 // The time of the message tells whose delivery an acknowledgement is for.
 
 // isForeignLocked reports whether an acknowledgement is for a message of another stream. If only the store knows the
-// message's time, as after a restart, it releases the stream's lock for the read. A message that is gone or cannot be
-// read counts as this stream's own.
+// message's time, as after a restart, it releases the stream's lock for the read. A message that is gone or lost
+// counts as this stream's own. One that is unavailable does not, and so is delivered again.
 func (c *Consumer) isForeignLocked(a *Acknowledgement) bool {
 	s := c.stream
 	if a.Time == 0 {
@@ -25,7 +25,7 @@ func (c *Consumer) isForeignLocked(a *Acknowledgement) bool {
 		return false
 	}
 	s.mu.Unlock()
-	record, found, _ := s.reader.timeFrom(s.engine.ctx, a.Seq, a.Seq, new(storage.Frame))
+	record, found, err := s.reader.timeFrom(s.engine.ctx, a.Seq, a.Seq, new(storage.Frame))
 	s.mu.Lock()
-	return found && record.Time != a.Time
+	return err != nil || found && record.Time != a.Time
 }

@@ -3,11 +3,11 @@ package engine
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -41,14 +41,8 @@ func (f *selectiveFetch) run(ctx context.Context) error {
 	}
 	p.More = true
 	if !f.inTail {
-		var damage *storage.DamageError
-		err := f.consumer.stream.reader.read(ctx, p.seqs, &p.frame)
-		if errors.As(err, &damage) {
-			f.skipDamaged(damage)
-			return nil
-		}
-		if err != nil {
-			return err
+		if err := f.consumer.stream.reader.read(ctx, p.seqs, &p.frame); err != nil {
+			return f.passOver(err)
 		}
 	}
 	f.completeFrame()
@@ -59,7 +53,7 @@ func (f *selectiveFetch) run(ctx context.Context) error {
 		p.Deliveries, p.More = p.Deliveries[:0], false
 		return err
 	}
-	return f.lost
+	return f.absent
 }
 
 // noSync makes a commit.Waiter wait for a write without forcing a sync.
@@ -251,8 +245,8 @@ func (f *selectiveFetch) applyLocked() {
 // mayOmitLocked reports whether the fetch can go on without a planned message that the read did not return.
 func (f *selectiveFetch) mayOmitLocked(seq uint64) bool {
 	c := f.consumer
-	f.lost = c.stream.checkMissingLocked(seq)
-	if f.lost != nil {
+	f.absent = c.stream.checkMissingLocked(seq)
+	if f.absent != nil {
 		return false
 	}
 	c.dropRemovedLocked(seq)
@@ -286,6 +280,7 @@ func (f *selectiveFetch) applyToUnackedLocked(r *storage.Record, v Verdict) {
 		c.dropRemovedLocked(r.Seq)
 	case v.Skip:
 		f.countSkipped(v)
+		c.missed.remove(seqset.One(r.Seq))
 		c.acks.Drop(r.Seq)
 		if c.stream.settings.Retention == WorkQueue { // it stays, like a new message that is skipped
 			c.acks.Acked = c.acks.Acked[:len(c.acks.Acked)-1]
@@ -341,6 +336,7 @@ func (f *selectiveFetch) applyToNewLocked(r *storage.Record, v Verdict) bool {
 // skipNewLocked counts a new message as skipped. passLocked moves the consumer past it.
 func (f *selectiveFetch) skipNewLocked(seq uint64, v Verdict, stored bool) {
 	c := f.consumer
+	c.missed.remove(seqset.One(seq))
 	if seq > c.selection.counted {
 		c.selection.counted = seq
 		f.countSkipped(v)

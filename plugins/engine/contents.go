@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -23,6 +24,10 @@ type contents struct {
 	duplicates    *dedup.Window
 	deadlines     *ttl.Deadlines
 	sourceOffsets sourceOffsets
+
+	declaredLost  seqset.Set // as in the stream's document
+	unindexed     seqset.Set // see unindexed.go
+	truncationDue bool       // keptFrom has risen, though perhaps not the first sequence
 
 	metadata    metadataLog
 	checkpoints checkpointer
@@ -87,6 +92,7 @@ func (c *contents) removeBefore(end uint64) {
 	} else {
 		c.deadlines.RemovedBefore(end)
 	}
+	c.removeUnindexedBefore(end)
 }
 
 // skipSequence advances the last sequence and its time, in Unix nanoseconds, without storing a message.

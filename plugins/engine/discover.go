@@ -135,7 +135,7 @@ func (e *Engine) loadStream(
 		return nil, err
 	}
 	err = s.reload(ctx)
-	if errors.Is(err, storage.ErrRemote) {
+	if errors.Is(err, ErrUnavailable) && ctx.Err() == nil {
 		err = s.loadStopped(ctx, err)
 	}
 	if err != nil {

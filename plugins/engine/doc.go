@@ -13,6 +13,13 @@
 // index_pages.go. A request that removes many old messages takes several batches; see remove_steps.go.
 // A store with an object store uploads only messages that the log covers; see upload_gate.go.
 //
+// # Reads
+//
+// A message is here, unavailable or lost. Every failed read passes through storeio.Losses, which calls a message lost
+// only if all copies were read and are damaged, or an operator has declared it. read_checked.go compares each page with
+// the index, and recheck.go logs and retries what cannot be read. A lost message stays in its store until the stream is
+// copied; see lost.go, unindexed.go and consumer_missed.go.
+//
 // # Consumers
 //
 // A [Consumer] delivers the messages that match its filters, a [Page] at a time, and tracks their acknowledgements.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -22,6 +23,9 @@ type streamDocument struct {
 	Config      []byte // the frontend's
 	Destination string `json:"To"`         // the store that the stream is moving to, if any
 	Incomplete  bool   `json:",omitempty"` // a replica that must catch up before it is loaded
+
+	DeclaredLost seqset.Set `json:",omitempty"` // see Stream.DeclareLost
+	Dropped      seqset.Set `json:",omitempty"` // see Stream.dropLost
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -33,7 +37,8 @@ type consumerDocument struct {
 	Config      []byte // the frontend's
 	// SelectedTo, if not 0, is the end of a selection that the snapshots omit. A version that does not know the field
 	// also delivers the messages that were not selected.
-	SelectedTo uint64 `json:",omitempty"`
+	SelectedTo uint64     `json:",omitempty"`
+	Missed     seqset.Set `json:",omitempty"` // see missedMessages
 }
 
 // storedDocument is the last committed document of a stream or consumer, or nil. Recovery needs it, because the
@@ -65,8 +70,10 @@ func decodeDocument[T any](d *storage.Document) (document T, err error) {
 // saveDocumentLocked adds the stream's document to a write batch.
 func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 	s.revision++
+	s.declaredLost = s.store.Losses.Declared()
 	document := streamDocument{
 		Name: s.name, Created: s.created, Settings: s.settings, Config: s.config, Destination: s.destination,
+		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(),
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }
@@ -162,7 +169,7 @@ func (cs *consumerSet) checkSettingsLocked(name string, settings ConsumerSetting
 		return nil
 	}
 	s := cs.stream
-	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config, 0}
+	longest := consumerDocument{math.MaxUint64, math.MaxUint64, s.engine.clock.Now(), settings, config, 0, nil}
 	if settings.Ordered {
 		longest.SelectedTo = math.MaxUint64
 	}

@@ -2,12 +2,14 @@ package engine
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
-	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -62,7 +64,9 @@ func (x *expirer) run(ctx context.Context) {
 	}
 	earliest := now + int64(minExpiryInterval)
 	if err != nil {
-		s.logger().Error("Failed to remove expired messages, will retry", "error", err)
+		if !errors.As(err, new(*storeio.UnavailableError)) { // the rechecker has logged that
+			s.logger().Error("Failed to remove expired messages, will retry", "error", err)
+		}
 		x.scheduleLocked(earliest)
 	}
 	if next == 0 && s.settings.MaxAge > 0 && s.state.Messages > 0 {
@@ -104,6 +108,7 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	if err != nil {
 		return 0, err
 	}
+	expired := from < end
 	for from < end {
 		var seqs []uint64
 		seqs, from, err = x.listAged(from, end)
@@ -116,6 +121,9 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	}
 	s.mu.Lock()
 	x.agedTo = end
+	if expired && s.mutableLocked() == nil {
+		s.removeUnindexedBefore(end)
+	}
 	s.mu.Unlock()
 	oldest, ok, err := s.reader.timeFrom(ctx, end, 0, new(storage.Frame))
 	if !ok {
@@ -158,7 +166,18 @@ func (x *expirer) expireByTTL(ctx context.Context, now int64) error {
 		x.tookDeadlines = x.tookDeadlines || len(due) > 0
 	}
 	s.mu.Unlock()
-	return x.remove(ctx, due)
+	err := x.remove(ctx, due)
+	if err == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, seq := range due { // for the next pass
+		if s.stopped == nil && s.index.Contains(seq) {
+			s.deadlines.Add(ttl.Deadline{At: now, Seq: seq})
+		}
+	}
+	return err
 }
 
 // remove removes expired messages, in as many write batches as their number and their pages call for.
@@ -218,21 +237,45 @@ func needFirstPages(x *index.Index, seqs []uint64) int {
 }
 
 // removeMarked replaces expired messages with markers. A marker depends on the header of its message, so that is read
-// first.
+// first. A lost message counts as one without a header.
 func (x *expirer) removeMarked(ctx context.Context, needMarker []uint64) error {
 	s := x.stream
-	for len(needMarker) > 0 {
-		var f storage.Frame
-		q := storage.Query{Log: s.id.Log(layout.Messages), Seqs: needMarker, Fields: storage.Subject | storage.Header}
-		if err := s.store.Read(ctx, &q, &f); err != nil {
+	if len(needMarker) > 0 && slices.Max(needMarker) > s.State().Last {
+		if err := s.Barrier(ctx); err != nil {
 			return err
 		}
-		if x.replaceWithMarkers(f.Records); !f.More {
+	}
+	for len(needMarker) > 0 {
+		var f storage.Frame
+		err := s.reader.read(ctx, needMarker, &f)
+		if lost, ok := LostRange(err); ok {
+			f = storage.Frame{Records: x.firstLost(needMarker, lost), More: true}
+		} else if err != nil {
+			return err
+		}
+		x.replaceWithMarkers(f.Records)
+		if !f.More {
 			break
 		}
-		needMarker = needMarker[f.Next:]
+		handled := 1 // a page is empty if its first message is gone
+		if n := len(f.Records); n > 0 {
+			handled += slices.Index(needMarker, f.Records[n-1].Seq)
+		}
+		needMarker = needMarker[handled:]
 	}
 	return nil
+}
+
+// firstLost returns what the index knows of the first of seqs, if that message is lost.
+func (x *expirer) firstLost(seqs []uint64, lost storage.Range) []storage.Record {
+	s := x.stream
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, ok := s.index.Get(seqs[0])
+	if !ok || !lost.Contains(m.Seq) {
+		return nil
+	}
+	return []storage.Record{{Seq: m.Seq, Subject: slices.Clone(s.index.Name(m.Subject))}}
 }
 
 // replaceWithMarkers removes messages, and stores a marker for each that is still the last of its subject.

@@ -75,6 +75,7 @@ type faultyStores struct {
 	full    atomic.Bool   // for now nothing can be written
 	reads   atomic.Int64  // pages
 	damaged atomic.Uint64 // the message of this sequence cannot be read
+	fault   atomic.Int32  // a readFault: how that shows
 }
 
 func (p *faultyStores) Open(ctx context.Context, name string) (engine.Session, error) {
@@ -103,8 +104,16 @@ func (s *faultyStore) Read(ctx context.Context, q *storage.Query, f *storage.Fra
 	err := s.Store.Read(ctx, q, f)
 	for i := range f.Records {
 		if damaged := s.faults.damaged.Load(); f.Records[i].Seq == damaged && q.Log[len(q.Log)-1] == 1 {
-			if i == 0 {
-				return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Range: storage.Range{First: damaged, Last: damaged}}}
+			fault := readFault(s.faults.fault.Load())
+			switch {
+			case fault == omitted:
+				f.Records = slices.Delete(f.Records, i, i+1)
+				return err
+			case fault == outage:
+				return storage.ErrRemote
+			case i == 0:
+				r := storage.Range{First: damaged, Last: damaged}
+				return &storage.DamageError{Damage: storage.Damage{Log: q.Log, Range: r, Missing: fault == missing}}
 			}
 			f.Records, f.More, f.Next = f.Records[:i], true, damaged
 			break

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -32,7 +33,7 @@ func (s *Stream) preloadLocked(pins *index.Pins, query func()) (valid bool, err 
 		}
 		loads += len(missed)
 		s.mu.Unlock()
-		err := readPages(missed)
+		err := readPages(missed, &s.store.Losses)
 		s.mu.Lock()
 		if err != nil {
 			return false, err
@@ -47,11 +48,12 @@ func (s *Stream) preloadLocked(pins *index.Pins, query func()) (valid bool, err 
 }
 
 // readPages reads pages of an index. Damage is no error, since the index rebuilds such a page.
-func readPages(requests []index.Request) error {
+func readPages(requests []index.Request, losses *storeio.Losses) error {
 	for i := range requests {
 		q := &requests[i]
 		if err := q.Read(); err != nil && !errors.Is(err, index.ErrDamaged) {
-			return fmt.Errorf("%w: loading the index from sequence %d: %w", storeio.ErrUnreadable, q.First(), err)
+			cause := fmt.Errorf("loading the index: %w", err)
+			return losses.Classify(storeio.Failure{Range: seqset.One(q.First()), Err: cause})
 		}
 	}
 	return nil
@@ -116,7 +118,7 @@ func (s *Stream) indexErrLocked() error {
 		s.recovery.probing = true
 		s.engine.tasks.Go(s.recovery.probeIndex)
 	}
-	return fmt.Errorf("%w: %w", storeio.ErrUnreadable, err)
+	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
 // failedBatchErrLocked is indexErrLocked for a write batch that is not sent. Earlier batches of the same request may

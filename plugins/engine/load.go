@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -80,7 +82,7 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 	if err != nil {
 		return err
 	}
-	if err := l.readMessages(ctx, from); err != nil {
+	if err := l.readMessages(ctx, max(from, messages.First), messages.Last); err != nil {
 		return err
 	}
 	l.state.Last = messages.Last
@@ -96,7 +98,39 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 	if l.checkpoints.phase == checkpointsActive && !l.matches(&messages) {
 		return checkpoint.ErrMismatch
 	}
-	return nil
+	if s.replica != nil { // it checks the count itself, and repairs known damage
+		return nil
+	}
+	l.classifyDamage(ctx, messages.Damage)
+	return l.checkCount(&messages)
+}
+
+// checkCount fails if the store has left out messages without an error, unless they were declared lost.
+func (l *loader) checkCount(messages *storage.LogState) error {
+	complete := func() bool { return messages.Count <= l.state.Messages+l.unindexed.Count() }
+	if complete() {
+		return nil
+	}
+	losses := &l.stream.store.Losses
+	l.unindexed.Add(losses.Declared()...) // those that were read are no longer declared
+	if complete() {
+		return nil
+	}
+	cause := fmt.Errorf("%w: it returns %d of %d", errAbsent, l.state.Messages, messages.Count)
+	return losses.Classify(storeio.Failure{Range: seqset.One(messages.First), Err: cause})
+}
+
+// classifyDamage reads the ranges that the store lists as damaged, since only a read tells whether they are lost.
+func (l *loader) classifyDamage(ctx context.Context, damage []storage.Range) {
+	s := l.stream
+	local := remotewait.With(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
+	var f storage.Frame
+	for _, r := range damage {
+		q := storage.Query{
+			Log: s.id.Log(layout.Messages), From: r.First, To: r.Last, Fields: storage.AllFields, MaxRecords: 1,
+		}
+		_ = s.store.Read(local, &q, &f) // Losses records the result
+	}
 }
 
 func (l *loader) readDocument(ctx context.Context) error {
@@ -123,6 +157,12 @@ func (c *contents) applyDocument(s *Stream, d *storage.Document) error {
 	s.document.Store(d)
 	c.settings, c.config, c.revision = document.Settings, document.Config, d.Revision
 	c.settings.Store, c.destination = s.store.name, document.Destination
+	c.declaredLost = document.DeclaredLost
+	s.dropped.Store(&document.Dropped)
+	if len(c.declaredLost) > 0 {
+		s.store.Losses.Declare(c.declaredLost...)
+		s.rechecker.start()
+	}
 	return nil
 }
 
@@ -168,19 +208,45 @@ func (l *loader) readCheckpoints(ctx context.Context, messages *storage.LogState
 	return l.state.Last, nil
 }
 
-// readMessages indexes the messages from a sequence on, and skips damaged ones. It verifies those that a checkpoint
-// has already supplied.
-func (l *loader) readMessages(ctx context.Context, from uint64) error {
+// readMessages indexes the messages from a sequence on, and verifies those that a checkpoint has already supplied. It
+// leaves out lost ones. A replica also leaves out what others may repair, and is incomplete then.
+func (l *loader) readMessages(ctx context.Context, from, last uint64) error {
+	s := l.stream
 	for {
-		err := l.stream.eachRecord(ctx, layout.Messages, from, l.readMessage)
-		var damage *storage.DamageError
-		if !errors.As(err, &damage) || damage.Range.Last < from {
+		err := s.eachRecord(ctx, layout.Messages, from, l.readMessage)
+		if !errors.Is(err, ErrUnreadable) {
 			return err
 		}
-		l.stream.logger().Error("Messages are lost: the store cannot read them",
-			"first", damage.Range.First, "last", damage.Range.Last, "error", err)
-		from = damage.Range.Last + 1
+		_, known := storeio.UnreadableRange(err)
+		if !known && l.state.Last > from { // one failure must not undo a long load
+			from = l.state.Last + 1
+			continue
+		}
+		if !known && s.store.Losses.Declared().Overlaps(storage.Range{First: from, Last: last}) {
+			err = l.readOne(ctx, from)
+		}
+		if err == nil {
+			from++
+			continue
+		}
+		unreadable, known := storeio.UnreadableRange(err)
+		unindexed := storage.Range{First: max(unreadable.First, l.state.Last+1), Last: min(unreadable.Last, last)}
+		needed := unindexed.First <= unindexed.Last && s.replica == nil && !errors.Is(err, ErrLost)
+		if !known || unreadable.Last < from || needed {
+			return err
+		}
+		l.unindexed.Add(unindexed)
+		if unreadable.Last >= last {
+			return nil
+		}
+		from = unreadable.Last + 1
 	}
+}
+
+func (l *loader) readOne(ctx context.Context, seq uint64) error {
+	s := l.stream
+	return storage.EachRecord(ctx, &s.store, s.id.Log(layout.Messages), seqset.One(seq),
+		func(page []storage.Record) error { return l.readMessage(&page[0]) })
 }
 
 func (l *loader) readMessage(r *storage.Record) error {

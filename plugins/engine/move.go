@@ -173,7 +173,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 		last := s.State().Last
 		behind := last - m.copied
-		if err := m.copyMessages(ctx, last); err != nil {
+		if err := m.copyMessages(ctx, s.moveReader(), last); err != nil {
 			return err
 		}
 		s.mu.Lock()
@@ -212,11 +212,11 @@ func (m *move) begin(ctx context.Context) error {
 }
 
 // copyMessages copies the messages up to last, and verifies the copies.
-func (m *move) copyMessages(ctx context.Context, last uint64) error {
+func (m *move) copyMessages(ctx context.Context, source storage.Reader, last uint64) error {
 	if last <= m.copied {
 		return nil
 	}
-	s, log := m.stream, m.stream.id.Log(layout.Messages)
+	log := m.stream.id.Log(layout.Messages)
 	var scratch storage.Frame
 	copyPage := func(page []storage.Record) error {
 		if m.opened.Opening.Gauge.Crowded() {
@@ -229,7 +229,7 @@ func (m *move) copyMessages(ctx context.Context, last uint64) error {
 		return m.verify(ctx, page, &scratch)
 	}
 	missing := storage.Range{First: m.copied + 1, Last: last}
-	if err := storage.EachRecord(ctx, &s.store, log, missing, copyPage); err != nil {
+	if err := storage.EachRecord(ctx, source, log, missing, copyPage); err != nil {
 		return err
 	}
 	m.copied = last
@@ -311,7 +311,7 @@ func (m *move) drainLocked(ctx context.Context) error {
 // copyRestLocked makes the target's messages equal to the source's, and compares their totals.
 func (m *move) copyRestLocked(ctx context.Context) error {
 	s := m.stream
-	if err := m.copyMessages(ctx, s.state.Last); err != nil {
+	if err := m.copyMessages(ctx, &s.store, s.state.Last); err != nil {
 		return err
 	}
 	if err := m.target.Apply(ctx, s.mover.takeRemovalsLocked()...); err != nil {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,19 +12,19 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
-	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Get reads a page of messages into f. It fails with ErrNotFound if none matches. The result reflects only committed
-// changes, so Get may wait for the store.
+// Get reads a page of messages into f. It fails with ErrNotFound if none matches, and with ErrUnavailable or ErrLost
+// if the first match cannot be read. The result reflects only committed changes, so Get may wait for the store.
 func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupResult, error) {
 	r := &s.reader
 	q, err := r.resolveTimes(ctx, q)
 	if err != nil {
 		return LookupResult{}, err
 	}
-	for {
+	for retried := false; ; retried = true {
 		s.mu.Lock()
 		seqs, result, err := r.findLocked(q)
 		if errors.Is(err, ErrIncomplete) {
@@ -50,13 +51,10 @@ func (s *Stream) Get(ctx context.Context, q *Lookup, f *storage.Frame) (LookupRe
 		if err := r.readCached(ctx, seqs, values, f); err != nil {
 			return result, err
 		}
+		if len(f.Records) == 0 && q.Select == Exactly && retried { // a gap among unindexed messages
+			return result, fmt.Errorf("%w in stream %q", ErrNotFound, s.name.Stream)
+		}
 		if len(f.Records) == 0 {
-			s.mu.Lock()
-			err := s.checkMissingLocked(seqs[0])
-			s.mu.Unlock()
-			if err != nil {
-				return result, err
-			}
 			continue // all of them were removed meanwhile
 		}
 		if f.More {
@@ -76,6 +74,9 @@ func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err 
 			return
 		}
 		seqs, result, err = q.find(s.index, s.state.Last, &r.pager)
+		if q.Select == Exactly && s.unindexed.Contains(q.Seq) {
+			seqs = []uint64{q.Seq}
+		}
 	}
 	var pins index.Pins
 	var failure error
@@ -91,14 +92,12 @@ func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err 
 	return seqs, result, err
 }
 
-// checkMissingLocked handles a committed message that a read did not return. Usually it was removed meanwhile. But a
-// replica's store may have lost it: it writes committed batches without a sync, since the Raft log has them.
+// checkMissingLocked returns an error unless a planned message that a page lacks has left the stream.
 func (s *Stream) checkMissingLocked(seq uint64) error {
-	if s.replica == nil || !s.index.Contains(seq) {
+	if !s.index.Contains(seq) {
 		return nil
 	}
-	s.engine.tasks.Go(s.recovery.probe)
-	return fmt.Errorf("%w: the store has lost message %d", ErrIncomplete, seq)
+	return s.absentLocked(seqset.One(seq))
 }
 
 // LastOf returns the last sequence of a literal subject, committed or not, or 0 if it has no messages.
@@ -131,17 +130,6 @@ type reader struct {
 	tailGrew bool          // since the last ageLocked
 	values   *cache.Values // nil until needed
 	pager    latestPager
-}
-
-// read reads the messages seqs from the store, as many as fit one page. Some may have been removed.
-func (r *reader) read(ctx context.Context, seqs []uint64, f *storage.Frame) error {
-	q := storage.Query{Log: r.stream.id.Log(layout.Messages), Fields: storage.AllFields}
-	if first, last := seqs[0], seqs[len(seqs)-1]; last-first == uint64(len(seqs)-1) && slices.IsSorted(seqs) {
-		q.From, q.To = first, last
-	} else {
-		q.Seqs = seqs
-	}
-	return r.stream.store.Read(ctx, &q, f)
 }
 
 // readCached is read through a value cache, which may be nil.
@@ -234,13 +222,23 @@ func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
 	return low, nil
 }
 
-// timeFrom reads the sequence and time of the first stored message in [from, to]. A to of 0 means no bound.
+// timeFrom reads the sequence and time of the first message in [from, to] that is not lost. A to of 0 means no bound.
 func (r *reader) timeFrom(ctx context.Context, from, to uint64, f *storage.Frame) (storage.Record, bool, error) {
-	q := storage.Query{Log: r.stream.id.Log(layout.Messages), From: from, To: to, MaxRecords: 1, TimesOnly: true}
-	if err := r.stream.store.Read(ctx, &q, f); err != nil || len(f.Records) == 0 {
-		return storage.Record{}, false, err
+	for from <= cmp.Or(to, storage.MaxSequence) {
+		err := r.readRange(ctx, storage.Query{From: from, To: to, MaxRecords: 1, TimesOnly: true}, f)
+		lost, isLost := LostRange(err)
+		switch {
+		case isLost:
+			from = max(from, lost.Last) + 1
+		case err == nil && len(f.Records) > 0:
+			return f.Records[0], true, nil
+		case err == nil && f.More:
+			from = f.Next
+		default:
+			return storage.Record{}, false, err
+		}
 	}
-	return f.Records[0], true, nil
+	return storage.Record{}, false, nil
 }
 
 // extendTail copies the messages of a committed group into the tail cache.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
-	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -57,10 +56,7 @@ func (s *Stream) RecallTTLs(ctx context.Context, ttlOf func(header []byte) time.
 // recall calls apply, with the stream locked, for each message from a sequence on that has been appended so far.
 func (s *Stream) recall(ctx context.Context, from uint64, apply func(*storage.Record)) error {
 	s.mu.Lock()
-	q := storage.Query{
-		Log: s.id.Log(layout.Messages), From: max(from, s.state.First), To: s.state.Last,
-		Fields: storage.Header, MaxRecords: recallPage,
-	}
+	q := storage.Query{From: max(from, s.state.First), To: s.state.Last, Fields: storage.Header, MaxRecords: recallPage}
 	var f storage.Frame
 	for { // the first commit makes the appended messages readable, and each later one stores a page's effects
 		s.writer.batchLocked()
@@ -69,7 +65,12 @@ func (s *Stream) recall(ctx context.Context, from uint64, apply func(*storage.Re
 			return nil
 		}
 		if err == nil {
-			err = s.store.Read(ctx, &q, &f)
+			err = s.reader.readRange(ctx, q, &f)
+		}
+		if lost, ok := LostRange(err); ok {
+			q.From = max(q.From, lost.Last) + 1
+			s.mu.Lock()
+			continue
 		}
 		if err != nil {
 			return fmt.Errorf("applying the headers of stream %q: %w", s.name.Stream, err)
@@ -83,8 +84,8 @@ func (s *Stream) recall(ctx context.Context, from uint64, apply func(*storage.Re
 			apply(&f.Records[i])
 		}
 		q.From = q.To + 1
-		if n := len(f.Records); f.More && n > 0 {
-			q.From = f.Records[n-1].Seq + 1
+		if f.More {
+			q.From = f.Next
 		}
 	}
 }

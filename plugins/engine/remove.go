@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 )
 
 // Remove deletes a message, and returns when that is durable. With erase, the store overwrites its bytes if it can.
@@ -19,7 +20,7 @@ func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 		s.index.IsFirst(seq) // needs the page of the subject's previous message, as the removal does
 	})
 	err = cmp.Or(s.mutableLocked(), err)
-	if err == nil && !exists {
+	if err == nil && !exists && !s.unindexed.Contains(seq) {
 		err = fmt.Errorf("%w: sequence %d", ErrNotFound, seq)
 	}
 	if err != nil {
@@ -32,7 +33,11 @@ func (s *Stream) Remove(ctx context.Context, seq uint64, erase bool) error {
 	if wb.erase = erase; erase {
 		s.reader.dropValuesLocked()
 	}
-	s.removeLocked(wb, seq)
+	if exists {
+		s.removeLocked(wb, seq)
+	} else {
+		s.removeUnindexedLocked(wb, seqset.One(seq))
+	}
 	pins.Release()
 	return s.writer.commitAndUnlock(ctx)
 }
@@ -200,6 +205,7 @@ func (s *Stream) truncateLocked(wb *writeBatch, end uint64) {
 	for s.state.Messages > 0 && s.state.First < end && s.index.Err() == nil {
 		s.removeLocked(wb, s.state.First)
 	}
+	s.removeUnindexedBefore(end)
 }
 
 // trimSubjectLocked removes the oldest messages of a subject until at most keep remain.
@@ -252,6 +258,7 @@ func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
 	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
 		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes) && (state.Messages > 1 || !set.KeepNewest)) &&
 		s.index.Err() == nil {
+		s.removeUnindexedBefore(state.First)
 		s.removeLocked(wb, state.First)
 	}
 }

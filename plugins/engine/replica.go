@@ -47,7 +47,8 @@ type ReplicaOptions struct {
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
 	// Others, if set, replaces Replicator.Ask for repairs. It returns a new list with a function like Ask for each
-	// other replica of the same history that can be reached, even if that one is behind or incomplete.
+	// other replica of the same history, even if that one is behind, incomplete or offline. A server that has no
+	// replica yet responds with nil. Messages are lost once all have responded without them.
 	Others func() []func(ctx context.Context, request []byte) ([]byte, error)
 	// Whole, if set, reports whether the replica has followed all batches that its last copy may already include. It is
 	// called with the stream locked.
@@ -74,7 +75,9 @@ type Replica struct {
 	leased     func() bool            // see ReplicaOptions.Leased
 	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
-	move       atomic.Pointer[ReplicaMove] // the one that is copying the messages, if any
+	onlyCopy   atomic.Bool                  // Attach is loading a stream that was not replicated so far
+	source     atomic.Pointer[catchup.Call] // of the running CatchUp
+	move       atomic.Pointer[ReplicaMove]  // the one that is copying the messages, if any
 
 	// Guarded by Stream.mu.
 	divergence divergence
@@ -146,6 +149,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
 	}
 	err = r.load(ctx)
+	r.onlyCopy.Store(false)
 	if errors.Is(err, storage.ErrRemote) { // that is no damage, so the replica must not be copied again
 		return nil, errors.Join(fmt.Errorf("attaching stream %q: %w", o.Name.Stream, err), s.store.close(ctx))
 	}
@@ -212,6 +216,7 @@ func (r *Replica) prepare(ctx context.Context, o *ReplicaOptions) error {
 	if d, err := storeio.Document(ctx, &s.store, s.id.StreamKey()); err != nil {
 		return err
 	} else if d != nil {
+		r.onlyCopy.Store(true)
 		return r.local.Apply(ctx, storeio.DeleteDocument(d.Key),
 			storeio.PutDocument(s.id.ReplicaKey(), d.Value, d.Revision))
 	}

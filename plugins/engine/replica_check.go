@@ -78,6 +78,9 @@ func (k *stateChecker) write() {
 	for _, field := range m.fields() {
 		value = binary.AppendUvarint(value, *field)
 	}
+	if len(s.unindexed) > 0 { // the others may count those messages
+		value = nil
+	}
 	k.putLocked(s.writer.batchLocked(), value)
 	k.writing = true
 	s.writer.submitLocked()
@@ -108,7 +111,7 @@ func (k *stateChecker) followLocked(d *storage.Document) error {
 		return nil
 	}
 	k.Check = check
-	if len(encoded) == 0 {
+	if len(encoded) == 0 || len(k.stream.unindexed) > 0 {
 		return nil
 	}
 	in := varint.NewReader(encoded)

@@ -41,15 +41,20 @@ func (r *Replica) CatchUp(ctx context.Context, source CopySource) error {
 	if err := r.beginCopy(ctx, source.Diverged()); err != nil {
 		return err
 	}
+	r.source.Store(&c.Fetch) // a new member has no others to repair its copy from
+	defer r.source.Store(nil)
 	_ = r.announceLimits(ctx, source.Fetch) // the source may not be the leader
 	if err := c.Copy(ctx, source.Cut); err != nil {
 		return err
 	}
-	s.store.Losses.Clear()
+	s.store.Losses.ForgetCut()
+	s.mu.Lock()
+	outdated := s.index
+	s.mu.Unlock()
 	loadErr := r.reload(ctx)
 	s.mu.Lock()
 	differsFrom, differs := c.Verify(s.index)
-	differs = differs && s.index.Err() == nil
+	differs = differs && s.index != outdated && s.index.Err() == nil && !errors.Is(loadErr, ErrUnavailable)
 	if loadErr == nil && differs {
 		loadErr = r.failLocked(fmt.Errorf("its messages from %d on differ from the source's", differsFrom))
 	}
@@ -139,14 +144,24 @@ func (r *Replica) beginCopy(ctx context.Context, discard bool) error {
 func (r *Replica) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	s := r.stream
 	source := catchup.Source{
-		ID: s.id, Store: &s.store, Unrepaired: r.local, Status: r.sourceStatus, ListIndex: r.listIndex,
-		Restrict: r.restrict,
+		ID: s.id, Store: copyReader{&s.store, s, s.dropLost}, Unrepaired: r.local, Copying: r.copying,
+		Status: r.sourceStatus, ListIndex: r.listIndex, Restrict: r.restrict,
 	}
 	response, err := source.Answer(ctx, request)
 	if d, ok := catchup.DamageIn(err); ok && d.Log != layout.Messages && r.Repair(ctx) == nil {
 		return source.Answer(ctx, request)
 	}
 	return response, err
+}
+
+// copying reports whether the stored replica is marked as incomplete.
+func (r *Replica) copying(ctx context.Context) bool {
+	d, _ := storeio.Document(ctx, r.local, r.stream.id.ReplicaKey()) // in doubt, it is not
+	if d == nil {
+		return false
+	}
+	document, err := decodeDocument[streamDocument](d)
+	return err == nil && document.Incomplete
 }
 
 func (r *Replica) sourceStatus() (catchup.Status, error) {
@@ -169,6 +184,9 @@ func (r *Replica) sourceStatusLocked() (catchup.Status, error) {
 // listIndex describes a part of the index, and returns when that state is committed.
 func (r *Replica) listIndex(ctx context.Context, part storage.Range) (catchup.IndexPage, catchup.Status, error) {
 	s := r.stream
+	if err := s.dropUnindexed(ctx); err != nil {
+		return catchup.IndexPage{}, catchup.Status{}, err
+	}
 	var page catchup.IndexPage
 	var pins index.Pins
 	s.mu.Lock()

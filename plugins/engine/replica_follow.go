@@ -202,6 +202,7 @@ func (f *follower) applyToMessages(op *storage.Op) error {
 		return nil
 	case storage.Remove:
 		for _, r := range op.Ranges {
+			s.unindexed.Remove(r)
 			for seq := s.index.Next(r.First, nil); seq != 0 && seq <= r.Last; seq = s.index.Next(seq+1, nil) {
 				s.removeMessage(seq)
 				f.wb.removeMessage(seq)
@@ -211,6 +212,7 @@ func (f *follower) applyToMessages(op *storage.Op) error {
 			s.reader.dropValuesLocked()
 		}
 	case storage.TruncateBefore:
+		s.removeUnindexedBefore(op.Seq)
 		if op.Seq <= s.state.First {
 			return nil
 		}

@@ -121,7 +121,7 @@ func (m *ReplicaMove) pass(ctx context.Context) (storage.LogState, error) {
 	if m.outdated.Load() {
 		return source, errMoveOutdated
 	}
-	if err := m.copyMessages(ctx, source.Last); err != nil {
+	if err := m.copyMessages(ctx, s.moveReader(), source.Last); err != nil {
 		return source, err
 	}
 	m.mu.Lock()

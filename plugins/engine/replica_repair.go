@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -36,8 +39,9 @@ func (st replicaStore) Read(ctx context.Context, q *storage.Query, f *storage.Fr
 		if damage.Log != layout.Messages {
 			return err
 		}
-		if received, _ := st.replica.repair(ctx, damage); received == 0 { // the error of the read says more
-			return err
+		received, failure := st.replica.repair(ctx, damage)
+		if received == 0 && failure != nil {
+			return fmt.Errorf("%w; %w", err, failure)
 		}
 		previous = damage
 	}
@@ -79,6 +83,12 @@ func (r *Replica) repair(ctx context.Context, d catchup.Damage) (received int, e
 	if r.others != nil {
 		replicas = r.others()
 	}
+	if r.onlyCopy.Load() {
+		replicas = nil
+	}
+	if source := r.source.Load(); source != nil {
+		replicas = slices.Insert(replicas, 0, *source)
+	}
 	for i, call := range replicas {
 		replicas[i] = func(ctx context.Context, request []byte) ([]byte, error) {
 			ctx, cancel := context.WithTimeout(ctx, repairTimeout)
@@ -90,10 +100,12 @@ func (r *Replica) repair(ctx context.Context, d catchup.Damage) (received int, e
 	if err == nil {
 		r.damage.remove(d)
 	}
+	if err == nil && d.Log == layout.Messages {
+		s.store.Losses.Forget(d.Range)
+	}
 	switch {
 	case received == 0:
 	case d.Log == layout.Messages:
-		s.store.Losses.Clear()
 		s.logger().Warn("Replaced damaged messages with copies from another server",
 			"first", d.Range.First, "last", d.Range.Last, "messages", received)
 	default:
@@ -104,7 +116,7 @@ func (r *Replica) repair(ctx context.Context, d catchup.Damage) (received int, e
 }
 
 // Repair replaces the records that are known to be damaged with those of other replicas. Reads repair the damaged
-// messages that they meet by themselves.
+// messages that they meet by themselves. Lost messages are no error.
 func (r *Replica) Repair(ctx context.Context) error {
 	s := r.stream
 	for _, log := range layout.RequiredLogs {
@@ -119,34 +131,57 @@ func (r *Replica) Repair(ctx context.Context) error {
 	var failures error
 	for _, d := range r.damage.list() {
 		_, err := r.repair(ctx, d)
+		if err != nil && d.Log == layout.Messages && r.readAll(ctx, d.Range) == nil {
+			r.damage.remove(d) // the rechecker goes on asking
+			continue
+		}
 		failures = errors.Join(failures, err)
 	}
 	return failures
 }
 
+// readAll reads a range of messages, which repairs them, and returns the first error other than a loss.
+func (r *Replica) readAll(ctx context.Context, rest storage.Range) (failure error) {
+	s := r.stream
+	for rest.First <= rest.Last {
+		err := storage.EachRecord(ctx, &s.store, s.id.Log(layout.Messages), rest,
+			func([]storage.Record) error { return nil })
+		unreadable, ok := storeio.UnreadableRange(err)
+		if !ok || unreadable.Last < rest.First {
+			return cmp.Or(failure, err)
+		}
+		if !errors.Is(err, ErrLost) {
+			failure = cmp.Or(failure, err)
+		}
+		rest.First = unreadable.Last + 1
+	}
+	return failure
+}
+
 // Restore makes a replica usable that is incomplete only because records are damaged: it repairs them and reloads. The
-// other replicas may be incomplete too. It fails without reloading if no damage is known, or some has no good copy.
+// other replicas may be incomplete too. It fails without reloading if no damage is known, or some is unavailable.
 func (r *Replica) Restore(ctx context.Context) error {
-	for len(r.damage.list()) > 0 { // a load ends at the first damage to consumers or metadata
+	var previous []catchup.Damage
+	for { // a load ends at the first damage to consumers or metadata
+		known := r.damage.list()
+		if !slices.ContainsFunc(known, func(d catchup.Damage) bool { return !slices.Contains(previous, d) }) {
+			return r.Incomplete()
+		}
+		previous = known
 		if err := r.Repair(ctx); err != nil {
 			return err
 		}
-		r.stream.store.Losses.Clear()
 		if err := r.Reload(ctx); err == nil || ctx.Err() != nil {
 			return err
 		}
 	}
-	return r.Incomplete()
 }
 
-// Scrub reads all messages, and so repairs those that another replica has. It is safe for concurrent use.
+// Scrub reads all messages, and so repairs those that another replica has. It fails if any is unavailable. It is safe
+// for concurrent use.
 func (r *Replica) Scrub(ctx context.Context) error {
-	for from := uint64(1); ; {
-		err := r.stream.eachRecord(ctx, layout.Messages, from, func(*storage.Record) error { return nil })
-		damage, ok := catchup.DamageIn(err)
-		if !ok || damage.Range.Last < from || damage.Range.Last >= storage.MaxSequence {
-			return errors.Join(err, r.Repair(ctx))
-		}
-		from = damage.Range.Last + 1
+	if err := cmp.Or(r.readAll(ctx, storage.Range{First: 1, Last: storage.MaxSequence}), r.Repair(ctx)); err != nil {
+		return fmt.Errorf("%w; %s", err, Remedy)
 	}
+	return nil
 }

@@ -179,15 +179,16 @@ func (r *Replica) Reload(ctx context.Context) error {
 	return r.reload(ctx)
 }
 
-// Salvage is Reload for the last copy of a stream: it gives up damaged messages that no reachable replica can read.
+// Salvage is Reload for the last copy of a stream: it declares the messages lost that no reachable replica can read.
 // A replica that has never caught up becomes an empty stream.
 func (r *Replica) Salvage(ctx context.Context) error {
 	s := r.stream
 	if r.Reload(ctx) == nil || r.Restore(ctx) == nil {
 		return nil
 	}
-	s.store.Losses.Clear() // some may be repaired by now
-	if err := r.Reload(ctx); err == nil || ctx.Err() != nil {
+	err := r.Reload(ctx) // some may be repaired by now
+	_, damaged := storeio.UnreadableRange(err)
+	if err == nil || ctx.Err() != nil || errors.Is(err, ErrUnavailable) && !damaged {
 		return err
 	}
 	d, err := storeio.Document(ctx, &s.store, s.id.ReplicaKey())
@@ -200,10 +201,12 @@ func (r *Replica) Salvage(ctx context.Context) error {
 	}
 	messages := s.id.Log(layout.Messages)
 	ops := []storage.Op{{Kind: storage.Accept, Log: messages}}
-	if lost := s.Lost(); len(lost.Ranges) > 0 {
-		s.logger().Error("Messages are lost: no replica can read them", "reason", lost.Reason)
-		ops = append(ops, storage.Op{Kind: storage.Remove, Log: messages, Ranges: lost.Ranges})
+	s.mu.Lock()
+	if len(s.unindexed) > 0 {
+		s.logger().Error("Messages are lost: no replica can read them", "messages", storeio.Describe(s.unindexed))
+		s.store.Losses.Declare(s.unindexed...)
 	}
+	s.mu.Unlock()
 	if document.Incomplete {
 		ops = append(ops, r.initialDocumentOp(document.Settings, document.Config, false))
 	}
@@ -262,7 +265,11 @@ func (r *Replica) load(ctx context.Context) error {
 	if err != nil {
 		return r.failLocked(err)
 	}
-	if messages.Count != s.state.Messages || messages.Cut != nil && messages.Cut.Acknowledged {
+	if !s.unindexedAreLostLocked() {
+		return r.failLocked(cmp.Or(s.Unavailable(), errRepaired))
+	}
+	counted := messages.Count >= s.state.Messages && messages.Count <= s.state.Messages+s.unindexed.Count()
+	if !counted || messages.Cut != nil && messages.Cut.Acknowledged {
 		return r.failLocked(errors.New("its store has lost messages"))
 	}
 	r.checker.Check = check

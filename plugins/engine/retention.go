@@ -11,6 +11,9 @@ import (
 
 // lowestHeldLocked returns a lower bound of the sequences that the consumer holds.
 func (c *Consumer) lowestHeldLocked() uint64 {
+	if len(c.missed.set) > 0 {
+		return c.stream.state.First
+	}
 	if lowest := c.acks.LowestUnacked(); lowest != 0 {
 		return lowest
 	}
@@ -24,6 +27,9 @@ func (c *Consumer) lowestHeldLocked() uint64 {
 func (c *Consumer) holdsLocked(m index.Message) bool {
 	if m.Seq >= c.acks.Next() {
 		return !c.acks.Excludes(m.Seq)
+	}
+	if c.missed.set.Contains(m.Seq) {
+		return true
 	}
 	if len(c.tentative) > 0 {
 		_, found := slices.BinarySearch(c.tentative, m.Seq)

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -44,6 +45,7 @@ const maxBatchBytes = 32 << 20
 // streamStore is the store that holds a stream. Stream.mu guards everything outside the Handle.
 type streamStore struct {
 	storeio.Handle
+	closed     atomic.Bool
 	name       string
 	persistent bool           // its contents survive the process
 	remote     bool           // it moves old messages to an object store
@@ -62,6 +64,8 @@ func (st *streamStore) open(ctx context.Context, s *Stream, name string) error {
 	}
 	st.Session = numbered(&session)
 	st.OnMissingLog = func() { s.engine.tasks.Go(s.recovery.probe) }
+	st.Replicated = s.replica != nil
+	st.Losses.OnFailure = s.rechecker.report
 	st.describe(s.engine, name, &session)
 	if err := session.Opening.Unwritable; err != nil {
 		s.stopped = fmt.Errorf("%w: %w", ErrStopped, err)
@@ -91,6 +95,7 @@ func (st *streamStore) clearUploadGate() {
 }
 
 func (st *streamStore) close(ctx context.Context) error {
+	st.closed.Store(true)
 	st.clearUploadGate()
 	return storeio.Close(ctx, st.Store)
 }
@@ -106,13 +111,3 @@ func (st *streamStore) logState(ctx context.Context, s *Stream, log layout.Log) 
 	}
 	return *state, nil
 }
-
-// Loss describes the messages that a stream has lost to damage in its store.
-type Loss struct {
-	Ranges []storage.Range // unreadable sequences, sorted and not adjacent
-	Bytes  uint64          // size of a truncated end of the message log, whose sequences are unknown
-	Reason string          // of the latest finding; empty if nothing is lost
-}
-
-// Lost returns the losses found since the engine was opened. It does not read the store.
-func (s *Stream) Lost() Loss { return Loss(s.store.Losses.Loss()) }

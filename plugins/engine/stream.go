@@ -5,9 +5,11 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 )
 
 // Stream is a sequence of messages with its consumers. It is safe for concurrent use.
@@ -19,6 +21,9 @@ type Stream struct {
 	frontend Frontend // set by Create or Adopt, before any append
 	document storedDocument
 	replica  *Replica // nil unless the stream is replicated
+
+	rechecker rechecker
+	dropped   atomic.Pointer[seqset.Set] // see dropLost; a set is never changed
 
 	// mu guards the fields below, including those of the components, unless their comments say otherwise.
 	mu sync.Mutex
@@ -42,6 +47,7 @@ func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Str
 	s.contents = newContents(s)
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
 	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s
+	s.rechecker.stream = s
 	s.writer.queue.Init(s.writer.complete, e.completers.Go)
 	s.reader.tail.Budget = &e.tailBudget
 	return s

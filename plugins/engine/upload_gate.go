@@ -87,13 +87,17 @@ func (l *loader) skipUploaded(ctx context.Context, from uint64) (uint64, error) 
 	if err := s.store.Read(local, &q, &f); !errors.Is(err, storage.ErrRemote) {
 		return from, nil
 	}
-	last, _, err := s.reader.timeFrom(ctx, from, from, &f)
-	l.state.LastTime = last.Time
+	q.Fields = 0
+	q.TimesOnly = true
+	err := s.store.Read(ctx, &q, &f)
+	if err == nil && len(f.Records) > 0 {
+		l.state.LastTime = f.Records[0].Time
+	}
 	return from + 1, err
 }
 
-// loadStopped loads all but the index of a stream whose uploaded messages cannot be read, which happens if it has no
-// usable checkpoint. The stream then refuses reads and writes with the cause, until its recovery can load it.
+// loadStopped loads all but the index of a stream with unavailable messages that no usable checkpoint
+// covers. The stream then refuses reads and writes with the cause, until its recovery can load it.
 func (s *Stream) loadStopped(ctx context.Context, cause error) error {
 	l := loader{stream: s, contents: newContents(s)}
 	if err := l.readDocument(ctx); err != nil {

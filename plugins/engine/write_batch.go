@@ -136,8 +136,9 @@ func (wb *writeBatch) buildLocked(previousFirst uint64, durability storage.Durab
 		op := wb.newOp(storage.Remove, layout.Messages)
 		op.Ranges, op.Erase = wb.removed, wb.erase
 	}
-	if s.state.First > previousFirst {
-		wb.newOp(storage.TruncateBefore, layout.Messages).Seq = s.state.First
+	if s.state.First > previousFirst || s.truncationDue {
+		wb.newOp(storage.TruncateBefore, layout.Messages).Seq = s.keptFrom()
+		s.truncationDue = false
 	}
 	if wb.metadata.Len() > 0 {
 		for payload := range wb.metadata.Records {

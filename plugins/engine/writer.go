@@ -129,7 +129,7 @@ func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 		s.snapshotMetadata(&wb.metadata, wb.expireIDsUpTo)
 		wb.addOps(storeio.TruncateBefore(s.id.Log(layout.Metadata), s.metadata.lastRecord+1))
 	}
-	wb.sortRemoved(s.state.First)
+	wb.sortRemoved(s.keptFrom())
 	s.mover.trackRemovalsLocked(wb.removed)
 	if s.stopped == nil {
 		s.checkpoints.extendLocked(wb)

@@ -103,7 +103,7 @@ func (s *stream) info() *api.StreamInfo {
 }
 
 // detailedInfo describes the stream for a response about it alone. Its metadata adds the server's version and, if the
-// stream rejects all messages, the reason. That reason reveals nothing about other accounts.
+// stream rejects all messages or cannot read some, the reason. That reveals nothing about other accounts.
 func (s *stream) detailedInfo() *api.StreamInfo {
 	info := s.info()
 	metadata := api.DescribedMetadata(info.Config.Metadata, broker.NATSVersion)
@@ -111,6 +111,9 @@ func (s *stream) detailedInfo() *api.StreamInfo {
 		metadata[api.RefusingKey] = wire.Redact(err).Error()
 	} else if storage := info.Config.Storage; s.js.storageFull(storage, 0) {
 		metadata[api.RefusingKey] = "the streams of the server hold more than " + storageOption(storage) + " allows"
+	}
+	if err := s.engine.Unavailable(); err != nil {
+		metadata[api.UnavailableKey] = wire.DescribeUnavailable(err)
 	}
 	info.Config.Metadata = metadata
 	return info

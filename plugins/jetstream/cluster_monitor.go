@@ -233,6 +233,9 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 	}
 	for _, l := range copies {
 		issues = append(issues, l.health()...)
+		if e := l.Stream(); e != nil && l.leader() == nil {
+			issues = append(issues, readIssues(e)...)
+		}
 		issues = append(issues, l.storeMoveIssues()...)
 	}
 	if account == "" {

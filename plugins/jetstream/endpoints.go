@@ -114,6 +114,10 @@ var endpoints = []endpoint{
 	},
 	{pattern: "STREAM.INFO.*", access: readsStream, handle: typed("stream_info", (*request).streamInfo)},
 	{pattern: "STREAM.PURGE.*", handle: typed("stream_purge", (*request).purgeStream)},
+	{
+		pattern: "STREAM.PURGE.*.LOST", idempotent: true,
+		handle: typed("stream_declare_lost", (*request).declareLost),
+	},
 	{pattern: "STREAM.SNAPSHOT.*", needsClient: true, handle: typed("stream_snapshot", (*request).snapshotStream)},
 	{pattern: "STREAM.MSG.DELETE.*", handle: typed("stream_msg_delete", (*request).deleteMessage)},
 	{

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -92,14 +93,21 @@ func (a *account) health(stream, consumer string) (issues []HealthIssue) {
 	return s.health()
 }
 
-// health reports a stream that cannot be written or has lost messages.
+// readIssues warns of a stream's unavailable and lost messages.
+func readIssues(e *engine.Stream) (issues []HealthIssue) {
+	name := e.Name()
+	for _, text := range e.Warnings() {
+		issues = append(issues, HealthIssue{Account: name.Account, Stream: name.Stream, Warning: true, Text: text})
+	}
+	return issues
+}
+
+// health reports a stream that cannot be written, or has messages that cannot be read.
 func (s *stream) health() (issues []HealthIssue) {
 	if err := s.engine.Refusing(); err != nil {
 		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.Account, s.Name, err)
 		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Text: text})
 	}
-	if reason := s.engine.Lost().Reason; reason != "" {
-		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Warning: true, Text: reason})
-	}
+	issues = append(issues, readIssues(s.engine)...)
 	return append(issues, s.ingestIssues()...)
 }

@@ -16,16 +16,16 @@ type Repairer interface {
 	Scrub(ctx context.Context) error
 }
 
-// Others returns the replicas on all other servers that are up, current ones first. Their Fetch reaches Machine.Serve
-// even if they are behind or incomplete, so a request must ask only for committed records, which never change. The
-// result is empty if this replica's state may be of another history.
+// Others returns the replicas on all other servers, up or not, current ones first. Their Fetch reaches Machine.Serve
+// even if they are behind or incomplete, so a request must ask only for committed records, which never change. If this
+// replica's state may be of another history, the result is one Source that fails.
 func (g *Group) Others() []Source {
 	d, status := g.disk.Load(), g.Status()
 	g.mu.Lock()
 	holders, index := g.holders, g.position.index
 	g.mu.Unlock()
 	if index == 0 {
-		return nil
+		return []Source{otherReplica{refusal: errUnknownHistory}}
 	}
 	var servers []string
 	for _, m := range status.Members {
@@ -39,8 +39,8 @@ func (g *Group) Others() []Source {
 	servers = append(servers, holders...)
 	var others []Source
 	for i, server := range servers {
-		if server != g.node.server && !slices.Contains(servers[:i], server) && g.node.Up(server) {
-			others = append(others, &source{group: g, disk: d, server: server, anyState: true})
+		if server != g.node.server && !slices.Contains(servers[:i], server) {
+			others = append(others, otherReplica{source: &source{group: g, disk: d, server: server, anyState: true}})
 		}
 	}
 	return others

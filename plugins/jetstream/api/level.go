@@ -15,6 +15,9 @@ const RequiredLevelKey = "_nats.req.level"
 // RefusingKey is the metadata with which an answer says why a stream takes no messages for now. It is never stored.
 const RefusingKey = "_trellis.refusing"
 
+// UnavailableKey is the metadata with which an answer says why messages cannot be read for now. It is never stored.
+const UnavailableKey = "_trellis.unavailable"
+
 // Metadata that the server adds to answers.
 const (
 	metadataVersion = "_nats.ver"   // the version of the server that answers
@@ -42,6 +45,7 @@ func stampedMetadata(metadata map[string]string, required int) map[string]string
 	delete(stamped, metadataVersion)
 	delete(stamped, metadataLevel)
 	delete(stamped, RefusingKey)
+	delete(stamped, UnavailableKey)
 	stamped[RequiredLevelKey] = strconv.Itoa(required)
 	return stamped
 }

@@ -2,6 +2,7 @@ package ackstate
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 )
@@ -14,7 +15,10 @@ func (s *State) Snapshot() []byte {
 }
 
 // Peek is Snapshot for a result that is not written to the log. It leaves the state unchanged.
-func (s *State) Peek() []byte {
+func (s *State) Peek() []byte { return s.snapshotWith(s.Unacked, nil) }
+
+// snapshotWith encodes the state with entries, which include its own. Those in queued, which is sorted, join the queue.
+func (s *State) snapshotWith(entries iter.Seq[Delivery], queued []uint64) []byte {
 	var out Changes
 	out.put(opReset, s.delivered.Consumer, s.delivered.Stream)
 	if skipped := s.next - s.delivered.Stream - 1; skipped > 0 {
@@ -36,8 +40,8 @@ func (s *State) Peek() []byte {
 		oldest = min(oldest, d.Time)
 	}
 	out.put(opClock, uint64(oldest))
-	s.snapshotEntries(&out, oldest)
-	s.snapshotPhases(&out, oldest)
+	s.snapshotEntries(&out, entries, oldest)
+	s.snapshotPhases(&out, queued, oldest)
 	if s.now > oldest {
 		out.put(opClock, uint64(s.now-oldest))
 	}
@@ -45,9 +49,9 @@ func (s *State) Peek() []byte {
 }
 
 // snapshotEntries restores every entry as AwaitingAck, run-length encoded. Times are relative to clock.
-func (s *State) snapshotEntries(out *Changes, clock int64) {
+func (s *State) snapshotEntries(out *Changes, entries iter.Seq[Delivery], clock int64) {
 	var previous Delivery
-	for d := range s.Unacked {
+	for d := range entries {
 		if previous.Seq != 0 && d.Seq == previous.Seq+1 && d.ConsumerSeq == previous.ConsumerSeq+1 &&
 			d.Time == previous.Time && d.Attempts == previous.Attempts && !out.runIsFull() {
 			out.put(opRestoreNext, 1)
@@ -63,7 +67,7 @@ func (s *State) snapshotEntries(out *Changes, clock int64) {
 func (c *Changes) runIsFull() bool { return c.last.op == opRestoreNext && c.last.args[0] == maxRun }
 
 // snapshotPhases moves the restored entries to their phases. Times are relative to clock.
-func (s *State) snapshotPhases(out *Changes, clock int64) {
+func (s *State) snapshotPhases(out *Changes, queued []uint64, clock int64) {
 	for at := s.first; at != 0; at = s.at(at).higher {
 		switch e := s.at(at); e.Phase {
 		case Delayed:
@@ -71,10 +75,15 @@ func (s *State) snapshotPhases(out *Changes, clock int64) {
 		case Held:
 			out.put(opHold, s.back(e.Seq))
 		case Exhausted:
-			out.put(opExhaust, s.back(e.Seq))
+			if _, found := slices.BinarySearch(queued, e.Seq); !found {
+				out.put(opExhaust, s.back(e.Seq))
+			}
 		case DeadLetterExhausted, DeadLetterTerminated:
 			out.put(opDeadLetter, s.back(e.Seq), uint64(e.Phase-DeadLetterExhausted))
 		}
+	}
+	for _, seq := range queued {
+		out.put(opQueue, s.back(seq))
 	}
 	for seq := range s.Queue {
 		out.put(opQueue, s.back(seq))

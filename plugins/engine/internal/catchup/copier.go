@@ -14,10 +14,13 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Call sends a request to a Source and returns its response.
+// Call sends a request to a Source and returns its response, which is nil if the server has no replica yet.
 type Call = func(ctx context.Context, request []byte) ([]byte, error)
 
-var errSourceChanged = errors.New("the source of the copy was reloaded")
+var (
+	errSourceChanged = errors.New("the source of the copy was reloaded")
+	errNoReplica     = errors.New("the server has no replica")
+)
 
 // everything is the range of all sequences.
 var everything = storage.Range{First: 1, Last: storage.MaxSequence}
@@ -90,6 +93,9 @@ func (c *Copier) call(ctx context.Context, via Call, q *request) (*varint.Reader
 	if err != nil {
 		return nil, err
 	}
+	if response == nil {
+		return nil, errNoReplica
+	}
 	in := varint.NewReader(response)
 	status := readStatus(&in)
 	if c.source != nil && c.source.Generation != status.Generation {
@@ -158,7 +164,7 @@ func (c *Copier) commonUpTo(ctx context.Context, want *storage.Record, last uint
 	q := storage.Query{Log: c.log(), From: want.Seq, To: want.Seq, Fields: storage.AllFields}
 	err := c.Repairing.Read(ctx, &q, &f)
 	switch {
-	case errors.Is(err, storage.ErrRemote): // an outage is no reason to discard the messages
+	case err != nil && !errors.Is(err, storeio.ErrLost): // an outage is no reason to discard the messages
 		return 0, err
 	case err == nil && len(f.Records) > 0 && equalRecords(&f.Records[0], want):
 		return want.Seq, nil

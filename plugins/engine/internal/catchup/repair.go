@@ -1,10 +1,14 @@
 package catchup
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -27,32 +31,43 @@ func DamageIn(err error) (Damage, bool) {
 	return Damage{log, damage.Range}, isShared(log)
 }
 
+func isMissing(err error) bool {
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	return ok && damage.Missing
+}
+
 // ErrNoCopy reports damaged records that no replica has supplied.
 var ErrNoCopy = errors.New("no reachable replica can read the damaged records")
 
 // Repair replaces damaged records with whatever each of the other replicas can read of them, until none is left. It
-// returns how many records it has received. It does not use Fetch.
+// returns how many records it has received. It does not use Fetch. If some are left, the error is
+// storeio.ErrNoGoodCopy if all replicas have answered, and otherwise ErrNoCopy.
 func (c *Copier) Repair(ctx context.Context, d Damage, replicas []Call) (received int, err error) {
 	local, err := logState(ctx, c.Store, c.ID.Log(d.Log))
 	if err != nil {
 		return 0, err
 	}
 	d.Range.Last = min(d.Range.Last, local.Last)
-	var failures error
+	var failure error
 	for i := 0; ; i++ {
 		d.Range.First, err = c.firstDamaged(ctx, d)
 		if err != nil || d.Range.First == 0 {
 			return received, err
 		}
+		if i == len(replicas) && failure == nil {
+			return received, storeio.ErrNoGoodCopy
+		}
 		if i == len(replicas) {
-			return received, errors.Join(ErrNoCopy, failures)
+			return received, fmt.Errorf("%w: %v", ErrNoCopy, failure)
 		}
 		n, err := c.repairFrom(ctx, replicas[i], askReadable, d)
-		if err != nil && n == 0 { // an earlier version answers only if it can read the whole page
+		if err != nil && strings.Contains(err.Error(), ErrMalformed.Error()) { // an earlier version lacks askReadable
 			n, err = c.repairFrom(ctx, replicas[i], askRecords, d)
 		}
 		received += n
-		failures = errors.Join(failures, err)
+		if !errors.Is(err, errNoReplica) {
+			failure = cmp.Or(failure, err)
+		}
 	}
 }
 
@@ -84,9 +99,21 @@ func (c *Copier) repairFrom(ctx context.Context, replica Call, ask kind, d Damag
 	return received, nil
 }
 
-// appendReadable appends a page that leaves out damaged records rather than repairing them.
+// appendReadable appends a page that leaves out damaged records rather than repairing them. It fails where it cannot
+// tell: at records that are missing, or that the replica may have only in its Raft log.
 func (s *Source) appendReadable(ctx context.Context, response []byte, q *request) ([]byte, error) {
-	for part := q.span; ; {
+	local, err := logState(ctx, s.Unrepaired, s.ID.Log(q.log))
+	if err != nil {
+		return nil, err
+	}
+	end := q.span.Last
+	if local.Last < end && !s.Copying(ctx) {
+		end = local.Last
+	}
+	for part := (storage.Range{First: q.span.First, Last: end}); ; {
+		if part.First > end {
+			return nil, fmt.Errorf("it has not reached record %d", part.First)
+		}
 		page, next, err := readPage(ctx, s.Unrepaired, s.ID.Log(q.log), part)
 		damage, damaged := DamageIn(err)
 		switch {
@@ -100,10 +127,12 @@ func (s *Source) appendReadable(ctx context.Context, response []byte, q *request
 			return nil, err
 		case damage.Range.First > part.First:
 			part.Last = damage.Range.First - 1
+		case isMissing(err):
+			return nil, err
 		case damage.Range.Last >= q.span.Last:
 			return appendPage(response, nil, 0), nil
 		default:
-			part = storage.Range{First: damage.Range.Last + 1, Last: q.span.Last}
+			part = storage.Range{First: damage.Range.Last + 1, Last: end}
 		}
 	}
 }

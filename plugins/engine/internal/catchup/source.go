@@ -23,6 +23,8 @@ type Source struct {
 	Store storage.Reader
 	// Unrepaired reads the store without asking other replicas for damaged messages.
 	Unrepaired storage.Reader
+	// Copying reports whether the replica gets the records that it lacks by a copy, and not from its Raft log.
+	Copying func(context.Context) bool
 	// Status returns an error if the replica cannot serve as a source.
 	Status func() (Status, error)
 	// ListIndex applies the function of that name to a committed state of the stream's index, and returns the status

@@ -25,3 +25,30 @@ func (e *LostError) Error() string {
 }
 
 func (e *LostError) Unwrap() []error { return []error{ErrLost, e.Cause} }
+
+// UnavailableError is the failure of a read of messages that are not known to be lost. It matches ErrUnavailable.
+type UnavailableError struct {
+	Range storage.Range
+	Exact bool // see Failure
+	Cause error
+}
+
+func (e *UnavailableError) Error() string {
+	return fmt.Sprintf("%v at message %d: %v", ErrUnavailable, e.Range.First, e.Cause)
+}
+
+func (e *UnavailableError) Unwrap() []error { return []error{ErrUnavailable, e.Cause} }
+
+// UnreadableRange returns the messages, lost or unavailable, that a read has failed on, if they are known exactly.
+func UnreadableRange(err error) (storage.Range, bool) {
+	if lost, ok := errors.AsType[*LostError](err); ok {
+		return lost.Range, true
+	}
+	if unavailable, ok := errors.AsType[*UnavailableError](err); ok && unavailable.Exact {
+		return unavailable.Range, true
+	}
+	return storage.Range{}, false
+}
+
+// ErrNoGoodCopy reports damaged records for which all other replicas were asked, and have answered without one.
+var ErrNoGoodCopy = errors.New("no other replica has a good copy")

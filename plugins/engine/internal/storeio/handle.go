@@ -1,11 +1,16 @@
 package storeio
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/remotewait"
+	"github.com/trellismq/trellis/plugins/engine/internal/layout"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -16,26 +21,59 @@ type Handle struct {
 	// OnMissingLog is called when a read finds that its log does not exist.
 	OnMissingLog func()
 	Losses       Losses
+	Replicated   bool // other servers may have copies of the messages
 
 	mu sync.RWMutex // read-locked during Read and Sync
 }
 
-// Read implements storage.Reader. It records damaged messages in Losses.
+// Read implements storage.Reader. It has Losses classify the failures of the message log.
 func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	err := h.Store.Read(ctx, q, f)
-	if err == nil {
+	if err == nil && !h.Losses.Any() {
 		return nil
 	}
-	h.Losses.observeRead(q.Log, err)
-	if errors.Is(err, storage.ErrNoLog) {
+	_, log := layout.SplitLogID(q.Log)
+	switch {
+	case err == nil:
+		if log == layout.Messages && q.Fields == storage.AllFields { // only then are the checksums verified
+			for i := range f.Records {
+				h.Losses.Forget(seqset.One(f.Records[i].Seq))
+			}
+		}
+		return nil
+	case errors.Is(err, storage.ErrNoLog):
 		h.OnMissingLog()
-	}
-	if damage, ok := errors.AsType[*storage.DamageError](err); ok && damage.Range.First > 0 {
-		return &LostError{Range: damage.Range, Cause: err}
+	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, remotewait.ErrDeclined), errors.Is(err, storage.ErrClosed):
+	case log == layout.Messages:
+		return h.Losses.Classify(h.failure(q, err))
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
+}
+
+// maxSuspects bounds the sequences that are read again after a failure that names no messages.
+const maxSuspects = 256
+
+func (h *Handle) failure(q *storage.Query, err error) Failure {
+	asked := storage.Range{First: max(q.From, 1), Last: cmp.Or(q.To, storage.MaxSequence)}
+	if len(q.Seqs) > 0 {
+		asked = storage.Range{First: q.Seqs[0], Last: slices.Max(q.Seqs)}
+	}
+	f := Failure{Err: err, EveryCopy: !h.Replicated || errors.Is(err, ErrNoGoodCopy)}
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	if !ok || damage.Range.First == 0 {
+		f.Range = storage.Range{First: asked.First, Last: min(asked.Last, asked.First+maxSuspects-1)}
+		f.Exact = !ok && f.EveryCopy && len(q.Seqs) <= 1 && asked.First == asked.Last &&
+			h.Losses.Declared().Covers(asked)
+		return f
+	}
+	f.Exact = true
+	f.Range = storage.Range{First: damage.Range.First, Last: min(damage.Range.Last, storage.MaxSequence)}
+	if f.Range.Contains(asked.First) {
+		f.Range.First = asked.First
+	}
+	return f
 }
 
 // Sync waits until the store has written all batches.

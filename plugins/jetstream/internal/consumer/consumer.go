@@ -3,6 +3,7 @@ package consumer
 import (
 	"cmp"
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -171,6 +172,12 @@ func (c *Consumer) info() *api.ConsumerInfo {
 	}
 	if c.selector != nil {
 		addSelection(info, c.selectionInfo(state))
+	}
+	if err := c.engine.Unavailable(); err != nil {
+		described := *info.Config
+		described.Metadata = map[string]string{api.UnavailableKey: wire.DescribeUnavailable(err)}
+		maps.Copy(described.Metadata, info.Config.Metadata)
+		info.Config = &described
 	}
 	return info
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // step handles what is due, delivers one batch of messages and arms the timer. It reports whether clients want more
@@ -72,7 +71,7 @@ func (c *Consumer) assign(limit int, now int64) {
 	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
 		if errors.Is(err, errDownloading) {
 			c.wake(time.Time{})
-		} else if c.selector != nil || errors.Is(err, storage.ErrRemote) {
+		} else if c.selector != nil || errors.Is(err, engine.ErrUnreadable) {
 			c.stall(err, now)
 		}
 		return

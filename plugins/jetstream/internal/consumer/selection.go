@@ -68,7 +68,7 @@ func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.A
 	}
 }
 
-// stall retries a failed fetch later: one that needs an object store, or one of a consumer with a selector, such as
+// stall retries a failed fetch later: one of unavailable messages, or one of a consumer with a selector, such as
 // one whose transform was removed.
 func (c *Consumer) stall(err error, now int64) {
 	if !c.stalled && c.selector != nil && c.selector.Check() != nil {

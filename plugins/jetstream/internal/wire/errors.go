@@ -37,6 +37,21 @@ func LeadershipEnded(err error) bool {
 		errors.Is(err, engine.ErrIncomplete)
 }
 
+// DescribeUnavailable tells a client why messages are unavailable and what to do, without the driver's own text.
+func DescribeUnavailable(err error) string {
+	which, why := "messages", "the store does not return them"
+	if damage, ok := errors.AsType[*storage.DamageError](err); ok {
+		which = fmt.Sprintf("messages %d to %d", damage.Range.First, damage.Range.Last)
+		why = "this copy is damaged, and another could not be read"
+		if damage.Missing {
+			why = "their file or object is missing"
+		}
+	} else if errors.Is(err, storage.ErrRemote) {
+		why = storage.ErrRemote.Error()
+	}
+	return fmt.Sprintf("%s are unavailable: %s; %s", which, why, engine.Remedy)
+}
+
 // Redact removes a storage driver's own text from an error. That text names hosts, users and paths, and belongs in the
 // log only.
 func Redact(err error) error {
@@ -52,8 +67,15 @@ func Redact(err error) error {
 				return fmt.Errorf("%w: %w", engine.ErrStopped, cause)
 			}
 		}
+		if errors.Is(err, engine.ErrUnavailable) {
+			return fmt.Errorf("%w: %s", engine.ErrStopped, DescribeUnavailable(err))
+		}
 		return fmt.Errorf("%w: its store cannot be written", engine.ErrStopped)
-	case errors.As(err, &damage):
+	case errors.As(err, &damage) && errors.Is(err, engine.ErrUnavailable):
+		return fmt.Errorf("%w: %s", engine.ErrUnavailable, DescribeUnavailable(err))
+	case errors.Is(err, engine.ErrLost) && (damage == nil || damage.Missing):
+		return engine.ErrLost
+	case damage != nil:
 		return fmt.Errorf("%w: it is damaged from %d to %d",
 			engine.ErrUnreadable, damage.Range.First, damage.Range.Last)
 	case errors.Is(err, storage.ErrRemote):

@@ -1,0 +1,2 @@
+// Package seqset is a set of sequences, stored as ranges.
+package seqset

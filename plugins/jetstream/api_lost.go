@@ -1,0 +1,26 @@
+package jetstream
+
+import (
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+type declareLostResponse struct {
+	api.Response
+	engine.DeclarationResult
+}
+
+// declareLost handles STREAM.PURGE.*.LOST, which nats-server does not have. Its subject puts it out of reach of a user
+// who is denied all purges.
+func (r *request) declareLost(response *declareLostResponse) error {
+	var body engine.Declaration
+	if err := r.decodeRequired(&body); err != nil {
+		return err
+	}
+	s, err := r.stream()
+	if err != nil {
+		return err
+	}
+	response.DeclarationResult, err = s.engine.DeclareLost(r, body)
+	return err
+}
