@@ -54,9 +54,15 @@ func streamingComponent(n *Node) Component {
 		Listen:     s.start,
 		Prepare:    s.prepareUser,
 		Stop:       s.stop,
-		Monitor:    func(m *monitor.Source) { m.Streaming = s.running },
+		Monitor: func(m *monitor.Source) {
+			m.Streaming = s.running
+			m.StreamingWarnings = s.warnings
+		},
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{system.About(StreamingRescueVerb, s.rescue).Slowly()}
+			return []system.Endpoint{
+				system.About(StreamingRescueVerb, s.rescue).Slowly(),
+				system.About(StreamingLostVerb, s.declareLost).Slowly(),
+			}
 		},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nuid"
@@ -23,6 +24,7 @@ type Server struct {
 	id      string
 	started time.Time
 	traffic channel.Traffic
+	engine  atomic.Pointer[engine.Engine] // nil until it is open
 
 	ctx      context.Context // ends when the server fails or shuts down
 	cancel   context.CancelFunc
@@ -79,6 +81,7 @@ func (s *Server) start(ctx context.Context) error {
 
 func (s *Server) openEngine(ctx context.Context) (*engine.Engine, error) {
 	e, release, err := s.options.OpenEngine(ctx)
+	s.engine.Store(e)
 	if err == nil && release != nil {
 		s.onShutdown(release)
 	}

@@ -118,6 +118,17 @@ func (e *Engine) Streams() []*Stream {
 	return slices.Collect(maps.Values(e.streams))
 }
 
+// StreamsOfKind returns the current streams of one protocol, replicated or not, in no particular order.
+func (e *Engine) StreamsOfKind(kind string) []*Stream {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	all := slices.Collect(maps.Values(e.streams))
+	for _, r := range e.replicas {
+		all = append(all, r.stream)
+	}
+	return slices.DeleteFunc(all, func(s *Stream) bool { return s.name.Kind != kind })
+}
+
 // OpenSession starts a session of a store, for state that is kept beside a stream. The caller closes it.
 func (e *Engine) OpenSession(ctx context.Context, store string) (Session, error) {
 	return e.stores.Open(ctx, store)

@@ -125,6 +125,9 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 			return healthy
 		}
 	}
+	if m.source.StreamingWarnings != nil {
+		complaints = append(complaints, m.source.StreamingWarnings()...)
+	}
 	for _, s := range m.source.stores() {
 		complaints = append(complaints, s.objectWarnings()...)
 		switch {

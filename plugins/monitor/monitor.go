@@ -67,6 +67,8 @@ type Source struct {
 	WebSocketStats func() *WebSocketStats
 	// Streaming returns the NATS Streaming server, or nil while none runs. It may be nil.
 	Streaming func() StreamingServer
+	// StreamingWarnings, if set, lists the channels with messages that cannot be read.
+	StreamingWarnings func() []HealthError
 	// WebSocket returns the settings of the WebSocket listener and the addresses that its clients get. It may be nil.
 	WebSocket func() (WebSocketVarz, []string)
 	// LeafNodes returns nil without a leafnodes block. Leafs returns all connections and remotes. Both may be nil.

@@ -24,13 +24,15 @@ func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "store",
 		Usage: "inspect, verify, repair, back up and migrate stores",
-		Description: `These commands open the stores of a configuration file directly, so stop the server first. Only backup works while it runs.
+		Description: `These commands open the stores of a configuration file directly, so stop the server first. ` +
+			`Only backup and declare-lost work while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
 			inspectCommand(drivers),
 			verifyCommand(drivers),
 			repairCommand(drivers),
+			declareLostCommand(),
 			backupCommand(drivers),
 			restoreCommand(drivers),
 			exportCommand(drivers),

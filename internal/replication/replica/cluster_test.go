@@ -51,6 +51,8 @@ type cluster struct {
 	limits   map[string]storage.Limits // of the servers whose driver takes less than usual
 	sealed   string                    // those that encrypt their stores, each with its own key
 
+	wrapStores func(engine.Stores) engine.Stores // of the servers that start next
+
 	mu           sync.Mutex
 	servers      map[string]*server // those that run
 	disks        map[string]*faulty.Disk
@@ -275,6 +277,9 @@ func (c *cluster) boot(name string) (*server, error) {
 	}
 	c.stores[name] = incarnation
 	stores := simkit.SlowStores{Stores: enginetest.Shelf{s.storeName(): {Store: s.store}}, Delay: s.sync}
+	if c.wrapStores != nil {
+		stores.Stores = c.wrapStores(stores.Stores)
+	}
 	if s.engine, err = engine.Open(ctx, engine.Options{Stores: stores, Log: s.logger}); err != nil {
 		_, _ = s.store.Close(ctx)
 		return nil, err
