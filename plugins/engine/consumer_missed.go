@@ -82,7 +82,8 @@ func (c *Consumer) noteFailure(err error) {
 
 // passOver handles a failed read of the planned messages. It returns the error if the consumer must wait.
 func (f *fetch) passOver(err error) error {
-	c, s, seqs := f.consumer, f.consumer.stream, f.page.seqs
+	c, seqs := f.consumer, f.page.seqs
+	s := c.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	lost, isLost := LostRange(err)

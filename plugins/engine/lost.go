@@ -27,9 +27,9 @@ type Loss struct {
 // Lost returns the known losses, including those that a copy of the stream has left out. It does not read the store.
 func (s *Stream) Lost() Loss {
 	loss := Loss(s.store.Losses.Loss())
-	if dropped := s.dropped.Load(); dropped != nil && len(*dropped) > 0 {
-		(*seqset.Set)(&loss.Ranges).Add(*dropped...)
-		loss.Reason = cmp.Or(loss.Reason, storeio.Describe(*dropped)+" were lost, and removed when the stream was copied")
+	if dropped := s.droppedRanges(); len(dropped) > 0 {
+		(*seqset.Set)(&loss.Ranges).Add(dropped...)
+		loss.Reason = cmp.Or(loss.Reason, storeio.Describe(dropped)+" were lost, and left out of a copy")
 	}
 	return loss
 }

@@ -91,7 +91,8 @@ func (s *Stream) absentLocked(messages storage.Range) error {
 		return s.store.Losses.Classify(storeio.Failure{Range: messages, Err: errAbsent, Exact: true})
 	}
 	s.engine.tasks.Go(s.recovery.probe)
-	return s.store.Losses.Classify(storeio.Failure{Range: messages, Err: fmt.Errorf("%w: %w", ErrIncomplete, errAbsent)})
+	cause := fmt.Errorf("%w: %w", ErrIncomplete, errAbsent)
+	return s.store.Losses.Classify(storeio.Failure{Range: messages, Err: cause})
 }
 
 // readRange reads a page of the messages from q.From on.

@@ -36,7 +36,8 @@ func (k *rechecker) report(err error) {
 	s := k.stream
 	defer k.start()
 	if lost, ok := LostRange(err); ok {
-		s.logger().Error("Messages are lost: every copy is damaged", "first", lost.First, "last", lost.Last, "error", err)
+		s.logger().Error("Messages are lost: every copy is damaged",
+			"first", lost.First, "last", lost.Last, "error", err)
 		return
 	}
 	wasWaiting := k.waiting.Swap(true)
@@ -47,7 +48,7 @@ func (k *rechecker) report(err error) {
 
 func (k *rechecker) start() {
 	wasRunning := k.running.Swap(true)
-	if !wasRunning {
+	if !wasRunning && k.stream.engine.ctx.Err() == nil {
 		k.stream.engine.tasks.Go(k.run)
 	}
 }

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,6 +107,9 @@ func readIssues(e *engine.Stream) (issues []HealthIssue) {
 func (s *stream) health() (issues []HealthIssue) {
 	if err := s.engine.Refusing(); err != nil {
 		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.Account, s.Name, err)
+		if errors.Is(err, engine.ErrUnavailable) {
+			text += "; " + engine.Remedy
+		}
 		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Text: text})
 	}
 	issues = append(issues, readIssues(s.engine)...)

@@ -43,7 +43,7 @@ func TestDeclareLostLetsAConsumerPassAMissingFileUntilItReturns(t *testing.T) {
 	for place, text := range map[string]string{
 		"stream info":   succeeded(js.StreamInfo("S"))(t).Config.Metadata["_trellis.unavailable"],
 		"consumer info": succeeded(js.ConsumerInfo("S", "c"))(t).Config.Metadata["_trellis.unavailable"],
-		"/healthz":      fmt.Sprintf("%q", web.Of(s, t).Get("/healthz").Body),
+		"/healthz":      fmt.Sprintf("%q", web.Of(s, t).Request("GET", "/healthz").Body),
 	} {
 		if !strings.Contains(text, "trellis store declare-lost") {
 			t.Errorf("%s says: %s", place, text)

@@ -44,7 +44,8 @@ func declareLostCommand() *cli.Command {
 }
 
 func declareLost(ctx context.Context, cmd *cli.Command) error {
-	stream, channel, out := cmd.String("stream"), cmd.String("channel"), cmd.Root().Writer
+	stream, channel := cmd.String("stream"), cmd.String("channel")
+	out := cmd.Root().Writer
 	d := engine.Declaration{First: cmd.Uint64("first"), Last: cmd.Uint64("last"), Apply: cmd.Bool("yes")}
 	switch {
 	case cmd.Args().Present():

@@ -185,7 +185,8 @@ func TestFailedDownloadDiscardsNoPartOfACatchUp(t *testing.T) {
 		c.start("d")
 		c.expectContents(want)
 		if n := flaky.appended.Load(); int(n) != len(want) || c.Count("Failed to catch up") == 0 {
-			t.Errorf("%d messages were written to copy %d, in %d failed attempts", n, len(want), c.Count("Failed to catch"))
+			t.Errorf("%d messages were written to copy %d, in %d failed attempts",
+				n, len(want), c.Count("Failed to catch"))
 		}
 	})
 }

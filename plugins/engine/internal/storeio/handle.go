@@ -45,7 +45,8 @@ func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) e
 		return nil
 	case errors.Is(err, storage.ErrNoLog):
 		h.OnMissingLog()
-	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, remotewait.ErrDeclined), errors.Is(err, storage.ErrClosed):
+	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, remotewait.ErrDeclined):
+	case errors.Is(err, storage.ErrClosed):
 	case log == layout.Messages:
 		return h.Losses.Classify(h.failure(q, err))
 	}
