@@ -212,6 +212,9 @@ func (c *Consumer) invalidateLocked() {
 
 // expireLocked queues the redeliveries that are due at now, in Unix nanoseconds.
 func (c *Consumer) expireLocked(now int64) {
+	for _, seq := range c.acks.DeferredUntil(now) {
+		c.applyDeferredLocked(seq, c.acks.DeferredOf(seq))
+	}
 	c.acks.Expire(now)
 	c.propagateLocked()
 }

@@ -13,6 +13,7 @@ type Acknowledgement struct {
 	Kind     AckKind
 	Seq      uint64        // stream sequence
 	Position uint64        // consumer sequence
+	Attempt  int           // which delivery of the message it answers, from 1; 0: the latest
 	Time     int64         // of the message, as delivered, in Unix nanoseconds; 0: it is not compared
 	Answered bool          // the caller responds to the acknowledgement, so Foreign matters even if it has no effect
 	Delay    time.Duration // Nak: time until the redelivery; 0 or less: none
@@ -57,7 +58,17 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	if c.frozenLocked() {
 		return AckResult{Ahead: true}
 	}
-	var r ackstate.Result
+	r := c.answerLocked(&a)
+	c.propagateLocked()
+	if durable != nil && !r.Ahead {
+		s.writer.confirmLocked(durable)
+	}
+	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: r.Time, Attempts: r.Attempts}
+}
+
+// applyLocked passes an acknowledgement to the state.
+func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
+	s := c.stream
 	switch a.Kind {
 	case Ack:
 		r = c.acks.Ack(a.Seq)
@@ -66,7 +77,8 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	case Progress:
 		r = c.acks.Progress(a.Seq, s.engine.now())
 	case Term:
-		if r = c.acks.Term(a.Seq); r.Effective {
+		r = c.acks.Term(a.Seq)
+		if r.Effective {
 			s.writer.emitLocked(Event{
 				Kind: Terminated, Consumer: c, Seq: a.Seq, Position: a.Position, Attempts: r.Attempts, Reason: a.Reason,
 			})
@@ -75,11 +87,7 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	if r.Effective && r.Attempts > 0 && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
 		c.missed.remove(seqset.One(a.Seq))
 	}
-	c.propagateLocked()
-	if durable != nil && !r.Ahead {
-		s.writer.confirmLocked(durable)
-	}
-	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: r.Time, Attempts: r.Attempts}
+	return r
 }
 
 // Return undoes deliveries that reached no client, so that they are the next to be fetched. With AckNone it works only

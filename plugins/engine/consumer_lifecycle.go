@@ -200,7 +200,7 @@ func (c *Consumer) Update(ctx context.Context, settings ConsumerSettings, config
 	c.settings, c.config = settings, config
 	cs.addLocked(c)
 	c.connectLocked()
-	c.acks.SetPolicy(settings.policy())
+	c.setPolicyLocked(settings.policy())
 	c.exhaustOverLimitLocked(c.acks.NumQueued())
 	if refilter {
 		c.refilterLocked()

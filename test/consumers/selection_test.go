@@ -256,6 +256,56 @@ func TestOrderPerKeySurvivesAKill(t *testing.T) {
 	c.take(5)
 }
 
+func TestLateAnswerHoldsTheKeyUntilTheNextWorkerAnswers(t *testing.T) {
+	t.Parallel()
+	for late, next := range map[string]uint64{"+ACK": 2, "+TERM": 2, "-NAK": 1} {
+		t.Run(late, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, "")
+			c := connect(t, s, "")
+			c.stream(0, nil)
+			c.consumer(selecting("order_by", "subject"))
+			c.store("s.a", "")
+			c.store("s.a", "")
+			first := c.take(1)[0]
+			c.answer(first, "-NAK")
+			second := c.take(1)[0]
+			c.answer(first, late)
+			c.answer(second, "+WPI")
+			c.take()
+			s.Kill()
+			s = server.Start(t, server.Options{Config: "jetstream { store_dir: data }", Dir: s.Path("")})
+			c = connect(t, s, "")
+			c.take()
+			c.answer(second, "-NAK")
+			c.take(next)
+		})
+	}
+}
+
+func TestLateAcknowledgementCountsWhenTheNextWorkerTimesOut(t *testing.T) {
+	t.Parallel()
+	c := connect(t, start(t, ""), "")
+	c.stream(0, nil)
+	config := selecting("order_by", "subject")
+	c.consumer(config)
+	c.store("s.a", "first")
+	c.store("s.a", "second")
+	first := c.take(1)[0]
+	c.answer(first, "-NAK")
+	c.take(1)
+	c.answer(first, "+ACK")
+	c.take()
+	config.AckWait = 300 * time.Millisecond
+	consumer, err := c.js.UpdateConsumer(c.ctx, "S", config)
+	c.check(err)
+	next, err := consumer.Next()
+	c.check(err)
+	if string(next.Data()) != "second" {
+		t.Errorf("got the %s message", next.Data())
+	}
+}
+
 func TestWorkersGetEachKeyInOrder(t *testing.T) {
 	t.Parallel()
 	for _, push := range []bool{false, true} {

@@ -65,6 +65,9 @@ func (s *State) Nak(seq, consumerSeq uint64, delay time.Duration, now int64) Res
 		result.Effective = false
 	case delay > 0:
 		s.SetClock(now)
+		for s.deferredBy(at, s.now+int64(delay)) != 0 {
+			delay++
+		}
 		s.do(opDelay, s.back(seq), uint64(delay))
 	case s.at(at).Phase != Queued:
 		s.Retry(seq)

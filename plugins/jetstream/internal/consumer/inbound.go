@@ -114,7 +114,9 @@ func (c *Consumer) handleAck(m *broker.Message) {
 }
 
 func acknowledgementOf(m *wire.Metadata) engine.Acknowledgement {
-	return engine.Acknowledgement{Seq: m.StreamSeq, Position: m.ConsumerSeq, Time: m.MessageTime()}
+	return engine.Acknowledgement{
+		Seq: m.StreamSeq, Position: m.ConsumerSeq, Attempt: int(m.Deliveries), Time: m.MessageTime(),
+	}
 }
 
 // metadataTokens strips the prefix and the consumer's short or long path from an ack subject.
