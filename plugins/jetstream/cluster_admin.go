@@ -33,6 +33,11 @@ type moveRequest struct {
 
 // stepDownStream handles STREAM.LEADER.STEPDOWN on the stream's leader.
 func (r *request) stepDownStream(response *api.SuccessResponse) error {
+	return r.stepDown(response, false)
+}
+
+// stepDown moves the leadership of a stream. On behalf of a consumer, it continues a series of step-downs.
+func (r *request) stepDown(response *api.SuccessResponse, forConsumer bool) error {
 	var body stepDownRequest
 	if err := r.decodeOptional(&body); err != nil {
 		return err
@@ -50,6 +55,11 @@ func (r *request) stepDownStream(response *api.SuccessResponse) error {
 	if err != nil {
 		return api.ErrClusterNoPeers.With(err)
 	}
+	drained := s.local.drained.get(r.js.Clock.Now())
+	if !forConsumer || drained == "" || drained == successor {
+		drained = r.js.cluster.name
+	}
+	s.local.reportStepDown(drained)
 	if err := s.local.transfer(r, rep, successor); err != nil {
 		return api.ErrRaftGeneral.With(err)
 	}
@@ -63,7 +73,7 @@ func (r *request) stepDownConsumer(response *api.SuccessResponse) error {
 		response.Success = true
 		return err
 	}
-	return r.stepDownStream(response)
+	return r.stepDown(response, true)
 }
 
 // serverNamed returns the name of the server with a name or peer ID. It returns an unknown one unchanged.

@@ -11,6 +11,7 @@ import (
 // The notifications between servers.
 const (
 	methodPulls         = "js.pulls"
+	methodStepDown      = "js.stepdown"
 	methodMirrorCurrent = "js.mirror_current"
 )
 
@@ -55,6 +56,7 @@ func (c *cluster) serveCalls() {
 	c.calls.usage.Serve()
 	c.calls.stopped.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
+	c.Transport.OnNotify(methodStepDown, c.receiveStepDown)
 	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
 }
 
@@ -64,5 +66,6 @@ func (c *cluster) stopCalls() {
 	c.calls.usage.Stop()
 	c.calls.stopped.Stop()
 	c.Transport.OnNotify(methodPulls, nil)
+	c.Transport.OnNotify(methodStepDown, nil)
 	c.Transport.OnNotify(methodMirrorCurrent, nil)
 }

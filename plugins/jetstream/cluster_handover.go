@@ -54,11 +54,24 @@ func (l *localCopy) HandOver(ctx context.Context) {
 	}
 }
 
-// othersCanStore reports whether this server leads a stream whose messages its store refuses, although a majority of
-// the replicas could take them. Without such a majority the leader stays, so that the stream can still be purged.
+// othersCanStore reports whether this server leads a stream whose messages its store or its storage limit refuses,
+// although a majority of the replicas could take them. Without such a majority the leader stays, so that the stream can
+// still be purged.
 func (l *localCopy) othersCanStore() bool {
-	a := l.Assignment()
-	return l.unwritable() && l.Leads() && len(l.cluster.writableMembers(a)) > len(a.Members)/2
+	r := l.Replica()
+	refuses := l.unwritable() || l.cluster.js.storageFull(l.storage, 0)
+	return refuses && r != nil && l.Leads() && len(l.membersWithRoom(r)) > len(l.Assignment().Members)/2
+}
+
+// membersWithRoom returns the other members that can store further messages of a stream that this server leads.
+func (l *localCopy) membersWithRoom(r *replica.Replica) []string {
+	members := l.Assignment().Members
+	if l.storage == api.FileStorage {
+		members = l.cluster.writableMembers(l.Assignment())
+	}
+	return slices.DeleteFunc(r.Group().FollowersWithRoom(), func(server string) bool {
+		return !slices.Contains(members, server)
+	})
 }
 
 // writableMembers returns the other members of a stream with file storage that are online and can store its messages.
@@ -71,12 +84,10 @@ func (c *cluster) writableMembers(a *meta.Assignment) (writable []string) {
 	return writable
 }
 
-// successor chooses the next leader. It prefers replicas that are current, that stay, and whose stores have room.
+// successor chooses the next leader. It prefers replicas that are current, that stay, and whose stores have room,
+// and then those that are not being drained.
 func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
-	members, best := l.Assignment().Members, make(map[string]bool)
-	if l.storage == api.FileStorage {
-		members = l.cluster.writableMembers(l.Assignment())
-	}
+	members, best := l.membersWithRoom(r), make(map[string]bool)
 	var voters []string
 	for _, m := range r.Group().Status().Members {
 		if m.Voter {
@@ -96,9 +107,9 @@ func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, erro
 	} else if l.mustMigrate() && !l.cluster.leaving.Load() {
 		return "", meta.StepDownError("no replacement peer connected")
 	}
-	if slices.ContainsFunc(suitable, func(server string) bool { return best[server] }) {
-		suitable = slices.DeleteFunc(suitable, func(server string) bool { return !best[server] })
-	}
+	drained := l.drained.get(l.env.Clock.Now())
+	suitable = prefer(suitable, func(server string) bool { return best[server] })
+	suitable = prefer(suitable, func(server string) bool { return server != drained })
 	return suitable[rand.IntN(len(suitable))], nil
 }
 

@@ -62,12 +62,7 @@ func (l *localCopy) passOnPulls(pulls consumer.Pulls) {
 }
 
 func (l *localCopy) sendPulls(pulls consumer.Pulls) {
-	c := l.cluster
-	for _, server := range c.onlineOf(l.Assignment().Holders()) {
-		if server != c.name {
-			c.Transport.Notify(server, methodPulls, wire.MustMarshal(pullReport{l.ID(), pulls}))
-		}
-	}
+	l.notifyHolders(methodPulls, pullReport{l.ID(), pulls})
 }
 
 func (c *cluster) receivePulls(from string, text []byte) {

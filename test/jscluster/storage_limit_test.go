@@ -75,3 +75,20 @@ func TestLeaderRefusesMessagesWhileItsMajorityIsAtItsStorageLimit(t *testing.T) 
 		t.Errorf("after a purge: %s", response)
 	}
 }
+
+func TestLeaderAtItsStorageLimitHandsOverToFollowersWithRoom(t *testing.T) {
+	t.Parallel()
+	_, app := startLimited(t, "n1")
+	for range 10 {
+		publishLarge(t, app.nc)
+	}
+	app.awaitInfo("S", "another server leads", func(info *api.StreamInfo) bool {
+		return info.Cluster.Leader != "" && info.Cluster.Leader != "n1"
+	})
+	for seq := uint64(11); seq <= 30; seq++ {
+		ack, err := app.Publish(app.ctx, "S.x", make([]byte, 10_000))
+		if err != nil || ack.Sequence != seq {
+			t.Fatalf("message %d: %+v, %v", seq, ack, err)
+		}
+	}
+}

@@ -31,6 +31,23 @@ func (g *Group) Full() bool {
 	return in != nil && in.majorityFull.Load()
 }
 
+// FollowersWithRoom returns the servers of the other voters that answer this leader and are not full.
+func (g *Group) FollowersWithRoom() (servers []string) {
+	in := g.instance.Load()
+	if in == nil {
+		return nil
+	}
+	for _, m := range in.disk.log.latest().list {
+		if !m.voter || m.Member == in.self {
+			continue
+		}
+		if p := in.progressOf(m.Member); !p.full && !p.contact.IsZero() && p.failingSince.IsZero() {
+			servers = append(servers, m.Server)
+		}
+	}
+	return servers
+}
+
 // offerSize adds to a leader's request what a follower needs to check its quota.
 func (in *instance) offerSize(f *frame) {
 	if quota := in.group.options.Quota; quota != nil {
