@@ -2,7 +2,7 @@
 # Installs what the checks need. Sourced by .ci/run, which sets tools and out, and defines full.
 # shellcheck disable=SC2154
 
-readonly staticcheck_version=v0.8.2 natscli_version=v0.5.1 nsc_version=v2.15.0 nats_top_version=v0.6.4
+readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.15.0 nats_top_version=v0.6.4
 
 # system_packages lists Debian packages, each line after a program or a path pattern that shows they are installed.
 system_packages() {

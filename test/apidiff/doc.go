@@ -7,5 +7,5 @@
 //	go run -C test/apidiff .           compare the working tree with the release
 //	go run -C test/apidiff . -write    replace released.zip with the API of the working tree, for a new release
 //
-// released.zip holds the API of commit f4a930f.
+// released.zip holds the API of commit af61cc94.
 package main

@@ -328,30 +328,28 @@ func TestLeafNodeIsSeparate(t *testing.T) {
 	expectVersion(t, "", hub)
 }
 
-func TestRollingUpgradeRefusesDeploymentsUntilTheLastServer(t *testing.T) {
+func TestRollingUpgradeKeepsAndChangesDeployments(t *testing.T) {
 	t.Parallel()
 	released := os.Getenv("TRELLIS_TEST_RELEASED")
 	if released == "" {
 		t.Skip("runs with the program of the last release in TRELLIS_TEST_RELEASED")
 	}
 	all := newCluster(t, 3, jetStream)
-	all[0].options.Config += block
-	all[1].options.Config += block
-	old := all[2]
-	old.options.Program = released
-	start(all...)
-	wasm := module(t, "stamp")
-	if _, err := old.as("app").Deploy(t.Context(), stamp(1), wasm); err != client.ErrDisabled {
-		t.Errorf("the released program answers %v", err)
+	for _, n := range all {
+		n.options.Config += block
+		n.options.Program = released
 	}
-	old.WaitFor("metadata leader")
-	_, err := all[0].as("app").Deploy(t.Context(), stamp(1), wasm)
-	expectError(t, err, api.Unavailable, "server n3", "Trellis")
-	old.Stop()
-	old.options.Program = ""
-	old.options.Config += block
-	old.start()
+	start(all...)
 	awaitMembers(all...)
+	wasm := module(t, "stamp")
 	all[0].as("app").deploy(stamp(1), wasm)
-	expectVersion(t, "1", all...)
+	for i, n := range all {
+		n.Stop()
+		n.options.Program = ""
+		n.start()
+		awaitMembers(all...)
+		expectVersion(t, fmt.Sprint(i+1), all...)
+		all[1].as("app").deploy(stamp(i+2), wasm)
+		expectVersion(t, fmt.Sprint(i+2), all...)
+	}
 }

@@ -37,6 +37,13 @@ func TestWriteFixtures(t *testing.T) {
 		writePagesFixture(t, format)
 		checkPagesFixture(t, format)
 	})
+	t.Run("deployments", func(t *testing.T) {
+		t.Parallel()
+		for _, site := range deploymentSites {
+			site.writeFixture(t, format)
+			site.checkFixture(t, format)
+		}
+	})
 	t.Run("cluster", func(t *testing.T) {
 		t.Parallel()
 		for _, stop := range []string{clean, killed} {
