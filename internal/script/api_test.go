@@ -166,4 +166,6 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 	}
 	o = open(t, `export default (msg) => ({headers: msg.json()})`, "{}")
 	expect(t, o.run(marker("in")), "rejected:  payload headers")
+	o = open(t, `export default (msg, ctx) => { if (msg.json().owner !== ctx.publisher.user) ctx.reject() }`, "{}")
+	expect(t, o.run(marker("in")), thrown+"SyntaxError...")
 }

@@ -371,7 +371,7 @@ function (native, messagePrototype, optionsText) {
   DataView.prototype.setFloat64 = function (at, value, littleEndian) {
     const digits = Math.abs(value) > Number.MAX_SAFE_INTEGER ? String(value) : "";
     // The digits of an ordinary number are the shortest that identify it.
-    if (/^-?\d+$/.test(digits) && BigInt(digits) != value) {
+    if (/^-?\d+$/.test(digits) && (BigInt(digits) < value || BigInt(digits) > value)) {
       const shortest = Number(value).toExponential().replace(/\.|e.*/g, "");
       if (digits !== shortest.padEnd(digits.length, "0")) {
         throw new RangeError(`a float cannot hold ${digits}; encode BigInt(value)`);

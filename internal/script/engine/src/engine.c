@@ -16,8 +16,6 @@ __asm__(".section .custom_section.licenses,\"\",@\n"
 /* The script's default export, and its second argument. */
 static JSValue handler, context;
 
-static const char *marker_reason;
-
 static void *engine_calloc(void *opaque, size_t count, size_t size) { return checked(calloc(count, size)); }
 
 static void *engine_malloc(void *opaque, size_t size) { return checked(malloc(size)); }
@@ -113,7 +111,7 @@ void trellis_open(trellis_bytes settings) {
     trellis_bytes prelude_code = next_setting(&settings);
     trellis_bytes options = next_setting(&settings);
     trellis_bytes code = {settings.at, settings.size - 1};
-    marker_reason = marker_reason_of(code);
+    inspect_for_markers(code);
     if (run_prelude(prelude_code, options) && run_module(code)) {
         literals_end_call();
         JS_RunGC(JS_GetRuntime(js));
@@ -136,7 +134,7 @@ void trellis_message(const trellis_message_t *m) {
     if (has_read_marker()) {
         JS_FreeValue(js, take_backtrace());
         JS_FreeValue(js, JS_GetException(js));
-        trellis_reject(marker_reason);
+        report_marker_read();
     } else if (!written) {
         trellis_bytes report = take_report();
         trellis_fail(report);

@@ -28,7 +28,7 @@ static trellis_bytes read_payload(void) {
     return current.parts->payload;
 }
 
-static bool has_read_marker(void) { return current.read_payload && is_marker(current.parts); }
+static bool has_read_marker(void) { return current.read_payload && is_marker(current.parts) && may_pass_marker(); }
 
 /* Reports whether a method may read the current message, and throws if not. A method that was taken off its message,
    as in ({json}) => json(), reads the current one. */

@@ -46,8 +46,7 @@ NATIVE(batch) {
     trellis_parts(trellis_state.question.at + TRELLIS_HEADER, &context);
     const trellis_bytes texts[] = {context.subject, context.reply, context.header};
     int64_t index = integer_of(arguments[0]);
-    uint32_t hook = trellis_load(trellis_state.question.at + 4) >> 16;
-    return index == 0 ? JS_NewInt32(js, hook) : new_string(texts[index - 1]);
+    return index == 0 ? JS_NewInt32(js, current_hook()) : new_string(texts[index - 1]);
 }
 
 NATIVE(publisher) {

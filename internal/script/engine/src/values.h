@@ -13,6 +13,8 @@ static JSContext *js;
 /* The object that prelude.js returns, and its member jsonReplacer. */
 static JSValue prelude, json_replacer;
 
+static uint32_t current_hook(void) { return trellis_load(trellis_state.question.at + 4) >> 16; }
+
 static JSValue new_array(trellis_bytes b) { return JS_NewUint8ArrayCopy(js, b.size ? b.at : (uint8_t *)"", b.size); }
 
 /* Returns a value as String() does, in UTF-8, or {0, 0} after an exception. Pass the result to free_text. */
