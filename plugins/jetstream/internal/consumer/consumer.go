@@ -193,6 +193,7 @@ func (o demandOwner) State() engine.ConsumerState { return o.c.engine.State() }
 func (o demandOwner) Pinned(id string)            { o.c.advisePinned(id) }
 func (o demandOwner) Unpinned(reason string)      { o.c.adviseUnpinned(reason) }
 func (o demandOwner) MaxMessageSize() int64       { return o.c.set.stream.MaxMessageSize() }
+func (o demandOwner) Unavailable() error          { return o.c.engine.Unavailable() }
 func (o demandOwner) NewFlowSubject() string      { return o.c.flowPrefix + wire.RandomName()[:4] }
 
 func (o demandOwner) HasInterest(inbox []byte) bool {

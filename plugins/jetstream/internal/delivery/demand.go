@@ -48,6 +48,8 @@ type Consumer interface {
 	MaxMessageSize() int64
 	// NewFlowSubject returns a fresh reply subject for a flow control request.
 	NewFlowSubject() string
+	// Unavailable returns why the next messages cannot be read, or nil.
+	Unavailable() error
 }
 
 // newHeartbeat starts the header block of an idle heartbeat, from which clients detect lost deliveries.

@@ -25,6 +25,7 @@ type fakeConsumer struct {
 func (c *fakeConsumer) State() engine.ConsumerState { return c.state }
 func (c *fakeConsumer) Unpinned(reason string)      { c.pinEvents = append(c.pinEvents, reason) }
 func (c *fakeConsumer) MaxMessageSize() int64       { return 1 << 20 }
+func (c *fakeConsumer) Unavailable() error          { return nil }
 func (c *fakeConsumer) NewFlowSubject() string      { return wire.RandomName() }
 
 func (c *fakeConsumer) HasInterest(inbox []byte) bool {

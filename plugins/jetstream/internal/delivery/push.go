@@ -66,6 +66,9 @@ func (p *Push) Tick(now int64) int64 {
 			state.Delivered.Consumer = p.withheldAfter
 		}
 		w := newHeartbeat(state)
+		if err := p.consumer.Unavailable(); err != nil {
+			w.Add(wire.HeaderUnavailable, wire.DescribeUnavailable(err))
+		}
 		if p.flow.reply != "" {
 			w.Add(wire.HeaderStalled, p.flow.reply)
 		}

@@ -50,7 +50,11 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 			w.interrupt(s, lag, errGap)
 			return
 		}
-		w.unblock()
+		if reason := header.Get(m.Header(), wire.HeaderUnavailable); len(reason) > 0 {
+			w.blocked.Store(w.setupError("in the upstream, " + string(reason)))
+		} else {
+			w.unblock()
+		}
 		if reply = header.Get(m.Header(), wire.HeaderStalled); len(reply) == 0 {
 			return
 		}

@@ -71,6 +71,7 @@ const (
 	HeaderPendingBytes    = "Nats-Pending-Bytes"
 	HeaderLastConsumer    = "Nats-Last-Consumer"
 	HeaderLastStream      = "Nats-Last-Stream"
+	HeaderUnavailable     = "Trellis-Unavailable"
 	HeaderStalled         = "Nats-Consumer-Stalled"
 	HeaderMsgSize         = "Nats-Msg-Size"
 	HeaderPinID           = "Nats-Pin-Id"
