@@ -33,6 +33,14 @@ func (e *Engine) discover(ctx context.Context) error {
 		if err := found.scan(ctx, e.stores, store); err != nil {
 			return fmt.Errorf("listing the streams of store %q: %w", store, err)
 		}
+	}
+	for id, marked := range found.moving {
+		if err := e.placeNewestCopy(ctx, id, marked); err != nil {
+			e.log.Error("Failed to compare the copies of a moved stream; all stay", "id", id.String(), "error", err)
+			delete(found.moving, id)
+		}
+	}
+	for _, store := range stores {
 		if err := e.findReplicas(ctx, store, elsewhere); err != nil { // a replica can be attached without being listed
 			e.log.Error("Failed to list the replicas in a store", "store", store, "error", err)
 			allListed = false
@@ -58,7 +66,8 @@ func (e *Engine) discover(ctx context.Context) error {
 		if _, live := e.liveCopy(id); live {
 			continue
 		}
-		if _, offline := e.staleReplicas[id]; offline || !allListed {
+		where := e.stores.Where(id.Log(layout.Messages))
+		if offline := where != "" && !slices.Contains(stores, where); offline || !allListed {
 			delete(found.moving, id)
 		} else if r, ok := elsewhere[id]; ok { // a rebuilt catalogue names the unfinished copy
 			e.storedReplicas[id] = r

@@ -226,7 +226,7 @@ func (m *move) copyMessages(ctx context.Context, source storage.Reader, last uin
 		if err := m.target.Apply(ctx, op); err != nil {
 			return err
 		}
-		return m.verify(ctx, page, &scratch)
+		return m.verify(ctx, log, page, &scratch)
 	}
 	missing := storage.Range{First: m.copied + 1, Last: last}
 	if err := storage.EachRecord(ctx, source, log, missing, copyPage); err != nil {
@@ -237,8 +237,7 @@ func (m *move) copyMessages(ctx context.Context, source storage.Reader, last uin
 }
 
 // verify reads records back from the target and compares their checksums.
-func (m *move) verify(ctx context.Context, want []storage.Record, got *storage.Frame) error {
-	log := m.stream.id.Log(layout.Messages)
+func (m *move) verify(ctx context.Context, log storage.LogID, want []storage.Record, got *storage.Frame) error {
 	for ; len(want) > 0; want = want[len(got.Records):] {
 		q := storage.Query{Log: log, From: want[0].Seq, To: want[len(want)-1].Seq, Fields: storage.AllFields}
 		if err := m.target.Read(ctx, &q, got); err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -106,6 +107,47 @@ func (e *Engine) liveCopy(id layout.StreamID) (live StoredReplica, found bool) {
 		return StoredReplica{ID: id, Name: s.name, Store: s.Settings().Store}, true
 	}
 	return live, found
+}
+
+// placeNewestCopy corrects a catalogue that names the older one of the copies that a move has left, as one may that was
+// rebuilt or restored. marked are the stores that have the stream's move marker.
+func (e *Engine) placeNewestCopy(ctx context.Context, id layout.StreamID, marked []string) error {
+	listed := e.stores.Where(id.Log(layout.Messages))
+	if !slices.Contains(e.stores.Names(), listed) || slices.Equal(marked, []string{listed}) {
+		return nil
+	}
+	newest, highest := listed, uint64(0)
+	for _, store := range append([]string{listed}, marked...) {
+		last, err := e.lastOfCompleteCopy(ctx, id, store)
+		if err != nil {
+			return fmt.Errorf("store %q: %w", store, err)
+		}
+		if last > highest {
+			newest = store
+			highest = last
+		}
+	}
+	if newest == listed {
+		return nil
+	}
+	e.log.Warn("The catalogue names an older copy of a moved stream", "id", id.String(), "used", newest, "left", listed)
+	return e.stores.Place(id.Log(layout.Messages), newest, "")
+}
+
+// lastOfCompleteCopy returns the last sequence of a stream in a store, or 0 if a move has not written its document yet.
+func (e *Engine) lastOfCompleteCopy(ctx context.Context, id layout.StreamID, store string) (uint64, error) {
+	session, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return 0, err
+	}
+	plain, plainErr := storeio.Document(ctx, session, id.StreamKey())
+	replica, replicaErr := storeio.Document(ctx, session, id.ReplicaKey())
+	messages, err := storeio.LogState(ctx, session, id.Log(layout.Messages))
+	err = errors.Join(plainErr, replicaErr, err, storeio.Close(ctx, session))
+	if err != nil || messages == nil || plain == nil && replica == nil {
+		return 0, err
+	}
+	return messages.Last, nil
 }
 
 // cleanUpMove deletes a stream's move marker from stores, and with it the stream's copy, unless that is the live one.

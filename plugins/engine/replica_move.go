@@ -208,8 +208,13 @@ func (m *ReplicaMove) copyLog(ctx context.Context, log layout.Log, source *stora
 	if err := m.target.Write(ctx, storage.Deferred, create, start); err != nil {
 		return err
 	}
+	var scratch storage.Frame
 	copyPage := func(page []storage.Record) error {
-		return m.target.Write(ctx, storage.Deferred, storage.Op{Kind: storage.Append, Log: source.ID, Records: page})
+		op := storage.Op{Kind: storage.Append, Log: source.ID, Records: page}
+		if err := m.target.Write(ctx, storage.Deferred, op); err != nil {
+			return err
+		}
+		return m.verify(ctx, source.ID, page, &scratch)
 	}
 	if err := storage.EachRecord(ctx, m.replica.local, source.ID, storage.Range{First: 1}, copyPage); err != nil {
 		return err

@@ -258,6 +258,10 @@ func (m *mover) finish(ctx context.Context) error {
 			return err
 		}
 	}
+	// After an interruption the target may be gone. Opening it compares its logs with the catalogue.
+	if err := m.openStore(ctx, &m.to, r.To); err != nil {
+		return fmt.Errorf("store %q keeps its data until the copy is found: %w", r.From, err)
+	}
 	if err := m.emptySource(ctx); err != nil {
 		return fmt.Errorf("emptying store %q: %w", r.From, err)
 	}

@@ -347,6 +347,9 @@ func TestMoveInterruptedAfterTheCopyIsFinished(t *testing.T) {
 
 	s.check(os.CopyFS(s.path("data/segments"), os.DirFS(filepath.Join(before, "segments"))))
 	record("switched")
+	s.write(t, "server.conf", plainJetStream+strings.Replace(liteBlock, "lite.db", "unmounted.db", 1))
+	s.migrate("default", "lite").expect(t, fails, "keeps its data until the copy is found")
+	s.write(t, "server.conf", plainJetStream+liteBlock)
 	s.migrate("default", "lite").expect(t, succeeds, "finished the interrupted migration")
 	s.expectSettled("data")
 
