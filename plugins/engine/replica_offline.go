@@ -48,3 +48,19 @@ func (e *Engine) loadsAsStream(id layout.StreamID) bool {
 	_, stored := e.storedReplicas[id]
 	return stored
 }
+
+// IsSetAside reports whether this server's last replica of a stream is in a damaged store that was set aside. Internal
+// use: only the server's replication needs it.
+func (e *Engine) IsSetAside(id [15]byte) bool {
+	return e.stores.Where(layout.StreamID(id).Log(layout.SetAside)) != ""
+}
+
+// ForgetSetAside records that such a replica is replaced, or no longer needed. Internal use, like IsSetAside.
+func (e *Engine) ForgetSetAside(id [15]byte) {
+	if !e.IsSetAside(id) {
+		return
+	}
+	if err := e.stores.Forget(layout.StreamID(id).Log(layout.SetAside)); err != nil {
+		e.log.Warn("Failed to update the catalogue of logs", "error", err)
+	}
+}

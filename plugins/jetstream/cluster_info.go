@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,13 +90,13 @@ func (l *localCopy) clusterInfo() *api.ClusterInfo {
 		info.LeaderSince = status.LeaderSince.UTC()
 	}
 	if a.Change != nil || a.StoreMove != nil {
-		info.Desired = l.desired(a, info)
+		info.Desired = l.desired(a, info, &status)
 	}
 	return info
 }
 
 // desired describes the change of members or of the store in progress.
-func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo) *report.Desired {
+func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo, status *consensus.Status) *report.Desired {
 	d := &report.Desired{Cluster: a.Cluster}
 	if a.Change != nil {
 		d.Created = a.Change.Started.UTC()
@@ -115,6 +116,11 @@ func (l *localCopy) desired(a *meta.Assignment, info *api.ClusterInfo) *report.D
 		d.Status = describeStoreMove(a, info)
 	case slices.ContainsFunc(info.Replicas, joining):
 		d.Status = report.Progress{Description: "waiting for peer to catch up before adding it", Type: "catchup"}
+	case status.Leading && errors.Is(status.Unverified, consensus.ErrScrubbing):
+		d.Status = report.Progress{Description: "verifying the remaining copy before deleting others", Type: "catchup"}
+	case status.Leading && status.Unverified != nil:
+		description := "keeping the old replicas: " + info.Leader + " cannot read all of its copy; see its log"
+		d.Status = report.Progress{Description: description, Type: "blocked"}
 	default:
 		d.Status = report.Progress{Description: "completing the change of members", Type: "membership"}
 	}

@@ -36,6 +36,8 @@ type Catalogue struct {
 	lock *flock.Flock
 	// damaged is set if lines were lost, so that a store may hold logs that are not listed.
 	damaged bool
+	// former holds the logs that the file said were forgotten when it was opened. A store may still have a stale copy.
+	former map[storage.LogID]bool
 
 	syncMu       sync.Mutex // held while the file is synced without mu, or closed; taken before mu
 	syncedWrites uint64     // how many of the writes are durable; guarded by syncMu
@@ -105,7 +107,7 @@ func (c *Catalogue) load() (damage, err error) {
 			c.byLog[id] = catalogueEntry{store: p.store, label: p.label}
 		}
 	}
-	if err := c.rewrite(); err != nil {
+	if err := c.rewrite(c.formerLines()); err != nil {
 		if c.file != nil {
 			err = errors.Join(err, c.file.Close())
 		}
@@ -114,8 +116,22 @@ func (c *Catalogue) load() (damage, err error) {
 	return damage, nil
 }
 
+// formerLines returns the lines that preserve former while a log is unconfirmed, in case this start is interrupted too.
+func (c *Catalogue) formerLines() string {
+	unconfirmed := func(p catalogueEntry) bool { return p.state != logConfirmed && p.store != setAsideStore }
+	if !slices.ContainsFunc(slices.Collect(maps.Values(c.byLog)), unconfirmed) {
+		return ""
+	}
+	var text strings.Builder
+	for id := range c.former {
+		text.WriteString(formatLine('-', id, catalogueEntry{}))
+	}
+	return text.String()
+}
+
 // parse applies all lines. An invalid last line without a newline is a torn write, not damage.
 func (c *Catalogue) parse(text []byte) error {
+	c.former = make(map[storage.LogID]bool)
 	var damage error
 	number := 0
 	for line := range bytes.Lines(text) {
@@ -159,6 +175,7 @@ func (c *Catalogue) apply(line string) bool {
 		}
 		c.set(id, p)
 	case '-':
+		c.former[id] = true
 		c.remove(id)
 	default:
 		return false
@@ -206,10 +223,11 @@ func (p catalogueEntry) lines(id storage.LogID) string {
 	return formatLine('+', id, p)
 }
 
-// rewrite replaces the file with one that holds only the current entries. Unlike fsync.WriteFile, it closes the old
-// file between the write and the rename, so that the old file stays open if the write fails.
-func (c *Catalogue) rewrite() error {
+// rewrite replaces the file with one that holds a prefix and the current entries. Unlike fsync.WriteFile, it closes the
+// old file between the write and the rename, so that the old file stays open if the write fails.
+func (c *Catalogue) rewrite(prefix string) error {
 	var text strings.Builder
+	text.WriteString(prefix)
 	for _, id := range c.sorted() {
 		text.WriteString(c.byLog[id].lines(id))
 	}
@@ -318,7 +336,7 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 	if err == nil && c.forgotten >= max(rewriteThreshold, len(c.byLog)) && c.syncMu.TryLock() {
 		defer c.syncMu.Unlock()
 		c.forgotten = 0
-		_ = c.rewrite() // on failure the old file stays in use, or the next write reports the error
+		_ = c.rewrite("") // on failure the old file stays in use, or the next write reports the error
 	}
 	return err
 }
@@ -356,7 +374,9 @@ func (c *Catalogue) In(store string) []storage.LogID {
 func (c *Catalogue) Stores() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return maps.Clone(c.counts)
+	counts := maps.Clone(c.counts)
+	delete(counts, setAsideStore)
+	return counts
 }
 
 // Each calls visit with the ID, store and label of every log, in ID order.

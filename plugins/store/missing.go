@@ -79,9 +79,10 @@ func (p *Planned) openListed(
 // evidently not the one they were placed in, all absent logs count.
 func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, error) {
 	entries := c.entries()
-	foreign := len(held) > 0
+	// A Raft log proves nothing: its group creates it before the catalogue lists it.
+	foreign := slices.ContainsFunc(held, func(l labeledLog) bool { return !isRaftLog(l.id) })
 	for _, l := range held {
-		if _, known := entries[l.id]; known {
+		if _, known := entries[l.id]; known || c.former[l.id] {
 			foreign = false
 		}
 		delete(entries, l.id)

@@ -103,7 +103,9 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
 		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue,
 	})
-	if err != nil && !p.Pos.IsZero() {
+	if err == nil {
+		s.path = p.path()
+	} else if !p.Pos.IsZero() {
 		err = fmt.Errorf("%v: %w", p.Pos, err)
 	}
 	return s, err

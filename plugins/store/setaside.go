@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -16,6 +17,18 @@ import (
 // raftLogNumber is the last byte of the ID of a replica's Raft log. All logs of a stream share the other bytes.
 const raftLogNumber = 5
 
+// The catalogue remembers each replica that was set aside, as a log with this number in a store that cannot be
+// configured. Replication removes the entry when it has copied the replica from another server.
+const (
+	setAsideLogNumber = 6
+	setAsideStore     = "(set aside)"
+)
+
+// setAsidePrefix begins the name of a folder with the files of a damaged store.
+const setAsidePrefix = "damaged-"
+
+func isRaftLog(id storage.LogID) bool { return id[len(id)-1] == raftLogNumber }
+
 // ModuleLabel is the label of the logs that hold deployed modules. In a cluster, the other servers have copies.
 const ModuleLabel = "deployed module"
 
@@ -23,10 +36,11 @@ const ModuleLabel = "deployed module"
 func (p *Planned) unopenable(err error) bool {
 	damage, ok := errors.AsType[*storage.DamageError](err)
 	local, _ := p.local()
-	return ok && damage.Key == nil && damage.Log == storage.LogID{} && local.Name == fileDriver && p.path() != ""
+	whole := ok && !damage.Missing && damage.Key == nil && damage.Log == storage.LogID{}
+	return whole && local.Name == fileDriver && p.path() != ""
 }
 
-// setAsideReplicas moves a damaged store out of the way of an empty one, if other servers have all its streams.
+// setAsideReplicas moves a damaged store out of the way of an empty one, if all its streams are replicated.
 // Otherwise it returns the damage, with the reason why the store stays.
 func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error {
 	const remedy = "Put a backup of its files in their place. To give the data up, move them away and run " +
@@ -40,7 +54,10 @@ func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error 
 			damage, len(labels), slices.Max(labels), p.Name)
 	}
 	// The catalogue goes first: after a crash in between, the next start then finds the same damage.
-	var err error
+	err := c.noteSetAside(p.Name)
+	if err != nil {
+		return errors.Join(damage, err)
+	}
 	for _, id := range c.In(p.Name) {
 		err = cmp.Or(err, c.Forget(id))
 	}
@@ -49,6 +66,33 @@ func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error 
 		return errors.Join(damage, err)
 	}
 	return s.setAside(p, damage)
+}
+
+// noteSetAside durably records that the replicas of a store are set aside. Whether another server has their data is not
+// known yet.
+func (c *Catalogue) noteSetAside(store string) error {
+	for _, id := range c.In(store) {
+		if !isRaftLog(id) {
+			continue
+		}
+		id[len(id)-1] = setAsideLogNumber
+		if _, err := c.writeEntry(id, setAsideStore, ""); err != nil {
+			return err
+		}
+	}
+	return c.sync()
+}
+
+// SetAside returns a folder with the files of a damaged store that this one has replaced, or "". Internal use: only the
+// server's replication needs it.
+func (s *Store) SetAside() string {
+	entries, _ := os.ReadDir(s.path) // only a store in a directory is set aside
+	for _, entry := range entries {
+		if entry.IsDir() && strings.HasPrefix(entry.Name(), setAsidePrefix) {
+			return absolute(filepath.Join(s.path, entry.Name()))
+		}
+	}
+	return ""
 }
 
 // unreplicated returns the labels of a store's logs that no other server has.
@@ -73,14 +117,14 @@ func (c *Catalogue) sync() error {
 // setAside moves the files of a file store into a new folder within its directory. It deletes nothing.
 func (s *Stores) setAside(p *Planned, damage error) error {
 	dir := p.path()
-	folder, err := os.MkdirTemp(dir, "damaged-"+s.clock.Now().UTC().Format("20060102T150405Z")+"-")
+	folder, err := os.MkdirTemp(dir, setAsidePrefix+s.clock.Now().UTC().Format("20060102T150405Z")+"-")
 	if err == nil {
 		err = moveFiles(dir, folder)
 	}
 	if err != nil {
 		return errors.Join(damage, fmt.Errorf("setting the store aside: %w", err))
 	}
-	s.log.Error("The store is damaged; its files were set aside, and it will be copied from the other servers",
+	s.log.Error("The store is damaged; its files were set aside, and it waits for copies from the other servers",
 		"store", p.Name, "folder", absolute(folder), "error", damage)
 	return nil
 }

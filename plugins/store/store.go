@@ -42,6 +42,7 @@ const batchOverhead = 256
 
 // Store wraps an open driver store, and reopens it after failures. It is safe for concurrent use.
 type Store struct {
+	path        string // of its file or directory, if it is configured and has one
 	name        string
 	description storage.Description
 	sealer      *seal.Sealer

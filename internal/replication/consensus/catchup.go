@@ -37,6 +37,15 @@ func (g *Group) Resync() {
 	g.markIncomplete(true)
 }
 
+// ReportUnloaded is Resync for a state that cannot be read now, but is not known to be wrong.
+func (g *Group) ReportUnloaded() {
+	g.changePosition(func(at *position) {
+		at.unloaded = at.unloaded || !at.incomplete
+		at.incomplete = true
+	})
+	g.Resync()
+}
+
 // markIncomplete makes the replica catch up.
 func (g *Group) markIncomplete(diverged bool) {
 	g.changePosition(func(at *position) {
@@ -146,12 +155,17 @@ func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) er
 		return ErrNoPeer
 	}
 	// The local state may be the last usable copy, so it stays untouched until a source is known to be good.
-	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
-	if answer == nil || answer.outcome != delivered || !answer.complete || answer.applied < src.least {
+	if !g.canCopyFrom(ctx, src) {
 		return ErrNoPeer
 	}
-	if restoreFirst && g.restore(ctx, src.disk) == nil {
-		return errRestored
+	if restoreFirst {
+		err := g.restore(ctx, src.disk)
+		if err == nil {
+			return errRestored
+		}
+		if !g.canCopyFrom(ctx, src) { // its loss may be why the restore has failed
+			return ErrNoPeer
+		}
 	}
 	g.applying.lock() // for a Follow that still runs
 	g.changePosition(func(at *position) { at.partial = true })
@@ -167,6 +181,11 @@ func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) er
 		return errors.New("the machine made no cut")
 	}
 	return nil
+}
+
+func (g *Group) canCopyFrom(ctx context.Context, src *source) bool {
+	answer := g.ask(ctx, src.disk, Member{Server: src.server}, &frame{kind: kindProbe}, callTicks)
+	return answer != nil && answer.outcome == delivered && answer.complete && answer.applied >= src.least
 }
 
 func (s *supervisor) cancelCatchUp() {
@@ -229,6 +248,9 @@ func (g *Group) install(d *disk, at *position, ops []storage.Op) error {
 	d.writer.enqueue(storage.Durable, append(ops, d.putPosition(at)), nil)
 	g.mu.Unlock()
 	err := d.writer.writeAndWait()
+	if err == nil && at.index > 0 {
+		g.setAside.Store(false)
+	}
 	g.stored.Store(at.index)
 	g.progress.notify()
 	return err

@@ -72,6 +72,8 @@ type Source interface {
 	// Diverged reports that the local state may contradict the source's, as after a rescue. CatchUp must then discard
 	// it before its first Fetch or Cut. Otherwise the local state is an older or partial copy, and may be reused.
 	Diverged() bool
+	// Inspect is a Fetch that may precede the discarding of a diverged state.
+	Inspect(ctx context.Context, request []byte) ([]byte, error)
 }
 
 // Errors of a group.
@@ -130,6 +132,9 @@ type GroupOptions struct {
 	// HasData is for a new replica that waits to be added although its machine has data. If the group turns out not to
 	// exist, a rescue starts it from this replica rather than from an empty one.
 	HasData bool
+	// SetAside says that this server's last replica is in a damaged store that was set aside. Until the new one has
+	// caught up, the group is not rescued automatically if that could lose a committed step.
+	SetAside bool
 	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
 	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.
 	Lineage uint64

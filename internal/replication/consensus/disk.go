@@ -109,7 +109,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	if unused || v == nil || v.left || at == nil {
 		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed(g.node.random)
 		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
-		if unused && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
+		if unused && !o.SetAside && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
 			fresh.incarnation = o.Incarnation
 			fresh.term = 1
 			start = position{index: foundingIndex, term: 1, members: votersOf(foundingIndex, bootstrap...)}
@@ -137,6 +137,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	if err != nil || v.storeIncarnation != o.Incarnation {
 		v.storeIncarnation = o.Incarnation
 		at.incomplete = true
+		at.unloaded = false
 		ops = append(ops, d.vote.set(v.renewed(g.node.random)), d.putPosition(at))
 	}
 	return *at, d.writer.writeAndWait(ops...)

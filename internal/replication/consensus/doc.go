@@ -46,6 +46,9 @@
 // reaches, and every new member, copies the state through Machine.CatchUp. A damaged replica first tries to repair its
 // own state from the others, through a Repairer. If all replicas are damaged, that is the only way.
 //
+// Before other replicas are deleted or overwritten, the one that stays reads all its state (scrub.go). A rescue chooses
+// by the Raft log, unless the [Extent] of another replica shows that it has copied more.
+//
 // # Stored state
 //
 // A replica has a log, whose ID is the group's followed by the byte 5, and two documents: g/ID/vote and g/ID/position.

@@ -59,7 +59,7 @@ type frame struct {
 	replicated     uint64 // all members have the log up to here
 	stateSize      uint64 // of the leader; see Quota
 
-	success   bool // an append was accepted, a vote granted, or no catch-up is needed
+	success   bool // an append was accepted, a vote granted, or no catch-up is needed; a probe wants the Extent
 	transfer  bool // a vote request follows a leadership transfer
 	anyState  bool // a fetch may be answered by a replica that is not whole; it shares the bit of transfer
 	reading   bool // an answering follower serves reads; it shares that bit too

@@ -43,6 +43,9 @@ type Group struct {
 	deferred, synced atomic.Uint64
 	readingUntil     atomic.Uint64 // see readingEntries
 
+	setAside    atomic.Bool                 // GroupOptions.SetAside, until the replica has had a state
+	scrubResult atomic.Pointer[scrubResult] // nil until a scrub has ended
+
 	news      signal // the leader may have something to tell its followers
 	reachable signal // a call that failed may succeed now
 	progress  signal // stored has advanced
@@ -105,6 +108,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 	g.probation = g.newProbation(d, &at)
 	g.mu.Unlock()
 	g.stored.Store(at.index)
+	g.setAside.Store(o.SetAside && at.index == 0)
 	g.loaded.Store(true)
 	return g, nil
 }

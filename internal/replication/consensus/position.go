@@ -15,9 +15,14 @@ type position struct {
 	wholeAt uint64
 
 	incomplete bool // the replica needs a catch-up: it votes, but neither applies, leads nor serves
-	partial    bool // a catch-up has begun to overwrite the state, so not even a rescue can use it
+	partial    bool // a catch-up has begun to overwrite the state, which only Repairer.KeepPartial can use
 	diverged   bool // see Source.Diverged
+	unloaded   bool // see Status.Unloaded
+	setAside   bool // see Status.SetAside; only in the answer to a probe
 }
+
+// unrelated reports whether the machine's data, if it has any, is not known to be of the group's history.
+func (p *position) unrelated() bool { return p.index == 0 && p.diverged }
 
 // whole reports whether the state may be served.
 func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
@@ -25,7 +30,8 @@ func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
 func (p *position) encode() []byte {
 	e := make(encoder, 0, 32+48*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
 	e = e.uint(p.leaderEpoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
-	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0).uint(p.members.index).membership(p.members)
+	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0, p.setAside, p.unloaded)
+	e = e.uint(p.members.index).membership(p.members)
 	if len(p.confirmed) > 0 {
 		e = e.confirmations(p.confirmed)
 	}
@@ -38,7 +44,7 @@ func decodePosition(data []byte) (position, error) {
 		index: d.uint(), term: d.uint(), leaderEpoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
 	}
 	var hasConfirmed bool
-	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed)
+	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed, &p.setAside, &p.unloaded)
 	index := d.uint()
 	p.members = d.membership()
 	p.members.index = index

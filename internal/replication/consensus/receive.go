@@ -127,7 +127,7 @@ func (in *instance) handle(from Member, r request, f *frame) {
 			return
 		}
 		g.noteDescription(from.Server, f)
-		in.answer(r, in.describe())
+		in.answerProbe(r, f)
 	case kindFetch, kindCut:
 		if !g.spawn(func() { in.answer(r, g.serve(f)) }) {
 			g.node.refuse(g.id, r)
@@ -141,6 +141,18 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	case kindRemoved:
 		g.setRemovedAt(f.index)
 		in.forgetLeader(from.Server)
+	}
+}
+
+func (in *instance) answerProbe(r request, probe *frame) {
+	g := in.group
+	if !probe.success {
+		in.answer(r, in.describe())
+		return
+	}
+	spawned := g.spawn(func() { in.answer(r, in.describeExtent()) })
+	if !spawned {
+		g.node.refuse(g.id, r)
 	}
 }
 

@@ -49,13 +49,15 @@ func (s *supervisor) reconfigure(in *instance) (needsTick bool) {
 		}
 		return true
 	}
+	verified := complete && s.scrubIfOthersLeave() == nil
 	for _, m := range members.list {
 		if m.Member == in.self {
 			continue
 		}
-		// A voter stays until its replacement votes, unless it is silent and the others tolerate a failure without it.
-		dispensable := !in.responsive(m.Member) && members.without(m.Member).voters() >= minTolerantVoters
-		unwanted := !slices.Contains(wanted, m.Server) && (complete || !m.voter || dispensable)
+		// A voter stays until its replacement votes and the leader has read its own copy. A silent one stays only while
+		// the others would tolerate no failure without it, and it is not replaced.
+		dispensable := !in.responsive(m.Member) && (complete || members.without(m.Member).voters() >= minTolerantVoters)
+		unwanted := !slices.Contains(wanted, m.Server) && (verified || !m.voter || dispensable)
 		if (unwanted || in.progressOf(m.Member).gone) && members.without(m.Member).hasQuorum(in.responsive) {
 			id, _, index, timeout := change("Removing a member", m.Member)
 			in.raft().RemoveServer(id, index, timeout)

@@ -121,7 +121,7 @@ func (s *supervisor) reopen() error {
 	s.recovery.reloads++
 	if s.recovery.reloads >= reloadAttempts && len(at.members.list) > 1 && s.ctx.Err() == nil {
 		s.logger.Error("Replica cannot load its state and catches up anew", "error", err)
-		s.markIncomplete(true)
+		s.ReportUnloaded()
 		return nil
 	}
 	d.writer.fail(err)

@@ -11,9 +11,15 @@ type Repairer interface {
 	// Restore is called before Machine.CatchUp, and in its place while no replica can be copied. It succeeds only if
 	// the machine was incomplete because of damage, and its store and memory now hold the state that they had before.
 	Restore(ctx context.Context) error
-	// Scrub finds and repairs all damage, before the other replicas discard their state for an automatic rescue. It
-	// runs beside the machine's methods.
+	// Scrub reads the whole state and repairs it, before other replicas delete or discard theirs. It fails if one of
+	// them may have something that this replica cannot read. It runs beside the machine's methods.
 	Scrub(ctx context.Context) error
+	// Measure returns the extent of the store and of the steps that are not applied. partial says that a catch-up has
+	// begun, so that the steps may not continue the store. It runs beside the machine's methods.
+	Measure(ctx context.Context, unapplied Steps, partial bool) (Extent, error)
+	// KeepPartial makes a usable state, in the store and in memory, of what an unfinished Machine.CatchUp has left and
+	// of the steps that are not applied. A rescue calls it when no replica has more.
+	KeepPartial(ctx context.Context, unapplied Steps) error
 }
 
 // Others returns the replicas on all other servers, up or not, current ones first. Their Fetch reaches Machine.Serve
@@ -95,6 +101,7 @@ func (s *supervisor) endRestore() {
 	at := s.currentPosition()
 	at.incomplete = false
 	at.diverged = false
+	at.unloaded = false
 	if s.install(s.disk.Load(), &at, nil) == nil {
 		s.logger.Info("Replica has repaired its state from the other replicas", "index", at.index)
 	}

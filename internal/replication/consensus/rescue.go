@@ -1,10 +1,9 @@
 package consensus
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,19 +11,17 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-const (
-	// surveyInterval is how often a replica without a leader checks whether its group can still elect one.
-	surveyInterval = 500 * time.Millisecond
-	// A group is restarted after so many surveys in a row have found it lost. It takes more while an older membership
-	// is left that might still elect a leader.
-	surveysIfCertain  = 2
-	surveysIfDoubtful = 20
-)
-
 // Rescue restarts the group with this replica as its only member, for when a majority is gone for good. Everything in
 // its log is committed; what only the others had is lost. The servers of SetMembers then rejoin, discard their state
-// and copy this one. Rescue fails with ErrIncomplete if a catch-up has begun to overwrite this replica's state.
+// and copy this one. It first repairs what it can from those that are up. Without a Repairer, Rescue fails with
+// ErrIncomplete if a catch-up has begun to overwrite this replica's state.
 func (g *Group) Rescue(ctx context.Context) error {
+	otherIsUp := func(m MemberStatus) bool { return m.Online && m.Server != g.node.server }
+	if slices.ContainsFunc(g.Status().Members, otherIsUp) {
+		if err := g.awaitScrub(ctx); err != nil {
+			return err
+		}
+	}
 	return g.do(ctx, (*supervisor).rescue)
 }
 
@@ -33,7 +30,7 @@ func (s *supervisor) rescue() error {
 	if err := d.writer.failure(); err != nil {
 		return err
 	}
-	if s.currentPosition().partial {
+	if s.currentPosition().partial && s.options.Repairer == nil {
 		return ErrIncomplete
 	}
 	s.cancelCatchUp()
@@ -43,13 +40,17 @@ func (s *supervisor) rescue() error {
 	s.mu.Lock()
 	at, stale := s.position, s.stale
 	s.mu.Unlock()
-	if at.partial {
+	if at.partial && s.options.Repairer == nil {
 		return ErrIncomplete
 	}
 	if err := d.writer.writeAndWait(); err != nil {
 		return err
 	}
-	if stale {
+	if at.partial {
+		if err := s.options.Repairer.KeepPartial(s.ctx, s.unapplied(s.ctx, at)); err != nil {
+			return fmt.Errorf("keeping an unfinished copy: %w", err)
+		}
+	} else if stale {
 		if err := s.reload(); err != nil {
 			return err
 		}
@@ -63,10 +64,13 @@ func (s *supervisor) rescue() error {
 	alone := votersOf(1, Member{s.node.server, v.incarnation})
 	at.incomplete = false
 	at.diverged = false
+	at.unloaded = false
 	at.wholeAt = 0
 	var ops []storage.Op
-	if at.index == 0 {
-		at = position{index: 1, term: v.term, members: alone}
+	durable := last + 1
+	if at.index == 0 || at.partial {
+		durable = foundingIndex
+		at = position{index: foundingIndex, term: v.term, members: alone}
 		ops = d.resetLog(&at, true)
 	} else {
 		data := raft.EncodeConfiguration(alone.configuration())
@@ -79,7 +83,7 @@ func (s *supervisor) rescue() error {
 	if err := s.install(d, &at, append(ops, d.vote.set(v))); err != nil {
 		return err
 	}
-	d.log.setDurable(last + 1)
+	d.log.setDurable(durable)
 	s.setRemovedAt(0)
 	s.foundLeader()
 	s.logger.Warn("Restarted the group from this replica; steps that only other replicas had are lost",
@@ -119,131 +123,4 @@ func (s *supervisor) adoptGeneration() {
 	s.beginTerm = 0
 	s.setRemovedAt(0)
 	_ = s.install(d, &at, append(d.resetLog(&at, true), d.vote.set(v))) // a failure stops the replica
-}
-
-// SetHolders lists every server that may hold a replica: the wanted ones, and those that have not left yet. Call it on
-// every replica. It turns on the automatic rescue of a group that can never elect a leader again, because most of its
-// voters have returned with new incarnations. When all holders answer, the one with the longest log restarts the group.
-func (g *Group) SetHolders(servers []string) {
-	g.mu.Lock()
-	g.holders = slices.Compact(slices.Sorted(slices.Values(servers)))
-	g.mu.Unlock()
-	g.poke()
-}
-
-// survey is the supervisor's state for the automatic rescue.
-type survey struct {
-	running  atomic.Bool
-	scrubbed atomic.Bool // since the group last had a leader
-	next     time.Time
-	verdicts int // in a row that found the group lost and this replica the best
-}
-
-// holder is the state of one replica in a survey.
-type holder struct {
-	Member
-	lastIndex, lastTerm uint64
-	position            position // with the latest membership
-}
-
-// describe answers a probe.
-func (in *instance) describe() *frame {
-	f := in.group.describe(in.disk)
-	f.hasLeader = in.leader() != Member{}
-	return f
-}
-
-// describe returns a frame with the end of the log and the position. A replica whose store has failed counts as
-// incomplete.
-func (g *Group) describe(d *disk) *frame {
-	at := g.currentPosition()
-	f := &frame{}
-	f.index, f.logTerm = d.log.lastEntry(&at)
-	at.members = d.log.latest()
-	at.confirmed = g.confirmations()
-	at.incomplete = at.incomplete || d.writer.failure() != nil
-	f.position = at.encode()
-	return f
-}
-
-// superviseSurvey starts a survey if one is due.
-func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
-	s.mu.Lock()
-	servers := s.holders
-	s.mu.Unlock()
-	down := func(server string) bool { return !s.node.Up(server) }
-	if !slices.Contains(servers, s.node.server) || slices.ContainsFunc(servers, down) {
-		s.survey.verdicts = 0
-		return false
-	}
-	now := time.Now()
-	if now.Sub(s.leaderless) < surveyInterval || now.Before(s.survey.next) || s.survey.running.Swap(true) {
-		return true
-	}
-	s.survey.next = now.Add(surveyInterval)
-	s.tasks.Go(func() {
-		defer s.survey.running.Store(false)
-		needed := judge(in.self, in.surveyHolders(servers))
-		if needed > 0 && s.options.Repairer != nil && !s.survey.scrubbed.Load() {
-			s.survey.scrubbed.Store(true)
-			if err := s.options.Repairer.Scrub(s.ctx); err != nil && s.ctx.Err() == nil {
-				s.logger.Warn("Failed to repair the replica before restarting its group", "error", err)
-			}
-		}
-		_ = s.do(s.ctx, func(s *supervisor) error {
-			now := s.instance.Load()
-			s.survey.verdicts++
-			if needed == 0 || now == nil || now.self != in.self || now.leader() != (Member{}) {
-				s.survey.verdicts = 0
-			} else if s.survey.verdicts >= needed {
-				if err := s.rescue(); err != nil {
-					s.logger.Error("Failed to restart a group that has lost most of its members", "error", err)
-					s.survey.verdicts = 0
-				}
-			}
-			return nil
-		})
-	})
-	return true
-}
-
-// surveyHolders returns the state of all holders, or nil if one does not answer or knows a leader.
-func (in *instance) surveyHolders(servers []string) []holder {
-	var holders []holder
-	for _, server := range servers {
-		answer := in.describe()
-		answer.from = in.self.Incarnation
-		if server != in.self.Server {
-			answer = in.group.ask(in.group.ctx, in.disk, Member{Server: server}, &frame{kind: kindProbe}, callTicks)
-		}
-		if answer == nil || answer.outcome != delivered || answer.hasLeader {
-			return nil
-		}
-		at, err := decodePosition(answer.position)
-		if err != nil {
-			return nil
-		}
-		holders = append(holders, holder{Member{server, answer.from}, answer.index, answer.logTerm, at})
-	}
-	return holders
-}
-
-// judge returns after how many equal surveys self should restart the group, or 0 if it should not.
-func judge(self Member, holders []holder) int {
-	slices.SortFunc(holders, func(a, b holder) int {
-		return cmp.Or(cmp.Compare(b.lastTerm, a.lastTerm), cmp.Compare(b.lastIndex, a.lastIndex),
-			cmp.Compare(b.position.index, a.position.index), compareServers(a.Member, b.Member))
-	})
-	mayExist := func(m Member) bool {
-		return !slices.ContainsFunc(holders, func(h holder) bool { return h.Server == m.Server && h.Member != m })
-	}
-	viable := func(h holder) bool { return h.position.members.hasQuorum(mayExist) }
-	best := slices.IndexFunc(holders, func(h holder) bool { return !h.position.partial })
-	switch {
-	case best < 0 || holders[best].Member != self || viable(holders[0]):
-		return 0
-	case slices.ContainsFunc(holders, viable):
-		return surveysIfDoubtful
-	}
-	return surveysIfCertain
 }

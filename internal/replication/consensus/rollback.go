@@ -125,5 +125,6 @@ func (s *supervisor) superviseRollback() {
 	s.halt()
 	at := s.currentPosition()
 	at.incomplete = true
+	at.unloaded = false
 	_ = s.install(d, &at, []storage.Op{d.vote.set(d.vote.get().renewed(s.node.random))}) // a failure stops the replica
 }

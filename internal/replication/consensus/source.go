@@ -42,6 +42,11 @@ func (s *source) Fetch(ctx context.Context, request []byte) ([]byte, error) {
 	return s.ask(ctx, kindFetch, request)
 }
 
+// Inspect implements Source.
+func (s *source) Inspect(ctx context.Context, request []byte) ([]byte, error) {
+	return (&source{group: s.group, disk: s.disk, server: s.server, least: s.least}).Fetch(ctx, request)
+}
+
 // Cut implements Source.
 func (s *source) Cut(ctx context.Context, request []byte) ([]byte, error) {
 	return s.ask(ctx, kindCut, request)

@@ -19,6 +19,13 @@ type Status struct {
 	// Settled is set when the applied membership consists of exactly the wanted voters and observers.
 	Settled bool
 	Err     error // why the replica has stopped; it keeps trying to resume
+	// Unverified says on a leader why the holders that are not wanted must still keep their data: ErrScrubbing, or the
+	// failure of Repairer.Scrub.
+	Unverified error
+	// SetAside is GroupOptions.SetAside, until the replica has caught up or was rescued.
+	SetAside bool
+	// Unloaded is set while the replica catches up only because of Group.ReportUnloaded, also after a restart.
+	Unloaded bool
 
 	Term        uint64
 	Vote        string // the server that got this replica's vote in Term
@@ -61,6 +68,8 @@ func (g *Group) Status() Status {
 	wanted := g.wanted
 	observers := g.observers
 	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
+	s.Unverified = g.unverifiedLocked()
+	s.SetAside = g.setAside.Load()
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
 	}
@@ -75,6 +84,7 @@ func (g *Group) Status() Status {
 	}
 	s.Current = g.Current()
 	s.CatchingUp = at.incomplete
+	s.Unloaded = at.unloaded
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted, observers...)
 	s.LeaderEpoch = at.leaderEpoch
@@ -138,5 +148,6 @@ func (s *Status) differs(other *Status) bool {
 		s.LeaderEpoch != other.LeaderEpoch ||
 		s.Current != other.Current || s.CatchingUp != other.CatchingUp || s.Removed != other.Removed ||
 		s.Settled != other.Settled || (s.Err == nil) != (other.Err == nil) ||
+		(s.Unverified == nil) != (other.Unverified == nil) ||
 		!slices.EqualFunc(s.Members, other.Members, sameMember)
 }

@@ -45,6 +45,7 @@ type supervisor struct {
 	recovery recovery
 	catchUp  catchUp
 	survey   survey
+	scrub    scrub
 }
 
 func (s *supervisor) run() {
@@ -106,6 +107,7 @@ func (s *supervisor) inspect() (needsTick bool) {
 		s.applying.unlock()
 	}
 	s.maintainLog(in)
+	s.superviseScrub(in)
 	needsTick = s.superviseProbation(in) || needsTick
 	switch {
 	case in.raft().State() == raft.Leader:
@@ -206,7 +208,7 @@ func (s *supervisor) foundLeader() {
 	s.campaignAt = time.Time{}
 	s.campaigns = 0
 	s.survey.verdicts = 0
-	s.survey.scrubbed.Store(false)
+	s.survey.refused = false
 }
 
 // lead begins a leader epoch, and then looks after the membership.
@@ -233,6 +235,9 @@ func (s *supervisor) seekLeader(in *instance) (needsTick bool) {
 		s.announced = now
 	}
 	needsTick = s.superviseSurvey(in)
+	if members.voters() == 2 && members.hasVoter(in.self) {
+		_ = s.scrubIfOthersLeave() // for ReplicaState.Unverified: only a rescue can remove the other one of a pair
+	}
 	s.mu.Lock()
 	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()

@@ -156,20 +156,6 @@ func (c *Copy) findData() {
 	}
 }
 
-// rescue restarts the group of the stream's last replica, which was restored to a time when the group had others.
-func (c *Copy) rescue(ctx context.Context) error {
-	r := c.Replica()
-	err := r.Group().Rescue(ctx)
-	if !errors.Is(err, consensus.ErrIncomplete) {
-		return err
-	}
-	c.log.Error("The stream's only copy is an unfinished one from a backup; the stream starts empty")
-	c.suspend()
-	err = r.Delete(ctx)
-	c.findData()
-	return err
-}
-
 // localize turns the last replica of a stream into a plain stream.
 func (c *Copy) localize(ctx context.Context) error {
 	_, err := c.Replica().Localize(ctx)

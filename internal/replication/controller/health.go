@@ -2,6 +2,7 @@ package controller
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
@@ -41,6 +42,8 @@ func (c *Copy) Health() error {
 	switch status := r.Group().Status(); {
 	case status.Err != nil:
 		return status.Err
+	case status.SetAside && status.Leader == "":
+		return fmt.Errorf("it has no leader, and unless other servers return, %w", consensus.ErrSetAside)
 	case status.CatchingUp:
 		return errors.New("it is catching up")
 	case status.Leader == "":

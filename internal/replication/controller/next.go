@@ -56,6 +56,8 @@ const (
 type LocalState struct {
 	Data    Data
 	Lineage uint64 // of a stored or running replica
+	// SetAside says that the last copy is in a damaged store, so an empty one must not take its place.
+	SetAside bool
 	// The rest describes a running replica whose group must end.
 	LeadsAlone bool // it is the leader and the only member
 	Stuck      bool // it has waited in vain to become the leader
@@ -111,6 +113,8 @@ func Next(want Assignment, have LocalState) Action {
 		return Open
 	case have.Data == Running:
 		return nextForRunning(want, have)
+	case have.SetAside:
+		return Join
 	}
 	return nextWithoutGroup(want, have.Data)
 }
@@ -148,7 +152,7 @@ func nextForRunning(want Assignment, have LocalState) Action {
 		return Close
 	case have.LeadsAlone:
 		return Localize
-	case have.Stuck && want.Trust == Confirmed:
+	case have.Stuck && !have.SetAside && want.Trust == Confirmed:
 		return Rescue
 	}
 	return Shrink

@@ -36,6 +36,8 @@ func TestNext(t *testing.T) {
 	}{
 		{"the assignments come from the store", with(single, func(a *Assignment) { a.Trust = Unknown }), plain, Wait},
 		{"a new stream with one replica", single, nothing, Create},
+		{"its only copy was set aside", single, LocalState{SetAside: true}, Join},
+		{"its replacement waits", single, LocalState{Data: Running, Lineage: 1, Stuck: true, SetAside: true}, Shrink},
 		{"a stream with one replica", single, plain, Serve},
 		{"a new replicated stream", created, nothing, Found},
 		{"a stream from before the start, without data", inherited, nothing, Join},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
 )
@@ -88,7 +89,8 @@ func (c *Copy) localState(ctx context.Context) (LocalState, error) {
 		status := r.Group().Status()
 		return LocalState{
 			Data: Running, Lineage: c.lineage.Load(), LeadsAlone: status.Leading && len(status.Members) == 1,
-			Stuck: !status.Leading && !c.shrinking.IsZero() && time.Since(c.shrinking) >= shrinkTimeout,
+			Stuck:    !status.Leading && !c.shrinking.IsZero() && time.Since(c.shrinking) >= shrinkTimeout,
+			SetAside: status.SetAside,
 		}, nil
 	}
 	switch {
@@ -97,7 +99,7 @@ func (c *Copy) localState(ctx context.Context) (LocalState, error) {
 	case c.Stream() != nil:
 		return LocalState{Data: Plain}, nil
 	}
-	return LocalState{Data: NoData}, nil
+	return LocalState{Data: NoData, SetAside: c.controller.options.Engine.IsSetAside(c.id)}, nil
 }
 
 // act carries out an action, and reports whether it ends the round.
@@ -123,6 +125,7 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 	case Create:
 		return false, c.create(ctx, a)
 	case Serve:
+		c.controller.options.Engine.ForgetSetAside(c.id)
 		c.leading.Store(true)
 		c.active.Store(true)
 		return true, c.service.Maintain(ctx)
@@ -133,7 +136,7 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 	case Shrink:
 		return true, c.shrink(ctx)
 	case Rescue:
-		return false, c.rescue(ctx)
+		return false, c.Replica().Group().Rescue(ctx)
 	default:
 		return false, c.localize(ctx)
 	}
@@ -148,6 +151,7 @@ func (c *Copy) suspend() {
 // release reports that the obsolete data is gone.
 func (c *Copy) release(a *meta.Assignment) {
 	owner := c.controller
+	owner.options.Engine.ForgetSetAside(c.id)
 	if revision := a.Obsolete[owner.server]; c.released != revision {
 		c.released = revision
 		owner.options.Catalog.Release(a.ID)
@@ -168,7 +172,7 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	status := r.Group().Status()
 	c.watchFreshness(&status)
 	err := c.service.Maintain(ctx)
-	if a.Change == nil || !status.Leading || !status.Settled {
+	if a.Change == nil || !status.Leading || !status.Settled || status.Unverified != nil {
 		return err
 	}
 	if reporting := c.controller.options.Catalog.Converged(ctx, a); reporting != nil && err == nil {
@@ -189,6 +193,9 @@ func (c *Copy) shrink(ctx context.Context) error {
 	}
 	if err := c.service.Maintain(ctx); err != nil && !errors.Is(err, ErrWaiting) {
 		return err
+	}
+	if r.Group().Status().SetAside {
+		return consensus.ErrSetAside
 	}
 	return fmt.Errorf("%w for its group to end", ErrWaiting)
 }

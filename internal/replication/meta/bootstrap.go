@@ -83,6 +83,8 @@ func (b *bootstrap) advance(ctx context.Context) {
 		err = b.foundAlone(ctx, all[b.name].Info)
 	case existing != ID{}:
 		err = b.join(ctx, existing)
+	case b.checkMayFound() != nil:
+		err = b.checkMayFound()
 	case id.Promise.Cluster != ID{}:
 		err = b.checkPromise(ctx, id.Promise)
 	default:
@@ -96,6 +98,16 @@ func (b *bootstrap) advance(ctx context.Context) {
 		b.reported = time.Now()
 		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
 	}
+}
+
+// checkMayFound refuses a new cluster while the metadata of the old one is set aside. The new one would know none of
+// the streams, and let clients create them again.
+func (b *bootstrap) checkMayFound() error {
+	if folder := b.store.SetAside(); folder != "" {
+		return fmt.Errorf("server %q has set its damaged metadata aside in %s, and no connected server has a copy: "+
+			"start one that has, put the files back, or move that folder away to found a new cluster", b.name, folder)
+	}
+	return nil
 }
 
 // existingCluster returns the ID that another server has: the promised one, or else that of the most servers.
@@ -231,6 +243,9 @@ func (b *bootstrap) handlePromise(ctx context.Context, from string, body []byte)
 	var p proposal
 	if err := json.Unmarshal(body, &p); err != nil || len(p.Founders) == 0 || p.Founders[0].Server != from {
 		return nil, errors.New("malformed proposal")
+	}
+	if err := b.checkMayFound(); err != nil {
+		return nil, err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

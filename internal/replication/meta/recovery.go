@@ -69,14 +69,14 @@ func (c *Cluster) withDeadLeavers() map[*Assignment]string {
 	return found
 }
 
-// survivorOfPair returns the server with a complete replica of a group whose only other voter is dead, or "".
+// survivorOfPair returns the server with a verified replica of a group whose only other voter is dead, or "".
 func survivorOfPair(online []consensus.ReplicaState, dead string) string {
 	from, offline, lost := consensus.PlanRescue(online)
 	if !lost || !slices.Equal(offline, []string{dead}) {
 		return ""
 	}
 	r := online[slices.IndexFunc(online, func(r consensus.ReplicaState) bool { return r.Server == from })]
-	if r.CatchingUp || !sameServers(r.Voters, []string{from, dead}) {
+	if r.CatchingUp || r.Unverified || !sameServers(r.Voters, []string{from, dead}) {
 		return ""
 	}
 	return from

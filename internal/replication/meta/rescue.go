@@ -29,6 +29,8 @@ type Rescue struct {
 	Offline []string `json:"offline,omitempty"`
 	Done    bool     `json:"done,omitempty"`
 	Error   string   `json:"error,omitempty"`
+	// Warnings name what is lost besides the changes that only the offline servers had.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Surveyed is a group, and its replicas on the servers that are online.
@@ -50,12 +52,29 @@ func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (foun
 			continue
 		}
 		r := Rescue{Account: g.Account, Stream: g.Stream, From: from, Offline: offline}
-		if restart != nil {
+		r.review(g.Replicas)
+		if restart != nil && r.Error == "" {
 			r.apply(ctx, g.ID, restart)
 		}
 		found = append(found, r)
 	}
 	return found
+}
+
+// review adds the warnings, and refuses to overwrite an unfinished copy that may hold more than the chosen replica.
+func (r *Rescue) review(replicas []consensus.ReplicaState) {
+	for _, replica := range replicas {
+		if replica.SetAside {
+			r.Warnings = append(r.Warnings, "gives up the store that was set aside on "+replica.Server)
+		}
+		if replica.Partial && replica.Server == r.From {
+			r.Warnings = append(r.Warnings, "the copy is unfinished, and may lack consumers and acknowledgements")
+		}
+		if replica.Partial && replica.Unmeasured != "" {
+			r.Error = fmt.Sprintf("the replica on %s cannot be read now: %s", replica.Server, replica.Unmeasured)
+		}
+	}
+	slices.Sort(r.Warnings)
 }
 
 func (r *Rescue) apply(ctx context.Context, id ID, restart Restarter) {
@@ -107,8 +126,9 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) ([]Rescue, error) {
 		}
 	}
 	var streams []Surveyed
+	setAside := func(r consensus.ReplicaState) bool { return r.SetAside }
 	for _, a := range c.All() {
-		if !a.Deleted && a.Replicated() {
+		if !a.Deleted && (a.Replicated() || slices.ContainsFunc(survey[a.ID], setAside)) {
 			streams = append(streams, Surveyed{a.ID, a.Account, a.Name, replicasOf(a, survey)})
 		}
 	}

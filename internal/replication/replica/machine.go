@@ -146,13 +146,35 @@ func (m *machine) Restore(ctx context.Context) error {
 }
 
 // Scrub implements consensus.Repairer.
-func (m *machine) Scrub(ctx context.Context) error { return m.engine.Scrub(ctx) }
+func (m *machine) Scrub(ctx context.Context) error {
+	if err := m.engine.Scrub(ctx); err != nil {
+		return err
+	}
+	err := m.engine.ScrubState(ctx)
+	damage, damaged := errors.AsType[*storage.DamageError](err)
+	if _, noPeer := m.group.Peer(); damaged && damage.Key != nil && noPeer == nil { // only a copy repairs a document
+		m.resync(err)
+	}
+	return err
+}
+
+// Measure implements consensus.Repairer.
+func (m *machine) Measure(ctx context.Context, unapplied consensus.Steps, partial bool) (consensus.Extent, error) {
+	stored, logged, err := m.engine.LastSequences(ctx, unapplied, partial)
+	return consensus.Extent{Stored: stored, Logged: logged}, err
+}
+
+// KeepPartial implements consensus.Repairer.
+func (m *machine) KeepPartial(ctx context.Context, unapplied consensus.Steps) error {
+	defer m.role.noteChange()
+	return m.engine.KeepPartial(ctx, m.options.Settings, m.options.Config, unapplied)
+}
 
 // resync makes a replica catch up that cannot use what it has loaded.
 func (m *machine) resync(cause error) {
 	m.logger.Error("Replica cannot be used and catches up from another server", "error", cause)
 	m.damaged.Store(true)
-	m.group.Resync()
+	m.group.ReportUnloaded()
 }
 
 // CatchUp implements consensus.Machine.
@@ -160,6 +182,11 @@ func (m *machine) CatchUp(ctx context.Context, source consensus.Source) error {
 	defer m.role.noteChange()
 	if m.damaged.Load() {
 		source = sameHistory{source}
+	}
+	if source.Diverged() && m.group.Status().Applied > 0 { // the source can still repair its messages from these
+		if err := m.engine.CheckReplaceable(ctx, source.Inspect); err != nil {
+			return err
+		}
 	}
 	err := m.engine.CatchUp(ctx, source)
 	if err == nil {

@@ -87,7 +87,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage,
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
 		Machine: &r.machine, Repairer: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
-		OnRejoin: r.role.noteRejoin,
+		OnRejoin: r.role.noteRejoin, SetAside: o.Engine.IsSetAside(o.ID),
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))
@@ -108,7 +108,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	}
 	if err := r.engine.Incomplete(); err != nil && !status.CatchingUp {
 		r.machine.resync(err)
-	} else if err != nil && status.Applied > 0 { // it was damaged at an earlier start too
+	} else if status.Unloaded || err != nil && status.Applied > 0 { // it was damaged at an earlier start too
 		r.machine.damaged.Store(true)
 	}
 	return r, nil
@@ -205,6 +205,13 @@ func (r *Replica) announceLimits() {
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	_ = r.engine.AnnounceLimits(ctx) // the next change, such as a state check, tries again
+}
+
+// forgetSetAside records that the replica has replaced the one in a store that was set aside, if it has.
+func (r *Replica) forgetSetAside() {
+	if e, id := r.options.Engine, r.options.ID; e.IsSetAside(id) && !r.group.Status().SetAside {
+		e.ForgetSetAside(id)
+	}
 }
 
 // Close stops the replica and leaves it in its store. If it leads, OnResign has returned by the time Close does.

@@ -138,6 +138,7 @@ func (ro *role) nextTask() func() {
 		return func() {
 			r.call(o.OnChange)
 			r.announceLimits()
+			r.forgetSetAside()
 		}
 	}
 	close(ro.idle)

@@ -88,6 +88,9 @@ func printGroups(out io.Writer, groups []meta.Rescue, name func(meta.Rescue) str
 		case g.From == "":
 			result = "no replica is online"
 		}
+		for _, warning := range g.Warnings {
+			result += "; " + warning
+		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", name(g), g.From, strings.Join(g.Offline, ", "), result)
 	}
 	return failed, table.Flush()

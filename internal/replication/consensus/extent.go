@@ -1,0 +1,100 @@
+package consensus
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// measureTimeout limits the reading of an Extent.
+const measureTimeout = 2 * time.Second
+
+// Extent says how far a replica's data reaches, in a number of its machine that never falls, such as the last sequence
+// of a stream. A rescue needs it because the Raft log says nothing about what a catch-up has copied.
+type Extent struct {
+	Stored uint64 `json:"stored"` // in the store, and so committed
+	Logged uint64 `json:"logged"` // once the rest of the Raft log is applied
+}
+
+// Steps yields the operations of steps in order. It ends after an error.
+type Steps = iter.Seq2[[]storage.Op, error]
+
+func (e *Extent) encode() []byte { return encoder(nil).byte(format).uint(e.Stored).uint(e.Logged) }
+
+// decodeExtent returns nil for the empty answer of an earlier version.
+func decodeExtent(data []byte) *Extent {
+	d := newDecoder(data)
+	e := &Extent{d.uint(), d.uint()}
+	if d.err != nil {
+		return nil
+	}
+	return e
+}
+
+// measure returns the replica's extent, which is nil without a Repairer.
+func (g *Group) measure() (*Extent, error) {
+	if g.options.Repairer == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(g.ctx, measureTimeout)
+	defer cancel()
+	g.mu.Lock()
+	started := g.started
+	g.mu.Unlock()
+	if !started {
+		return nil, ErrIncomplete
+	}
+	at := g.currentPosition()
+	extent, err := g.options.Repairer.Measure(ctx, g.unapplied(ctx, at), at.partial)
+	if err != nil {
+		return nil, err
+	}
+	return &extent, nil
+}
+
+// unapplied returns the steps that the log holds after a position, and that Group.apply would not skip.
+func (g *Group) unapplied(ctx context.Context, from position) Steps {
+	return func(yield func([]storage.Op, error) bool) {
+		log, at := g.disk.Load().log, from
+		first, last, _ := log.extent()
+		for index := max(first, at.index+1); index <= last; index++ {
+			steps, err := g.readSteps(ctx, log, index, &at)
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, ops := range steps {
+				if !yield(ops, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// readSteps returns the steps of an entry if it continues the leader epoch of at, which it advances.
+func (g *Group) readSteps(ctx context.Context, log *raftLog, index uint64, at *position) ([][]storage.Op, error) {
+	var e raft.Log
+	if err := log.GetLog(index, &e); err != nil || e.Type != raft.LogCommand {
+		return nil, err
+	}
+	if _, err := log.fill(ctx, []*raft.Log{&e}, applyBytes); err != nil {
+		return nil, err
+	}
+	decoded, err := decodeEntry(g.id, e.Data)
+	switch {
+	case err != nil:
+		return nil, err
+	case decoded.leaderEpoch == 0:
+		at.leaderEpoch = index
+		at.number = 0
+	case decoded.leaderEpoch == at.leaderEpoch && decoded.number == at.number+1:
+		at.number++
+		return decoded.steps, nil
+	}
+	return nil, nil
+}
