@@ -14,7 +14,7 @@ type declareLostResponse struct {
 // who is denied all purges.
 func (r *request) declareLost(response *declareLostResponse) error {
 	var body engine.Declaration
-	if err := r.decodeRequired(&body); err != nil {
+	if err := r.decodeOptional(&body); err != nil {
 		return err
 	}
 	s, err := r.stream()
