@@ -36,6 +36,7 @@ type Catalogue struct {
 	lock *flock.Flock
 	// damaged is set if lines were lost, so that a store may hold logs that are not listed.
 	damaged bool
+	created bool // there was no file, which may have the same effect
 	// former holds the logs that the file said were forgotten when it was opened. A store may still have a stale copy.
 	former map[storage.LogID]bool
 
@@ -101,6 +102,7 @@ func (c *Catalogue) load() (damage, err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("opening the catalogue of logs: %w", err)
 	}
+	c.created = err != nil
 	damage = c.parse(text)
 	if damage != nil { // a lost line may have said that a log was dropped
 		for id, p := range c.byLog {

@@ -24,6 +24,10 @@ const (
 	setAsideStore     = "(set aside)"
 )
 
+// incompleteMarker is listed in setAsideStore from a start that could not rebuild the catalogue until one that can. The
+// rewritten file would look intact otherwise.
+var incompleteMarker = storage.LogID{15: setAsideLogNumber}
+
 // setAsidePrefix begins the name of a folder with the files of a damaged store.
 const setAsidePrefix = "damaged-"
 
@@ -45,7 +49,8 @@ func (p *Planned) unopenable(err error) bool {
 func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error {
 	const remedy = "Put a backup of its files in their place. To give the data up, move them away and run " +
 		"`trellis store repair -c CONFIG --store %s --yes`"
-	if c.path == "" || c.damaged {
+	if _, incomplete := c.Where(incompleteMarker); incomplete || c.path == "" || c.damaged || c.created {
+		damage = errors.Join(damage, c.Place(incompleteMarker, setAsideStore, ""))
 		return fmt.Errorf("%w. Without an intact catalogue of logs, it may hold the only copy of a stream. "+remedy,
 			damage, p.Name)
 	}

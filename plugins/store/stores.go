@@ -260,6 +260,9 @@ func (c *change) Commit() {
 			s.log.Error("The catalogue of logs could not be written", "error", err)
 		}
 	}
+	if c.catalogue != nil {
+		_ = c.catalogue.Forget(incompleteMarker) // if it stays, no store is set aside
+	}
 	for _, name := range s.Shared() {
 		if s.Store(name) == nil {
 			s.forgetShared(name)

@@ -89,6 +89,21 @@ func TestOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
 	connect(t, c.Servers[0], "app").publish("S", 1, 1)
 }
 
+func TestDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {
+	t.Parallel()
+	c := stopWithStream(t)
+	check(t, os.Remove(filepath.Join(storeOf(t, c.Servers[0]), "trellis.catalogue")))
+	check(t, os.WriteFile(filepath.Join(storeOf(t, c.Servers[1]), "trellis.catalogue"), []byte("damage\n"), 0o600))
+	for _, s := range c.Servers[:2] {
+		damageCheckpoints(t, storeOf(t, s))
+		for attempt := range 2 {
+			if err := s.TryStart(); err == nil || !strings.Contains(err.Error(), "Without an intact catalogue") {
+				t.Fatalf("start %d of %s ends with: %v", attempt, s.Name, err)
+			}
+		}
+	}
+}
+
 func TestServersThatSetTheirMetadataAsideFoundNoNewCluster(t *testing.T) {
 	t.Parallel()
 	c := stopWithStream(t)

@@ -10,8 +10,12 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// measureTimeout limits the reading of an Extent.
-const measureTimeout = 2 * time.Second
+const (
+	// measureTimeout limits the reading of an Extent.
+	measureTimeout = 4 * time.Second
+	// measuredEntries is how many entries that are not applied count towards it.
+	measuredEntries = 1 << 14
+)
 
 // Extent says how far a replica's data reaches, in a number of its machine that never falls, such as the last sequence
 // of a stream. A rescue needs it because the Raft log says nothing about what a catch-up has copied.
@@ -49,19 +53,19 @@ func (g *Group) measure() (*Extent, error) {
 		return nil, ErrIncomplete
 	}
 	at := g.currentPosition()
-	extent, err := g.options.Repairer.Measure(ctx, g.unapplied(ctx, at), at.partial)
+	extent, err := g.options.Repairer.Measure(ctx, g.unapplied(ctx, at, at.index+measuredEntries), at.partial)
 	if err != nil {
 		return nil, err
 	}
 	return &extent, nil
 }
 
-// unapplied returns the steps that the log holds after a position, and that Group.apply would not skip.
-func (g *Group) unapplied(ctx context.Context, from position) Steps {
+// unapplied returns the steps that the log holds after a position up to an index, and that Group.apply would not skip.
+func (g *Group) unapplied(ctx context.Context, from position, end uint64) Steps {
 	return func(yield func([]storage.Op, error) bool) {
 		log, at := g.disk.Load().log, from
 		first, last, _ := log.extent()
-		for index := max(first, at.index+1); index <= last; index++ {
+		for index := max(first, at.index+1); index <= min(last, end); index++ {
 			steps, err := g.readSteps(ctx, log, index, &at)
 			if err != nil {
 				yield(nil, err)

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -47,7 +48,7 @@ func (s *supervisor) rescue() error {
 		return err
 	}
 	if at.partial {
-		if err := s.options.Repairer.KeepPartial(s.ctx, s.unapplied(s.ctx, at)); err != nil {
+		if err := s.options.Repairer.KeepPartial(s.ctx, s.unapplied(s.ctx, at, math.MaxUint64)); err != nil {
 			return fmt.Errorf("keeping an unfinished copy: %w", err)
 		}
 	} else if stale {

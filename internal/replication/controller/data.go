@@ -131,9 +131,16 @@ func (c *Copy) replicaOptions(a *meta.Assignment, settings engine.Settings) repl
 	return replica.Options{
 		Engine: o.Engine, Node: o.Node, Logger: o.Log, ID: consensus.GroupID(a.ID), Name: c.name, Created: a.Created,
 		Settings: settings, Config: a.Config, Incarnation: o.Incarnation(settings.Store), Lineage: a.Lineage,
-		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: quota,
+		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: quota, Latest: c.latest,
 		OnLead: setLeading(true), OnResign: setLeading(false), OnChange: func(*replica.Replica) { c.Wake() },
 	}
+}
+
+// latest implements replica.Options.Latest.
+func (c *Copy) latest() (engine.Settings, []byte, error) {
+	a := c.Assignment()
+	settings, err := c.service.Settings(a, true)
+	return settings, a.Config, err
 }
 
 // findData asks the engine what it has of the stream, after a replica was closed or could not be opened.

@@ -221,6 +221,8 @@ type server struct {
 	size    atomic.Int64 // as last reported to the frontend
 	changes atomic.Int64 // calls of OnChange
 	events  chan engine.Event
+
+	unreadable atomic.Bool // see outageStores
 }
 
 func (s *server) stream() *engine.Stream { return s.replica.Stream() }
@@ -280,7 +282,7 @@ func (c *cluster) boot(name string) (*server, error) {
 	if c.wrapStores != nil {
 		stores.Stores = c.wrapStores(stores.Stores)
 	}
-	if s.engine, err = engine.Open(ctx, engine.Options{Stores: stores, Log: s.logger}); err != nil {
+	if s.engine, err = engine.Open(ctx, engine.Options{Stores: outageStores{stores, s}, Log: s.logger}); err != nil {
 		_, _ = s.store.Close(ctx)
 		return nil, err
 	}

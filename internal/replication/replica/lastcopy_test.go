@@ -1,6 +1,8 @@
 package replica_test
 
 import (
+	"context"
+	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -277,4 +279,47 @@ func TestReplicasThatCouldNotBeLoadedNeedNoCopyOnceTheyCan(t *testing.T) {
 		c.start("abc")
 		c.expectContents(want)
 	})
+}
+
+func TestReplicaIsLoadedAgainAfterAnOutageOfItsStore(t *testing.T) {
+	inCluster(t, "a", func(t *testing.T, c *cluster) {
+		c.logBytes = 16 << 10
+		c.start("a")
+		c.settle(mark(0))
+		s := c.leader()
+		want := s.contents()
+		c.check(s.replica.Close(t.Context()))
+		s.unreadable.Store(true)
+		err := s.openReplica()
+		time.Sleep(10 * time.Second)
+		s.unreadable.Store(false)
+		if err != nil { // the controller tries again
+			c.check(s.openReplica())
+		}
+		c.expectContents(want)
+	})
+}
+
+// outageStores fails the reads of messages while a server's unreadable is set.
+type outageStores struct {
+	engine.Stores
+	server *server
+}
+
+func (o outageStores) Open(ctx context.Context, name string) (engine.Session, error) {
+	session, err := o.Stores.Open(ctx, name)
+	session.Store = outageStore{session.Store, o.server}
+	return session, err
+}
+
+type outageStore struct {
+	storage.Store
+	server *server
+}
+
+func (o outageStore) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+	if q.Log == messageLog && o.server.unreadable.Load() {
+		return errors.New("input/output error")
+	}
+	return o.Store.Read(ctx, q, f)
 }

@@ -138,11 +138,21 @@ func (m *machine) Restore(ctx context.Context) error {
 	if !m.damaged.Load() {
 		return consensus.ErrIncomplete
 	}
-	if err := m.engine.Restore(ctx); err != nil {
+	err := m.engine.Restore(ctx)
+	if isOutage(err) {
+		err = m.engine.Reload(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	m.role.noteChange()
 	return nil
+}
+
+// isOutage reports whether a replica could not be loaded for a reason that may pass without a repair.
+func isOutage(err error) bool {
+	_, damaged := errors.AsType[*storage.DamageError](err)
+	return !damaged && errors.Is(err, engine.ErrIncomplete) && errors.Is(err, engine.ErrUnavailable)
 }
 
 // Scrub implements consensus.Repairer.
@@ -165,9 +175,16 @@ func (m *machine) Measure(ctx context.Context, unapplied consensus.Steps, partia
 }
 
 // KeepPartial implements consensus.Repairer.
-func (m *machine) KeepPartial(ctx context.Context, unapplied consensus.Steps) error {
+func (m *machine) KeepPartial(ctx context.Context, unapplied consensus.Steps) (err error) {
 	defer m.role.noteChange()
-	return m.engine.KeepPartial(ctx, m.options.Settings, m.options.Config, unapplied)
+	settings, config := m.options.Settings, m.options.Config
+	if m.options.Latest != nil { // earlier limits could remove messages
+		settings, config, err = m.options.Latest()
+		if err != nil {
+			return err
+		}
+	}
+	return m.engine.KeepPartial(ctx, settings, config, unapplied)
 }
 
 // resync makes a replica catch up that cannot use what it has loaded.

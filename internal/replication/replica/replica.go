@@ -25,6 +25,8 @@ type Options struct {
 	// leader changes them with Stream.Update.
 	Settings engine.Settings
 	Config   []byte
+	// Latest, if set, returns the present Settings and Config, for a rescue of a copy that has none.
+	Latest func() (engine.Settings, []byte, error)
 
 	// These are passed to the group; see consensus.GroupOptions.
 	Incarnation uint64
