@@ -6,13 +6,13 @@ import (
 	"net/url"
 	"path"
 	"path/filepath"
-	"regexp/syntax"
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/pattern"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema/jspattern"
 )
 
 // Limits on all documents of a schema. The library's compiler takes time quadratic in the number of subschemas.
@@ -43,7 +43,7 @@ func Compile(text string, open func(name string) (string, error), assertFormats 
 		return nil, err
 	}
 	l.base = idOf(root)
-	patterns := &patternSet{compiled: map[string]*pattern.Pattern{}}
+	patterns := &patternSet{compiled: map[string]*jspattern.Pattern{}}
 	c := jsonschema.NewCompiler()
 	c.UseLoader(l)
 	c.UseRegexpEngine(patterns.compile)
@@ -199,31 +199,33 @@ func (l *loader) explain(err error) error {
 
 // patternSet compiles the patterns of one schema.
 type patternSet struct {
-	compiled    map[string]*pattern.Pattern // nil once the schema is compiled
+	compiled    map[string]*jspattern.Pattern // nil once the schema is compiled
 	bytes, size int
 }
 
 // compile is the library's engine. After the compilation, the library calls it only to check the format "regex".
 func (s *patternSet) compile(source string) (jsonschema.Regexp, error) {
 	if s.compiled == nil {
-		if len(source) > pattern.MaxLength {
-			return nil, errors.New("too long")
-		}
-		_, err := syntax.Parse(source, syntax.Perl)
-		return nil, err
+		return nil, jspattern.Check(source)
 	}
 	if p := s.compiled[source]; p != nil {
-		return p, nil
+		return libraryPattern{p}, nil
 	}
 	s.bytes += len(source)
 	if s.bytes > maxPatternBytes || s.size > maxPatternSize {
 		return nil, errors.New("the patterns of the schema are too large together")
 	}
-	p, err := pattern.Compile(source)
+	p, err := jspattern.Compile(source)
 	if err != nil {
 		return nil, err
 	}
 	s.size += p.Size
 	s.compiled[source] = p
-	return p, nil
+	return libraryPattern{p}, nil
 }
+
+// libraryPattern is a pattern as the library calls it.
+type libraryPattern struct{ *jspattern.Pattern }
+
+// MatchString implements jsonschema.Regexp.
+func (p libraryPattern) MatchString(text string) bool { return mustMatch(p.Pattern, []byte(text)) }

@@ -8,7 +8,7 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
-	"github.com/trellismq/trellis/internal/base/pattern"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema/jspattern"
 )
 
 // node is a compiled subschema, prepared for the walk. Keywords that need no preparation are read from the schema.
@@ -42,7 +42,7 @@ type node struct {
 	items, contains, unevaluatedItems *node
 	itemsKeyword                      string
 
-	pattern *pattern.Pattern
+	pattern *jspattern.Pattern
 	bounds  []bound
 }
 
@@ -55,7 +55,7 @@ type property struct {
 }
 
 type patternProperty struct {
-	pattern *pattern.Pattern
+	pattern *jspattern.Pattern
 	schema  *node
 }
 
@@ -175,7 +175,7 @@ func (n *node) prepareValues() {
 func isInt64(r *big.Rat) bool { return r.IsInt() && r.Num().IsInt64() }
 
 // patternOf returns what patternSet.compile has given the library.
-func patternOf(r jsonschema.Regexp) *pattern.Pattern { return r.(*pattern.Pattern) }
+func patternOf(r jsonschema.Regexp) *jspattern.Pattern { return r.(libraryPattern).Pattern }
 
 func (g *graph) prepareInPlace(n *node) {
 	s := n.schema

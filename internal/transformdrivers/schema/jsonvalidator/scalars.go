@@ -3,10 +3,12 @@ package jsonvalidator
 import (
 	"cmp"
 	"math/big"
+	"time"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/pattern"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema/jspattern"
 )
 
 // Costs, in the units of walker.charge.
@@ -88,9 +90,27 @@ func (w *walker) text(n *node, v jsonindex.Value) verdict {
 	)
 }
 
-func (w *walker) matches(p *pattern.Pattern, text []byte) bool {
+func (w *walker) matches(p *jspattern.Pattern, text []byte) bool {
 	w.charge(int(min(1+int64(len(text))*int64(p.Size)/stepsPerUnit, int64(w.limit)+1)))
-	return p.Match(text)
+	if !p.Backtracks() {
+		return mustMatch(p, text)
+	}
+	if w.backtracking < 0 {
+		panic(jspattern.ErrLimit)
+	}
+	began := time.Now()
+	matches := mustMatch(p, text)
+	w.backtracking -= time.Since(began)
+	return matches
+}
+
+// mustMatch ends the validation if a match has no verdict. Under "not", a mismatch would accept the payload.
+func mustMatch(p *jspattern.Pattern, text []byte) bool {
+	matches, err := p.Match(text)
+	if err != nil {
+		panic(err)
+	}
+	return matches
 }
 
 func (w *walker) number(n *node, v jsonindex.Value) verdict {

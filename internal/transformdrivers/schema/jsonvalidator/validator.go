@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema/jspattern"
 )
 
 const (
@@ -16,6 +18,8 @@ const (
 	baseLimit    = 100_000
 	limitPerByte = 4
 	maxLimit     = 1 << 25
+	// backtrackingPerUnit converts that limit to the time for patterns that backtrack.
+	backtrackingPerUnit = 250 * time.Nanosecond
 )
 
 // ErrCostLimit means that a payload was refused because its validation takes too many steps.
@@ -31,6 +35,23 @@ var walkers = sync.Pool{New: func() any { return new(walker) }}
 
 // Validate returns nil for a valid payload, and otherwise an error that names the member and the keyword.
 func (v *Validator) Validate(payload []byte) error {
+	err := v.validate(payload)
+	if errors.Is(err, jspattern.ErrLimit) { // it is a limit on elapsed time, which a pause of the process can exceed
+		err = v.validate(payload)
+	}
+	return err
+}
+
+func (v *Validator) validate(payload []byte) (err error) {
+	defer func() {
+		switch r := recover(); r {
+		case nil:
+		case jspattern.ErrLimit:
+			err = fmt.Errorf("%w: %w", ErrCostLimit, jspattern.ErrLimit)
+		default:
+			panic(r)
+		}
+	}()
 	w := walkers.Get().(*walker)
 	defer w.release()
 	root, err := w.parse(payload)
@@ -79,6 +100,7 @@ func (w *walker) run(v *Validator, root jsonindex.Value) (result verdict, err er
 	w.cost = 0
 	w.libraryCost = 0
 	w.limit = baseLimit + min(len(root.Raw()), maxLimit/limitPerByte)*limitPerByte
+	w.backtracking = time.Duration(w.limit) * backtrackingPerUnit
 	w.scope = 0
 	w.fault = fault{}
 	defer func() {

@@ -63,7 +63,7 @@ func TestMistakesInASchemaAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
 		"{\n  \"type\": object}":             "line 2, column 11: not JSON",
 		`{"properties": {"a": {"type": 1}}}`: "not a valid JSON Schema: /properties/a/type: anyOf",
-		`{"pattern": "(?=a)"}`:               "/pattern: format: not a valid regex: error parsing regexp",
+		`{"pattern": "(?=a"}`:                "/pattern: format: not a valid regex: error parsing regexp",
 		`{"$ref": "#/$defs/none"}`:           `"#/$defs/none" not found`,
 		`{"$ref": "../a.json"}`:              `cannot load "../a.json"`,
 		`{"minimum": 1e999999}`:              "exponent beyond 1000",
@@ -237,4 +237,29 @@ func FuzzValidate(f *testing.F) {
 			compare(t, v, schema, payload)
 		}
 	})
+}
+
+func TestPatternsAreJavaScripts(t *testing.T) {
+	t.Parallel()
+	decimal := mustCompile(t, `{"pattern": "^(?!^[-+.]*$)[+-]?0*\\d*\\.?\\d*$"}`) // as pydantic writes it
+	names := mustCompile(t, `{"patternProperties": {"(?<!x)\\u0020": false}}`)
+	for _, test := range []struct {
+		v              *Validator
+		valid, invalid string
+	}{{decimal, `"12.50"`, `"+."`}, {names, `{"x y": 1}`, `{"a b": 1}`}} {
+		if err := test.v.Validate([]byte(test.valid)); err != nil || test.v.Validate([]byte(test.invalid)) == nil {
+			t.Errorf("want %s accepted and %s rejected: %v", test.valid, test.invalid, err)
+		}
+	}
+}
+
+func TestMatchWithoutAVerdictRejectsThePayload(t *testing.T) {
+	t.Parallel()
+	v := mustCompile(t, `{"items": {"not": {"pattern": "^(a|a?)+\\1(?<!b)$"}}}`)
+	for length, count := range map[int]int{100: 1, 16: 2000} {
+		payload := "[" + strings.Repeat(`"`+strings.Repeat("a", length)+`!",`, count) + `"!"]`
+		if err := v.Validate([]byte(payload)); !errors.Is(err, ErrCostLimit) {
+			t.Errorf("%d strings of %d bytes: %v", count, length, err)
+		}
+	}
 }

@@ -1,6 +1,8 @@
 package jsonvalidator
 
 import (
+	"time"
+
 	"github.com/trellismq/trellis/internal/base/jsonindex"
 )
 
@@ -26,6 +28,8 @@ type walker struct {
 	cost, limit int
 	// libraryCost is what only the library may spend. A payload is not refused for it, unless it needs the library.
 	libraryCost int64
+	// backtracking is the time that is left for the patterns whose steps cannot be counted.
+	backtracking time.Duration
 
 	stack []frame
 	scope int // index in stack of the outermost schema of the dynamic scope
