@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
@@ -110,11 +111,15 @@ const afterlife = time.Second
 
 // open compiles the guest, and finds out whether it takes its settings.
 func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *option.Settings, h host.Host) (*opened, error) {
+	encoded := option.WriteJSON(withDeclaredNames(settings.Written(), settings.Table())).Text
+	if !utf8.Valid(encoded) {
+		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
+	}
 	s, err := newSeat(h, p.grants)
 	if err != nil {
 		return nil, err
 	}
-	o := &opened{plugin: p, seat: s, contract: contract, settings: option.WriteJSON(settings.Written()).Text}
+	o := &opened{plugin: p, seat: s, contract: contract, settings: encoded}
 	p.loading.Lock()
 	defer p.loading.Unlock()
 	if p.ending != nil {

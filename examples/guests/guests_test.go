@@ -5,6 +5,7 @@ import (
 	"crypto/ed25519"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -181,5 +182,41 @@ func TestShelf(t *testing.T) {
 	}
 	if m, err := stream.GetMsg(t.Context(), 20); err != nil || string(m.Data) != "19" {
 		t.Errorf("%+v, %v", m, err)
+	}
+}
+
+func TestRedactLeavesOtherMembersAlone(t *testing.T) {
+	t.Parallel()
+	nc := connect(t, start(t, "redact/redact.conf"))
+	next := expect(t, nc)
+	const rest = `{"id":1790000000123456789,"n":1e400,"stra\u00dfe":"a\/b","\ud83d\ude00":1,"t":"` + "\xb0C" + `",`
+	publish(t, nc, "orders.new", rest+`"card":1}`)
+	next("orders.new", rest+`"card":"redacted"}`)
+}
+
+func TestSettingsReachEveryKitUnchanged(t *testing.T) {
+	t.Parallel()
+	for _, kit := range []string{"c", "rust", "assemblyscript"} {
+		module, err := filepath.Abs(filepath.Join("tenant", kit, "tenant.wasm"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		configure := func(settings string) string {
+			const format = `transforms: [{ name: t, wasm: %q, on: publish, subjects: a, emit: "*.a", config { %s } }]`
+			return fmt.Sprintf(format, module, settings)
+		}
+		s := server.Start(t, server.Options{Config: configure("tenant: x")})
+		nc := connect(t, s)
+		next := expect(t, nc)
+		for settings, want := range map[string]string{
+			`tenant: "at&t<€"`: "AT&T<€.a", `tenant: 'a"b\u0041'`: `A"B\U0041.a`, `Tenant: upper`: "UPPER.a",
+		} {
+			s.Reload(configure(settings))
+			publish(t, nc, "a", kit)
+			next(want, kit)
+		}
+		if line := s.Reload(configure(`tenant: "\xb0"`)); !strings.Contains(line.Raw, "not valid UTF-8") {
+			t.Errorf("%s: %s", kit, line.Raw)
+		}
 	}
 }

@@ -3,10 +3,12 @@ package process
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
@@ -69,6 +71,9 @@ func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
 // open opens a driver of the plugin.
 func (p *source) open(ctx context.Context, contract string, settings *option.Settings, h host.Host) (*supervisor, error) {
 	o := &opening{contract: contract, settings: option.WriteJSON(settings.Written()), host: h}
+	if !utf8.Valid(o.settings.Text) {
+		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
+	}
 	s, err := supervise(ctx, p.place, o, p.pace, p.log)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.place, err)

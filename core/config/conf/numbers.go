@@ -118,7 +118,12 @@ func (p *parser) parseFraction(start int, pos option.Position) (*option.Value, e
 	if err != nil {
 		return nil, p.unrepresentable("float '%s' is out of the range", start)
 	}
-	return &option.Value{Kind: option.Float, Pos: pos, Float: f}, nil
+	v := &option.Value{Kind: option.Float, Pos: pos, Float: f}
+	const exactDigits = 15 // that a float64 always preserves
+	if p.pos-start > exactDigits {
+		v.Text = p.text[start:p.pos]
+	}
+	return v, nil
 }
 
 // parseTime reads the rest of a timestamp, of which the year was read.

@@ -20,6 +20,12 @@ static uint32_t names_size;
 static uint8_t mask[66] = "\"***\"";
 static uint32_t mask_size = 5;
 
+/* Decodes a name, unless it is too long to be one of the names. The next call overwrites the result. */
+static trellis_bytes decoded(trellis_bytes name) {
+    static uint8_t buffer[6 * 255];
+    return name.size <= sizeof buffer && trellis_json_escaped(name) ? trellis_json_decode(name, buffer) : name;
+}
+
 static int add_name(trellis_bytes name) {
     if (name.size == 0 || name.size > 255 || names_size + 1 + name.size > sizeof names)
         return 0;
@@ -30,10 +36,11 @@ static int add_name(trellis_bytes name) {
 }
 
 void trellis_open(trellis_bytes settings) {
-    trellis_bytes list = trellis_setting(settings, "members"), with = trellis_setting(settings, "mask");
+    trellis_bytes list = trellis_setting(settings, "members");
+    trellis_bytes with = trellis_json_text(trellis_json_member(settings, "mask")); /* it stays JSON */
     trellis_json j = {list.at, list.at + list.size};
     while (trellis_json_next(&j, 0))
-        if (!add_name(trellis_json_text(trellis_json_value(&j))))
+        if (!add_name(decoded(trellis_json_text(trellis_json_value(&j)))))
             return trellis_refuse("members: expected names of 1 to 255 bytes, 4,000 bytes in all");
     if (names_size == 0)
         return trellis_refuse("members: expected a name");
@@ -46,11 +53,8 @@ void trellis_open(trellis_bytes settings) {
     mask_size = with.size + 2;
 }
 
-/* Reports whether the value of a member is masked. A name with an escape in it could be any. */
+/* Reports whether the value of a member is masked. */
 static int is_masked(trellis_bytes name) {
-    for (uint32_t i = 0; i < name.size; i++)
-        if (name.at[i] == '\\')
-            return 1;
     for (uint32_t at = 0; at < names_size; at += 1 + names[at]) {
         uint32_t same = 0;
         while (same < name.size && same < names[at] && name.at[same] == names[at + 1 + same])
@@ -70,7 +74,7 @@ void trellis_message(const trellis_message_t *m) {
             continue;
         }
         trellis_bytes text = trellis_json_text(trellis_json_value(&j));
-        if (trellis_json_peek(&j) != ':' || !is_masked(text))
+        if (trellis_json_peek(&j) != ':' || !is_masked(decoded(text)))
             continue;
         j.at++;
         trellis_json_peek(&j);

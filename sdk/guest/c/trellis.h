@@ -523,7 +523,7 @@ static inline void trellis_fail(trellis_bytes reason) {
     trellis_put(reason.at, reason.size);
 }
 
-/* --- JSON: a scanner that neither copies nor allocates ------------------------------------------
+/* --- JSON: a scanner that copies only to decode escapes -----------------------------------------
 
    It assumes valid JSON, which settings are. For other input the results are unspecified, but it
    never reads out of bounds. */
@@ -592,11 +592,65 @@ static inline int trellis_json_next(trellis_json *j, trellis_bytes *key) {
     return 1;
 }
 
-/* Returns a value without its quotes, if it has any. Escapes are not decoded. */
+/* Returns a value without its quotes, if it has any. Escapes stay; see trellis_json_decode. */
 static inline trellis_bytes trellis_json_text(trellis_bytes value) {
     if (value.size >= 2 && value.at[0] == '"')
         return (trellis_bytes){value.at + 1, value.size - 2};
     return value;
+}
+
+/* Returns the code unit of the escape \uXXXX at text.at[i], or -1 if there is none. */
+static inline int32_t trellis_json_unit(trellis_bytes text, uint32_t i) {
+    if (i + 6 > text.size || text.at[i] != '\\' || text.at[i + 1] != 'u')
+        return -1;
+    int32_t unit = 0;
+    for (uint32_t n = i + 2; n < i + 6; n++)
+        unit = unit << 4 | ((text.at[n] + (text.at[n] > '9' ? 9 : 0)) & 15);
+    return unit;
+}
+
+/* Writes a code point as UTF-8, and returns its size. */
+static inline uint32_t trellis_utf8(uint8_t *to, uint32_t point) {
+    uint32_t size = point < 0x80 ? 1 : point < 0x800 ? 2 : point < 0x10000 ? 3 : 4;
+    for (uint32_t i = size - 1; i > 0; i--) {
+        to[i] = 0x80 | (point & 0x3f);
+        point >>= 6;
+    }
+    to[0] = size == 1 ? point : (0xff00 >> size) | point;
+    return size;
+}
+
+/* Reports whether a text has an escape. */
+static inline int trellis_json_escaped(trellis_bytes text) {
+    for (uint32_t i = 0; i < text.size; i++)
+        if (text.at[i] == '\\')
+            return 1;
+    return 0;
+}
+
+/* Decodes the escapes in a result of trellis_json_text, into a buffer of at least text.size bytes. */
+static inline trellis_bytes trellis_json_decode(trellis_bytes text, uint8_t *to) {
+    uint32_t size = 0;
+    for (uint32_t i = 0; i < text.size;) {
+        int32_t unit = trellis_json_unit(text, i), next = trellis_json_unit(text, i + 6);
+        if (unit >= 0xd800 && unit < 0xdc00 && next >= 0xdc00 && next < 0xe000) {
+            size += trellis_utf8(to + size, 0x10000 + ((unit - 0xd800) << 10) + (next - 0xdc00));
+            i += 12;
+        } else if (unit >= 0) {
+            size += trellis_utf8(to + size, unit);
+            i += 6;
+        } else if (text.at[i] == '\\' && i + 1 < text.size) {
+            uint8_t c = text.at[i + 1];
+            to[size] = c == 'b' ? '\b' : c == 'f' ? '\f' : c == 'n' ? '\n' : c == 'r' ? '\r' : c == 't' ? '\t' : c;
+            size++;
+            i += 2;
+        } else {
+            to[size] = text.at[i];
+            size++;
+            i++;
+        }
+    }
+    return (trellis_bytes){to, size};
 }
 
 /* Reports whether b equals a NUL-terminated string. */
@@ -607,16 +661,25 @@ static inline int trellis_is(trellis_bytes b, const char *text) {
     return i == b.size && !text[i];
 }
 
-/* Returns the named setting: a string without its quotes, any other value as raw text, or {0, 0} if
-   it is absent. */
-static inline trellis_bytes trellis_setting(trellis_bytes settings, const char *name) {
-    trellis_json j = {settings.at, settings.at + settings.size};
+/* Returns the raw text of an object's member, or {0, 0} if it is absent. */
+static inline trellis_bytes trellis_json_member(trellis_bytes object, const char *name) {
+    trellis_json j = {object.at, object.at + object.size};
     for (trellis_bytes key; trellis_json_next(&j, &key);) {
         trellis_bytes value = trellis_json_value(&j);
         if (trellis_is(trellis_json_text(key), name))
-            return trellis_json_text(value);
+            return value;
     }
     return (trellis_bytes){0, 0};
+}
+
+/* Returns the named setting: a string decoded, any other value as raw text, or {0, 0} if it is absent.
+   A string with escapes takes memory that is never freed, so use trellis_json_member for payloads. */
+static inline trellis_bytes trellis_setting(trellis_bytes settings, const char *name) {
+    static trellis_region decoded; /* its old pages stay valid when it moves */
+    trellis_bytes value = trellis_json_member(settings, name), text = trellis_json_text(value);
+    if (text.size == value.size || !trellis_json_escaped(text))
+        return text;
+    return trellis_json_decode(text, trellis_take(&decoded, text.size));
 }
 
 #endif

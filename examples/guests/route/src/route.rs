@@ -15,7 +15,9 @@ struct Router {
 
 impl Transform for Router {
     fn open(settings: &[u8]) -> Result<Self, String> {
-        let text = |route: Json, name| route.get(name).text().map(String::from).ok_or(format!("routes: {} is missing", name));
+        let text = |route: Json, name| {
+            route.get(name).string().map(String::from).ok_or(format!("routes: {} is missing", name))
+        };
         let routes = Json::new(settings)
             .get("routes")
             .elements()
@@ -26,7 +28,7 @@ impl Transform for Router {
 
     fn message(&mut self, m: &Message, answer: &mut Answer) {
         let payload = Json::new(m.payload);
-        let route = self.routes.iter().find(|r| payload.get(&r.member).text() == Some(&r.value));
+        let route = self.routes.iter().find(|r| payload.get(&r.member).string().as_deref() == Some(&r.value));
         if let Some(route) = route {
             answer.replace().subject(&[route.to.as_bytes()]);
         }

@@ -67,10 +67,29 @@ export class Json {
     return Json.text(key);
   }
 
-  /** Returns a value as text, a string without its quotes. Escapes are not decoded. */
+  /** Returns a value as text, a string without its quotes and with its escapes decoded. */
   static text(value: Slice): string {
     const quoted = value.size >= 2 && load<u8>(value.at) == 0x22;
-    return (quoted ? new Slice(value.at + 1, value.size - 2) : value).toString();
+    return quoted ? Json.decode(new Slice(value.at + 1, value.size - 2).toString()) : value.toString();
+  }
+
+  private static decode(text: string): string {
+    if (!text.includes("\\")) return text;
+    const units: i32[] = [];
+    for (let i = 0; i < text.length; i++) {
+      let unit = text.charCodeAt(i);
+      if (unit == 0x5c && i + 1 < text.length) {
+        i++;
+        const short = "bfnrt".indexOf(text.charAt(i));
+        unit = short < 0 ? text.charCodeAt(i) : "\b\f\n\r\t".charCodeAt(short);
+        if (unit == 0x75) {
+          unit = i32.parse(text.substring(i + 1, i + 5), 16);
+          i += 4;
+        }
+      }
+      units.push(unit);
+    }
+    return String.fromCharCodes(units);
   }
 
   /** Returns the raw text of an object's member, or an empty slice if it is absent. */

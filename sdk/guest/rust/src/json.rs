@@ -1,5 +1,8 @@
 //! A zero-copy JSON scanner.
 
+use alloc::borrow::Cow;
+use alloc::string::String;
+
 /// The raw text of a JSON value. For invalid JSON the results are unspecified, but stay within the input.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub struct Json<'a>(&'a [u8]);
@@ -16,7 +19,7 @@ impl<'a> Json<'a> {
     }
 
     /// Returns a string without its quotes, or `None` for any other value. Escapes in the string
-    /// are not decoded.
+    /// are not decoded; see [`Json::string`].
     pub fn text(self) -> Option<&'a str> {
         match self.0 {
             [b'"', text @ .., b'"'] => core::str::from_utf8(text).ok(),
@@ -24,14 +27,28 @@ impl<'a> Json<'a> {
         }
     }
 
+    /// Returns a string with its escapes decoded, or `None` for any other value and for invalid Unicode.
+    pub fn string(self) -> Option<Cow<'a, str>> {
+        let text = self.text()?;
+        if text.contains('\\') {
+            decode(text).map(Cow::Owned)
+        } else {
+            Some(Cow::Borrowed(text))
+        }
+    }
+
     /// Returns the members of an object, in order. Keys are in the form of [`Json::text`].
     pub fn members(self) -> impl Iterator<Item = (&'a str, Json<'a>)> {
+        self.entries().filter_map(|(key, value)| Some((key.text()?, value)))
+    }
+
+    fn entries(self) -> impl Iterator<Item = (Json<'a>, Json<'a>)> {
         let mut rest = row(self.0, b'{');
         core::iter::from_fn(move || {
             let (key, behind) = split(next(rest)?);
             let (value, behind) = split(blank(blank(behind).strip_prefix(b":")?));
             rest = behind;
-            Some((Json(key).text()?, Json(value)))
+            Some((Json(key), Json(value)))
         })
     }
 
@@ -47,8 +64,41 @@ impl<'a> Json<'a> {
 
     /// Returns a member of an object, or an empty value if it is absent.
     pub fn get(self, name: &str) -> Json<'a> {
-        self.members().find(|(key, _)| *key == name).map(|(_, value)| value).unwrap_or_default()
+        self.entries().find(|(key, _)| key.string().as_deref() == Some(name)).map(|(_, value)| value).unwrap_or_default()
     }
+}
+
+fn decode(text: &str) -> Option<String> {
+    let mut decoded = String::with_capacity(text.len());
+    let mut rest = text.chars();
+    while let Some(c) = rest.next() {
+        let c = if c == '\\' { unescape(&mut rest)? } else { c };
+        decoded.push(c);
+    }
+    Some(decoded)
+}
+
+/// Consumes what follows a backslash.
+fn unescape(rest: &mut core::str::Chars) -> Option<char> {
+    Some(match rest.next()? {
+        'b' => '\x08',
+        'f' => '\x0c',
+        'n' => '\n',
+        'r' => '\r',
+        't' => '\t',
+        'u' => match code_unit(rest)? {
+            high @ 0xd800..=0xdbff => {
+                *rest = rest.as_str().strip_prefix("\\u")?.chars();
+                char::decode_utf16([high, code_unit(rest)?]).next()?.ok()?
+            }
+            unit => char::from_u32(unit.into())?,
+        },
+        c => c,
+    })
+}
+
+fn code_unit(rest: &mut core::str::Chars) -> Option<u16> {
+    (0..4).try_fold(0, |unit, _| Some((unit << 4) | rest.next()?.to_digit(16)? as u16))
 }
 
 /// Returns the text if it begins with the bracket, and otherwise an empty slice.
@@ -120,6 +170,13 @@ mod tests {
         );
         assert_eq!(Json::new(TEXT).get("name").text(), Some("me"));
         assert_eq!(Json::new(TEXT).get("none").raw(), b"");
+    }
+
+    #[test]
+    fn escapes_are_decoded() {
+        let object = Json::new(br#"{"stra\u00dfe": "\"\\\n\ud83d\ude00", "half": "\ud83d"}"#);
+        assert_eq!(object.get("straße").string().as_deref(), Some("\"\\\n😀"));
+        assert_eq!(object.get("half").string(), None);
     }
 
     #[test]

@@ -8,7 +8,7 @@ struct Phrase {
 
 impl Authenticate for Phrase {
     fn open(settings: &[u8]) -> Result<Self, String> {
-        let text = Json::new(settings).get("phrase").text().unwrap_or_default();
+        let text = Json::new(settings).get("phrase").string().unwrap_or_default();
         if text.len() < 8 {
             return Err("a phrase has 8 bytes or more".into());
         }

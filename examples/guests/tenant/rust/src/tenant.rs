@@ -8,7 +8,7 @@ struct Tenant {
 
 impl Transform for Tenant {
     fn open(settings: &[u8]) -> Result<Self, String> {
-        let name = Json::new(settings).get("tenant").text().unwrap_or_default();
+        let name = Json::new(settings).get("tenant").string().unwrap_or_default();
         if name.is_empty() || name.contains(|c: char| ".*>".contains(c) || c.is_whitespace()) {
             return Err("the name of a tenant is one token of a subject".into());
         }
