@@ -67,6 +67,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 		l.Trace = true
 	}
 	checkMergeBlocks(options, report)
+	checkReplacedTransforms(tree, report)
 	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})
 	options.Digest = digest.Digest(tree)
 	return options, report

@@ -16,16 +16,16 @@ import (
 
 // Policy says what may be deployed on one server. It is immutable.
 type Policy struct {
-	block      *config.Deployments // nil if nothing may be
-	keys       signature.Keys
-	bounds     *bounds
-	configured []*config.Transform
+	block   *config.Deployments // nil if nothing may be
+	keys    signature.Keys
+	bounds  *bounds
+	options *config.Options
 }
 
 // NewPolicy reads the deployments block and its keys. sandbox is the option table of the WASM runtime, or nil if the
 // program has none. The error is an *option.InvalidError.
 func NewPolicy(o *config.Options, sandbox *option.Table) (*Policy, error) {
-	p := &Policy{block: o.Deployments, configured: o.Transforms}
+	p := &Policy{block: o.Deployments, options: o}
 	if p.block == nil {
 		return p, nil
 	}
@@ -94,7 +94,7 @@ func (p *Policy) checkSize(size int64) error {
 }
 
 func (p *Policy) isConfigured(name string) bool {
-	return slices.ContainsFunc(p.configured, func(t *config.Transform) bool { return t.Name == name })
+	return slices.ContainsFunc(p.options.Transforms, func(t *config.Transform) bool { return t.Name == name })
 }
 
 func errConfigured(name string) error {
@@ -113,6 +113,9 @@ func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int
 		if err := p.authorizeTenant(c.Owner, t, others); err != nil {
 			return err
 		}
+	}
+	if err := checkSelection(p.options, c.Owner, t); err != nil {
+		return err
 	}
 	if err := p.verify(c); err != nil {
 		return err

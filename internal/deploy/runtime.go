@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/transforms"
 )
@@ -136,6 +137,10 @@ type instance struct {
 
 func (i *instance) ModuleVersion() string { return i.version }
 
+func (i *instance) BeginProbation(previous rollout.Instance) {
+	i.Deployed.BeginProbation(previous.(*instance).Deployed)
+}
+
 func (i *instance) Close() {
 	i.Deployed.Close()
 	i.runtime.forgetUnused(i.name)
@@ -147,4 +152,24 @@ func (i *instance) StartShadow(ctx context.Context) (func() *observe.ShadowRepor
 		return nil, err
 	}
 	return shadow.Stop, nil
+}
+
+// CheckSelection returns why the current version of a record misses its messages under the given options, or nil.
+func CheckSelection(o *config.Options, r *rollout.Record) error {
+	t, err := readTransform(r.Key(), r.Current())
+	if err != nil {
+		return err
+	}
+	return checkSelection(o, r.Owner, t)
+}
+
+func checkSelection(o *config.Options, owner string, t *config.Transform) error {
+	confined := *t
+	if owner != "" {
+		confined.Accounts = []string{owner}
+	}
+	if err := transformcheck.Selection(o, &confined); err != nil {
+		return withoutPositions(err)
+	}
+	return nil
 }

@@ -97,20 +97,10 @@ func (s *changeoverService) Joined() bool {
 	return r != nil && r.Meta.ID() != [15]byte{}
 }
 
-// postponed reports whether a component waits for the import of a cluster.
-func (n *Node) postponed(c *Component) bool { return c.NeedsStreams && n.streamsPostponed.Load() }
-
-// startPostponed starts the components that have waited. The caller holds the control lock.
+// startPostponed starts the components that have waited for the import. The caller holds the control lock.
 func (n *Node) startPostponed() error {
 	n.streamsPostponed.Store(false)
-	o := n.Options()
-	var indexes []int
-	for i, c := range n.components {
-		if c.NeedsStreams && c.enabled(o) {
-			indexes = append(indexes, i)
-		}
-	}
-	return n.startComponents(indexes, o)
+	return n.startWaiting()
 }
 
 // importWaiting says what the import of a cluster waits for, or returns "" if none is in progress.

@@ -29,6 +29,8 @@ type Component struct {
 	UsesEngine bool
 	// NeedsStreams postpones the start until the servers of a cluster have imported the streams of nats-server.
 	NeedsStreams bool
+	// NeedsTransforms postpones the start until the server has the cluster's deployed transforms.
+	NeedsTransforms bool
 
 	// Start acquires resources. It may use the components before it in the list.
 	Start func(ctx context.Context, o *config.Options) error
@@ -85,15 +87,17 @@ func (n *Node) newComponents() []Component {
 		replicationComponent(n),
 	)
 	list = append(list, deploymentComponents(n)...) // before JetStream, so that no message is stored without them
-	list = append(list, clusterChangeover)
+	engine := engineComponent(n)
+	engine.NeedsStreams = true
+	list = append(list, clusterChangeover, engine)
 	for _, c := range []Component{
-		engineComponent(n),
 		jetStreamComponent(n),
 		sharedStoresComponent(n),
 		streamingComponent(n),
 		streamingStandbyComponent(n),
 	} {
 		c.NeedsStreams = true
+		c.NeedsTransforms = true
 		list = append(list, c)
 	}
 	// The WebSocket listener needs MQTT at once. That can start without JetStream, as it is only a client of the API.

@@ -10,9 +10,8 @@ import (
 	"github.com/trellismq/trellis/internal/deploy"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // deployments owns the deployed transforms, and the service that changes them.
@@ -23,16 +22,16 @@ type deployments struct {
 	service atomic.Pointer[deploy.Service]  // nil without a deployments block
 	// admit lets the listeners accept clients. It is nil unless the start has made them wait.
 	admit func()
-	held  atomic.Bool // admit is set
 }
 
 // deploymentComponents returns the policy, the manager of a cluster's member, that of a single server, and the service.
 // A reload that enables or disables JetStream may replace one manager with the other.
 func deploymentComponents(n *Node) []Component {
 	d := &deployments{Node: n}
+	n.awaitDeployments = d.catchUp
 	manager := func(enabled func(*config.Options) bool) Component {
 		return Component{
-			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Ready: d.catchUp, Stop: d.closeManager,
+			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Stop: d.closeManager,
 			ListenersDown: d.notReady,
 		}
 	}
@@ -65,21 +64,52 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 	if err != nil {
 		return nil, err
 	}
+	if err := d.checkHomeStays(next); err != nil {
+		return nil, err
+	}
 	return OnCommit(func() {
 		d.policy.Store(policy)
 		d.transforms.SetCPUQuota(policy.CPUQuota())
-		d.warnOfHiddenDeployments(next)
+		for _, line := range deploymentWarnings(next) {
+			d.log.Warnf("%s", line)
+		}
+		d.warnOfIdleDeployments(next)
+		d.followDefaultStore()
 	}), nil
 }
 
-func (d *deployments) warnOfHiddenDeployments(o *config.Options) {
+// deploymentWarnings returns a line for each part of the deployments block that has no effect.
+func deploymentWarnings(o *config.Options) (lines []string) {
+	if o.Deployments == nil {
+		return nil
+	}
+	for _, name := range o.Deployments.Accounts {
+		if err := transformcheck.Account(o, name); err != nil {
+			lines = append(lines, fmt.Sprintf("%s: deployments: accounts: %v", o.Pos("deployments"), err))
+		}
+	}
+	if hasPeers(o) && !replicated(o) {
+		lines = append(lines, fmt.Sprintf("%s: deployments: without JetStream, this server runs none of the cluster's "+
+			"deployed transforms, and its clients bypass them", o.Pos("deployments")))
+	}
+	return lines
+}
+
+// warnOfIdleDeployments logs the deployed transforms that do not get their messages under the given options.
+func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 	m := d.manager.Load()
 	if m == nil {
 		return
 	}
 	for _, r := range m.Records() {
+		if r.Current() == nil {
+			continue
+		}
+		if err := deploy.CheckSelection(o, r); err != nil {
+			d.log.Errorf("A deployed transform misses its messages: %v", err)
+		}
 		hides := func(t *config.Transform) bool { return t.Name == r.Key() }
-		if r.Current() != nil && slices.ContainsFunc(o.Transforms, hides) {
+		if slices.ContainsFunc(o.Transforms, hides) {
 			d.log.Warnf("The configured transform %q runs in place of the deployed one of that name", r.Key())
 		}
 	}
@@ -90,7 +120,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	options := rollout.Options{
 		Server: d.broker.Name(), Stores: d.candidateStores, Runtime: runtime, Log: host.NewLog(d.pluginLog()),
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
-		Committed: func(e *api.Event) {
+		Announce: func(e *api.Event) {
 			if service := d.service.Load(); service != nil {
 				service.Announce(e)
 			}
@@ -103,37 +133,44 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 		}
 	} else if replicated(o) {
 		return nil // the cluster failed to start during a reload
+	} else if err := d.checkHomeIsOpen(); err != nil {
+		return fmt.Errorf("cannot load the deployed transforms: %w", err)
 	}
 	m, err := rollout.Open(ctx, options)
 	if err != nil {
 		return fmt.Errorf("cannot load the deployed transforms: %w", err)
 	}
 	d.manager.Store(m)
-	d.warnOfHiddenDeployments(o)
+	d.warnOfIdleDeployments(o)
 	if options.Cluster != nil && !d.serving.Load() && (o.Deployments != nil || len(m.Records()) > 0) {
 		d.admit = d.broker.Sessions().Network().Hold("client", "websocket", "leafnode")
-		d.held.Store(true)
+		d.catchingUp.Store(true)
 	}
 	return nil
 }
 
-// catchUp loads the deployments that the server has missed, and then admits clients.
-func (d *deployments) catchUp(*config.Options) {
+// catchUp loads the deployments that the server has missed. Then it starts the components that have waited for them,
+// and admits clients.
+func (d *deployments) catchUp() error {
 	if d.admit == nil {
-		return
+		return nil
 	}
 	d.progress.set("Starting: waiting for the cluster's deployed transforms")
 	d.manager.Load().CatchUp(d.ctx)
-	if d.ctx.Err() == nil {
-		d.admit()
+	if d.ctx.Err() != nil {
+		return ErrShutdown
 	}
-	d.admit = nil
-	d.held.Store(false)
+	d.catchingUp.Store(false)
+	if err := d.startWaiting(); err != nil {
+		return err
+	}
+	d.admit()
+	return nil
 }
 
 // notReady fails the health check while clients wait.
 func (d *deployments) notReady() []string {
-	if d.held.Load() {
+	if d.catchingUp.Load() {
 		return []string{"deployments"}
 	}
 	return nil
@@ -143,27 +180,6 @@ func (d *deployments) closeManager(context.Context) {
 	if m := d.manager.Swap(nil); m != nil {
 		m.Close()
 	}
-}
-
-// candidateStores returns the persistent stores that no other server opens: the default one, which backups cover, then
-// that of the meta group, then the others.
-func (d *deployments) candidateStores() (found []rollout.Store) {
-	var others []rollout.Store
-	for _, status := range d.stores.Statuses() {
-		s := d.stores.Store(status.Name)
-		switch {
-		case s == nil || s.Description().Capabilities&storage.Persistent == 0:
-		case slices.Contains(d.stores.Shared(), status.Name):
-		case status.Name == d.stores.NameOf(store.Default):
-			found = append(found, rollout.Store{Store: s, Catalogue: d.stores.Catalogue()})
-		default:
-			others = append(others, rollout.Store{Store: s, Catalogue: d.stores.Catalogue()})
-		}
-	}
-	if r := d.Replication(); r != nil && d.stores.Store(r.metaStore.Name()) != r.metaStore {
-		found = append(found, rollout.Store{Store: r.metaStore})
-	}
-	return append(found, others...)
 }
 
 // routedInDomain returns the routed servers, except those with JetStream in another domain.

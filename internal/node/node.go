@@ -98,6 +98,9 @@ type Node struct {
 	clusterImport    atomic.Pointer[changeover.Member] // nil unless this start takes part in importing a cluster
 	streamsPostponed atomic.Bool                       // until every server has imported
 
+	awaitDeployments func() error // the last step of Start
+	catchingUp       atomic.Bool  // until the server has the cluster's deployed transforms
+
 	pluginLines observe.Logs
 
 	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
@@ -167,20 +170,33 @@ func (n *Node) Start() error {
 		}
 		n.begun = true
 		defer n.progress.repeat()()
-		o := n.Options()
-		var enabled []int
-		for i := range n.components {
-			if n.components[i].enabled(o) {
-				enabled = append(enabled, i)
-			}
+		if err := n.startWaiting(); err != nil {
+			return err
 		}
-		if err := n.startComponents(enabled, o); err != nil {
+		if err := n.awaitDeployments(); err != nil {
 			return err
 		}
 		n.serving.Store(true)
 		n.log.Noticef("Server is ready")
 		return nil
 	})
+}
+
+// startWaiting starts the enabled components that have not started, and are not postponed.
+func (n *Node) startWaiting() error {
+	o := n.Options()
+	var indexes []int
+	for i := range n.components {
+		if !n.started[i] && n.components[i].enabled(o) {
+			indexes = append(indexes, i)
+		}
+	}
+	return n.startComponents(indexes, o)
+}
+
+// postponed reports whether a component waits for the import of a cluster, or for its deployed transforms.
+func (n *Node) postponed(c *Component) bool {
+	return c.NeedsStreams && n.streamsPostponed.Load() || c.NeedsTransforms && n.catchingUp.Load()
 }
 
 // startComponents runs the three start phases for the components at the given indexes.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
@@ -35,6 +36,9 @@ func transformsComponent(n *Node) Component {
 			return nil
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
+			if err := transformcheck.Selection(next, next.Transforms...); err != nil {
+				return nil, err
+			}
 			change, err := n.transforms.Prepare(ctx, old, next)
 			if change != nil {
 				n.warnOfProtocolSubjects(next)

@@ -2,8 +2,10 @@ package node
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/transforms"
@@ -66,9 +68,10 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 	_, authErr := plugins.Plan(o)
 	_, storesErr := store.NewPlan(o, plugins)
 	_, transformsErr := transforms.NewPlan(o, plugins)
+	selectionErr := transformcheck.Selection(o, o.Transforms...)
 	_, deploymentsErr := newDeploymentPolicy(o, plugins)
 	var all option.Report
-	for _, err := range []error{authErr, storesErr, transformsErr, deploymentsErr} {
+	for _, err := range []error{authErr, storesErr, transformsErr, selectionErr, deploymentsErr} {
 		var invalid *option.InvalidError
 		if errors.As(err, &invalid) {
 			all.Errors = append(all.Errors, invalid.Report.Errors...)
@@ -77,7 +80,7 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 			return nil, err
 		}
 	}
-	unchecked = append(plugins.Unchecked(), protocolWarnings(o)...)
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), deploymentWarnings(o))
 	for _, warning := range o.ReplacedSecrets {
 		unchecked = append(unchecked, warning.String())
 	}

@@ -28,3 +28,11 @@ func (v *Verdicts) Count(verdict string) uint64 {
 	*count++
 	return *count
 }
+
+// Comparison is what the previous version of a transform makes of samples of a fresh version's messages.
+type Comparison struct {
+	// Replayed counts the fresh version's sampled failures, and Regressions those that the previous one transforms.
+	Replayed, Regressions uint64
+	// Gap says in what the previous version covers less. It is empty if nothing shows that.
+	Gap string
+}

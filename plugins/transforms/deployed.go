@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
@@ -29,6 +30,7 @@ type Deployment struct {
 type Deployed struct {
 	owner      *Transforms
 	generation *generation
+	probation  atomic.Pointer[probation]
 }
 
 // OpenDeployed opens a version without installing it. The caller must close it.
@@ -73,7 +75,10 @@ func (d *Deployed) Install() {
 func (t *Transforms) Undeploy(name string) { t.setDeployed(name, nil) }
 
 // Close releases the version. An installed one stays open until it is replaced.
-func (d *Deployed) Close() { d.generation.Release() }
+func (d *Deployed) Close() {
+	d.EndProbation()
+	d.generation.Release()
+}
 
 // Verdicts counts the version's results since it was opened.
 func (d *Deployed) Verdicts() observe.Verdicts { return d.generation.verdicts.load() }

@@ -78,15 +78,15 @@ func (n *Network) Hold(kinds ...string) (release func()) {
 	return sync.OnceFunc(func() { close(released) })
 }
 
-// awaitRelease returns when listeners of a kind may accept, or the network is closed.
-func (n *Network) awaitRelease(kind string) {
+// AwaitRelease returns when connections of a kind are no longer held, or ctx ends.
+func (n *Network) AwaitRelease(ctx context.Context, kind string) {
 	n.mu.Lock()
 	released := n.held[kind]
 	n.mu.Unlock()
 	if released != nil {
 		select {
 		case <-released:
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (l *Listener) Start(accept func(*Conn)) {
 func (l *Listener) acceptLoop(accept func(*Conn)) {
 	n := l.network
 	defer n.active.Done()
-	n.awaitRelease(l.kind)
+	n.AwaitRelease(n.ctx, l.kind)
 	backoff := wait.Backoff{First: minAcceptBackoff, Limit: maxAcceptBackoff}
 	for {
 		conn, err := l.listener.Accept()

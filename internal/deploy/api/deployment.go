@@ -30,6 +30,8 @@ const (
 	Rollback     Action = "rollback"
 	AutoRollback Action = "auto_rollback"
 	Remove       Action = "remove"
+	// Failing is only in events: a fresh version fails, and is not rolled back.
+	Failing Action = "failing"
 )
 
 // Version is a module or a driver with its options. It is immutable.
@@ -61,7 +63,7 @@ type Change struct {
 	Account string `json:"account,omitempty"`
 	// Server carried it out.
 	Server string `json:"server"`
-	// Reason explains an automatic rollback.
+	// Reason explains an automatic rollback, or why there is none.
 	Reason string `json:"reason,omitempty"`
 	// Version runs after the change. It is nil if none does.
 	Version *Version `json:"deployed,omitempty"`
@@ -78,7 +80,7 @@ type Deployment struct {
 	History []Change `json:"history,omitempty"`
 }
 
-// Event is the audit event of a change, and the advisory of an automatic rollback.
+// Event is the audit event of a change, and the advisory of a failing version.
 type Event struct {
 	Type  string `json:"type"`
 	ID    string `json:"id"`

@@ -18,8 +18,8 @@ const (
 	barrierTimeout = 3 * time.Second
 )
 
-// apply stores a record, unless it comes from the store, and installs its version. If that cannot be opened, the
-// running version stays. The caller holds the applying lock.
+// apply stores a record, unless it comes from the store, and installs its version. If that cannot be opened, a
+// placeholder runs, because the previous version may cover less. The caller holds the applying lock.
 func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	key := c.Key()
 	old := m.entry(key)
@@ -35,8 +35,8 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 		next.instance, err = m.instanceFor(ctx, c)
 	}
 	if err != nil {
-		if old == nil || old.instance == nil {
-			m.installPlaceholder(ctx, c, err)
+		if m.Cluster != nil || old == nil || old.instance == nil { // a single server has not committed it yet
+			m.installPlaceholder(ctx, c, old, err)
 		}
 		return err
 	}
@@ -93,6 +93,9 @@ func (m *Manager) openAndStore(ctx context.Context, c *Candidate, fetched bool) 
 // install makes the pipeline match an entry, and logs the change.
 func (m *Manager) install(next, old *entry) {
 	key, change := next.Key(), next.latest()
+	if m.isFresh(next) && old != nil && old.instance != nil && old.Current().Number == change.Version.Replaces {
+		next.instance.BeginProbation(old.instance)
+	}
 	if next.instance != nil {
 		next.instance.Install()
 	} else {
@@ -122,12 +125,15 @@ var changeLines = map[api.Action]string{
 }
 
 // installPlaceholder makes the messages of a version that cannot be opened fail, instead of passing unchanged.
-func (m *Manager) installPlaceholder(ctx context.Context, c *committed, cause error) {
+func (m *Manager) installPlaceholder(ctx context.Context, c *committed, old *entry, cause error) {
 	candidate := &Candidate{Owner: c.Owner, Name: c.Name, Version: c.Current()}
 	placeholder, err := m.Runtime.OpenUnavailable(ctx, candidate, cause)
 	if err == nil {
 		placeholder.Install()
 		placeholder.Close()
+	}
+	if old != nil && old.instance != nil {
+		old.instance.Close()
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

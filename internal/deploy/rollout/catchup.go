@@ -11,17 +11,30 @@ import (
 )
 
 const (
-	// discoveryTime is how long a starting server waits for servers that it has no connection to. It cannot wait
-	// longer: it may be the first of a new cluster, or the first to return after an outage.
+	// discoveryTime is how long a returning server waits for servers that it has no connection to. It cannot wait
+	// longer: it may be the first to return after an outage.
 	discoveryTime = 3 * time.Second
-	// catchUpTime is how long it waits for the answers of those that are connected.
-	catchUpTime  = 30 * time.Second
+	// connectTime is how long it waits for a route that is being established.
+	connectTime  = 30 * time.Second
 	pollInterval = 20 * time.Millisecond
+	// waitLogInterval is the time between two log lines about the wait.
+	waitLogInterval = 30 * time.Second
 )
 
-// CatchUp applies the changes that a starting server has missed. It asks the other servers, so it needs no meta leader.
+// reply is the result of asking one server for its records.
+type reply int
+
+const (
+	noReply reply = iota
+	refused       // it is of an earlier version, is stopping, or cannot read its records
+	offered
+	vouched // by the meta leader
+)
+
+// CatchUp applies the changes that a starting server has missed, unless ctx ends first. It asks the other servers, so
+// it needs no meta leader. A new or wiped server has nothing to fall back on, and waits for a leader or all servers.
 func (m *Manager) CatchUp(ctx context.Context) {
-	if m.Cluster == nil || m.isObserver() {
+	if m.Cluster == nil {
 		return
 	}
 	ctx, leave, err := m.enter(ctx)
@@ -29,40 +42,85 @@ func (m *Manager) CatchUp(ctx context.Context) {
 		return
 	}
 	defer leave()
-	answered := make(map[string]bool)
-	for began := time.Now(); ; {
+	replies := make(map[string]reply)
+	backoff := wait.Backoff{First: pollInterval, Limit: 10 * pollInterval}
+	for began, logAt := time.Now(), discoveryTime; ; {
 		topology := m.Cluster.Topology()
-		if topology.Single || topology.Extends {
+		if topology.Single || topology.Extends || m.isObserver() || m.askPeers(ctx, replies) {
 			return
 		}
-		for _, server := range m.Cluster.Transport.Peers() {
-			if answered[server] {
-				continue
-			}
-			var upToDate bool
-			answered[server], upToDate = m.catchUpFrom(ctx, server)
-			if upToDate {
-				return
-			}
+		if m.Cluster.Meta.Current() && m.barrier(ctx) == nil && m.followOrHold(ctx) {
+			return
 		}
 		waited := time.Since(began)
-		silent := slices.ContainsFunc(topology.Peers, func(server string) bool { return !answered[server] })
-		silent = silent || m.Cluster.Connecting != nil && m.Cluster.Connecting()
-		complete := len(topology.Peers) > 0 && topology.Unanswered == 0 && len(topology.Clusters) == 0
-		if !silent && (complete || waited > discoveryTime) || waited > catchUpTime || !wait.Sleep(ctx, pollInterval) {
+		if m.heardEnough(topology, replies, waited) {
+			return
+		}
+		if waited > logAt {
+			logAt += waitLogInterval
+			m.Log.Warn("Waiting for the cluster's deployed transforms before serving clients and streams",
+				"connected", topology.Peers, "unanswered_routes", topology.Unanswered)
+		}
+		if !wait.Sleep(ctx, backoff.Next()) {
 			return
 		}
 	}
 }
 
+// followOrHold applies the records of an up-to-date replica, and reports whether each runs or has a placeholder.
+func (m *Manager) followOrHold(ctx context.Context) bool {
+	return m.whileApplying(ctx, func() error {
+		_, _ = m.follow(ctx, false) // maintain logs what persists
+		_, err := m.clusterRecords()
+		return err
+	}) == nil
+}
+
+// askPeers asks the servers that have not offered their records yet, and reports whether this one is now up to date.
+func (m *Manager) askPeers(ctx context.Context, replies map[string]reply) bool {
+	for _, server := range m.Cluster.Transport.Peers() {
+		if replies[server] < offered {
+			replies[server] = m.catchUpFrom(ctx, server)
+		}
+		if replies[server] == vouched {
+			return true
+		}
+	}
+	return false
+}
+
+// heardEnough reports whether the server may start although no meta leader has vouched for its records.
+func (m *Manager) heardEnough(t meta.Topology, replies map[string]reply, waited time.Duration) bool {
+	all := func(least reply) bool {
+		return !slices.ContainsFunc(t.Peers, func(server string) bool { return replies[server] < least })
+	}
+	connecting := waited < connectTime && m.Cluster.Connecting != nil && m.Cluster.Connecting()
+	complete := len(t.Peers) > 0 && t.Unanswered == 0 && len(t.Clusters) == 0 && all(offered)
+	switch {
+	case connecting || !all(refused):
+		return false
+	case complete && m.returning:
+		return true
+	case waited <= discoveryTime:
+		return false
+	case m.returning:
+		m.Log.Warn("Not all servers can be reached; running the deployed transforms that were last known")
+		return true
+	}
+	// The cluster of an import is founded only after its servers have started.
+	return complete || t.Importing && len(replies) > 0
+}
+
 // catchUpFrom applies the records of one server that are newer than this server's.
-func (m *Manager) catchUpFrom(ctx context.Context, server string) (answered, upToDate bool) {
+func (m *Manager) catchUpFrom(ctx context.Context, server string) reply {
 	limited, cancel := context.WithTimeout(ctx, 2*barrierTimeout)
 	defer cancel()
 	answer, lost, err := m.call(limited, server, stepRequest{Step: stepRecords})
+	if lost && (limited.Err() != nil || !slices.Contains(m.Cluster.Transport.Peers(), server)) {
+		return noReply
+	}
 	if err != nil {
-		// A server that is linked but has no handler is of an earlier version, or is stopping.
-		return !lost || limited.Err() == nil && slices.Contains(m.Cluster.Transport.Peers(), server), false
+		return refused
 	}
 	own := m.Cluster.Meta.ID()
 	_ = m.whileApplying(ctx, func() error {
@@ -80,7 +138,10 @@ func (m *Manager) catchUpFrom(ctx context.Context, server string) (answered, upT
 		}
 		return nil
 	})
-	return true, answer.UpToDate
+	if answer.UpToDate {
+		return vouched
+	}
+	return offered
 }
 
 // offerRecords returns the latest records of the cluster that this server knows.

@@ -113,14 +113,18 @@ func NotFound(name string) error {
 // errSuperseded ends a change that the server began by itself, when another change has made it pointless.
 var errSuperseded = errors.New("the record has changed")
 
-// rollBackFailing returns to what ran before an entry: the previous version, or nothing.
+// rollBackFailing returns to the version that ran before an entry.
 func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) error {
 	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}, action: api.AutoRollback}
 	_, err := c.run(ctx, func(base *Record) (*Record, error) {
 		if base == nil || base.ID != e.ID {
 			return nil, errSuperseded
 		}
-		change := c.change(base.Version(base.Current().Replaces))
+		previous, err := base.rollbackTarget(0)
+		if err != nil {
+			return nil, err
+		}
+		change := c.change(previous)
 		change.Reason = reason
 		return base.after(change, nil), nil
 	})

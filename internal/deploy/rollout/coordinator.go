@@ -100,7 +100,7 @@ func (c *coordinator) run(ctx context.Context, build func(base *Record) (*Record
 	}
 	c.result.Current = next.Current()
 	if c.action != "" {
-		c.Committed(&api.Event{
+		c.Announce(&api.Event{
 			Type: api.EventType, ID: c.id, Name: c.Name, Owner: c.Owner,
 			Change: *next.latest(), Previous: c.result.Previous,
 		})

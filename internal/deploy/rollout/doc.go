@@ -23,6 +23,8 @@
 //   - A record that this cluster's meta group did not write comes from a backup, or from the time as a single server.
 //     It is adopted by an ordinary change, unless the group has a record of that name. A removal therefore keeps its
 //     record.
+//   - Anyone who may publish can make a version fail. So an automatic rollback needs evidence that the previous
+//     version does better, any server may veto it, and it never removes a transform.
 //   - An observer in the meta group is a leaf node. It replicates the records, and ignores them.
 //
 // Lock order: Manager.applying, localStore.mu, Manager.mu.

@@ -121,6 +121,9 @@ func (m *Manager) modulesInUse() map[storage.LogID]bool {
 	defer m.mu.Unlock()
 	used := make(map[storage.LogID]bool)
 	for _, e := range m.entries {
+		if e.needsMarker() {
+			used[moduleLog(driverMarkerDigest)] = true
+		}
 		for _, digest := range e.modules() {
 			used[moduleLog(digest)] = true
 		}

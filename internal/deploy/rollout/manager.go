@@ -46,6 +46,10 @@ type Instance interface {
 	ModuleVersion() string
 	Verdicts() observe.Verdicts
 	StartShadow(ctx context.Context) (stop func() *observe.ShadowReport, err error)
+	// BeginProbation samples the instance's messages, until EndProbation or Close. Compare runs previous on them.
+	BeginProbation(previous Instance)
+	EndProbation()
+	Compare(ctx context.Context) (observe.Comparison, error)
 }
 
 // Cluster is a server's place in a cluster.
@@ -73,9 +77,9 @@ type Options struct {
 	Stores         func() []Store
 	Runtime        Runtime
 	RollbackPolicy func() RollbackPolicy
-	// Committed is called for each change that this server has coordinated.
-	Committed func(*api.Event)
-	Log       *slog.Logger
+	// Announce is called for each change that this server has coordinated, and for each alert.
+	Announce func(*api.Event)
+	Log      *slog.Logger
 }
 
 // Manager runs the deployments of one server. It is safe for concurrent use.
@@ -84,6 +88,8 @@ type Manager struct {
 	store    localStore
 	steps    *transport.Method[stepRequest, stepResponse] // nil on a single server
 	unfollow func()
+	// returning is set if the server knew its cluster when it started, unlike a new or wiped one.
+	returning bool
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -129,6 +135,9 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the deployments: %w", err)
 	}
+	if len(stored) > 0 {
+		m.Relocate(ctx)
+	}
 	for _, id := range m.store.modules(ctx) {
 		m.spared[id] = time.Now().Add(orphanTime)
 		m.collectAt = time.Now()
@@ -140,6 +149,7 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		}
 	}
 	if o.Cluster != nil {
+		m.returning = o.Cluster.Meta.ID() != meta.ID{} && len(o.Cluster.Meta.Servers()) > 0
 		m.steps = transport.NewMethod(o.Cluster.Transport, stepMethod, transport.JSON, m.handleStep)
 		_, _ = m.follow(ctx, false) // maintain tries again
 		m.steps.Serve()

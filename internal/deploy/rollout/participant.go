@@ -199,6 +199,12 @@ func (m *Manager) prepare(ctx context.Context, q *stepRequest) (string, error) {
 	if q.Version == nil {
 		return "", errors.New("the request has no version")
 	}
+	if e := m.entry(q.key()); q.Trusted && e != nil && e.instance != nil {
+		found, _ := e.instance.Compare(ctx) // a server that cannot compare has no objection
+		if found.Gap != "" {
+			return "", &api.Error{Code: api.Forbidden, Description: coversLess + found.Gap}
+		}
+	}
 	if err := m.update(q, func(r *reservation) { r.digest = q.Version.Digest }); err != nil {
 		return "", err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -36,6 +35,8 @@ type Store struct {
 	*store.Store
 	// Catalogue lists the store's logs. It is nil for a store that is not listed.
 	Catalogue *store.Catalogue
+	// Preferred is set if deployments may be moved to the store.
+	Preferred bool
 }
 
 // localStore holds this server's records as documents, and each module as a log.
@@ -94,26 +95,6 @@ func (s *session) write(ctx context.Context, ops ...storage.Op) error {
 	}
 }
 
-// records returns the records of the first store that has any, and makes that the home.
-func (l *localStore) records(ctx context.Context) (all []*committed, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, candidate := range l.candidates() {
-		err = withSession(ctx, candidate, func(s *session) (err error) {
-			all, err = s.records(ctx)
-			return err
-		})
-		if err != nil {
-			return nil, fmt.Errorf("store %q: %w", candidate.Name(), err)
-		}
-		if len(all) > 0 {
-			l.home = candidate.Name()
-			break
-		}
-	}
-	return all, nil
-}
-
 func (s *session) records(ctx context.Context) (all []*committed, err error) {
 	const page = 64
 	for from := []byte(recordPrefix); ; {
@@ -136,13 +117,25 @@ func (s *session) records(ctx context.Context) (all []*committed, err error) {
 }
 
 func (l *localStore) putRecord(ctx context.Context, c *committed) error {
+	return l.use(ctx, func(s *session) error { return s.putRecord(ctx, c) })
+}
+
+func (s *session) putRecord(ctx context.Context, c *committed) error {
+	if c.needsMarker() {
+		if err := s.putMarker(ctx); err != nil {
+			return err
+		}
+	}
 	document := storage.Document{Key: []byte(recordPrefix + c.Key()), Value: encode(c), Revision: 1}
-	return l.use(ctx, func(s *session) error { return s.write(ctx, storage.Op{Kind: storage.Put, Document: document}) })
+	return s.write(ctx, storage.Op{Kind: storage.Put, Document: document})
 }
 
 func (l *localStore) deleteRecord(ctx context.Context, key string) error {
-	op := storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(recordPrefix + key)}}
-	return l.use(ctx, func(s *session) error { return s.write(ctx, op) })
+	return l.use(ctx, func(s *session) error { return s.deleteRecord(ctx, key) })
+}
+
+func (s *session) deleteRecord(ctx context.Context, key string) error {
+	return s.write(ctx, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(recordPrefix + key)}})
 }
 
 func moduleLog(digest string) (id storage.LogID) {
@@ -163,7 +156,7 @@ func (l *localStore) module(ctx context.Context, digest string) (module []byte, 
 }
 
 func (s *session) module(ctx context.Context, digest string) ([]byte, error) {
-	module, err := s.read(ctx, digest, storage.Range{First: 1})
+	module, err := s.read(ctx, moduleLog(digest), storage.Range{First: 1})
 	if err == nil && api.Digest(module) != digest {
 		return nil, errors.New("the stored module is incomplete")
 	}
@@ -173,14 +166,14 @@ func (s *session) module(ctx context.Context, digest string) ([]byte, error) {
 // chunk returns one piece of a stored module.
 func (l *localStore) chunk(ctx context.Context, digest string, index uint64) (chunk []byte, err error) {
 	err = l.use(ctx, func(s *session) (err error) {
-		chunk, err = s.read(ctx, digest, storage.Range{First: index + 1, Last: index + 1})
+		chunk, err = s.read(ctx, moduleLog(digest), storage.Range{First: index + 1, Last: index + 1})
 		return err
 	})
 	return chunk, err
 }
 
-func (s *session) read(ctx context.Context, digest string, r storage.Range) (data []byte, err error) {
-	err = storage.EachRecord(ctx, s, moduleLog(digest), r, func(records []storage.Record) error {
+func (s *session) read(ctx context.Context, id storage.LogID, r storage.Range) (data []byte, err error) {
+	err = storage.EachRecord(ctx, s, id, r, func(records []storage.Record) error {
 		for i := range records {
 			data = append(data, records[i].Payload...)
 		}
@@ -194,37 +187,39 @@ func (s *session) read(ctx context.Context, digest string, r storage.Range) (dat
 
 // putModule stores a module, unless an intact copy is there.
 func (l *localStore) putModule(ctx context.Context, digest string, module []byte) error {
-	return l.use(ctx, func(s *session) error {
-		id := moduleLog(digest)
-		switch _, err := s.module(ctx, digest); {
-		case err == nil:
-			return nil
-		case !errors.Is(err, errNoModule):
-			if err := s.write(ctx, storage.Op{Kind: storage.Drop, Log: id}); err != nil {
-				return err
-			}
-		}
-		if s.catalogue != nil {
-			if err := s.catalogue.Place(id, s.name, store.ModuleLabel); err != nil {
-				return err
-			}
-		}
-		ops := []storage.Op{{Kind: storage.Create, Log: id, Label: store.ModuleLabel}}
-		var seq uint64
-		for part := range slices.Chunk(module, 16*chunkSize) {
-			var records []storage.Record
-			for chunk := range slices.Chunk(part, chunkSize) {
-				seq++
-				records = append(records, storage.Record{Seq: seq, Time: time.Now().UnixNano(), Payload: chunk})
-			}
-			ops = append(ops, storage.Op{Kind: storage.Append, Log: id, Records: records})
-			if err := s.write(ctx, ops...); err != nil {
-				return err
-			}
-			ops = nil
-		}
+	return l.use(ctx, func(s *session) error { return s.putModule(ctx, digest, module) })
+}
+
+func (s *session) putModule(ctx context.Context, digest string, module []byte) error {
+	id := moduleLog(digest)
+	switch _, err := s.module(ctx, digest); {
+	case err == nil:
 		return nil
-	})
+	case !errors.Is(err, errNoModule):
+		if err := s.write(ctx, storage.Op{Kind: storage.Drop, Log: id}); err != nil {
+			return err
+		}
+	}
+	if s.catalogue != nil {
+		if err := s.catalogue.Place(id, s.name, store.ModuleLabel); err != nil {
+			return err
+		}
+	}
+	ops := []storage.Op{{Kind: storage.Create, Log: id, Label: store.ModuleLabel}}
+	var seq uint64
+	for part := range slices.Chunk(module, 16*chunkSize) {
+		var records []storage.Record
+		for chunk := range slices.Chunk(part, chunkSize) {
+			seq++
+			records = append(records, storage.Record{Seq: seq, Time: time.Now().UnixNano(), Payload: chunk})
+		}
+		ops = append(ops, storage.Op{Kind: storage.Append, Log: id, Records: records})
+		if err := s.write(ctx, ops...); err != nil {
+			return err
+		}
+		ops = nil
+	}
+	return nil
 }
 
 // modules returns the logs of the stored modules. It leaves out those that cannot be listed.
@@ -267,21 +262,24 @@ func (s *session) modules(ctx context.Context) (logs []storage.LogID, err error)
 
 // collect deletes the modules that are not in use. It calls inUse while no module can be stored.
 func (l *localStore) collect(ctx context.Context, inUse func() map[storage.LogID]bool) error {
-	return l.use(ctx, func(s *session) error {
-		used := inUse()
-		stored, err := s.modules(ctx)
+	return l.use(ctx, func(s *session) error { return s.dropModules(ctx, inUse()) })
+}
+
+func (s *session) dropModules(ctx context.Context, except map[storage.LogID]bool) error {
+	stored, err := s.modules(ctx)
+	if err != nil {
+		return err
+	}
+	for _, id := range slices.DeleteFunc(stored, func(id storage.LogID) bool { return except[id] }) {
+		err := s.write(ctx, storage.Op{Kind: storage.Drop, Log: id})
+		if err == nil && s.catalogue != nil {
+			if where, _ := s.catalogue.Where(id); where == s.name {
+				err = s.catalogue.Forget(id)
+			}
+		}
 		if err != nil {
 			return err
 		}
-		for _, id := range slices.DeleteFunc(stored, func(id storage.LogID) bool { return used[id] }) {
-			err := s.write(ctx, storage.Op{Kind: storage.Drop, Log: id})
-			if err == nil && s.catalogue != nil {
-				err = s.catalogue.Forget(id)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	}
+	return nil
 }

@@ -1,6 +1,9 @@
 package rollout
 
 import (
+	"cmp"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"time"
 
@@ -19,33 +22,46 @@ const (
 	// sampleMessages is the number of messages after which a healthy version's count starts again, so that a good start
 	// does not hide later failures.
 	sampleMessages = 1000
+	// comparePause is the pause after a comparison, as a multiple of its time.
+	comparePause = 4
+
+	coversLess = "the previous version may cover less: "
 )
 
 // probation is the state of one fresh version.
 type probation struct {
 	baseline     observe.Verdicts
 	firstFailure time.Time
-	reason       string // set once the version has failed
-	warned       bool
+
+	compared, comparedBaseline observe.Comparison
+	nextComparison             time.Time
+
+	reason          string // set once the version is to be rolled back
+	stays           bool   // it must not be rolled back
+	warned, alerted bool
 }
 
-// watch rolls back the fresh versions that fail on this server, until the manager is closed.
+// isFresh reports whether an entry runs a version that is within its rollback window.
+func (m *Manager) isFresh(e *entry) bool {
+	window, change := m.RollbackPolicy().Window, e.latest()
+	return change.Action == api.Deploy && e.instance != nil && window > 0 && time.Since(change.Time) <= window
+}
+
+// watch judges the fresh versions on this server, until the manager is closed.
 func (m *Manager) watch() {
 	watched := make(map[string]*probation) // by record ID
 	for {
 		fresh := make(map[string]*probation)
 		for _, e := range m.snapshot() {
-			policy, change := m.RollbackPolicy(), e.latest()
-			p := watched[e.ID]
-			expired := policy.Window <= 0 || time.Since(change.Time) > policy.Window
-			if change.Action != api.Deploy || e.instance == nil || expired && (p == nil || p.reason == "") {
-				continue
+			p := cmp.Or(watched[e.ID], new(probation))
+			switch {
+			case e.instance == nil:
+			case m.isFresh(e) || p.reason != "":
+				fresh[e.ID] = p
+				m.judge(e, p)
+			default:
+				e.instance.EndProbation()
 			}
-			if p == nil {
-				p = new(probation)
-			}
-			fresh[e.ID] = p
-			m.judge(e, p, policy.Share)
 		}
 		watched = fresh
 		var next <-chan time.Time
@@ -61,29 +77,93 @@ func (m *Manager) watch() {
 	}
 }
 
-// judge reads the verdicts of a fresh version, and rolls it back if it has failed.
-func (m *Manager) judge(e *entry, p *probation, share float64) {
-	verdicts := e.instance.Verdicts()
-	failed, total := verdicts.Failed-p.baseline.Failed, verdicts.Total()-p.baseline.Total()
-	if p.firstFailure.IsZero() && failed > 0 {
-		p.firstFailure = time.Now()
-	}
-	hopeless := failed == verdicts.Total() && failed >= hopelessFailures && time.Since(p.firstFailure) >= hopelessTime
-	switch {
-	case p.reason != "":
-	case hopeless || failed >= minFailures && float64(failed) >= share*float64(total):
-		p.reason = fmt.Sprintf("version %d failed on %d of %d messages on server %s",
-			e.Current().Number, failed, total, m.Server)
-	case total >= sampleMessages:
-		p.baseline = verdicts
+// judge rolls a fresh version back if it fails where the previous one does not.
+func (m *Manager) judge(e *entry, p *probation) {
+	if p.reason == "" && !p.stays {
+		m.examine(e, p)
 	}
 	if p.reason == "" {
 		return
 	}
 	err := m.rollBackFailing(m.ctx, e, p.reason)
-	if err != nil && !p.warned && m.ctx.Err() == nil {
+	refusal, _ := errors.AsType[*api.Error](err)
+	switch {
+	case err == nil || m.ctx.Err() != nil:
+	case refusal != nil && refusal.Code == api.Forbidden:
+		m.alert(e, p, p.reason, err.Error())
+		p.reason = ""
+		p.stays = true
+	case !p.warned:
 		p.warned = true
 		m.Log.Warn("A failing transform cannot be rolled back yet",
 			"transform", e.Key(), "reason", p.reason, "error", err)
 	}
+}
+
+// examine reads the verdicts of a fresh version. If it fails, examine sets the reason for a rollback, or alerts.
+func (m *Manager) examine(e *entry, p *probation) {
+	verdicts, share := e.instance.Verdicts(), m.RollbackPolicy().Share
+	failed, total := verdicts.Failed-p.baseline.Failed, verdicts.Total()-p.baseline.Total()
+	if p.firstFailure.IsZero() && failed > 0 {
+		p.firstFailure = time.Now()
+	}
+	needed := uint64(minFailures)
+	if failed == verdicts.Total() && time.Since(p.firstFailure) >= hopelessTime {
+		needed = hopelessFailures
+	}
+	if failed >= needed && float64(failed) >= share*float64(total) {
+		if time.Now().Before(p.nextComparison) {
+			return
+		}
+		failure := fmt.Sprintf("version %d failed on %d of %d messages on server %s",
+			e.Current().Number, failed, total, m.Server)
+		if obstacle := m.compare(e, p, needed, share*float64(total)/float64(failed)); obstacle != "" {
+			m.alert(e, p, failure, obstacle)
+		} else {
+			p.reason = failure
+		}
+	}
+	if total >= sampleMessages {
+		p.baseline = verdicts
+		p.comparedBaseline = p.compared
+	}
+}
+
+// compare returns why a failing version must stay, or "". The previous version must transform the given number and
+// share of the sampled failures.
+func (m *Manager) compare(e *entry, p *probation, needed uint64, share float64) (obstacle string) {
+	if e.Current().Replaces == 0 {
+		return "it has no previous version"
+	}
+	began := time.Now()
+	found, err := e.instance.Compare(m.ctx)
+	p.nextComparison = time.Now().Add(comparePause * time.Since(began))
+	if err != nil {
+		return err.Error()
+	}
+	p.compared = found
+	replayed := found.Replayed - p.comparedBaseline.Replayed
+	regressions := found.Regressions - p.comparedBaseline.Regressions
+	switch {
+	case found.Gap != "":
+		return coversLess + found.Gap
+	case regressions < needed || float64(regressions) < share*float64(replayed):
+		return fmt.Sprintf("the previous version transforms only %d of %d such messages", regressions, replayed)
+	}
+	return ""
+}
+
+// alert reports, once, that a failing version stays.
+func (m *Manager) alert(e *entry, p *probation, failure, obstacle string) {
+	current := m.entry(e.Key())
+	if p.alerted || m.ctx.Err() != nil || current == nil || current.ID != e.ID {
+		return
+	}
+	p.alerted = true
+	reason := failure + "; " + obstacle
+	m.Log.Error("A deployed transform is failing, and is not rolled back", "transform", e.Key(), "reason", reason)
+	change := api.Change{
+		Action: api.Failing, Time: time.Now().UTC(), Server: m.Server, Reason: reason, Version: e.Current(),
+	}
+	m.Announce(&api.Event{Type: api.EventType, ID: rand.Text(), Name: e.Name, Owner: e.Owner, Change: change})
 }

@@ -29,8 +29,14 @@ func (*counted) Install()                                             {}
 func (*counted) Close()                                               {}
 func (*counted) ModuleVersion() string                                { return "" }
 func (c *counted) Verdicts() observe.Verdicts                         { return *c.verdicts.Load() }
+func (*counted) BeginProbation(Instance)                              {}
+func (*counted) EndProbation()                                        {}
 
-func openAlone(t *testing.T, runtime Runtime) *Manager {
+func (c *counted) Compare(context.Context) (observe.Comparison, error) {
+	return observe.Comparison{Replayed: c.Verdicts().Failed, Regressions: c.Verdicts().Failed}, nil
+}
+
+func openStore(t *testing.T, name string) *store.Store {
 	driver := memory.Driver{}
 	settings, err := conformance.Settings(t, driver.Describe().Options, "{}")
 	if err != nil {
@@ -38,14 +44,19 @@ func openAlone(t *testing.T, runtime Runtime) *Manager {
 	}
 	log := slog.New(slog.DiscardHandler)
 	s, err := store.Open(t.Context(), store.Options{
-		Name: "s", Driver: driver, Settings: settings, Host: new(conformance.Host), Log: log,
+		Name: name, Driver: driver, Settings: settings, Host: new(conformance.Host), Log: log,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _, _ = s.Close(context.Background()) })
+	return s
+}
+
+func openAlone(t *testing.T, runtime Runtime) *Manager {
+	s, log := openStore(t, "s"), slog.New(slog.DiscardHandler)
 	m, err := Open(t.Context(), Options{
-		Server: "n1", Runtime: runtime, Log: log, Committed: func(*api.Event) {},
+		Server: "n1", Runtime: runtime, Log: log, Announce: func(*api.Event) {},
 		Stores:         func() []Store { return []Store{{Store: s}} },
 		RollbackPolicy: func() RollbackPolicy { return RollbackPolicy{Window: time.Minute, Share: 0.25} },
 	})
@@ -77,11 +88,15 @@ func TestOnlyAFreshVersionWithManyFailuresIsRolledBack(t *testing.T) {
 				runtime := new(counted)
 				runtime.verdicts.Store(new(observe.Verdicts))
 				m := openAlone(t, runtime)
-				_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
-					Version: func(*api.Version) (*api.Version, error) { return &api.Version{Kind: api.Driver}, nil },
-				})
-				if err != nil {
-					t.Fatal(err)
+				for range 2 {
+					_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
+						Version: func(*api.Version) (*api.Version, error) {
+							return &api.Version{Kind: api.Driver}, nil
+						},
+					})
+					if err != nil {
+						t.Fatal(err)
+					}
 				}
 				for i := range test.counts {
 					runtime.verdicts.Store(&test.counts[i])

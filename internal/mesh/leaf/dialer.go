@@ -94,6 +94,7 @@ func sameRemote(a, b Remote) bool {
 func (d *dialer) run() {
 	m := d.manager
 	var u *url.URL // of the current attempt
+	m.sessions.Network().AwaitRelease(d.ctx, "leafnode")
 	dial.Loop{
 		Clock:  m.clock,
 		Log:    m.log,

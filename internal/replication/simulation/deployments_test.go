@@ -29,7 +29,7 @@ const (
 func (s *server) openDeployments() (err error) {
 	s.pipeline = &pipeline{server: s, running: make(map[string]string)}
 	s.deployer, err = rollout.Open(context.Background(), rollout.Options{
-		Server: s.name, Runtime: s.pipeline, Log: s.cluster.Logger(s.name), Committed: func(*api.Event) {},
+		Server: s.name, Runtime: s.pipeline, Log: s.cluster.Logger(s.name), Announce: func(*api.Event) {},
 		Cluster: &rollout.Cluster{
 			Meta: s.meta, Transport: s.transport, Topology: s.topology, Routed: func() []string { return nil },
 		},
@@ -123,6 +123,14 @@ func (i *instance) Verdicts() (v observe.Verdicts) {
 		v.Failed = 100
 	}
 	return v
+}
+
+func (*instance) BeginProbation(rollout.Instance) {}
+
+func (*instance) EndProbation() {}
+
+func (i *instance) Compare(context.Context) (observe.Comparison, error) {
+	return observe.Comparison{Replayed: i.Verdicts().Failed, Regressions: i.Verdicts().Failed}, nil
 }
 
 func (i *instance) StartShadow(context.Context) (func() *observe.ShadowReport, error) {

@@ -74,11 +74,13 @@ func (c change) print(w io.Writer) error {
 	if c.Shadow != nil {
 		c.Shadow.Print(w)
 	}
-	if c.Error != nil {
-		return nil
+	if c.Error == nil {
+		if _, err := fmt.Fprintln(w, c.summary()); err != nil {
+			return err
+		}
 	}
-	if _, err := fmt.Fprintln(w, c.summary()); err != nil || len(c.Offline) == 0 {
-		return err
+	if len(c.Offline) == 0 {
+		return nil
 	}
 	_, err := fmt.Fprintf(w, "Offline, and updated when they return: %s\n", observe.Text(strings.Join(c.Offline, ", ")))
 	return err

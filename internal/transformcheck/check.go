@@ -1,0 +1,61 @@
+package transformcheck
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// Selection returns an *option.InvalidError if a transform selects no message, or an account that o does not have.
+func Selection(o *config.Options, transforms ...*config.Transform) error {
+	var report option.Report
+	for _, t := range transforms {
+		refuse := func(key string, cause any) {
+			report.Errorf(t.Written.PosOf(key), "transform %q: %s: %v", t.Name, key, cause)
+		}
+		selects := func(pattern string) bool {
+			return !slices.ContainsFunc(t.Except, func(except string) bool { return subject.SubsetOf(pattern, except) })
+		}
+		switch {
+		case len(t.On) == 0:
+			refuse("on", "the list is empty, so the transform would never run")
+		case len(t.Subjects) == 0:
+			refuse("subjects", "the list is empty, so the transform would never run")
+		case !slices.ContainsFunc(t.Subjects, selects):
+			refuse("except", "it covers all subjects, so the transform would never run")
+		}
+		for _, name := range t.Accounts {
+			if err := Account(o, name); err != nil {
+				refuse("accounts", err)
+			}
+		}
+	}
+	return report.Err()
+}
+
+// Account returns an error if a server with these options cannot have an account of that name.
+func Account(o *config.Options, name string) error {
+	known := []string{account.Default, cmp.Or(o.System.Account, account.System)}
+	for _, a := range o.Accounts {
+		known = append(known, a.Name)
+	}
+	operator := len(o.Operator.JWTs)+len(o.Operator.TrustedKeys) > 0
+	similar := slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, name) })
+	switch {
+	case slices.Contains(known, name), operator && nkeys.IsValidPublicAccountKey(name):
+		return nil
+	case operator:
+		return fmt.Errorf("%q is not an account's public key, which is its name in operator mode", name)
+	case similar >= 0:
+		return fmt.Errorf("there is no account %q; did you mean %q?", name, known[similar])
+	}
+	return fmt.Errorf("there is no account %q", name)
+}

@@ -1,0 +1,2 @@
+// Package transformcheck finds the options with which a configured or deployed transform would never run.
+package transformcheck

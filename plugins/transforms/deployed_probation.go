@@ -1,0 +1,222 @@
+package transforms
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+const (
+	// Limits on each list of samples. The latest sample is always kept, whatever its size.
+	probationSamples, probationBytes = 64, 16 << 20
+	// sampleInterval is the time between two samples of successes, once their list is full.
+	sampleInterval = time.Second
+	// replayTime bounds the replay of the failures in one comparison.
+	replayTime = time.Second
+)
+
+var errNoPrevious = errors.New("this server has not run the previous version since its start")
+
+// probation samples the messages of a fresh version, to find out whether the previous one would do better. That is
+// opened only for a comparison, and without effects, like the candidate of a shadow run.
+type probation struct {
+	fresh    *generation
+	previous planned
+
+	mu                  sync.Mutex // guards this group
+	failures, successes sampleList
+	lastSuccess         time.Time
+
+	comparing sync.Mutex // held during a comparison; guards result
+	result    observe.Comparison
+}
+
+// probationSample is one message with the result of the fresh version.
+type probationSample struct {
+	batch    transform.Batch
+	consumer bool
+	outputs  []transform.Message
+	size     int
+}
+
+// sampleList holds the latest samples.
+type sampleList struct {
+	samples []probationSample
+	bytes   int
+}
+
+func (l *sampleList) full() bool {
+	return len(l.samples) >= probationSamples || l.bytes >= probationBytes
+}
+
+// add copies message i of a batch.
+func (l *sampleList) add(seen sighting, i int) {
+	for l.full() {
+		l.bytes -= l.samples[0].size
+		l.samples = slices.Delete(l.samples, 0, 1)
+	}
+	input := *seen.batch
+	input.Messages = input.Messages[i : i+1]
+	output := transform.Batch{Messages: resultMessages(seen.answer.Result(i, 0), input.Messages[0])}
+	size := batchSize(&input) + batchSize(&output)
+	sample := probationSample{cloneBatch(&input), seen.consumer, cloneBatch(&output).Messages, size}
+	l.samples = append(l.samples, sample)
+	l.bytes += size
+}
+
+// BeginProbation samples the version's messages for Compare, until EndProbation or Close. Call it before Install.
+// Internal use: only the server needs it.
+func (d *Deployed) BeginProbation(previous *Deployed) {
+	p := &probation{fresh: d.generation, previous: previous.generation.planned}
+	p.result.Gap = coverageGap(&p.previous, &p.fresh.planned)
+	d.probation.Store(p)
+	if p.result.Gap == "" {
+		_ = d.owner.attach(p) // fails only if there is no pipeline any more
+	}
+}
+
+// EndProbation stops the sampling, if it has begun. Internal use: only the server needs it.
+func (d *Deployed) EndProbation() {
+	p := d.probation.Swap(nil)
+	if p != nil {
+		d.owner.detach(p)
+	}
+}
+
+// Compare runs the previous version on the new samples, and returns the findings since BeginProbation. Internal use:
+// only the server needs it.
+func (d *Deployed) Compare(ctx context.Context) (observe.Comparison, error) {
+	p := d.probation.Load()
+	if p == nil {
+		return observe.Comparison{}, errNoPrevious
+	}
+	p.comparing.Lock()
+	defer p.comparing.Unlock()
+	err := p.compare(ctx, d.owner)
+	return p.result, err
+}
+
+func (p *probation) instrument(stages []passage.Stage) []passage.Stage {
+	for i, s := range stages {
+		if p.watches(&s) {
+			stages[i] = recorded(s, p.previous.description.Reads, p.see)
+		}
+	}
+	return stages
+}
+
+func (p *probation) instrumentConsumer(s passage.Stage) passage.Stage {
+	if !p.watches(&s) {
+		return s
+	}
+	return recordedForConsumer(s, p.previous.description.Reads, p.see)
+}
+
+func (p *probation) watches(s *passage.Stage) bool {
+	return s.Name == p.fresh.Name && stageOf(s).generation == p.fresh
+}
+
+// see runs on the path of real messages.
+func (p *probation) see(seen sighting) {
+	now := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	due := now.Sub(p.lastSuccess) >= sampleInterval
+	var r transform.Result
+	for i := range seen.batch.Messages {
+		seen.answer.Read(i, 0, &r)
+		switch {
+		case r.Verdict == transform.Unanswered:
+			p.failures.add(seen, i)
+		case r.Verdict != transform.Unchanged && (due || !p.successes.full()):
+			p.successes.add(seen, i)
+			p.lastSuccess = now
+			due = false
+		}
+	}
+}
+
+func (p *probation) take(l *sampleList) []probationSample {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	samples := l.samples
+	*l = sampleList{}
+	return samples
+}
+
+func (p *probation) hasSamples() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.failures.samples)+len(p.successes.samples) > 0
+}
+
+func (p *probation) compare(ctx context.Context, t *Transforms) error {
+	if p.result.Gap != "" || !p.hasSamples() {
+		return nil
+	}
+	current := t.holdCurrent()
+	if current == nil {
+		return transform.ErrUnavailable
+	}
+	defer current.release()
+	previous, err := t.openGeneration(ctx, p.previous, true)
+	if err != nil {
+		return fmt.Errorf("opening the previous version: %w", err)
+	}
+	defer previous.Release()
+	for _, s := range p.take(&p.successes) {
+		outputs, answered := s.replay(ctx, previous, current.plan)
+		if !answered || revealsMore(s.batch.Messages[0], outputs, s.outputs) {
+			p.result.Gap = "it fails on a message that the new one handles, or passes data that the new one withholds"
+			return nil
+		}
+	}
+	deadline := time.Now().Add(replayTime)
+	for i, s := range p.take(&p.failures) {
+		if i >= probationSamples/4 && time.Now().After(deadline) {
+			break
+		}
+		outputs, _ := s.replay(ctx, previous, current.plan)
+		p.result.Replayed++
+		changed := func(m transform.Message) bool { return !sameMessage(m, s.batch.Messages[0]) }
+		if slices.ContainsFunc(outputs, changed) {
+			p.result.Regressions++
+		}
+	}
+	return nil
+}
+
+// replay returns what a generation makes of the sample.
+func (s *probationSample) replay(ctx context.Context, g *generation, plan *Plan) (_ []transform.Message, ok bool) {
+	stages := g.stages(&g.planned, plan)
+	if s.consumer {
+		stages = []passage.Stage{g.consumerStage(g.planned, plan)}
+	}
+	at := indexOfStage(stages, s.batch.Hook, g.Name)
+	if at < 0 {
+		return nil, false
+	}
+	var answer transform.Answer
+	_ = callAside(ctx, &stages[at], &s.batch, &answer) // the answer shows a failure
+	failOversized(&s.batch, &answer, g.host.owner.broker().MaxPayload())
+	r := answer.Result(0, 0)
+	return resultMessages(r, s.batch.Messages[0]), r.Verdict != transform.Unanswered
+}
+
+// resultMessages returns the messages that a result passes on.
+func resultMessages(r transform.Result, input transform.Message) (outputs []transform.Message) {
+	if r.Verdict == transform.Unchanged {
+		return []transform.Message{input}
+	}
+	for n := range r.Messages {
+		outputs = append(outputs, r.Message(n, input))
+	}
+	return outputs
+}
