@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/test/freeport"
 	"github.com/trellismq/trellis/test/server"
 	"github.com/trellismq/trellis/test/testcluster"
