@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strconv"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/node"
@@ -61,7 +63,7 @@ func (s *Server) loader(o Options) node.Loader {
 }
 
 // Start returns when the server accepts clients. If the start fails, the server is shut down. A server starts only
-// once.
+// once. With a deployments block, the clients of a new server still wait until it has reached its cluster.
 func (s *Server) Start() error {
 	err := s.node.Start()
 	if err != nil && !errors.Is(err, ErrStarted) {
@@ -128,6 +130,9 @@ func (s *Server) MonitorURL() string {
 	return scheme + net.JoinHostPort(host, strconv.Itoa(addr.Port))
 }
 
+// admissionTimeout is how long an in-process client waits for the cluster's deployed transforms.
+const admissionTimeout = 10 * time.Second
+
 // InProcessConn returns a client connection that uses no socket. It lets nats.InProcessServer take a Server.
 func (s *Server) InProcessConn() (net.Conn, error) {
 	select {
@@ -138,6 +143,12 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 	b := s.node.Broker()
 	if b == nil {
 		return nil, ErrNotStarted
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), admissionTimeout)
+	defer cancel()
+	s.node.AwaitAdmission(ctx)
+	if ctx.Err() != nil {
+		return nil, fmt.Errorf("%w: it waits for its cluster's deployed transforms", ErrNotStarted)
 	}
 	return b.InProcessConn()
 }

@@ -60,10 +60,7 @@ func (s *changeoverService) startImport(o *config.Options, member *changeover.Me
 		defer close(done)
 		if err := s.importWithCluster(ctx, member); err != nil && ctx.Err() == nil {
 			c, _ := changeoverOptions(o)
-			err = changeoverError(&c, err)
-			s.log.Errorf("%v", err)
-			s.failure.Store(&err)
-			s.config.Quit()
+			s.fail(changeoverError(&c, err))
 		}
 	}()
 	return func() {
@@ -76,6 +73,7 @@ func (s *changeoverService) importWithCluster(ctx context.Context, member *chang
 	if err := member.Import(ctx, s); err != nil {
 		return err
 	}
+	s.AwaitAdmission(ctx) // JetStream cannot start earlier
 	if err := s.whileServing(ctx, s.startPostponed); err != nil {
 		return err
 	}

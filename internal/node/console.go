@@ -81,7 +81,7 @@ func (c addressedConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.
 // Connect implements [backend.Host]. Like the client port, it refuses logins until deployed transforms run, and in
 // lame duck mode.
 func (h *consoleHost) Connect(remote netip.AddrPort) (net.Conn, error) {
-	if !h.serving.Load() || !h.broker.Accepting() {
+	if !h.serving.Load() || h.clientsHeld.Load() || !h.broker.Accepting() {
 		return nil, broker.ErrClosed
 	}
 	client, server := net.Pipe()

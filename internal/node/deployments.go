@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
@@ -145,18 +146,42 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	if options.Cluster != nil && !d.serving.Load() && (o.Deployments != nil || len(m.Records()) > 0) {
 		d.admit = d.broker.Sessions().Network().Hold("client", "websocket", "leafnode")
 		d.catchingUp.Store(true)
+		d.clientsHeld.Store(true)
 	}
 	return nil
 }
 
-// catchUp loads the deployments that the server has missed. Then it starts the components that have waited for them,
-// and admits clients.
+// catchUp loads the deployments that the server has missed, and then resumes the start. A long wait goes on in the
+// background, because the other servers may be started only after this one's start has returned.
 func (d *deployments) catchUp() error {
 	if d.admit == nil {
 		return nil
 	}
 	d.progress.set("Starting: waiting for the cluster's deployed transforms")
-	d.manager.Load().CatchUp(d.ctx)
+	m, done, slow := d.manager.Load(), make(chan struct{}), make(chan struct{})
+	d.background.Go(func() {
+		defer close(done)
+		m.CatchUp(d.ctx, sync.OnceFunc(func() { close(slow) }))
+	})
+	select {
+	case <-done:
+		return d.resume()
+	case <-slow:
+	}
+	d.background.Go(func() {
+		<-done
+		err := d.whileServing(d.ctx, d.resume)
+		if err == nil {
+			d.log.Noticef("The deployed transforms are loaded; serving clients and streams")
+		} else if d.ctx.Err() == nil {
+			d.fail(err)
+		}
+	})
+	return nil
+}
+
+// resume starts the components that have waited for the deployments, and admits clients.
+func (d *deployments) resume() error {
 	if d.ctx.Err() != nil {
 		return ErrShutdown
 	}
@@ -165,12 +190,13 @@ func (d *deployments) catchUp() error {
 		return err
 	}
 	d.admit()
+	d.clientsHeld.Store(false)
 	return nil
 }
 
 // notReady fails the health check while clients wait.
 func (d *deployments) notReady() []string {
-	if d.catchingUp.Load() {
+	if d.clientsHeld.Load() {
 		return []string{"deployments"}
 	}
 	return nil

@@ -100,6 +100,7 @@ type Node struct {
 
 	awaitDeployments func() error // the last step of Start
 	catchingUp       atomic.Bool  // until the server has the cluster's deployed transforms
+	clientsHeld      atomic.Bool  // until it has also started the components that need them
 
 	pluginLines observe.Logs
 
@@ -162,7 +163,8 @@ func (n *Node) Options() *config.Options { return n.current.Load().options }
 
 func (n *Node) setOptions(o *config.Options) { n.current.Store(&loadedOptions{o, n.clock.Now()}) }
 
-// Start returns when the server accepts clients. After an error, the caller must call Shutdown.
+// Start returns when the server accepts clients, or only waits for its cluster's deployed transforms. After an error,
+// the caller must call Shutdown.
 func (n *Node) Start() error {
 	return n.exclusively(context.Background(), func() error {
 		if n.begun {
@@ -229,6 +231,19 @@ func (n *Node) startComponents(indexes []int, o *config.Options) error {
 		}
 	}
 	return nil
+}
+
+// AwaitAdmission returns when clients no longer wait for the cluster's deployed transforms, or ctx ends. Start must
+// have been called.
+func (n *Node) AwaitAdmission(ctx context.Context) {
+	n.broker.Sessions().Network().AwaitRelease(ctx, "client")
+}
+
+// fail shuts the server down because a part of the start has failed in the background.
+func (n *Node) fail(err error) {
+	n.log.Errorf("%v", err)
+	n.failure.Store(&err)
+	n.config.Quit()
 }
 
 // stopComponents stops the started components that match, in reverse order.

@@ -34,7 +34,7 @@ func TestTrafficCannotWeakenATransform(t *testing.T) {
 		reason   string
 	}{
 		"first version":  {api.DeployRequest{}, "hello", "no previous version"},
-		"does nothing":   {rule("payload"), "hello", "only 0 of 10"},
+		"does nothing":   {mapping("mask", "orders.>", "orders.>"), "hello", "only 0 of 10"},
 		"both fail":      {rule(`{"n": json.n + 2}`), "hello", "only 0 of 10"},
 		"fewer subjects": {with(lenient, `"subjects": "orders.new"`), "hello", "fewer subjects"},
 		"exception":      {with(lenient, `"except": "orders.old"`), "hello", "fewer subjects"},
@@ -135,7 +135,7 @@ func TestWipedServerWaitsForTheOthers(t *testing.T) {
 	wiped := all[2]
 	check(t, os.RemoveAll(wiped.Path("js")))
 	launch := func() {
-		wiped.Server = server.Launch(t, wiped.options)
+		wiped.start()
 		wiped.WaitForAt("WRN", "Waiting for the cluster's deployed transforms")
 	}
 	launch()

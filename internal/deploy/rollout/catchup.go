@@ -33,7 +33,8 @@ const (
 
 // CatchUp applies the changes that a starting server has missed, unless ctx ends first. It asks the other servers, so
 // it needs no meta leader. A new or wiped server has nothing to fall back on, and waits for a leader or all servers.
-func (m *Manager) CatchUp(ctx context.Context) {
+// It calls waiting whenever it logs that the wait goes on.
+func (m *Manager) CatchUp(ctx context.Context, waiting func()) {
 	if m.Cluster == nil {
 		return
 	}
@@ -46,7 +47,11 @@ func (m *Manager) CatchUp(ctx context.Context) {
 	backoff := wait.Backoff{First: pollInterval, Limit: 10 * pollInterval}
 	for began, logAt := time.Now(), discoveryTime; ; {
 		topology := m.Cluster.Topology()
-		if topology.Single || topology.Extends || m.isObserver() || m.askPeers(ctx, replies) {
+		if topology.Single || topology.Extends || m.isObserver() {
+			return
+		}
+		if m.askPeers(ctx, replies) {
+			m.awaitJoin(ctx)
 			return
 		}
 		if m.Cluster.Meta.Current() && m.barrier(ctx) == nil && m.followOrHold(ctx) {
@@ -60,8 +65,24 @@ func (m *Manager) CatchUp(ctx context.Context) {
 			logAt += waitLogInterval
 			m.Log.Warn("Waiting for the cluster's deployed transforms before serving clients and streams",
 				"connected", topology.Peers, "unanswered_routes", topology.Unanswered)
+			waiting()
 		}
 		if !wait.Sleep(ctx, backoff.Next()) {
+			return
+		}
+	}
+}
+
+func (m *Manager) knowsCluster() bool {
+	return m.Cluster.Meta.ID() != meta.ID{} && len(m.Cluster.Meta.Servers()) > 0
+}
+
+// awaitJoin gives a new server that is up to date the time to join the meta group, so that it can restart alone.
+func (m *Manager) awaitJoin(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, connectTime)
+	defer cancel()
+	for !m.returning && !m.Cluster.Meta.Current() && !m.Cluster.Meta.Removed() {
+		if !wait.Sleep(ctx, pollInterval) {
 			return
 		}
 	}

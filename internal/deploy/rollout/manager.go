@@ -149,7 +149,7 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		}
 	}
 	if o.Cluster != nil {
-		m.returning = o.Cluster.Meta.ID() != meta.ID{} && len(o.Cluster.Meta.Servers()) > 0
+		m.returning = m.knowsCluster()
 		m.steps = transport.NewMethod(o.Cluster.Transport, stepMethod, transport.JSON, m.handleStep)
 		_, _ = m.follow(ctx, false) // maintain tries again
 		m.steps.Serve()

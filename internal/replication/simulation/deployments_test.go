@@ -40,7 +40,7 @@ func (s *server) openDeployments() (err error) {
 		return err
 	}
 	var starting sync.WaitGroup
-	starting.Go(func() { s.deployer.CatchUp(context.Background()) })
+	starting.Go(func() { s.deployer.CatchUp(context.Background(), func() {}) })
 	s.closers = append(s.closers, func() {
 		s.deployer.Close()
 		starting.Wait()
