@@ -128,7 +128,7 @@ func (s *Service) Answer(m *Message, batch []Outgoing) error {
 // Close removes the service. Messages in its inbox are lost.
 func (s *Service) Close() { s.close() }
 
-func tagKey(tag uint32) []byte { return binary.LittleEndian.AppendUint32(nil, tag) }
+func tagKey(tag uint32) []byte { return delivery.TagKey(tag) }
 
 // serviceReceiver is a service in the roles of [delivery.Service] and [outbox.Owner].
 type serviceReceiver Service

@@ -116,7 +116,7 @@ func (s *service) runHook(ctx context.Context, hook transform.Hooks, queued []qu
 	}
 }
 
-// addTransformedLocked adds all messages of a publish to their channels, or none. The last one is acknowledged.
+// addTransformedLocked adds all messages of a publish to their channels, or none. They get one acknowledgement.
 func (s *service) addTransformedLocked(q *queuedPublish) error {
 	entries := make([]*channelEntry, len(q.messages))
 	for i, m := range q.messages {
@@ -129,13 +129,17 @@ func (s *service) addTransformedLocked(q *queuedPublish) error {
 			return err
 		}
 	}
+	split := channel.NewSplit(len(q.messages), q.replyTo)
 	for i, m := range q.messages {
-		var replyTo []byte
-		if i == len(q.messages)-1 {
-			replyTo = q.replyTo
-		}
 		p := wire.Publish{GUID: q.guid, Channel: m.Subject, Reply: m.Reply, Data: m.Payload}
-		s.addLocked(entries[i], &p, replyTo)
+		if len(q.messages) == 1 {
+			s.addLocked(entries[i], &p, q.replyTo)
+			break
+		}
+		first := entries[i].AddPart(&p, split)
+		if first {
+			s.intake.open = append(s.intake.open, entries[i].Channel)
+		}
 	}
 	return nil
 }

@@ -106,14 +106,20 @@ func (a *appender) appendBatch(b *Batch) {
 // appendEach appends the messages independently. They may span several write batches.
 func (a *appender) appendEach(b *Batch) {
 	s := a.stream
-	for i := range b.Messages {
-		m := &b.Messages[i]
+	for rest := b.Messages; len(rest) > 0; {
+		parts, size := leadingParts(rest)
+		rest = rest[len(parts):]
+		m := &parts[len(parts)-1]
 		if m.Chain != nil && m.Chain.broken {
-			m.Outcome = Outcome{Err: ErrChain}
+			setOutcomes(parts, Outcome{Err: ErrChain})
 			continue
 		}
-		a.wb = s.writer.batchWithRoomLocked(m.size())
-		m.Outcome = a.appendOne(m)
+		a.wb = s.writer.batchWithRoomLocked(size)
+		if len(parts) == 1 {
+			m.Outcome = a.appendOne(m)
+		} else if err := a.appendParts(parts); err != nil {
+			setOutcomes(parts, Outcome{Err: err})
+		}
 		switch err := m.Outcome.Err; {
 		case err == nil && m.Bookmark != nil:
 			s.sourceOffsets.update(a.wb, *m.Bookmark)

@@ -29,15 +29,22 @@ func (a *appender) appendAtomic(b *Batch) {
 			r := m.record(seq, at)
 			m.Outcome = a.store(m, &r)
 		}
-		a.rememberID(m, seq, at)
+		if i == 0 || !b.Messages[i-1].Continued || a.hasNewID(m) { // a further part keeps its message's ID as the last
+			a.rememberID(m, seq, at)
+		}
 	}
+}
+
+func (a *appender) hasNewID(m *Message) bool {
+	return len(m.ID) > 0 && a.stream.duplicates.Find(a.stream.duplicates.Hash(m.ID)) == 0
 }
 
 // atomicCheck is the state that the earlier messages of an atomic batch would leave behind.
 type atomicCheck struct {
 	reservation
 	recordBytes int
-	ids         map[string]bool
+	complete    int               // messages so far, with the parts of a split message counted as one
+	ids         map[string]int    // the value of complete at each
 	derived     map[string]uint64 // by subject, the sequence of the last derived message
 }
 
@@ -53,7 +60,7 @@ func (a *appender) checkAtomic(b *Batch) error {
 	s.duplicates.Expire(s.nextTime(a.now) - int64(s.settings.Duplicates))
 	check := atomicCheck{
 		reservation: reservation{perSubject: make(map[string]int64)},
-		ids:         make(map[string]bool), derived: make(map[string]uint64),
+		ids:         make(map[string]int), derived: make(map[string]uint64),
 	}
 	for i := range b.Messages {
 		m := &b.Messages[i]
@@ -71,17 +78,18 @@ func (a *appender) checkAtomic(b *Batch) error {
 func (a *appender) checkAtomicConditions(m *Message, check *atomicCheck) error {
 	s := a.stream
 	last := s.state.Last + uint64(check.messages)
-	if check.messages > 0 && m.Expect.Which&ExpectLast != 0 && m.Expect.Last != last {
+	if check.complete > 0 && m.Expect.Which&ExpectLast != 0 && m.Expect.Last != last {
 		return &LastSequenceError{last}
 	}
 	if err := m.Refusals[OnArrival]; err != nil {
 		return err
 	}
 	if a.deduplicates(m) {
-		if check.ids[string(m.ID)] || s.duplicates.Find(s.duplicates.Hash(m.ID)) != 0 {
+		owner, seen := check.ids[string(m.ID)]
+		if seen && owner != check.complete || s.duplicates.Find(s.duplicates.Hash(m.ID)) != 0 {
 			return ErrDuplicate
 		}
-		check.ids[string(m.ID)] = true
+		check.ids[string(m.ID)] = check.complete
 	}
 	if err := cmp.Or(a.checkSequences(m), cmp.Or(m.Refusals[:]...)); err != nil || m.Deriver == nil {
 		return err
@@ -109,6 +117,9 @@ func (a *appender) reserve(m *Message, check *atomicCheck) error {
 	}
 	if err := a.checkStreamLimits(m, sizeOf(&r), &check.reservation); err != nil {
 		return err
+	}
+	if !m.Continued {
+		check.complete++
 	}
 	check.messages++
 	check.bytes += charge

@@ -28,6 +28,10 @@ type Message struct {
 	Receipt []byte
 	Expect  Expect
 	Chain   *Chain // nil: none
+	// Continued says that the next message is another part of the same split message. The parts are stored together or
+	// fail with the same error. They may share an ID, and their expectations refer to the stream before the first. Only
+	// the Receipt of the first counts, and the Chain and Bookmark of the last. Seq and Time are ignored.
+	Continued bool
 	// Bookmark, if not nil, is the message's position in the upstream stream that it was copied from.
 	Bookmark *SourceOffset
 	// Deriver, if not nil, computes the header and the body.

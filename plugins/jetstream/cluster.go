@@ -95,6 +95,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 func (c *cluster) start() {
 	c.serveCalls()
 	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
+	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(c.Meta.Capturing)
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
 	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
 	c.metaChanged()
@@ -203,6 +204,7 @@ func (c *cluster) close() {
 		stop()
 	}
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
+	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(nil)
 	c.Meta.ReportUsage(nil, nil)
 	c.stopCalls()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

@@ -5,12 +5,46 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/transform"
 )
+
+var errMirrorSplit = api.ErrStreamStoreFailed.With(
+	"a transform has split the message, but a mirror has only one sequence for it: use a source")
+
+// ingestQueue holds the published messages that wait for the ingest transforms.
+type ingestQueue struct {
+	publishes   []queuedPublish
+	messages    []transform.Message // the parts of each publish; several if an earlier hook has split it
+	connections []uint64            // that published each of messages
+}
+
+// queuedPublish is a published message in an ingestQueue.
+type queuedPublish struct {
+	last      int // the index of its last part
+	reply     []byte
+	collected bool // a server waits on reply for the outcome; see package split
+	rejection error
+}
+
+func (q *ingestQueue) add(publish queuedPublish, connection uint64, parts ...transform.Message) {
+	q.messages = append(q.messages, parts...)
+	for range parts {
+		q.connections = append(q.connections, connection)
+	}
+	publish.last = len(q.messages) - 1
+	q.publishes = append(q.publishes, publish)
+}
+
+func (q *ingestQueue) reset() {
+	clear(q.publishes)
+	clear(q.messages)
+	*q = ingestQueue{q.publishes[:0], q.messages[:0], q.connections[:0]}
+}
 
 // queueForIngest copies a published message into the queue for the ingest transforms, which run once per drain of the
 // inbox.
@@ -21,37 +55,47 @@ func (p *publisher) queueForIngest(m *broker.Message) {
 	if m.HeaderSize > 0 {
 		queued.Header = payload[:m.HeaderSize]
 	}
-	p.ingestQueue = append(p.ingestQueue, queued)
-	p.ingestConnections = append(p.ingestConnections, m.Connection)
+	p.ingest.add(queuedPublish{reply: reply}, m.Connection, queued)
 }
 
-// runIngest passes the queued messages through the ingest transforms and adds the results to the write batch. A message
-// that becomes several gets one publish ack, that of the first.
+// runIngest passes the queued messages through the ingest transforms and adds the results to the write batch.
 func (p *publisher) runIngest() {
-	if len(p.ingestQueue) == 0 {
+	s, q := p.stream, &p.ingest
+	if len(q.publishes) == 0 {
 		return
 	}
-	s := p.stream
-	err := s.Broker.IngestFrom(s.Account, p.ingestQueue, p.ingestConnections, func(n int, result broker.Ingested) {
-		if result.By != "" {
-			original := &p.ingestQueue[n]
-			p.add(&broker.Message{Subject: original.Subject, Reply: original.Reply}, transformRejection(result))
+	publishes := q.publishes
+	var earlier []transform.Message // the results for the earlier parts of publishes[0]
+	err := s.Broker.IngestFrom(s.Account, q.messages, q.connections, func(n int, result broker.Ingested) {
+		current := &publishes[0]
+		if result.By != "" && current.rejection == nil {
+			current.rejection = transformRejection(result)
+		}
+		if n < current.last {
+			earlier = appendClones(earlier, result.Messages)
 			return
 		}
-		for i, m := range result.Messages {
-			if i > 0 {
-				m.Reply = nil
-			}
-			payload := slices.Concat(m.Header, m.Payload)
-			p.add(&broker.Message{Subject: m.Subject, Reply: m.Reply, HeaderSize: len(m.Header), Payload: payload}, nil)
+		if len(earlier) > 0 {
+			result.Messages = append(earlier, result.Messages...)
 		}
+		p.addIngested(current, &q.messages[n], result.Messages)
+		earlier = nil
+		publishes = publishes[1:]
 	})
 	if err != nil {
-		s.Log.Error("Ingest transforms failed; messages were not stored", "messages", len(p.ingestQueue), "error", err)
+		s.Log.Error("Ingest transforms failed; messages were not stored", "messages", len(q.publishes), "error", err)
 	}
-	clear(p.ingestQueue)
-	p.ingestQueue = p.ingestQueue[:0]
-	p.ingestConnections = p.ingestConnections[:0]
+	q.reset()
+}
+
+func appendClones(dst, messages []transform.Message) []transform.Message {
+	for _, m := range messages {
+		dst = append(dst, transform.Message{
+			Subject: slices.Clone(m.Subject), Reply: slices.Clone(m.Reply),
+			Header: slices.Clone(m.Header), Payload: slices.Clone(m.Payload),
+		})
+	}
+	return dst
 }
 
 func transformRejection(result broker.Ingested) error {
@@ -70,6 +114,7 @@ func (s *stream) Append(b *engine.Batch, route intake.Route, needsIngest func(*e
 		config.normalize(&b.Messages[i], &h)
 		s.validate(config.StreamConfig, &b.Messages[i], &h, route)
 	}
+	joinContinued(b.Messages)
 	s.publisher.append(b)
 }
 
@@ -79,7 +124,8 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 	var inputs []transform.Message
 	var indexes []int // of the inputs in the batch
 	for i := range in.Messages {
-		if m := &in.Messages[i]; selected(m) {
+		m := &in.Messages[i]
+		if selected(m) && (route == intake.Scheduled || !marker.IsExpiry(m.Header, m.Body)) {
 			inputs = append(inputs, transform.Message{Subject: m.Subject, Header: m.Header, Payload: m.Body})
 			indexes = append(indexes, i)
 		}
@@ -108,8 +154,9 @@ func appendIngested(b *engine.Batch, original engine.Message, route intake.Route
 		original.Refusals[engine.OnArrival], outputs = transformRejection(result), nil
 	case len(outputs) == 0:
 		original.Refusals[engine.OnArrival], original.Chain = intake.ErrDropped, nil
-	case route == intake.Mirrored: // a mirror has only one sequence for the message
-		outputs = outputs[:1]
+	case route == intake.Mirrored && len(outputs) > 1:
+		original.Refusals[engine.OnArrival] = errMirrorSplit
+		outputs = nil
 	}
 	if len(outputs) == 0 {
 		b.Messages = append(b.Messages, original)
@@ -119,6 +166,7 @@ func appendIngested(b *engine.Batch, original engine.Message, route intake.Route
 		m.Subject, m.Header, m.Body = b.Keep(output.Subject), b.Keep(output.Header), b.Keep(output.Payload)
 		if i < len(outputs)-1 { // only the last output completes the original
 			m.Tag, m.Bookmark, m.Replaces = nil, nil, nil
+			m.Continued = true
 		}
 		b.Messages = append(b.Messages, m)
 	}

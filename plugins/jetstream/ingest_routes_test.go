@@ -50,10 +50,14 @@ func TestRenamedCopiesPassIngestTransforms(t *testing.T) {
 	c.create("M", `"mirror":`+renamed)
 	c.create("SAME", `"mirror":{"name":"S"}`)
 	c.hasBodies("D", map[int]string{1: "one", 2: "first", 3: "second"})
-	c.hasBodies("M", map[int]string{1: "one", 3: "first"})
+	c.hasBodies("M", map[int]string{1: "one"})
 	c.hasBodies("SAME", map[int]string{1: "one", 2: "drop", 3: "two", 4: "no", 5: "behind"})
-	c.stream("M", "the rejection in its info", func(i *api.StreamInfo) bool {
+	c.stream("M", "the split in its info", func(i *api.StreamInfo) bool {
 		m := i.Mirror
+		return m.Lag == 3 && m.Error != nil && strings.Contains(m.Error.Description, "has split the message")
+	})
+	c.stream("D", "the rejection in its info", func(i *api.StreamInfo) bool {
+		m := i.Sources[0]
 		return m.Lag == 2 && m.Error != nil && strings.Contains(m.Error.Description, "rejected by scripted")
 	})
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
-	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // maxAckArena is the largest arena, in bytes, that a publisher keeps between commits.
@@ -32,10 +31,9 @@ type publisher struct {
 
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
-	batch             *engine.Batch       // validated and not submitted; nil if empty
-	ingestQueue       []transform.Message // waiting for the ingest transforms
-	ingestConnections []uint64            // that published the messages of ingestQueue
-	traffic           trafficStats
+	batch   *engine.Batch // validated and not submitted; nil if empty
+	ingest  ingestQueue
+	traffic trafficStats
 
 	// Owned by the goroutine on which the engine reports commits.
 	out   []broker.Outgoing
@@ -61,7 +59,7 @@ func (js *JetStream) batchLimits() batch.Limits {
 
 // handle accepts one published message from the inbox.
 func (p *publisher) handle(m *broker.Message) {
-	if len(p.ingestQueue) > 0 || p.stream.Broker.Ingests() {
+	if len(p.ingest.publishes) > 0 || p.stream.Broker.Ingests() {
 		p.queueForIngest(m)
 		return
 	}
@@ -74,19 +72,13 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 	p.traffic.notePublish(m.Connection)
 	config := p.stream.config.Load()
 	fast := batch.IsFast(m.Reply)
-	if fast && p.fast.Restarts(m.Reply) || config.AllowSchedules && schedule.MayCancel(m.Header()) {
-		p.submit() // this message's outcome depends on those of earlier ones
-		p.window.Wait()
-	}
-	if p.batch == nil {
-		p.batch = intake.NewBatch()
-	}
+	p.prepareBatch(fast && p.fast.Restarts(m.Reply) || config.AllowSchedules && schedule.MayCancel(m.Header()))
 	added := p.batch.Add(m.Subject, m.Header(), m.Body(), m.Reply)
 	var h wire.PublishHeaders
 	config.normalize(added, &h)
 	if len(h.BatchID) > 0 && config.AllowAtomic {
 		if !fast {
-			p.addToAtomic(config.StreamConfig, added, &h)
+			p.addToAtomic(config.StreamConfig, p.batch.Messages[len(p.batch.Messages)-1:], &h)
 			return
 		}
 		h.BatchID = nil // the reply subject takes precedence
@@ -101,16 +93,32 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 	}
 }
 
-// addToAtomic stages a message of an atomic batch. m stays in the write batch only to carry the response. If it commits
-// the atomic batch, that is submitted after the messages that arrived before.
-func (p *publisher) addToAtomic(c *api.StreamConfig, m *engine.Message, h *wire.PublishHeaders) {
+// prepareBatch makes sure that there is a write batch. If the next message's outcome depends on those of earlier ones,
+// it waits for them.
+func (p *publisher) prepareBatch(dependsOnEarlier bool) {
+	if dependsOnEarlier {
+		p.submit()
+		p.window.Wait()
+	}
+	if p.batch == nil {
+		p.batch = intake.NewBatch()
+	}
+}
+
+// addToAtomic stages the parts of a message of an atomic batch. They stay in the write batch only so that the first
+// carries the response. If the message commits the atomic batch, that is submitted after those that arrived before.
+func (p *publisher) addToAtomic(c *api.StreamConfig, parts []engine.Message, h *wire.PublishHeaders) {
+	m := &parts[0]
 	if c.NoAck {
 		m.Reply = nil
 	}
 	var complete *engine.Batch
 	err := checkSizeAndSeal(c, m)
 	if err != api.ErrStreamSealed && err != api.ErrStreamMessageExceedsMaximum { // other errors fail the whole batch
-		complete, err = p.atomic.Add(m, h)
+		complete, err = p.atomic.Add(parts, h)
+	}
+	for i := range parts {
+		parts[i].Refusals[engine.OnArrival] = batch.ErrHandled
 	}
 	if m.Refusals[engine.OnArrival] = cmp.Or(err, batch.ErrHandled); complete == nil {
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -21,8 +22,11 @@ import (
 // defaultMaxBuffered is the default of Settings.MaxBuffered.
 const defaultMaxBuffered = 128 << 20
 
-// tagPublish tags the subscriptions to the stream's subjects. All other tags belong to its consumers.
-const tagPublish uint32 = 0
+// Tags in the stream's inbox. All others belong to its consumers.
+const (
+	tagPublish uint32 = 0  // a message on one of the stream's subjects
+	tagBundle  uint32 = 15 // the parts of a split message
+)
 
 // stream serves one stream of the engine to clients. Its exported methods implement the engine's frontend and the
 // Stream interfaces of the internal packages.
@@ -88,6 +92,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	if s.service, err = js.Broker.NewService(options); err != nil {
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
+	(*delivery.Target)(s.service.Target()).TakeBundles(tagPublish, tagBundle)
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil,
@@ -146,6 +151,10 @@ func (s *stream) stopDirectGets() {
 func (s *stream) handle(m *broker.Message) {
 	if m.Tag == tagPublish {
 		s.publisher.handle(m)
+		return
+	}
+	if m.Tag == tagBundle {
+		s.publisher.handleBundle(m)
 		return
 	}
 	s.publisher.traffic.noteConsumer()

@@ -51,7 +51,9 @@ func publicReason(err error) string {
 		}
 	}
 	switch {
-	case errors.Is(err, errSubject), errors.Is(err, errReserved):
+	case errors.Is(err, errSubject):
+		return errInvalidSubject.Error() + ": the option emit (--emit in a deployment) must allow it"
+	case errors.Is(err, errReserved):
 		return errInvalidSubject.Error()
 	case errors.Is(err, transform.ErrUnavailable):
 		return "plugin is not running"

@@ -9,6 +9,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -53,11 +55,13 @@ func (r *Replay) Selects(subject []byte) bool { return r.generation.selects(subj
 func (r *Replay) Run(ctx context.Context, messages []transform.Message) []observe.Sample {
 	var samples []observe.Sample
 	var answer transform.Answer
-	for part := range slices.Chunk(messages, quarantineMessages) { // so that the cause of each failure is still known
+	for len(messages) > 0 {
+		part, stage := r.nextCall(messages)
+		messages = messages[len(part):]
 		batch := transform.Batch{Hook: r.stage.Hook, Account: r.account, Connection: auth.Standard, Messages: part}
 		answer.Reset()
 		began := time.Now()
-		err := callAside(ctx, &r.stage, &batch, &answer)
+		err := callAside(ctx, stage, &batch, &answer)
 		r.cost.Add(observe.Cost{Messages: uint64(len(part)), Time: time.Since(began)})
 		for i, m := range part {
 			sample := observe.Sample{
@@ -71,6 +75,21 @@ func (r *Replay) Run(ctx context.Context, messages []transform.Message) []observ
 		}
 	}
 	return samples
+}
+
+// nextCall returns the leading messages that one call gets, and its stage. They are so few that the cause of each
+// failure is still known afterwards.
+func (r *Replay) nextCall(messages []transform.Message) ([]transform.Message, *passage.Stage) {
+	isMarker := func(m transform.Message) bool { return marker.Is(r.stage.Hook, auth.Standard, &m) }
+	messages = messages[:min(len(messages), quarantineMessages)]
+	switch n := slices.IndexFunc(messages, isMarker); n {
+	case -1:
+		return messages, &r.stage
+	case 0:
+		return messages[:1], (*passage.Stage)((*pipeline.Stage)(&r.stage).ForMarkers())
+	default:
+		return messages[:n], &r.stage
+	}
 }
 
 // Cost returns the time in the transform so far.

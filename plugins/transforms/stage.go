@@ -25,6 +25,7 @@ type stage struct {
 	maxSubject int
 	system     string        // the name of the system account
 	timeout    time.Duration // limit for one call
+	markers    bool          // it gets only markers; see ForMarkers
 
 	// These are set for a tenant's transform. earlier and later are the operator's that it must not get around.
 	earlier, later []*planned
@@ -119,6 +120,9 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 // evaluate calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
 // others get results. A shadow run calls it too, so it must not affect anything but the stage's stats.
 func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	if s.markers {
+		return s.evaluateMarkers(ctx, batch, answer)
+	}
 	n := len(batch.Messages)
 	began := s.stats.beginCall(n)
 	err := s.callAndCheck(ctx, batch, answer)

@@ -51,14 +51,15 @@ func TestPlans(t *testing.T) {
 
 // What a transformer may answer, and what becomes of the rest.
 func TestEmissions(t *testing.T) {
+	const hint = ": the option emit (--emit in a deployment) must allow it"
 	const plain = `driver: fake, on: publish, subjects: "in.>"`
 	refused := `nats: permissions violation: Permissions Violation for Publish to "in.x": rejected by t1: internal error`
 	invalid := func(part string) string { return strings.Replace(refused, "internal error", "invalid "+part, 1) }
 	for name, test := range map[string]struct{ inside, payload, subject, told string }{
 		"where it is shown":   {plain, "to in.y", "in.y", ""},
-		"elsewhere":           {plain, "to out", "", invalid("subject")},
+		"elsewhere":           {plain, "to out", "", invalid("subject") + hint},
 		"elsewhere, emit":     {plain + `, emit: out`, "to out", "out", ""},
-		"not where shown":     {plain + `, emit: out`, "to in.y", "", invalid("subject")},
+		"not where shown":     {plain + `, emit: out`, "to in.y", "", invalid("subject") + hint},
 		"system":              {`driver: fake, on: publish, subjects: ">"`, "to $SYS.x", "", invalid("subject")},
 		"jetstream":           {`driver: fake, on: publish, subjects: ">"`, "to $JS.API.x", "", invalid("subject")},
 		"answers on the way":  {`driver: fake, on: publish, subjects: ">"`, "to _R_.x", "", invalid("subject")},

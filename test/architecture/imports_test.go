@@ -33,8 +33,11 @@ var importRules = []importRule{
 	}},
 	{folder: "internal/console", standard: true},
 	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},
-	{folder: "internal/transformdrivers", ours: []string{"sdk", "internal/base", "internal/expression"}},
-	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base"}},
+	{folder: "internal/transformdrivers", ours: []string{
+		"sdk", "internal/base", "internal/expression", "internal/marker",
+	}},
+	{folder: "internal/marker", ours: []string{"sdk", "internal/base"}},
+	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base", "internal/marker"}},
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
 	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},

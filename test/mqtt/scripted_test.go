@@ -52,7 +52,7 @@ func (scripted) Close(context.Context) error { return nil }
 // startScripted starts a reserved server that has the driver "scripted".
 func startScripted(s *testcluster.Server, config string) {
 	s.Drivers = new(trellis.BuiltinDrivers())
-	s.Drivers.Transform = append(s.Drivers.Transform, scripted{})
+	s.Drivers.Transform = append(s.Drivers.Transform, scripted{}, words{})
 	s.Settings = testcluster.Settings{Standalone: true, Config: config}
 	s.Start()
 }

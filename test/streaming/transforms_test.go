@@ -42,6 +42,8 @@ func (o obedient) Transform(_ context.Context, batch *transform.Batch, answer *t
 			answer.Drop()
 		case payload == "reject":
 			answer.Reject("as told")
+		case payload == "scatter":
+			answer.Replace(transform.Change{}, transform.Change{}.WithSubject([]byte("t.moved")))
 		case payload == "split":
 			answer.Replace(to("first"), to("second"))
 		case payload == "move":
@@ -91,6 +93,20 @@ func TestTransformsOfPublishes(t *testing.T) {
 				live := subscribe(t, sc, channel, "")
 				must(t, sc.Publish("t.a", []byte("move")))
 				live.expectData("1 move")
+			}
+		},
+		"a publish fails if its first part does": func(t *testing.T) {
+			sc := withTransform(t, "publish", `bridge { "t.a": A }`)
+			must(t, sc.Publish("t.a", []byte("one")))
+			js, err := sc.NatsConn().JetStream()
+			must(t, err)
+			info, err := js.StreamInfo("A")
+			must(t, err)
+			info.Config.MaxMsgSize = 1
+			_, err = js.UpdateStream(&info.Config)
+			must(t, err)
+			if sc.Publish("t.a", []byte("scatter")) == nil {
+				t.Error("the publish is acknowledged")
 			}
 		},
 		"many publishes keep their order": func(t *testing.T) {

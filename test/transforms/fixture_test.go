@@ -98,7 +98,7 @@ type site struct {
 
 func startWithJudge(t *testing.T, s *testcluster.Server, config string, storing bool) {
 	drivers := trellis.BuiltinDrivers()
-	drivers.Transform = append(drivers.Transform, judge{})
+	drivers.Transform = append(drivers.Transform, judge{}, splitter{})
 	s.Drivers, s.Settings.Config = &drivers, config
 	if storing {
 		s.Settings.Config += fmt.Sprintf("\njetstream { store_dir: %q }\n", t.TempDir())

@@ -7,7 +7,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if getresponse.IsMark(m.Reply) {
 		return s.deliverGet(e, m)
 	}
-	if len(m.Payload)+len(m.Reply) > e.safeSize && e.shape != shapeHooked {
+	if (len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil) && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m)
 	}
@@ -166,6 +166,10 @@ func (s *Source) send(d *destination, m *Message) bool {
 // sendTransformed is send for a message that has passed the hooks of a receiver on this server.
 func (s *Source) sendTransformed(d *destination, m *Message) bool {
 	sub, last := d.sub, false
+	if s.split != nil && sub.takesBundles() {
+		s.holdPart(d, m)
+		return true
+	}
 	if getresponse.IsMark(m.Reply) {
 		m = s.egress.unmarked(m)
 	}

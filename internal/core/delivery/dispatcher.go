@@ -57,6 +57,7 @@ type Dispatcher struct {
 	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
 	gateways     atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget  cacheBudget
+	streams      atomic.Pointer[StreamDirectory]
 	blockedBytes atomic.Int64 // of messages in blocking transform calls
 	ingestChains chainPool
 	publishers   publisherTable

@@ -95,7 +95,11 @@ func (eg *egress) deliver() {
 		for i := range b.items {
 			it := &b.items[i]
 			s.output.endRun()
-			s.deliverEach(it.entry, &it.message)
+			if it.splitsBetweenAccounts() {
+				s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
+			} else {
+				s.deliverEach(it.entry, &it.message)
+			}
 			eg.reportRejection(it)
 		}
 		eg.reportWithheld(b)
@@ -150,13 +154,20 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		eg.eachResponse(d, m, send)
 		return
 	}
+	if d.sub.target.subscriber == nil {
+		eg.source.excludeIfRejected(it, d.hook, d.sub.account)
+	}
 	outputs := it.outputsOf(d.hook)
 	var ack ackSubject
 	renumbered := false
 	if isConsumerDelivery(m) {
 		n := outputs.len()
-		if n == 0 {
-			it.withheld = it.reportAt(d.hook)
+		if n != 1 || outputs.count > 1 {
+			if report := eg.withholds(d, it, n); report != nil {
+				it.withheld = report
+				outputs = new(hookOutputs)
+				n = 0
+			}
 		}
 		if n > 0 || it.withheld.Cause != withheld.Failed {
 			ack, renumbered = eg.numberOutputs(d, m, n)

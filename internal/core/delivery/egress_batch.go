@@ -86,6 +86,16 @@ func (it *egressItem) rejection() (stage, reason string, rejected bool) {
 	return "", "", false
 }
 
+// splitsBetweenAccounts reports whether an export or import hook has split a message that a stream may store.
+func (it *egressItem) splitsBetweenAccounts() bool {
+	for i, o := range it.outputs {
+		if o.count > 0 && o.run.Split(o.first) && it.entry.hooks[i].chain.Hook != transform.OnDeliver {
+			return it.storedSubject() == nil
+		}
+	}
+	return false
+}
+
 // execute runs all hooks, one depth after the other.
 func (b *egressBatch) execute(eg *egress) {
 	for i := range b.items {

@@ -32,6 +32,23 @@ func (it *egressItem) reportAt(h *egressHook) *withheld.Report {
 	return &report
 }
 
+// withholds says why d gets none of the n messages that its hooks made of a consumer's delivery, or returns nil. One
+// acknowledgement covers them all, so none may be missing.
+func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Report {
+	report := it.reportAt(d.hook)
+	switch {
+	case n == 0 || report.Cause != withheld.Dropped:
+		return report
+	case n > 1 && d.sub.target.service != nil:
+		eg.source.dispatcher.config.Log.Errorf("A mirror or source in account %q cannot copy the message on %q, "+
+			"which an export or import transform has split: use a source, and split on ingest",
+			d.sub.account.name, it.storedSubject())
+		report.Cause = withheld.Failed
+		return report
+	}
+	return nil
+}
+
 // reportWithheld tells consumers of the deliveries in a batch that hooks have kept from all receivers on this server.
 func (eg *egress) reportWithheld(b *egressBatch) {
 	var reporter *Source // unlike a route's source, it reaches the server that the deliveries come from
@@ -42,10 +59,7 @@ func (eg *egress) reportWithheld(b *egressBatch) {
 			continue
 		}
 		if reporter == nil {
-			reporter = new(Source)
-			reporter.Init(eg.source.dispatcher, SourceConfig{Kind: KindService})
-			reporter.Bind(a, nil)
-			reporter.Begin()
+			reporter = newServiceSource(eg.source.dispatcher, a)
 			defer reporter.Close()
 		}
 		ack := it.message.Reply

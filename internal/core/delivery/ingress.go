@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -21,6 +22,7 @@ type ingressQueue struct {
 	head      int           // index of the first item that is not finished
 	replaced  []ingressItem // scratch: the items that replace the head
 	results   []publishResult
+	parts     []Message    // of the head's message, if that was split: those that have passed their transforms
 	arena     buffer.Arena // backs the changed parts of messages until the batch ends
 	io        *transformCall
 	call      *blockingCall // in progress, or nil
@@ -55,6 +57,7 @@ func (q *ingressQueue) release() {
 	q.arena.Free()
 	*q = ingressQueue{
 		items: emptied(q.items), replaced: emptied(q.replaced), results: emptied(q.results), arena: q.arena, io: q.io,
+		parts: emptied(q.parts),
 	}
 	ingressQueues.Put(q)
 }
@@ -74,6 +77,8 @@ func (q *ingressQueue) drain() netio.Status {
 			}
 		} else if e.rewrite != nil {
 			q.rewriteHead(e, e.rewrite.draw(&q.publisher.source))
+		} else if q.results[it.result].splitBy != nil {
+			q.holdHead()
 		} else {
 			q.deliver(e)
 		}
@@ -95,17 +100,28 @@ func (q *ingressQueue) resolve(it *ingressItem) *matchEntry {
 	return nil
 }
 
-// batchSize returns the number of consecutive items, from the head on, that go to the same stage.
+// batchSize returns the number of consecutive items, from the head on, that go to the same stage in one call.
 func (q *ingressQueue) batchSize() int {
+	markers := q.isMarker(&q.items[q.head])
 	n := 1
 	for ; n < pipeline.MaxBatch && q.head+n < len(q.items); n++ {
 		it := &q.items[q.head+n]
 		if it.verdict != transform.Unanswered || it.stage == nil && q.resolve(it) != nil ||
-			it.stage != q.items[q.head].stage {
+			it.stage != q.items[q.head].stage || q.isMarker(it) != markers {
 			break
 		}
 	}
 	return n
+}
+
+func (q *ingressQueue) isMarker(it *ingressItem) bool {
+	return len(it.Payload) == it.HeaderSize && q.isEmptyMarker(it)
+}
+
+// isEmptyMarker is separate so that isMarker is inlined.
+func (q *ingressQueue) isEmptyMarker(it *ingressItem) bool {
+	m := transform.Message{Subject: it.Subject, Reply: it.Reply, Header: it.Header()}
+	return marker.Is(transform.OnPublish, q.publisher.source.connType, &m)
 }
 
 // deliver delivers the head, and the following items that have the same entry.
@@ -113,8 +129,11 @@ func (q *ingressQueue) deliver(e *matchEntry) {
 	p := q.publisher
 	for {
 		it := &q.items[q.head]
-		q.head++
 		result := &q.results[it.result]
+		if result.splitBy != nil {
+			return
+		}
+		q.head++
 		result.pending--
 		p.deliverTransformed(e, &it.Message, result)
 		p.complete(result, &it.Message)
@@ -138,11 +157,17 @@ func (q *ingressQueue) discard(it *ingressItem) {
 		q.passRejected(it)
 	}
 	if it.verdict == transform.Rejected && !result.rejected {
-		result.rejected = true
-		q.publisher.source.reportRefusal()
-		q.publisher.source.sender.Rejected(result.subject, it.Reply, it.stage.Name, it.reason)
+		q.reject(result, it.Reply, it.stage.Name, it.reason)
 	}
+	q.completeSplit(result)
 	q.publisher.complete(result, &it.Message)
+}
+
+// reject tells the sender that a transform has rejected its message.
+func (q *ingressQueue) reject(result *publishResult, reply []byte, stage, reason string) {
+	result.rejected = true
+	q.publisher.source.reportRefusal()
+	q.publisher.source.sender.Rejected(result.subject, reply, stage, reason)
 }
 
 // passRejected gives a rejected message to its stage. A client's message is always new, whatever its header says, but a
@@ -232,6 +257,7 @@ func (q *ingressQueue) split(it *ingressItem, n int) bool {
 		it.stop(transform.Unanswered, "")
 		return false
 	}
+	result.splitBy = it.stage
 	result.outputs += n
 	result.pending += n - 1
 	return true

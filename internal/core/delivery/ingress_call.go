@@ -33,6 +33,9 @@ func (c *blockingCall) finish(returned bool) {
 func (q *ingressQueue) callStage(n int) netio.Status {
 	s := &q.publisher.source
 	d, stage, io := s.dispatcher, q.items[q.head].stage, q.io
+	if q.isMarker(&q.items[q.head]) {
+		stage = stage.ForMarkers()
+	}
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {
 		_ = stage.Transformer.Transform(d.ctx, &io.batch, &io.answer)

@@ -66,6 +66,9 @@ var everyQueue = []byte{' '}
 // judges the subject as sent; the sender's UseResponse and DeniedSubject deal with a refusal.
 func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	s := &p.source
+	if status, marked := p.publishMarked(m, queues); marked {
+		return status
+	}
 	s.takeReplyPrefix(m)
 	if hasReplyPrefix(m.Subject) { // a response that no other server has delivered
 		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
@@ -73,6 +76,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	e := s.matcher.lookup(m.Subject)
 	if e.gated && !s.sender.UseResponse(m.Subject) {
 		s.sender.DeniedSubject(m.Subject)
+		s.reportRefusal()
 		return netio.More
 	}
 	m.queues, m.share = queues, 0

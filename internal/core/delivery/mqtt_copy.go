@@ -62,8 +62,7 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 	if p.finishQueued() == netio.Closed {
 		return netio.Closed
 	}
-	afterStages := len(s.pipeline.At(transform.OnPublish))
-	e = s.matcher.lookupFrom(afterStages, name)
+	e = p.finalEntry(name)
 	published := p.accept(e, m)
 	if p.inspect {
 		s.sender.Received(m, published)
@@ -86,8 +85,15 @@ func (p *Publisher) publishCopy(e *matchEntry, m *Message) netio.Status {
 		empty.Subject = []byte(mqttcopy.Messages + mqttcopy.Withheld)
 		results.messages = append(results.messages, empty)
 	}
-	for _, next := range results.messages {
-		p.deliverTransformed(s.matcher.lookupFrom(afterStages, next.Subject), next, &publishResult{subject: published})
+	deliver := func() {
+		for _, next := range results.messages {
+			p.deliverTransformed(p.finalEntry(next.Subject), next, &publishResult{subject: published})
+		}
+	}
+	if len(results.messages) > 1 {
+		s.deliverSplit(deliver)
+	} else {
+		deliver()
 	}
 	return status
 }

@@ -64,6 +64,9 @@ func (s *Source) withheld(m *Message) bool {
 }
 
 func (s *Source) reportRefusal() {
+	if s.split != nil {
+		s.split.failure = partRejected
+	}
 	if s.observer != nil {
 		s.observer.Refused()
 	}

@@ -22,6 +22,7 @@ type Peer struct {
 	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages
 	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
 	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
+	Splits         bool         // it keeps the parts of a split message together; see package split
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
@@ -80,6 +81,9 @@ func (a *Account) RemovePeerInterest(subs []*Subscription) {
 // PublishRouted delivers a message from the source's peer to the plain subscribers, and to one member of each group
 // in queues, a list separated by spaces.
 func (s *Source) PublishRouted(m *Message, queues []byte) {
+	if len(queues) > 0 && s.receiveMarked(m, queues, func(queues []byte) { s.PublishRouted(m, queues) }) {
+		return
+	}
 	s.count(m)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
@@ -284,6 +288,9 @@ func (d *destination) queueList() []byte {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
+	if s.split != nil && d.sub.target.peer.Splits {
+		d = s.markedFor(d, m)
+	}
 	if t := d.sub.target; t.logged.Load() {
 		line, payload := d.appendPeerLine(nil, m)
 		t.peer.Log(d.sub.account.name, line, payload)

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -17,7 +18,7 @@ import (
 
 const (
 	// lineOverhead exceeds what a control line adds to its prefix, reply, stored subject and queue groups.
-	lineOverhead = 64
+	lineOverhead = 64 + split.MaxMarkSize
 	// refusalLogInterval is the least time between two log lines about messages that one peer cannot take.
 	refusalLogInterval = time.Second
 )
@@ -103,6 +104,7 @@ func (s *Source) refusesOffer(d *destination, m *Message) bool {
 	cause := s.excess(d, m, d.sub.key)
 	if cause != "" {
 		s.excessCause = cause
+		s.notePartLost(d, m)
 		s.logExcess(d, m, cause)
 	}
 	return cause != ""
@@ -141,6 +143,7 @@ func (s *Source) stageLarge(d *destination, m *Message) {
 		s.stageFrame(d, m)
 		return
 	}
+	s.notePartLost(d, m)
 	s.logExcess(d, m, cause)
 	if isResponse(m) {
 		if failure := failedResponse(m, cause); s.excess(d, failure, queues) == "" {

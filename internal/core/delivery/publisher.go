@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -245,6 +246,8 @@ type publishResult struct {
 	rejected    bool   // the sender has been told
 	delivered   bool   // a message had a receiver
 	undelivered bool   // a message had none
+
+	splitBy *pipeline.Stage // the last that has split the message, or nil
 }
 
 // deliverTransformed delivers a message that has passed its publish transforms.

@@ -21,6 +21,8 @@ type responseMapping struct {
 	export     *exchange.Export
 	latency    *measurement // nil if the request is not measured
 	expiry     clock.Timer
+	// collect, if not nil, takes the response in place of a requester.
+	collect func(*Source, *Message)
 }
 
 // responseTable holds an account's response mappings by subject.

@@ -101,6 +101,7 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if outputs == nil {
 		return im.requestOn(r, r.entry, m)
 	}
+	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
 	accepted := true
 	outputs.each(func(item *pipeline.Item) {
 		accepted = im.requestOn(r, r.entryFor(im.source, item.Subject), im.source.egress.apply(m, item)) && accepted
@@ -167,6 +168,9 @@ func (im *importer) respond(e *matchEntry, m *Message) bool {
 	case r == nil: // too late, or for another server
 		im.reportResponse(e.subject)
 		return false
+	case r.collect != nil:
+		r.collect(im.source, m)
+		return true
 	case im.source.trace != nil:
 		return im.sendResponseTraced(r, e, m)
 	}

@@ -47,6 +47,10 @@ type Source struct {
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
+	split      *splitMessage            // whose parts are being delivered, or nil
+	openSplits map[uint64]*splitMessage // the peer's incomplete messages, by ID
+	heldParts  int                      // bytes in the bundles of all those
+
 	// storedDenied is set when a receiver's permissions deny the StoredSubject of the message being delivered.
 	storedDenied bool
 	// excessCause is set while a message is offered, if it exceeds the limits of a peer.
@@ -91,6 +95,15 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 	s.matcher.cache.budget = &d.cacheBudget
 	s.output.own.target = c.Own
 	s.random.Seed(rand.Uint64(), rand.Uint64())
+}
+
+// newServiceSource returns a source in a batch, for messages of the server itself. The caller must close it.
+func newServiceSource(d *Dispatcher, a *Account) *Source {
+	s := new(Source)
+	s.Init(d, SourceConfig{Kind: KindService})
+	s.Bind(a, nil)
+	s.Begin()
+	return s
 }
 
 // Bind moves the source to an account. Nil permissions allow everything.
@@ -201,6 +214,7 @@ func (s *Source) releasePipeline() {
 
 // Close ends any batch and releases the caches.
 func (s *Source) Close() {
+	s.abortSplits()
 	s.End()
 	s.unlistPublisher()
 	s.matcher.clearStageCaches()

@@ -14,10 +14,11 @@ import (
 type Target struct {
 	id         uint64
 	kind       Kind
-	framer     Framer     // nil for the NATS client protocol
-	subscriber Subscriber // nil unless the target is a client
-	service    Service    // nil unless the target is a service
-	peer       *Peer      // nil unless the target is another server
+	framer     Framer      // nil for the NATS client protocol
+	subscriber Subscriber  // nil unless the target is a client
+	service    Service     // nil unless the target is a service
+	peer       *Peer       // nil unless the target is another server
+	bundles    *bundleKeys // nil unless the target is a stream
 	out        outbox.Outbox
 
 	headers      atomic.Bool

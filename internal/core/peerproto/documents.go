@@ -79,6 +79,7 @@ type Info struct {
 type Extensions struct {
 	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
 	MarkedGets bool `json:"marked_gets,omitempty"` // see package getresponse
+	Splits     bool `json:"splits,omitempty"`      // see package split
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 }

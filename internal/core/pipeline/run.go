@@ -111,8 +111,14 @@ func (r *Run) Execute(ctx context.Context) {
 	}
 }
 
-// Outputs returns the messages that input n became. There are none if it was dropped or rejected.
-func (r *Run) Outputs(n int) []Item { return r.items[r.inputs[n].from:r.inputs[n].to] }
+// Outputs returns the messages that input n became. There are none if it was dropped, or any part rejected.
+func (r *Run) Outputs(n int) []Item {
+	in := &r.inputs[n]
+	if in.rejected {
+		return nil
+	}
+	return r.items[in.from:in.to]
+}
 
 // Rejection reports whether a stage rejected input n or a message made of it.
 func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
@@ -122,6 +128,9 @@ func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
 
 // Failed reports whether input n, or a message made of it, was rejected because a stage had no result for it.
 func (r *Run) Failed(n int) bool { return r.inputs[n].failed }
+
+// Split reports whether input n became several messages, even if only one of them is left.
+func (r *Run) Split(n int) bool { return r.inputs[n].outputs > 1 }
 
 // selectItems finds the items that a stage applies to, and reports whether there are any.
 func (r *Run) selectItems(stage int) bool {
@@ -173,11 +182,11 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 // batchSize returns how many of the selected items, from the first on, a stage gets in one call.
 func (r *Run) batchSize(s *Stage, selected []int) int {
 	n := min(len(selected), MaxBatch)
-	if s.Reads&transform.Publisher == 0 {
-		return n
-	}
+	markers := r.isMarker(selected[0])
+	byPublisher := s.Reads&transform.Publisher != 0
 	for i := 1; i < n; i++ {
-		if r.publisherOf(selected[i]) != r.publisherOf(selected[0]) {
+		if r.isMarker(selected[i]) != markers ||
+			byPublisher && r.publisherOf(selected[i]) != r.publisherOf(selected[0]) {
 			return i
 		}
 	}
@@ -190,6 +199,9 @@ func (r *Run) publisherOf(item int) *transform.Identity {
 
 // callStage calls a transform that depends on whole messages.
 func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.Answer {
+	if r.isMarker(items[0]) {
+		s = s.ForMarkers()
+	}
 	if r.usedCalls == len(r.calls) {
 		r.calls = append(r.calls, new(call))
 	}

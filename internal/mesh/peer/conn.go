@@ -162,6 +162,7 @@ func (c *Conn) Establish(r Remote) {
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
+		Splits: r.Extensions.Splits,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

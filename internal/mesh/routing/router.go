@@ -136,7 +136,7 @@ func (r *Router) infoLocked() *peerproto.Info {
 	}
 	info.Replicates = s.JetStream
 	info.Domain = s.Domain
-	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true}
+	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true, Splits: true}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
 	if s.advertiseHost != "" {

@@ -81,6 +81,8 @@ type Channel struct {
 	begun, finished uint64 // numbers of batches
 	barriers        []barrier
 	stopped         bool // there will be no more rounds
+
+	splits sync.Map // the *Split of each part in flight, by partKey
 }
 
 // New returns a channel that does not deliver until Start. transforms may be nil.

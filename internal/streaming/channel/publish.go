@@ -90,13 +90,16 @@ func (c *Channel) acknowledge(s *sender, settled ...*engine.Batch) {
 	for _, b := range settled {
 		for i := range b.Messages {
 			m := &b.Messages[i]
-			space := bytes.IndexByte(m.Reply, ' ')
-			ack := m.Reply[space+1:]
-			if m.Outcome.Err != nil {
-				ack = wire.AppendPubAckError(slices.Clip(ack), ErrorText(m.Outcome.Err))
+			replyTo, ack, _ := bytes.Cut(m.Reply, []byte{' '})
+			err := m.Outcome.Err
+			if len(replyTo) == 0 {
+				replyTo, err = c.settlePart(b, i)
 			}
-			if space > 0 {
-				s.batch = append(s.batch, natsconn.Outgoing{Subject: m.Reply[:space], Body: ack})
+			if err != nil {
+				ack = wire.AppendPubAckError(slices.Clip(ack), ErrorText(err))
+			}
+			if len(replyTo) > 0 {
+				s.batch = append(s.batch, natsconn.Outgoing{Subject: replyTo, Body: ack})
 			}
 		}
 	}

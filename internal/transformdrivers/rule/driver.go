@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/expression"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -49,7 +50,11 @@ func (rs rules) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		}
 		m := &batch.Messages[i]
 		scope.Bind(m, batch.Publisher)
-		if err := rs.apply(scope, m, answer); err != nil {
+		applicable := rs
+		if string(m.Reply) == marker.Reply {
+			applicable = rs.forMarker(scope)
+		}
+		if err := applicable.apply(scope, m, answer); err != nil {
 			answer.Skip()
 			answer.Fail(answer.Answered()-1, err.Error())
 			first = cmp.Or(first, err)

@@ -25,7 +25,7 @@ type Atomic struct {
 	bytes    int // counted in Usage.stagedBytes
 	activeAt time.Time
 	timer    clock.Timer // abandons an idle batch
-	count    uint64      // of its messages, once committed
+	count    uint64      // of its published messages; the parts of a split one count once
 }
 
 // stage copies a message into the batch and returns the copy with its parsed headers.
@@ -50,19 +50,20 @@ func (b *Atomic) stage(m *engine.Message) (staged *engine.Message, h wire.Publis
 func (b *Atomic) commit(reply []byte, addHeader bool) {
 	all := b.messages.Messages
 	last := &all[len(all)-1]
-	if addHeader {
+	if addHeader || !header.Has(last.Header, wire.HeaderBatchCommit) {
 		w := header.Extend(nil, last.Header)
 		w.Add(wire.HeaderBatchCommit, commitWith)
 		last.Header = w.End()
 	}
 	last.Reply, last.Tag = b.messages.Keep(reply), b
-	b.messages.Whole, b.count = true, uint64(len(all))
+	b.messages.Whole = true
 	rejectConflicts(all)
 }
 
 // rejectConflicts rejects messages whose expectation or rollup concerns an earlier message of the same batch.
 func rejectConflicts(messages []engine.Message) {
 	seen := make(map[string]bool)
+	start := 0 // of the current message, which may have several parts
 	for i := range messages {
 		m := &messages[i]
 		expected := m.Subject
@@ -71,7 +72,7 @@ func rejectConflicts(messages []engine.Message) {
 		}
 		var err error
 		switch {
-		case m.Expect.Which&engine.ExpectLast != 0 && i > 0,
+		case m.Expect.Which&engine.ExpectLast != 0 && start > 0,
 			m.Expect.Which&engine.ExpectLastOfSubject != 0 && seen[string(expected)]:
 			err = api.ErrStreamWrongLastSequenceConstant
 		case m.Rollup == engine.RollupOfSubject && seen[string(m.Subject)]:
@@ -82,6 +83,8 @@ func rejectConflicts(messages []engine.Message) {
 		if m.Refusals[engine.OnArrival] == nil {
 			m.Refusals[engine.OnArrival] = err
 		}
-		seen[string(m.Subject)] = true
+		for ; !m.Continued && start <= i; start++ {
+			seen[string(messages[start].Subject)] = true
+		}
 	}
 }

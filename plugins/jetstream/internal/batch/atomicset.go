@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -45,9 +46,10 @@ func NewAtomicSet(o Options, validate func(*engine.Message, *wire.PublishHeaders
 	return &AtomicSet{Options: o, validate: validate, open: make(map[string]*Atomic)}
 }
 
-// Add stages a copy of a message that has a batch id. If the message commits its batch, Add returns the write batch to
-// append to the stream. The result is nil while the batch stays open.
-func (s *AtomicSet) Add(m *engine.Message, h *wire.PublishHeaders) (*engine.Batch, error) {
+// Add stages a copy of a message that has a batch id, given as its one or more parts. The first has the reply subject.
+// If the message commits its batch, Add returns the write batch to append to the stream. The result is nil while the
+// batch stays open.
+func (s *AtomicSet) Add(parts []engine.Message, h *wire.PublishHeaders) (*engine.Batch, error) {
 	if len(h.BatchID) > maxIDLength {
 		return nil, api.ErrAtomicPublishInvalidBatchID
 	}
@@ -72,29 +74,30 @@ func (s *AtomicSet) Add(m *engine.Message, h *wire.PublishHeaders) (*engine.Batc
 		return nil, api.ErrAtomicPublishIncompleteBatch
 	}
 	commit := string(h.BatchCommit)
-	if err := s.stageLocked(b, m, seq, commit, maxMessages); err != nil {
+	if err := s.stageLocked(b, parts, seq, commit, maxMessages); err != nil {
 		return nil, err
 	}
 	b.activeAt = s.Env.Clock.Now()
 	if commit == "" {
 		return nil, nil
 	}
-	b.commit(m.Reply, commit == commitWithout)
+	b.commit(parts[0].Reply, commit == commitWithout)
 	s.dropLocked(b)
 	return b.messages, nil
 }
 
 // stageLocked checks a message against its batch and stages it. An error ends the batch.
-func (s *AtomicSet) stageLocked(b *Atomic, m *engine.Message, seq uint64, commit string, maxMessages uint64) error {
-	count := uint64(len(b.messages.Messages))
+func (s *AtomicSet) stageLocked(
+	b *Atomic, parts []engine.Message, seq uint64, commit string, maxMessages uint64,
+) error {
 	switch stores := commit != commitWithout; {
 	case commit != "" && commit != commitWith && stores:
 		s.dropLocked(b)
 		return api.ErrAtomicPublishInvalidBatchCommit
-	case wire.NeedsNewerAPI(m.Header):
+	case wire.NeedsNewerAPI(parts[0].Header):
 		s.abandonLocked(b, reasonUnsupported)
 		return api.ErrRequiredAPILevel
-	case seq != count+1, !stores && count == 0:
+	case seq != b.count+1, !stores && b.count == 0:
 		s.abandonLocked(b, reasonIncomplete)
 		return api.ErrAtomicPublishIncompleteBatch
 	case !stores:
@@ -104,8 +107,16 @@ func (s *AtomicSet) stageLocked(b *Atomic, m *engine.Message, seq uint64, commit
 		return api.ErrAtomicPublishTooLargeBatch.With(maxMessages)
 	}
 	before := b.bytes
-	staged, h := b.stage(m)
-	s.validate(staged, &h)
+	start := len(b.messages.Messages)
+	for i := range parts {
+		if i < len(parts)-1 { // readers take that header for the end of the batch
+			intake.RemoveHeader(&parts[i], wire.HeaderBatchCommit)
+		}
+		staged, h := b.stage(&parts[i])
+		s.validate(staged, &h)
+	}
+	intake.JoinParts(b.messages.Messages[start:])
+	b.count++
 	if s.Usage.stagedBytes.Add(int64(b.bytes-before)) > maxStagedBytes {
 		s.abandonLocked(b, reasonLarge)
 		return api.ErrInsufficientResources

@@ -24,14 +24,14 @@ const (
 	tagBits = 4
 )
 
-// tagDeadLetterAck tags the one subscription for the publish acks of all dead letters. Tag 0 is left to the stream.
+// tagDeadLetterAck tags the one subscription for the publish acks of all dead letters. Tags 0 and 15 are the stream's.
 const tagDeadLetterAck uint32 = 1
 
 // tagWithheld tags the one subscription for the reports to consumers without acknowledgements.
 const tagWithheld uint32 = 2
 
-// Handle processes a message that arrived on a subscription of the set, that is, with a tag other than 0. It and the
-// handlers in this file run on the stream's service goroutine.
+// Handle processes a message that arrived on a subscription of the set. It and the handlers in this file run on the
+// stream's service goroutine.
 func (s *Set) Handle(m *broker.Message) {
 	if m.Tag == tagDeadLetterAck {
 		s.handleDeadLetterAck(m)

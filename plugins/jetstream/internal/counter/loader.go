@@ -70,7 +70,7 @@ func (l *Loader) Prepare(ctx context.Context, b *engine.Batch) {
 		}
 		switch {
 		case !errors.Is(err, errDownloading):
-		case m.Tag == nil && m.Chain == nil && !b.Whole:
+		case m.Tag == nil && m.Chain == nil && !b.Whole && !m.Continued && (i == 0 || !b.Messages[i-1].Continued):
 			err = l.hold(m)
 		default:
 			err = l.await(m.Subject)

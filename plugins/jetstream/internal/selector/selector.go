@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 
 	"github.com/trellismq/trellis/internal/expression"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -156,7 +157,7 @@ func (s *Selector) applyFilter(verdicts []engine.Verdict) int {
 		for j := 0; j < len(v.parts) && !matches; j++ {
 			scope.Bind(&v.parts[j], nil)
 			holds, err := scope.Test(s.filter)
-			matches, failed = holds && err == nil, failed || err != nil
+			matches, failed = holds && err == nil || err != nil && s.passesUnjudged(&v.parts[j]), failed || err != nil
 			cost += scope.Cost()
 		}
 		if !matches {
@@ -164,6 +165,11 @@ func (s *Selector) applyFilter(verdicts []engine.Verdict) int {
 		}
 	}
 	return len(s.views)
+}
+
+// passesUnjudged reports whether m, on which the filter has failed, is a marker without the payload that it needs.
+func (s *Selector) passesUnjudged(m *transform.Message) bool {
+	return s.filter.Reads()&transform.Payload != 0 && marker.Is(transform.OnDeliver, s.connection(), m)
 }
 
 // setKeys gives the verdicts their keys. Hashes bound the memory per key, and two keys that collide are only ordered

@@ -37,7 +37,7 @@ func (a *PubAcks) Append(dst []byte, m *engine.Message) []byte {
 	}
 	if m.Outcome.Duplicate {
 		dst = append(dst, `,"duplicate":true`...)
-	} else if m.Deriver != nil { // a counter, whose body is {"val":"..."}
+	} else if m.Deriver != nil && len(m.Body) > 0 { // a counter, whose body is {"val":"..."}
 		dst = append(append(dst, ','), m.Body[1:len(m.Body)-1]...)
 	}
 	return append(dst, '}')

@@ -1,0 +1,109 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// StreamDirectory returns the name of the account's stream that captures a subject, even without a leader, or "".
+type StreamDirectory func(account string, subject []byte) string
+
+// SetStreamDirectory replaces the stream directory. nil removes it.
+func (d *Dispatcher) SetStreamDirectory(f StreamDirectory) { d.streams.Store(&f) }
+
+// holdHead keeps a part that has passed its transforms until the other parts of its message have.
+func (q *ingressQueue) holdHead() {
+	it := &q.items[q.head]
+	q.head++
+	result := &q.results[it.result]
+	result.pending--
+	q.parts = append(q.parts, it.Message)
+	q.completeSplit(result)
+	q.publisher.complete(result, &it.Message)
+}
+
+// completeSplit delivers the held parts once none is pending, unless one has been rejected.
+func (q *ingressQueue) completeSplit(result *publishResult) {
+	if result.pending > 0 || len(q.parts) == 0 {
+		return
+	}
+	if !result.rejected {
+		q.deliverParts(result)
+	}
+	q.parts = emptied(q.parts)
+}
+
+// deliverParts delivers the held parts, or none of them if one is known not to be stored.
+func (q *ingressQueue) deliverParts(result *publishResult) {
+	p := q.publisher
+	var streams []string
+	oneSubject := !slices.ContainsFunc(q.parts, func(m Message) bool {
+		return string(m.Subject) != string(q.parts[0].Subject)
+	})
+	for i := range q.parts {
+		part := &q.parts[i]
+		e := p.finalEntry(part.Subject)
+		if len(q.parts) > 1 && e.reachesOlderPeer() && controlsStorage(part.Header()) {
+			q.reject(result, part.Reply, result.splitBy.Name, olderPeer)
+			return
+		}
+		if oneSubject || e.reachesOlderPeer() { // such a peer reports no outcome
+			continue
+		}
+		stream := p.acknowledgingStream(part)
+		if stream != "" && !e.mayReachStream() {
+			result.undelivered = true // clients repeat a publish without responders
+			return
+		}
+		if stream != "" && !slices.Contains(streams, stream) {
+			streams = append(streams, stream)
+		}
+	}
+	p.source.deliverSplit(func() {
+		p.source.split.streams = len(streams)
+		for i := range q.parts {
+			p.deliverTransformed(p.finalEntry(q.parts[i].Subject), &q.parts[i], result)
+		}
+	})
+}
+
+// finalEntry returns the entry for a message that has passed all publish transforms.
+func (p *Publisher) finalEntry(subject []byte) *matchEntry {
+	return p.source.matcher.lookupFrom(len(p.source.pipeline.At(transform.OnPublish)), subject)
+}
+
+const olderPeer = "a split message with JetStream headers would reach a server that cannot keep its parts together"
+
+func (e *matchEntry) reachesOlderPeer() bool {
+	return slices.ContainsFunc(e.plain, func(d destination) bool {
+		return d.sub.target.peer != nil && !d.sub.target.peer.Splits
+	})
+}
+
+func (e *matchEntry) mayReachStream() bool {
+	return slices.ContainsFunc(e.plain, func(d destination) bool {
+		return d.sub.target.peer != nil || d.sub.takesBundles()
+	})
+}
+
+// acknowledgingStream returns the stream of this cluster from which the publisher expects an ack for m, or "".
+func (p *Publisher) acknowledgingStream(m *Message) string {
+	s := &p.source
+	directory := s.dispatcher.streams.Load()
+	if len(m.Reply) == 0 || s.leaf != nil && s.leaf.Spoke || s.isMQTT() || directory == nil || *directory == nil {
+		return ""
+	}
+	return (*directory)(s.account.name, m.Subject)
+}
+
+// controlsStorage reports whether a header block has a field that a stream must apply once for all parts.
+func controlsStorage(block []byte) bool {
+	for name := range header.Fields(block) {
+		if header.HasPrefix(name, "Nats-Msg-Id", "Nats-Expected-Last-", "Nats-Rollup", "Nats-Batch-", "Nats-Schedule") {
+			return true
+		}
+	}
+	return false
+}
