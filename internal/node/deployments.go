@@ -158,7 +158,8 @@ func (d *deployments) catchUp() error {
 		return nil
 	}
 	d.progress.set("Starting: waiting for the cluster's deployed transforms")
-	m, done, slow := d.manager.Load(), make(chan struct{}), make(chan struct{})
+	m := d.manager.Load()
+	done, slow := make(chan struct{}), make(chan struct{})
 	d.background.Go(func() {
 		defer close(done)
 		m.CatchUp(d.ctx, sync.OnceFunc(func() { close(slow) }))

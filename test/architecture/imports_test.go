@@ -41,6 +41,7 @@ var importRules = []importRule{
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},
 	{folder: "internal/replication", ours: []string{"core", "plugins/engine", "plugins/store", "sdk", "internal/base"}},
 	{folder: "internal/deploy", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/transformcheck", ours: []string{"core", "sdk"}},
 	{folder: "internal/script", ours: []string{"sdk", "internal/base", "wasm"}},
 	{folder: "internal/requester", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/hostservice", ours: []string{
