@@ -102,10 +102,15 @@ func (c Client) Message(stream string, query api.MsgGetRequest) (*api.StoredMsg,
 	return response.Message, nil
 }
 
-// Walk calls visit for the messages from a sequence on that match a filter, until it returns false.
+// Walk calls visit for the messages from a sequence on that match a filter, until it returns false. It passes over
+// lost messages, and fails at unavailable ones.
 func (c Client) Walk(stream, filter string, from uint64, visit func(*api.StoredMsg) bool) error {
 	for {
 		m, err := c.Message(stream, api.MsgGetRequest{Seq: max(from, 1), NextFor: filter})
+		if _, last := LostRange(err); last >= max(from, 1) {
+			from = last + 1
+			continue
+		}
 		if m == nil || m.Seq < from || !visit(m) {
 			return err
 		}

@@ -3,10 +3,12 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -66,4 +68,24 @@ func (s *Stream) dropUnindexed(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+var errUnindexed = errors.New("they could not be read when the index was built")
+
+// endAtUnindexedLocked ends the page of a lookup of all subjects before the first unindexed message, and fails if the
+// page would begin with it. Otherwise the reader would take it for removed.
+func (s *Stream) endAtUnindexedLocked(q *Lookup, seqs []uint64, result *LookupResult) ([]uint64, error) {
+	run, found := s.unindexed.From(q.Seq)
+	if !found || len(q.Filters) > 0 && !slices.Contains(q.Filters, ">") {
+		return seqs, nil
+	}
+	n, _ := slices.BinarySearch(seqs, run.First)
+	switch {
+	case n > 0:
+		result.Left += uint64(len(seqs) - n)
+		return seqs[:n], nil
+	case s.unindexedAreLostLocked():
+		return nil, &storeio.LostError{Range: run, Cause: errUnindexed}
+	}
+	return nil, fmt.Errorf("%w: messages %d to %d: %w", ErrUnavailable, run.First, run.Last, errUnindexed)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/http"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -12,6 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/natsgo"
 	"github.com/trellismq/trellis/test/s3test"
@@ -236,5 +239,38 @@ func TestAnInterestStreamSurvivesTheWrongBucketAndAbsentObjects(t *testing.T) {
 		if !bytes.Equal(s.next(deliveries).Data, tieredBody(seq)) {
 			t.Fatalf("delivery %d is another message", seq)
 		}
+	}
+}
+
+// MQTT and NATS Streaming read streams through this client.
+func TestAWalkPassesOverMessagesOnlyOnceTheyAreDeclaredLost(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	s := startTiered(t, tieredStore(fake.URL))
+	s.create(-1)
+	s.publish(1, 100)
+	s.awaitUploads(100)
+	takeAway(fake, tieredBody(1)[100:200])
+	client := jsclient.Client{Transport: func(_ jsclient.Operation, subject string, body []byte) ([]byte, error) {
+		m, err := s.js.Conn().Request(subject, body, natsgo.Patience)
+		s.must(err)
+		return m.Data, nil
+	}}
+	var visited []uint64
+	visit := func(m *api.StoredMsg) bool {
+		visited = append(visited, m.Seq)
+		return true
+	}
+	if err := client.Walk("S", ">", 0, visit); err == nil || len(visited) > 0 {
+		t.Fatalf("visited %v: %v", visited, err)
+	}
+	out, err := exec.Command(server.Binary(t), "store", "declare-lost", "-s", s.URL(""), "--stream", "S", "--yes").
+		CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	s.must(client.Walk("S", ">", 0, visit))
+	if len(visited) == 0 || int(visited[0])+len(visited) != 101 || bucketHas(fake, int(visited[0])-1) {
+		t.Errorf("visited %v", visited)
 	}
 }

@@ -157,6 +157,10 @@ func (d *deliverer) deliverNew(ctx context.Context, g *group) {
 		d.Wake()
 		return
 	}
+	if p.lostFrom > 0 {
+		d.passLostLocked(g, p.lostFrom, min(p.last, last))
+		return
+	}
 	messages := p.from(next)
 	for i := range messages {
 		s := g.choose(false)
@@ -228,6 +232,10 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 	err := d.log.Read(ctx, from, n, &d.frame)
 	if err == nil {
 		err = d.addRecords(ctx, p, d.frame.Records)
+	} else if first, last := lostRange(err); last >= from {
+		p.lostFrom = max(first, from)
+		p.last = last
+		err = nil
 	}
 	if err != nil && !d.failing && ctx.Err() == nil {
 		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%v)", d.name, from, err))

@@ -51,6 +51,7 @@ type Subscription struct {
 	// The channel's lock guards these.
 	ready   bool // it has its response, and has not left
 	pending int
+	lost    int // of those pending
 }
 
 // Channel returns the subscription's channel.
@@ -62,13 +63,15 @@ func (s *Subscription) ClientID() string { return s.clientID }
 // AckInbox returns the subject on which the subscription acknowledges.
 func (s *Subscription) AckInbox() string { return s.ackInbox }
 
-func (s *Subscription) stalled() bool { return s.pending >= s.maxInFlight }
+func (s *Subscription) stalled() bool { return s.inFlight() >= s.maxInFlight }
+
+func (s *Subscription) inFlight() int { return s.pending - s.lost }
 
 // room returns how many new messages the group accepts.
 func (g *group) room() (n int) {
 	for _, m := range g.members {
 		if m.ready {
-			n = min(n+min(max(m.maxInFlight-m.pending, 0), maxPageMessages), maxPageMessages)
+			n = min(n+min(max(m.maxInFlight-m.inFlight(), 0), maxPageMessages), maxPageMessages)
 		}
 	}
 	return n
@@ -82,7 +85,7 @@ func (g *group) choose(forced bool) *Subscription {
 		switch {
 		case !m.ready:
 		case !m.stalled() && !m.unhealthy.Load():
-			if best == nil || m.pending < best.pending {
+			if best == nil || m.inFlight() < best.inFlight() {
 				best = m
 			}
 		case fallback == nil && (forced || !m.stalled()):

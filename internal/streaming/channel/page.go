@@ -13,6 +13,7 @@ const maxPageMessages = 1024
 // page holds the deliverable messages of a range of sequences, encoded for their first delivery.
 type page struct {
 	first, last uint64 // of the range; 0 if the page is empty
+	lostFrom    uint64 // if not 0, the range has no messages but the lost ones from here on
 	messages    []encoded
 	memory      []byte
 	// laterParts has the parts after the first of the messages that a transform has split, by sequence.

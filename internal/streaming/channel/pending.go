@@ -11,6 +11,7 @@ type pending struct {
 	deadline     int64         // Unix nanoseconds, or one of the constants below
 	holder       *Subscription // nil: the entry is removed
 	redeliveries uint32
+	lost         bool // the last read found the message lost
 }
 
 // Deadlines that are always due.
@@ -54,6 +55,7 @@ func (s *pendingSet) find(seq uint64) *pending {
 }
 
 func (s *pendingSet) remove(p *pending) {
+	p.setLost(false)
 	p.holder.pending--
 	p.holder = nil
 	if s.live--; s.live == 0 {
@@ -79,7 +81,10 @@ func (s *pendingSet) all(yield func(*pending) bool) {
 }
 
 func (p *pending) moveTo(holder *Subscription) {
+	lost := p.lost
+	p.setLost(false)
 	p.holder.pending--
 	p.holder = holder
 	holder.pending++
+	p.setLost(lost)
 }

@@ -66,6 +66,11 @@ func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 	if p == nil || !p.holder.ready {
 		return
 	}
+	if from.lostFrom > 0 && seq >= from.lostFrom {
+		d.deferLostLocked(g, p)
+		return
+	}
+	p.setLost(false)
 	messages := from.from(seq)
 	if len(messages) == 0 || messages[0].seq != seq {
 		g.pending.remove(p)

@@ -58,7 +58,7 @@ func (s *Snapshot) Write(ctx context.Context, to io.Writer, progress Progress) e
 
 func (s *Snapshot) writeMessages(ctx context.Context, w *archive.Writer, progress Progress) error {
 	var page storage.Frame
-	q := &engine.Lookup{Select: engine.From, Seq: s.State.FirstSeq, Messages: pageMessages, Bytes: pageBytes}
+	q := &engine.Lookup{Select: engine.From, Seq: 1, Messages: pageMessages, Bytes: pageBytes}
 	for q.Seq <= s.State.LastSeq {
 		if _, err := s.Stream.Get(ctx, q, &page); errors.Is(err, engine.ErrNotFound) {
 			return nil

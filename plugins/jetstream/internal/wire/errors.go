@@ -74,8 +74,12 @@ func Redact(err error) error {
 	case errors.As(err, &damage) && errors.Is(err, engine.ErrUnavailable):
 		return fmt.Errorf("%w: %s", engine.ErrUnavailable, DescribeUnavailable(err))
 	case errors.Is(err, engine.ErrLost) && (damage == nil || damage.Missing):
-		return engine.ErrLost
+		lost, _ := engine.LostRange(err) // jsclient.LostRange reads this text and the next
+		return fmt.Errorf("%w from %d to %d", engine.ErrLost, lost.First, lost.Last)
 	case damage != nil:
+		if lost, ok := engine.LostRange(err); ok { // another replica may have the rest of the damaged range
+			damage = &storage.DamageError{Damage: storage.Damage{Range: lost}}
+		}
 		return fmt.Errorf("%w: it is damaged from %d to %d",
 			engine.ErrUnreadable, damage.Range.First, damage.Range.Last)
 	case errors.Is(err, storage.ErrRemote):
