@@ -26,6 +26,8 @@ func pagedDisk(t *testing.T) *faulty.Disk {
 	for seq := range uint64(pagedRecords) {
 		all.Records = append(all.Records, one(pagedLog, seq+1).Records...)
 	}
+	all.Records[0].Subject = []byte(firstSubject)
+	all.Records[0].Sum = storage.RecordSum(&all.Records[0])
 	s.must(t, storage.Op{Kind: storage.Create, Log: pagedLog}, all)
 	if _, err := s.Reopen(t.Context()); err != nil { // writes a checkpoint
 		t.Fatal(err)
@@ -41,14 +43,17 @@ func (s *started) count(t *testing.T) (records int, err error) {
 	return records, err
 }
 
+// firstSubject marks the log's first record. Files are not numbered in the order of their records.
+const firstSubject = "1st"
+
 // firstSegment returns the file with the log's first records.
-func firstSegment(d *faulty.Disk) (first string) {
-	for name, size := range d.Files() {
-		if strings.HasSuffix(name, ".segment") && size > 200<<10 && (first == "" || name < first) {
-			first = name
+func firstSegment(d *faulty.Disk) string {
+	for name := range d.Files() {
+		if strings.HasSuffix(name, ".segment") && bytes.Contains(d.Bytes(name), []byte(firstSubject+"payload")) {
+			return name
 		}
 	}
-	return first
+	return ""
 }
 
 func TestDamagedIndexIsRebuiltAtItsFirstUse(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/storelimit"
+	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -142,6 +143,9 @@ func diskError(err error) error {
 func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if uncached.Wanted(ctx) {
+		return s.readImage(func(im *image.Image) error { return im.ReadByName(q, f) })
 	}
 	return s.readImage(func(im *image.Image) error { return im.Read(q, f) })
 }

@@ -3,11 +3,16 @@ package file
 import (
 	"bytes"
 	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -85,4 +90,54 @@ func TestDamageEndsWhenTheFileIsRestored(t *testing.T) {
 	d = d.Crash(faulty.LoseNothing())
 	check(t, d.Flip(file, at, 1))
 	startWith(t, d, pagedSettings).holds(t, pagedRecords)
+}
+
+// pagedDirectory is pagedDisk on real files. It also returns the path and the content of the first segment.
+func pagedDirectory(t *testing.T) (disk.Disk, string, []byte) {
+	if runtime.GOOS == "windows" {
+		t.Skip("NOT TESTED: Windows does not remove open files")
+	}
+	root, source := t.TempDir(), pagedDisk(t)
+	for name := range source.Files() {
+		check(t, os.MkdirAll(filepath.Join(root, filepath.Dir(name)), 0o700))
+		check(t, os.WriteFile(filepath.Join(root, name), source.Bytes(name), 0o600))
+	}
+	d, err := disk.At(root)
+	check(t, err)
+	return d, filepath.Join(root, firstSegment(source)), source.Bytes(firstSegment(source))
+}
+
+func wantMissing(t *testing.T, err error) {
+	t.Helper()
+	if damage, ok := errors.AsType[*storage.DamageError](err); !ok || !damage.Missing {
+		t.Fatalf("want missing records: %v", err)
+	}
+}
+
+func TestHalfCopiedSegmentIsMissingUntilItIsReplaced(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int64{0, 100 << 10} {
+		d, path, content := pagedDirectory(t)
+		check(t, os.Truncate(path, size))
+		s := startWith(t, d, pagedSettings)
+		_, err := s.count(t)
+		wantMissing(t, err)
+		check(t, os.WriteFile(path+".new", content, 0o600))
+		check(t, os.Rename(path+".new", path))
+		s.holds(t, pagedRecords)
+	}
+}
+
+func TestUncachedReadFindsThatAnOpenFileIsGoneAndARepairHelps(t *testing.T) {
+	t.Parallel()
+	for _, spoil := range []func(string) error{os.Remove, func(path string) error { return os.Truncate(path, 0) }} {
+		d, path, _ := pagedDirectory(t)
+		s := startWith(t, d, pagedSettings)
+		s.holds(t, pagedRecords)
+		check(t, spoil(path))
+		ctx, q := uncached.With(t.Context()), &storage.Query{Log: pagedLog, From: 1, To: 1}
+		wantMissing(t, s.Read(ctx, q, new(storage.Frame)))
+		s.must(t, storage.Op{Kind: storage.Repair, Log: pagedLog, Records: one(pagedLog, 1).Records})
+		check(t, s.Read(ctx, q, new(storage.Frame)))
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -142,6 +143,21 @@ func TestUnreadableLeasesStopDeletions(t *testing.T) {
 		time.Sleep(time.Minute)
 		if deletes := r.objects.count(deleteRequest); deletes > 0 {
 			t.Errorf("%d deletions", deletes)
+		}
+	})
+}
+
+func TestAnUncachedReadFindsThatADownloadedObjectIsGone(t *testing.T) {
+	virtually(t, func(t *testing.T) {
+		r := filled(t)
+		r.verify()
+		for _, key := range r.objects.keys("") {
+			r.check(r.objects.Delete(t.Context(), key))
+		}
+		r.check(r.readOne(logA, 1))
+		err := r.Read(uncached.With(t.Context()), &storage.Query{Log: logA}, new(storage.Frame))
+		if damage, ok := errors.AsType[*storage.DamageError](err); !ok || !damage.Missing {
+			t.Errorf("reading: %v", err)
 		}
 	})
 }

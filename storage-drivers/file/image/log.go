@@ -284,7 +284,7 @@ func (im *Image) intact(l *log, seq uint64) bool {
 	}
 	content, ok := place.Segment.Memory(place)
 	if !ok {
-		file, err := im.files.Use(place.Segment.File, disk.ReadOnly)
+		file, err := im.files.UseByName(place.Segment.File, disk.ReadOnly)
 		if err != nil {
 			return false
 		}

@@ -32,8 +32,18 @@ type item struct {
 	index uint64 // where the query continues if the page ends before the record
 }
 
+// readMode says which of the image's reading methods was called.
+type readMode uint8
+
+const (
+	readCached readMode = iota
+	readOnce
+	readByName
+)
+
 // page is the plan of one read. Pages are pooled.
 type page struct {
+	mode    readMode
 	log     *log
 	items   []item
 	files   []*segment.File // held open for the read
@@ -50,16 +60,24 @@ type page struct {
 var pages = sync.Pool{New: func() any { return new(page) }}
 
 // Read implements the method of storage.Store.
-func (im *Image) Read(q *storage.Query, f *storage.Frame) error { return im.readPage(q, f, true) }
+func (im *Image) Read(q *storage.Query, f *storage.Frame) error { return im.readPage(q, f, readCached) }
+
+// ReadByName is readOnce from the files that are in the directory now.
+func (im *Image) ReadByName(q *storage.Query, f *storage.Frame) error {
+	return im.readPage(q, f, readByName)
+}
 
 // readOnce is Read for a pass over many records, whose offsets would only crowd the cache.
-func (im *Image) readOnce(q *storage.Query, f *storage.Frame) error { return im.readPage(q, f, false) }
+func (im *Image) readOnce(q *storage.Query, f *storage.Frame) error {
+	return im.readPage(q, f, readOnce)
+}
 
-func (im *Image) readPage(q *storage.Query, f *storage.Frame, keepOffsets bool) error {
+func (im *Image) readPage(q *storage.Query, f *storage.Frame, mode readMode) error {
 	p := pages.Get().(*page)
 	defer pages.Put(p)
 	for {
-		err := im.read(q, f, p, keepOffsets)
+		p.mode = mode
+		err := im.read(q, f, p)
 		again := errors.Is(err, errMoved) || err == nil && p.missing != nil
 		im.releasePage(p)
 		if damage, ok := errors.AsType[*storage.DamageError](err); ok && damage.Missing {
@@ -75,13 +93,13 @@ func (im *Image) readPage(q *storage.Query, f *storage.Frame, keepOffsets bool) 
 // errMoved means that a record was overwritten during a read, and is in another segment now.
 var errMoved = errors.New("the record has moved")
 
-func (im *Image) read(q *storage.Query, f *storage.Frame, p *page, keepOffsets bool) error {
+func (im *Image) read(q *storage.Query, f *storage.Frame, p *page) error {
 	f.Reset()
 	if err := im.plan(q, f, p); err != nil {
 		return err
 	}
 	if p.missing != nil {
-		return im.readMissing(p, keepOffsets)
+		return im.readMissing(p, p.mode == readCached)
 	}
 	f.More = p.more
 	f.Next = p.next
@@ -195,20 +213,19 @@ func (im *Image) add(f *storage.Frame, p *page, place segment.Place, index uint6
 
 // openFiles opens the files of a page, so that they are not reused before they have been read.
 func (im *Image) openFiles(p *page) error {
+	use := im.files.Use
+	if p.mode == readByName {
+		use = im.files.UseByName
+	}
 	for i := range p.items {
 		it := &p.items[i]
 		if it.bytes != nil || len(p.files) > 0 && p.files[len(p.files)-1].ID == it.place.Segment.File {
 			continue
 		}
-		file, err := im.files.Use(it.place.Segment.File, disk.ReadOnly)
+		file, err := use(it.place.Segment.File, disk.ReadOnly)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && i == 0:
-			gone := im.damaged(p.log, it.place, "the file is gone")
-			if s := it.place.Segment; s.Tail() == 0 && len(p.log.patches) == 0 { // no later record is in memory
-				gone.Range.Last = s.Last()
-			}
-			gone.Missing = true
-			return gone
+			return im.missing(p.log, it.place, "the file is gone")
 		case err != nil && i == 0:
 			return fmt.Errorf("reading %s: %w", im.files.Place(it.place.Segment.File), err)
 		case err != nil:
@@ -254,9 +271,11 @@ func (im *Image) fetch(q *storage.Query, f *storage.Frame, p *page) error {
 			f.Next = it.index
 			return nil
 		}
-		clear(room[read:])
 		for ; n > 0; n-- {
 			place := p.items[i].place
+			if int(place.To-from) > read {
+				return im.endAtCut(f, p, i)
+			}
 			if done, err := im.deliver(q, f, p, i, room[place.From-from:place.To-from:place.To-from]); done {
 				return err
 			}
@@ -351,8 +370,30 @@ func (im *Image) knownDamage(l *log, place segment.Place) *storage.DamageError {
 	known := im.damaged(l, place, "known to be damaged")
 	known.Range.Last = min(l.damage[l.damage.at(place.Seq)].Last, place.Segment.Last())
 	if place.Segment.Missing {
-		known.Why = "the file is gone, or another is in its place"
+		known.Why = "the file is gone or cut off, or another is in its place"
 		known.Missing = true
 	}
 	return known
+}
+
+// missing returns the error for a record that its file lacks, as it does the later ones. The caller holds mu.
+func (im *Image) missing(l *log, place segment.Place, why string) *storage.DamageError {
+	err := im.damaged(l, place, why)
+	err.Missing = true
+	if s := place.Segment; s.Tail() == 0 && len(l.patches) == 0 { // no later record is in memory
+		err.Range.Last = max(place.Seq, s.Last())
+	}
+	return err
+}
+
+// endAtCut ends a page before an item that is beyond the end of its file.
+func (im *Image) endAtCut(f *storage.Frame, p *page, i int) error {
+	f.More = true
+	f.Next = p.items[i].index
+	if len(f.Records) > 0 {
+		return nil
+	}
+	im.mu.RLock()
+	defer im.mu.RUnlock()
+	return im.missing(p.log, p.items[i].place, "the file is cut off")
 }

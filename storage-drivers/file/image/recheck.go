@@ -35,7 +35,11 @@ func (im *Image) reloadMissing(d *storage.Damage) bool {
 		return false
 	}
 	i := l.at(d.Range.First)
-	if i == len(l.segments) || !l.segments[i].Missing {
+	if i == len(l.segments) {
+		return false
+	}
+	im.files.CloseIdle(l.segments[i].File)
+	if !l.segments[i].Missing {
 		return false
 	}
 	im.uncount(l)

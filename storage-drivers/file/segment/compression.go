@@ -103,8 +103,12 @@ func (p *compression) appendTables(b []byte, salt uint32) []byte {
 func (s *Segment) loadCompression(file *File) error {
 	at := s.compression.table
 	both := make([]byte, 2*int(at.Length))
-	if _, err := readAt(file, both, int64(at.Offset)); err != nil {
+	n, err := readAt(file, both, int64(at.Offset))
+	if err != nil {
 		return err
+	}
+	if n < int(at.Length) {
+		return s.markMissing(errCutOff)
 	}
 	var wrong error
 	s.Lost = true
@@ -183,6 +187,9 @@ func (u decompressor) block(from, to bound, memory *blockBuffers) ([]byte, error
 	n, err := readAt(u.file, compressed, int64(from.compressed))
 	if err != nil {
 		return nil, err
+	}
+	if n < len(compressed) {
+		return nil, io.EOF
 	}
 	if size, err := s2.DecodedLen(compressed[:n]); err != nil || size != len(plain) {
 		clear(plain)

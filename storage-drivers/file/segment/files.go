@@ -58,6 +58,7 @@ type File struct {
 	ID uint64
 
 	files    *Files
+	shared   *File // for a descriptor from UseByName: the file that is in use meanwhile
 	users    int
 	readOnly bool
 	dirty    bool // written since the last sync
@@ -163,7 +164,12 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 }
 
 // Done ends a Use. An error comes from syncing another file that had to be closed; the next Sync fails with it too.
-func (f *Files) Done(file *File) error { return f.done(file, f.idle.PushFront) }
+func (f *Files) Done(file *File) error {
+	if file.shared != nil {
+		return errors.Join(file.Close(), f.Done(file.shared))
+	}
+	return f.done(file, f.idle.PushFront)
+}
 
 // DoneIfRecycled calls Done for those of the files that were recycled while in use, and returns the others.
 func (f *Files) DoneIfRecycled(files []*File) ([]*File, error) {

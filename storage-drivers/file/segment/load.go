@@ -314,6 +314,13 @@ func (s *Segment) validateRuns() error {
 // rebuild builds the index from the records in the file, and returns cause with the outcome. If the records are damaged
 // too, the segment is lost. An error of the disk is returned alone, and changes nothing.
 func (s *Segment) rebuild(file *File, known map[uint32]uint32, cause error) error {
+	size, err := file.Size()
+	if err != nil {
+		return err
+	}
+	if _, end := s.Pieces(); size < int64(end) {
+		return s.markMissing(errCutOff)
+	}
 	content := make([]byte, s.end)
 	n, err := readAt(s.Content(file), content, 0)
 	if err != nil {

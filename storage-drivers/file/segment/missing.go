@@ -4,12 +4,16 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 )
 
-var errGone = fmt.Errorf("%w: it is gone", ErrDamaged)
+var (
+	errGone   = fmt.Errorf("%w: it is gone", ErrDamaged)
+	errCutOff = fmt.Errorf("%w: it is cut off", ErrDamaged)
+)
 
-// markMissing records that the segment's file is not there, and returns cause.
+// markMissing records that the segment's file is not there in full, and returns cause.
 func (s *Segment) markMissing(cause error) error {
 	s.Lost = true
 	s.Missing = true
@@ -28,7 +32,7 @@ func (s *Segment) Reload(files *Files) *Segment {
 	err = found.Load(files)
 	unread := err != nil && !errors.Is(err, ErrDamaged)
 	if unread || found.Lost {
-		s.Missing = s.Missing || found.Missing || unread // a file that is being copied back is cut off at first
+		s.Missing = s.Missing || found.Missing || unread
 		return nil
 	}
 	// Removals could neither erase nor measure their records meanwhile.
@@ -39,4 +43,26 @@ func (s *Segment) Reload(files *Files) *Segment {
 		return true
 	})
 	return found
+}
+
+// UseByName is Use with a new descriptor. One that is open already still reads a file that was removed or replaced.
+func (f *Files) UseByName(id uint64, mode disk.Mode) (*File, error) {
+	shared, err := f.Use(id, mode)
+	if err != nil {
+		return nil, err
+	}
+	opened, err := f.disk.Open(f.name(id), mode)
+	if err != nil {
+		return nil, errors.Join(err, f.Done(shared))
+	}
+	return &File{File: opened, ID: id, files: f, shared: shared}, nil
+}
+
+// CloseIdle closes a file unless it is in use or unsynced, so that the next Use finds one that has replaced it.
+func (f *Files) CloseIdle(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if file := f.open[id]; file != nil && file.users == 0 && !file.dirty {
+		_ = f.close(file) // it has nothing to write
+	}
 }

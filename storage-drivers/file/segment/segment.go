@@ -15,7 +15,7 @@ type Segment struct {
 	Head
 	Sealed  bool // it takes no more records
 	Lost    bool // the file is unusable: the sequences are known, but the records are gone
-	Missing bool // it is Lost because the file is absent, or another is in its place
+	Missing bool // it is Lost because the file is absent or cut off, or another is in its place
 	Tainted bool // it holds a record that cannot be overwritten in place, so it is rewritten and then overwritten
 
 	compression *compression // nil unless the segment is compressed
