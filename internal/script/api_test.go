@@ -43,7 +43,7 @@ func TestTheReturnValueDecides(t *testing.T) {
 		`return {data: Uint8Array.of(255).buffer}`:    "payload=\xff",
 		`return [{text: "a"}, msg, {subject: "b"}]`:   "payload=a |  | subject=b",
 		`msg.subject = "s"; return msg`:               "subject=s",
-		`msg.subject = "s"`:                           "unchanged",
+		`msg.subject += ""; msg.data; msg.headers`:    "unchanged",
 		`msg.data; return {...msg, json: 1}`:          "payload=1",
 		`return (async () => ({text: await "a"}))()`:  "payload=a",
 

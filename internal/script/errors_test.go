@@ -139,6 +139,11 @@ func TestAMistakeNeverDeliversTheOriginal(t *testing.T) {
 		`new (class { get json() {} })`:         "json is undefined",
 		`{json: {a: Promise.resolve(1)}}`:       "await it",
 		`{headers: Promise.resolve({})}`:        "not a Promise",
+		`void (msg.subject = "s")`:              "changed msg.subject",
+		`void (msg.json = {})`:                  "changed msg.json",
+		`msg.headers.set("A", "b")`:             "changed msg.headers",
+		`msg.data.fill(42) && {subject: "s"}`:   "changed msg.data",
+		`delete o.card && msg`:                  "which is a copy",
 		`earlier`:                               "only during the call",
 		`void (async () => o.summary.total)()`:  "'total' of undefined",
 		`queueMicrotask(() => o.summary.total)`: "'total' of undefined",
@@ -147,4 +152,6 @@ func TestAMistakeNeverDeliversTheOriginal(t *testing.T) {
 	}
 	expect(t, o.run(calculation(`Promise.reject(1).catch((json) => ({json}))`, "0"),
 		calculation(`new (class { get json() { return 2 } })`, "0")), "payload=1", "payload=2")
+	expect(t, o.run(calculation(`msg`, `{"a": 1.0}`), calculation(`delete o.a && [msg, {json: o}]`, `{"a":1}`)),
+		"", " | payload={}")
 }

@@ -30,6 +30,8 @@ const paths = [
   () => { Promise.reject([calls]); Promise.reject([calls]).catch(() => {}); return { json: [calls] } },
   (m) => new (class { get json() { return BigInt(m.json().a[1]) } }),
   () => ({ text: new TextDecoder().decode(Uint8Array.of(255)) + "\ud800" }),
+  (m) => { m.json(); m.json(); return m },
+  (m) => { m.subject += ""; m.headers.set("A", "b") },
 ];
 export default (m, ctx) => paths[calls++ % paths.length](m, ctx);`
 
@@ -40,7 +42,7 @@ func TestAnInstanceDoesNotGrow(t *testing.T) {
 		for round := range n {
 			m := text(`{"a":["é\n",1e3,{"name` + strconv.Itoa(round) + `":null}]}`)
 			m.Header = []byte("NATS/1.0\r\nName: value\r\n\r\n")
-			o.run(slices.Repeat([]transform.Message{m}, 15)...)
+			o.run(slices.Repeat([]transform.Message{m}, 17)...)
 		}
 	}
 	rounds(400)

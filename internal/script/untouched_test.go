@@ -41,13 +41,16 @@ func TestNumbersThatArePassedOnKeepTheirDigits(t *testing.T) {
 		`{text: JSON.stringify(JSON.parse(msg.text(), (k, v) => v))}`: numbers,
 		`ctx.state.set("o", o) ?? {json: ctx.state.get("o").json()}`:  numbers,
 
-		`{json: {moved: [o.next, Number(o.id)]}}`:    `{"moved":[1790000000123456790,1790000000123456789]}`,
-		`{json: [...new Set([o.id, o.next, o.id])]}`: "[1790000000123456789,1790000000123456790]",
-		`{json: {[o.id]: "" + o.rate}}`:              `{"1790000000123456789":"12.345678901234567891"}`,
-		`{text: o.id.toString() + o.id.toFixed(1)}`:  "17900000001234567891790000000123456789.0",
-		`{text: o.id.toString(16)}`:                  fmt.Sprintf("%x", int64(1790000000123456789)),
-		`{json: [BigInt(o.id) + 3n, BigInt(o.one)]}`: "[1790000000123456792,1]",
-		`{json: ctx.config.id}`:                      "1790000000123456791",
+		`{json: {moved: [o.next, Number(o.id)]}}`:       `{"moved":[1790000000123456790,1790000000123456789]}`,
+		`{json: [...new Set([o.id, o.next, o.id])]}`:    "[1790000000123456789,1790000000123456790]",
+		`{json: {[o.id]: "" + o.rate}}`:                 `{"1790000000123456789":"12.345678901234567891"}`,
+		`{text: o.id.toString() + o.id.toFixed(1)}`:     "17900000001234567891790000000123456789.0",
+		`{text: o.id.toString(16)}`:                     fmt.Sprintf("%x", int64(1790000000123456789)),
+		`{json: [BigInt(o.id) + 3n, BigInt(o.one)]}`:    "[1790000000123456792,1]",
+		`{json: parseFloat(o.rate)}`:                    "12.345678901234567891",
+		`{json: o.id == 1790000000123456789n}`:          "true",
+		`{json: [BigInt(o.id) < o.next, o.rate > 12n]}`: "[true,true]",
+		`{json: ctx.config.id}`:                         "1790000000123456791",
 
 		`{json: [typeof o.id, o.id == o.next, o.id === msg.json().id, o.id > 0]}`:  `["number",false,true,true]`,
 		`{json: [o.price * 2, o.one + 1, o.one === 1, "ab"[o.one], "" + o.price]}`: `[39.8,2,true,"b","19.9"]`,
@@ -57,6 +60,7 @@ func TestNumbersThatArePassedOnKeepTheirDigits(t *testing.T) {
 		t.Run(result, func(t *testing.T) { expect(t, o.run(calculation(result, numbers)), "payload="+want) })
 	}
 	for result, cause := range map[string]string{
+		`{json: -o.id}`:                                        "calculate with BigInt",
 		`{json: o.id + 1}`:                                     "calculate with BigInt",
 		`{json: Math.abs(o.huge)}`:                             "calculate with BigInt",
 		`{text: JSON.stringify(parseInt(o.id))}`:               "calculate with BigInt",
@@ -115,6 +119,7 @@ func TestTextKeepsItsBytesOrTheMessageFails(t *testing.T) {
 	for _, result := range []string{
 		`{json: {...o, card: "***"}}`, `{text: msg.text()}`, `{subject: o.unit}`, `{headers: {Unit: o.unit}}`,
 		`{data: new TextEncoder().encode(o.unit)}`, `{text: encodeURIComponent(o.unit)}`,
+		`{headers: {Unit: encodeURIComponent(o.unit)}}`,
 	} {
 		expectFailure(t, o.run(calculation(result, latin1))[0], "the payload is not valid UTF-8")
 	}
@@ -123,6 +128,9 @@ func TestTextKeepsItsBytesOrTheMessageFails(t *testing.T) {
 	}
 	expect(t, o.run(calculation(`{subject: o.room, data: msg.data}`, latin1), calculation(`{text: o}`, "\"\ufffd\"")),
 		"subject=a payload="+latin1, "payload=\ufffd")
+
+	decoder := open(t, `export default (msg) => ({json: JSON.parse(new TextDecoder().decode(msg.data))})`, "{}")
+	expectFailure(t, decoder.run(text(latin1))[0], "not valid UTF-8")
 
 	lenient := open(t, `export default (msg) => {
 		console.log(msg);

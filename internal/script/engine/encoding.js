@@ -78,7 +78,7 @@ function encodingClasses(native, toBytes) {
       this.#pending = noBytes;
       this.#started = false;
       const complete = options?.stream ? bytes.subarray(0, completeLength(bytes)) : bytes;
-      const text = native.decode(complete, this.#fatal);
+      const text = native.decode(complete, this.#fatal, true);
       if (options?.stream) {
         this.#pending = new Uint8Array(bytes.subarray(complete.length));
         this.#started = started || text !== "";

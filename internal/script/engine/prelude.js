@@ -18,7 +18,7 @@
  * @property {(into: Uint8Array) => void} random
  * @property {() => number} randomNumber
  * @property {(text: string) => Uint8Array} encode
- * @property {(bytes: Uint8Array, fatal: boolean) => string} decode
+ * @property {(bytes: Uint8Array, fatal: boolean, forScript?: boolean) => string} decode
  */
 
 // oxlint-disable-next-line no-unused-expressions
@@ -155,6 +155,11 @@ function (native, messagePrototype, optionsText) {
       Object.defineProperty(headers, name, { value, enumerable: true, writable: true, configurable: true });
     }
     return headers;
+  }
+
+  /** @param {object} headers @param {string} block */
+  function sameHeaders(headers, block) {
+    return JSON.stringify(headers) === JSON.stringify(parseHeaders(block));
   }
 
   /** @param {string} name @param {unknown} value */
@@ -366,14 +371,19 @@ function (native, messagePrototype, optionsText) {
 
   Math.random = native.randomNumber;
 
+  // A number from JSON would lose its digits on the way through a string.
+  const parseText = parseFloat;
+  Number.parseFloat = (value) => (typeof value === "number" && value !== 0 ? value : parseText(value));
+  globalThis.parseFloat = Number.parseFloat;
+
   // Binary encoders write a long integer of JSON with this method.
   const { setFloat64 } = DataView.prototype;
   DataView.prototype.setFloat64 = function (at, value, littleEndian) {
     const digits = Math.abs(value) > Number.MAX_SAFE_INTEGER ? String(value) : "";
-    // The digits of an ordinary number are the shortest that identify it.
-    if (/^-?\d+$/.test(digits) && (BigInt(digits) < value || BigInt(digits) > value)) {
-      const shortest = Number(value).toExponential().replace(/\.|e.*/g, "");
-      if (digits !== shortest.padEnd(digits.length, "0")) {
+    if (/^-?\d+$/.test(digits)) {
+      // The digits of an ordinary number are those of the float, or the shortest that identify it.
+      const spellings = [100, undefined].map((places) => Number(value).toExponential(places).replace(/\.|0*e.*/g, ""));
+      if (!spellings.includes(digits.replace(/0+$/, ""))) {
         throw new RangeError(`a float cannot hold ${digits}; encode BigInt(value)`);
       }
     }
@@ -395,5 +405,5 @@ function (native, messagePrototype, optionsText) {
     },
   });
 
-  return { context, jsonReplacer, parseHeaders, formatHeaders, toBytes, typeName, watchParser, report };
+  return { context, jsonReplacer, parseHeaders, sameHeaders, formatHeaders, toBytes, typeName, watchParser, report };
 });

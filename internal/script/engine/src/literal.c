@@ -19,13 +19,14 @@ typedef struct literal {
 
 enum { BUCKET_BITS = 12, BUCKETS = 1 << BUCKET_BITS };
 
-static literal *buckets[BUCKETS]; /* by value */
+static literal *buckets[BUCKETS]; /* by magnitude */
 static uint32_t call;             /* counts the calls of the script */
 static uint32_t allocated;        /* bytes since the last collection */
 
 static literal **bucket_of(double value) {
     uint64_t bits;
-    memcpy(&bits, &value, sizeof bits);
+    double magnitude = fabs(value);
+    memcpy(&bits, &magnitude, sizeof bits);
     return &buckets[(bits ^ bits >> 32) * 0x9e3779b97f4a7c15 >> (64 - BUCKET_BITS)];
 }
 
@@ -104,7 +105,7 @@ static JSValue check_computed(JSContext *js, JSValue number) {
     if (!is_unsafe(value))
         return JS_UNDEFINED;
     for (const literal *l = *bucket_of(value); l && l->call == call; l = l->next)
-        if (l->value == value && is_rounded(l))
+        if (fabs(l->value) == fabs(value) && is_rounded(l))
             return JS_ThrowRangeError(js, "a calculation has rounded %.60s; calculate with BigInt(value)", l->text);
     return JS_UNDEFINED;
 }

@@ -19,6 +19,7 @@ static struct {
     const trellis_message_t *parts;
     JSValue object;
     JSValue data;      /* the array that msg.data returned, or undefined */
+    JSValue parsed;    /* the value that msg.json() returned last, or undefined */
     JSValue rejection; /* the reason given to ctx.reject, or undefined */
     bool read_payload; /* before any rejection */
 } current;
@@ -81,7 +82,11 @@ static JSValue message_text(JSContext *js, JSValueConst self, int count, JSValue
 static JSValue message_json(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
     if (!is_readable(self))
         return JS_EXCEPTION;
-    return decode_with(json_parse, read_payload(), &lossy.payload);
+    JS_FreeValue(js, current.parsed);
+    current.parsed = JS_UNDEFINED;
+    JSValue parsed = decode_with(json_parse, read_payload(), &lossy.payload);
+    current.parsed = JS_DupValue(js, parsed);
+    return parsed;
 }
 
 static const JSCFunctionListEntry message_members[] = {
@@ -109,6 +114,7 @@ static void begin_message(const trellis_message_t *parts) {
     current.parts = parts;
     current.object = JS_NewObjectClass(js, message_class);
     current.data = JS_UNDEFINED;
+    current.parsed = JS_UNDEFINED;
     current.rejection = JS_UNDEFINED;
     current.read_payload = false;
 }
@@ -116,6 +122,7 @@ static void begin_message(const trellis_message_t *parts) {
 static void end_message(void) {
     JS_FreeValue(js, current.object);
     JS_FreeValue(js, current.data);
+    JS_FreeValue(js, current.parsed);
     JS_FreeValue(js, current.rejection);
     current.parts = NULL;
     lossy.payload = false;

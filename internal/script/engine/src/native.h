@@ -156,15 +156,18 @@ NATIVE(encode) {
     return array;
 }
 
-/* Invalid UTF-8 throws if the second argument is true, and otherwise becomes U+FFFD. */
+/* Invalid UTF-8 throws if the second argument is true, and otherwise becomes U+FFFD. The third says that the script
+   gets the text, which may be a part of the message once it has read msg.data. */
 NATIVE(decode) {
     trellis_bytes bytes = bytes_of(arguments[0]);
     if (!bytes.at)
         return JS_EXCEPTION;
     bool replaced = false;
     JSValue string = decode_with(string_of_utf8, bytes, &replaced);
-    if (!replaced || !JS_ToBool(js, arguments[1]))
+    if (!replaced || !JS_ToBool(js, arguments[1])) {
+        lossy.other |= replaced && JS_ToBool(js, arguments[2]) && current.parts && !JS_IsUndefined(current.data);
         return string;
+    }
     JS_FreeValue(js, string);
     return JS_ThrowTypeError(js, "the data is not valid UTF-8");
 }
@@ -184,7 +187,7 @@ static const JSCFunctionListEntry native_functions[] = {
     JS_CFUNC_DEF("random", 1, native_random),
     JS_CFUNC_DEF("randomNumber", 0, native_random_number),
     JS_CFUNC_DEF("encode", 1, native_encode),
-    JS_CFUNC_DEF("decode", 2, native_decode),
+    JS_CFUNC_DEF("decode", 3, native_decode),
 };
 
 #endif

@@ -3,7 +3,7 @@
 #ifndef RESULT_H
 #define RESULT_H
 
-#include "message.h"
+#include "discarded.h"
 
 enum { MAX_EXPANSION = 256 };
 enum { PLAIN_CLASS = 1 }; /* QuickJS does not export its class ids */
@@ -140,21 +140,32 @@ static bool check_payload(int member, JSValueConst value) {
     return false;
 }
 
-static bool put_replacement(JSValueConst object) {
+/* alone is false for a part of a split, which may be the original beside a changed copy. */
+static bool put_replacement(JSValueConst object, bool alone) {
     if (JS_GetClassID(object) != PLAIN_CLASS && JS_GetClassID(object) != message_class && !JS_IsProxy(object))
         return refuse_type("a script returns undefined, null, an object or an array of objects, not %s", object);
     JSValue values[MEMBERS];
     for (int member = 0; member < MEMBERS; member++)
         values[member] = JS_UNDEFINED;
     bool written = read_members(object, values) && read_inherited(object, values) && choose_payload(values);
+    bool keeps_payload = JS_IsUndefined(values[TEXT]) && JS_IsUndefined(values[JSON]) && values[DATA] == current.data;
+    if (alone && object == current.object && keeps_payload)
+        written = written && check_parsed();
     trellis_replace();
+    uint32_t given = 0;
     for (int member = 0; member < MEMBERS; member++) {
         if (JS_IsUndefined(values[member]))
             continue;
         written = written && put_member(member, values[member]) && check_payload(member, values[member]);
+        given |= 1 << member;
         JS_FreeValue(js, values[member]);
     }
-    return written;
+    return written && check_omitted(given);
+}
+
+static bool put_unchanged(void) {
+    trellis_keep();
+    return check_omitted(0);
 }
 
 static bool put_replacements(JSValueConst array) {
@@ -170,7 +181,7 @@ static bool put_replacements(JSValueConst array) {
     bool written = true;
     for (uint32_t i = 0; i < count && written; i++) {
         JSValue element = JS_GetPropertyUint32(js, array, i);
-        written = !JS_IsException(element) && put_replacement(element);
+        written = !JS_IsException(element) && put_replacement(element, count == 1);
         JS_FreeValue(js, element);
     }
     return written;
@@ -190,11 +201,11 @@ static bool put_result(JSValueConst value) {
     if (!JS_IsUndefined(current.rejection))
         put_rejection();
     else if (JS_IsUndefined(value))
-        trellis_keep();
+        written = put_unchanged();
     else if (JS_IsNull(value))
         trellis_drop();
     else
-        written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value);
+        written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value, true);
     if (!written || has_read_marker()) { /* a getter or toJSON can read it this late */
         trellis_state.answer.used = used;
         trellis_state.count = count;

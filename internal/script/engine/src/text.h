@@ -85,14 +85,13 @@ static JSValue new_string(trellis_bytes text) { return decode_with(string_of_utf
 static bool check_not_lossy(trellis_bytes text) {
     if (!lossy.payload && !lossy.other)
         return true;
-    for (uint32_t i = 0; i + sizeof replacement <= text.size; i++) {
-        if (memcmp(text.at + i, replacement, sizeof replacement) != 0)
-            continue;
-        JS_ThrowTypeError(js, "%s is not valid UTF-8, and cannot be passed on as text",
-                          lossy.payload ? "the payload" : "a header, subject or name");
-        return false;
-    }
-    return true;
+    static const char in_url[] = "%EF%BF%BD";
+    if (!memmem(text.at, text.size, replacement, sizeof replacement) &&
+        !memmem(text.at, text.size, in_url, strlen(in_url)))
+        return true;
+    JS_ThrowTypeError(js, "%s is not valid UTF-8, and cannot be passed on as text",
+                      lossy.payload ? "the payload" : "a part of the message");
+    return false;
 }
 
 /* Throws and returns false unless the result of text_of may leave the script. */
