@@ -166,6 +166,9 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 	}
 	o = open(t, `export default (msg) => ({headers: msg.json()})`, "{}")
 	expect(t, o.run(marker("in")), "rejected:  payload headers")
-	o = open(t, `export default (msg, ctx) => { if (msg.json().owner !== ctx.publisher.user) ctx.reject() }`, "{}")
-	expect(t, o.run(marker("in")), thrown+"SyntaxError...")
+	o = open(t, `export default (msg, ctx) => {
+		const order = msg.json();
+		return ctx.publisher.user === msg.subject ? {json: order} : null;
+	}`, "{}")
+	expect(t, o.run(marker("boss"), marker("ann")), "dropped", "payload={}")
 }

@@ -18,7 +18,7 @@ static bool mentions(trellis_bytes code, const char *word) { return memmem(code.
 
 static void inspect_for_markers(trellis_bytes code) {
     script_might.changes_headers = mentions(code, "headers");
-    script_might.checks_publisher = mentions(code, "publisher") && mentions(code, "reject");
+    script_might.checks_publisher = mentions(code, "publisher");
 }
 
 /* The result of a script that might refuse the publisher stands, or anyone could send a marker past it. */

@@ -82,6 +82,8 @@ static JSValue message_text(JSContext *js, JSValueConst self, int count, JSValue
 static JSValue message_json(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
     if (!is_readable(self))
         return JS_EXCEPTION;
+    if (is_marker(current.parts) && !may_pass_marker())
+        return JS_NewObject(js); /* lets the script reach its check: who may overwrite a key with {} may delete it */
     JS_FreeValue(js, current.parsed);
     current.parsed = JS_UNDEFINED;
     JSValue parsed = decode_with(json_parse, read_payload(), &lossy.payload);
