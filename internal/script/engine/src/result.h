@@ -163,6 +163,11 @@ static bool put_replacement(JSValueConst object, bool alone) {
     return written && check_omitted(given);
 }
 
+static void put_drop(void) {
+    current.dropped = true;
+    trellis_drop();
+}
+
 static bool put_unchanged(void) {
     trellis_keep();
     return check_omitted(0);
@@ -177,7 +182,7 @@ static bool put_replacements(JSValueConst array) {
         return false;
     }
     if (count == 0)
-        trellis_drop();
+        put_drop();
     bool written = true;
     for (uint32_t i = 0; i < count && written; i++) {
         JSValue element = JS_GetPropertyUint32(js, array, i);
@@ -203,7 +208,7 @@ static bool put_result(JSValueConst value) {
     else if (JS_IsUndefined(value))
         written = put_unchanged();
     else if (JS_IsNull(value))
-        trellis_drop();
+        put_drop();
     else
         written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value, true);
     if (!written || has_read_marker()) { /* a getter or toJSON can read it this late */
