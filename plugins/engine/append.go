@@ -197,6 +197,11 @@ func (a *appender) rememberID(m *Message, seq uint64, at int64) {
 // checkSequences checks the sequences that a message expects.
 func (a *appender) checkSequences(m *Message) error {
 	s, e := a.stream, &m.Expect
+	if len(s.unindexed) > 0 {
+		if err := a.checkUnindexed(m); err != nil {
+			return err
+		}
+	}
 	if e.Which&ExpectLastOfSubject != 0 {
 		var last uint64
 		if len(e.Filter) > 0 {
@@ -265,6 +270,7 @@ func (a *appender) skip(m *Message, seq uint64, at int64) Outcome {
 	s.skipSequence(seq, at)
 	switch m.Rollup {
 	case RollupOfSubject:
+		s.rememberPurge(m.Subject, seq)
 		s.trimSubjectLocked(a.wb, s.index.Lookup(m.Subject), 0)
 	case RollupOfAll:
 		s.rollUpLocked(a.wb, RollupOfAll, seq, index.NoSubject)

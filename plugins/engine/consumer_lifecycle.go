@@ -76,7 +76,7 @@ func (cs *consumerSet) create(
 	cs.log.lastID++
 	c.stored.id = cs.log.lastID
 	start(c)
-	if err := s.indexErrLocked(); err != nil {
+	if err := cmp.Or(s.indexErrLocked(), c.checkStartLocked()); err != nil {
 		c.filter.Release()
 		s.mu.Unlock()
 		return nil, fmt.Errorf("creating consumer %q: %w", name, err)

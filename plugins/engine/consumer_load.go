@@ -54,6 +54,7 @@ func (cs *consumerSet) reconcileLocked() {
 	for _, c := range cs.byName {
 		c.reconcileLocked()
 	}
+	cs.stream.repeatPurgesLocked()
 	cs.sweepLocked(cs.stream.state.First, ">") // for the messages that only lost volatile consumers held
 }
 

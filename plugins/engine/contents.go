@@ -28,6 +28,8 @@ type contents struct {
 	declaredLost  seqset.Set // as in the stream's document
 	unindexed     seqset.Set // see unindexed.go
 	truncationDue bool       // keptFrom has risen, though perhaps not the first sequence
+	pendingPurges []pendingPurge
+	documentDue   bool // the next write batch must save the stream's document
 
 	metadata    metadataLog
 	checkpoints checkpointer

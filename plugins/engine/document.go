@@ -26,6 +26,8 @@ type streamDocument struct {
 
 	DeclaredLost seqset.Set `json:",omitempty"` // see Stream.DeclareLost
 	Dropped      seqset.Set `json:",omitempty"` // see Stream.dropLost
+
+	PendingPurges []pendingPurge `json:",omitempty"`
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -70,10 +72,11 @@ func decodeDocument[T any](d *storage.Document) (document T, err error) {
 // saveDocumentLocked adds the stream's document to a write batch.
 func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 	s.revision++
+	s.documentDue = false
 	s.declaredLost = s.store.Losses.Declared()
 	document := streamDocument{
 		Name: s.name, Created: s.created, Settings: s.settings, Config: s.config, Destination: s.destination,
-		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(),
+		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(), PendingPurges: s.pendingPurges,
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }

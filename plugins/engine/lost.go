@@ -77,9 +77,9 @@ type DeclarationResult struct {
 // ErrUndeclarable reports a store that fails as a whole, so that [Stream.DeclareLost] cannot tell what is missing.
 var ErrUndeclarable = errors.New("the store fails without saying which messages it lacks")
 
-// DeclareLost reads a range of messages, and declares those lost that are unavailable. That removes nothing, and ends
-// for each message when it can be read again. It returns when the declaration is durable; that of a stream which has
-// stopped is written when it resumes.
+// DeclareLost reads a range of messages, and declares those lost that are unavailable or cause ErrUnknownSubject. That
+// removes nothing, and ends for each message when it can be read again. It returns when the declaration is durable;
+// that of a stream which has stopped is written when it resumes.
 func (s *Stream) DeclareLost(ctx context.Context, d Declaration) (result DeclarationResult, err error) {
 	if err := s.ConfirmLeadership(ctx); err != nil {
 		return result, err
@@ -103,7 +103,9 @@ func (s *Stream) findUnavailable(ctx context.Context, d Declaration) (found seqs
 	rest := storage.Range{First: max(d.First, 1), Last: min(cmp.Or(d.Last, storage.MaxSequence), s.State().Last)}
 	end := s.engine.clock.Now().Add(declareSlice)
 	err = s.reader.scan(ctx, rest, func(run storage.Range, err error) bool {
-		if errors.Is(err, ErrUnavailable) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if errors.Is(err, ErrUnavailable) || err != nil && s.checkKnownLocked(run) != nil {
 			found.Add(run)
 		}
 		rest.First = run.Last + 1

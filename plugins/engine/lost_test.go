@@ -318,3 +318,84 @@ func TestLimitsAndDeletesRemoveALostMessageThatTheIndexLacks(t *testing.T) {
 		})
 	}
 }
+
+func (h lossFixture) append(m engine.Message) error {
+	b := engine.Batch{Messages: []engine.Message{m}}
+	h.stream.Append(&b)
+	<-h.frontend.settled
+	return b.Messages[0].Outcome.Err
+}
+
+// unchanged is a Deriver that leaves its message as it is.
+type unchanged struct{}
+
+func (unchanged) Derive(*engine.Message, uint64, uint64) error { return nil }
+func (unchanged) Forget([]byte)                                {}
+
+func TestSubjectDoesNotGoBackInTimeUnlessTheLossIsDeclared(t *testing.T) {
+	t.Parallel()
+	get := func(h lossFixture, selection engine.Selection, subject string) error {
+		q := engine.Lookup{Select: selection, Filters: []string{subject}}
+		_, err := h.stream.Get(h.Context(), &q, new(storage.Frame))
+		return err
+	}
+	for name, request := range map[string]func(lossFixture) error{
+		"get":       func(h lossFixture) error { return get(h, engine.Latest, "a") },
+		"multi get": func(h lossFixture) error { return get(h, engine.LatestOfEach, "*") },
+		"increment": func(h lossFixture) error {
+			return h.append(engine.Message{Subject: []byte("a"), Deriver: unchanged{}})
+		},
+		"compare and set": func(h lossFixture) error {
+			m := engine.Message{Subject: []byte("a")}
+			m.Expect.Which, m.Expect.LastOfSubject = engine.ExpectLastOfSubject, 1
+			return h.append(m)
+		},
+		"watch": func(h lossFixture) error {
+			settings := engine.ConsumerSettings{Start: engine.StartWithLastPerSubject}
+			_, err := h.stream.AddConsumer(h.Context(), "c", settings, nil)
+			return err
+		},
+	} {
+		withLossFixture(t, name, engine.Settings{}, func(h lossFixture) {
+			h.publish("a", "a", "b")
+			h.spoil(2, corrupt)
+			h.restart()
+			h.check(get(h, engine.Latest, "b"))
+			if err := request(h); !errors.Is(err, engine.ErrUnknownSubject) {
+				h.Errorf("before the declaration: %v", err)
+			}
+			_, err := h.stream.DeclareLost(h.Context(), engine.Declaration{Apply: true})
+			h.check(err)
+			h.restart()
+			time.Sleep(time.Minute)
+			h.check(request(h))
+		})
+	}
+}
+
+func TestPurgeBySubjectAppliesToALostMessageWhenItReturns(t *testing.T) {
+	t.Parallel()
+	for subject, want := range map[string]error{"a": engine.ErrNotFound, "b": nil} {
+		for _, how := range []string{"purge", "rollup"} {
+			withLossFixture(t, how+" "+subject, engine.Settings{}, func(h lossFixture) {
+				h.publish("a", "b", "c")
+				h.spoil(1, corrupt)
+				h.restart()
+				if how == "purge" {
+					_, err := h.stream.Purge(h.Context(), engine.Purge{Filter: subject})
+					h.check(err)
+					h.publish(subject)
+				} else {
+					h.check(h.append(engine.Message{Subject: []byte(subject), Rollup: engine.RollupOfSubject}))
+				}
+				h.restart()
+				h.heal()
+				for range 2 {
+					h.expectGet(1, want)
+					h.expectGet(4, nil)
+					h.restart()
+				}
+			})
+		}
+	}
+}

@@ -85,7 +85,7 @@ func (p Purge) end(last uint64) uint64 {
 func (s *Stream) purgeMatchingLocked(st *stepper, p Purge) (purged uint64, err error) {
 	defer s.index.NewFilter(p.Filter).Release() // the steps share it, so it is resolved once
 	end, err := st.nthBeforeLocked(p.end(s.state.Last), p.Keep, p.Filter)
-	if err != nil {
+	if err := cmp.Or(err, s.checkRoomForPurge([]byte(p.Filter))); err != nil {
 		return 0, err
 	}
 	remove := func(seq uint64) {
@@ -102,6 +102,7 @@ func (s *Stream) purgeMatchingLocked(st *stepper, p Purge) (purged uint64, err e
 	f := s.index.NewFilter(p.Filter)
 	defer f.Release()
 	eachInChunks(s.index, from, end, f, nil, remove)
+	s.rememberPurge([]byte(p.Filter), end)
 	s.consumers.advanceCoveredLocked(p.Filter)
 	return purged, nil
 }
@@ -181,6 +182,7 @@ func (s *Stream) rollUpLocked(wb *writeBatch, r Rollup, seq uint64, id index.Sub
 		return
 	}
 	name := s.index.Name(id)
+	s.rememberPurge(name, seq)
 	if !subject.HasWildcard(name) {
 		s.trimSubjectLocked(wb, id, 1)
 		return

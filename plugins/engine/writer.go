@@ -120,6 +120,9 @@ func (w *writer) rejectLocked(wb *writeBatch) {
 // reports whether a metadata snapshot is due that needs batches of its own.
 func (w *writer) addDerivedLocked(wb *writeBatch) (snapshotFollows bool) {
 	s := w.stream
+	if s.documentDue {
+		s.saveDocumentLocked(wb)
+	}
 	s.consumers.log.collectLocked(wb)
 	s.logLastMessage(&wb.metadata)
 	s.sourceOffsets.log(&wb.metadata, wb.changedSources)

@@ -45,6 +45,9 @@ func (c *Copy) Health() error {
 	case status.SetAside && status.Leader == "":
 		return fmt.Errorf("it has no leader, and unless other servers return, %w", consensus.ErrSetAside)
 	case status.CatchingUp:
+		if err := r.Stream().Unavailable(); err != nil {
+			return fmt.Errorf("it is catching up: %w; if no replica can ever lead, run `trellis cluster rescue`", err)
+		}
 		return errors.New("it is catching up")
 	case status.Leader == "":
 		return errors.New("it has no leader")

@@ -61,6 +61,8 @@ func Redact(err error) error {
 		return api.ErrClusterNotAvailable
 	case errors.Is(err, engine.ErrSealed):
 		return api.ErrStreamSealed
+	case errors.Is(err, engine.ErrUnknownSubject):
+		return err
 	case errors.Is(err, engine.ErrStopped), errors.Is(err, storage.ErrStopped):
 		for _, cause := range []error{storage.ErrFull, storage.ErrFenced, storage.ErrTooLarge, storage.ErrRemote} {
 			if errors.Is(err, cause) {
