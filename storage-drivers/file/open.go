@@ -168,6 +168,9 @@ func (s *Store) recoverTo(ctx context.Context, limit uint64, fresh bool) (*recov
 		s.log.Warn("One copy of the checkpoint is damaged; using the other", "error", err)
 	}
 	if !mark.Closed {
+		if err := s.requireFiles(ctx, im, mark.Position, limit); err != nil {
+			return nil, err
+		}
 		if err := r.replay(ctx, s, mark, limit); err != nil {
 			return nil, err
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -139,5 +140,44 @@ func TestUncachedReadFindsThatAnOpenFileIsGoneAndARepairHelps(t *testing.T) {
 		wantMissing(t, s.Read(ctx, q, new(storage.Frame)))
 		s.must(t, storage.Op{Kind: storage.Repair, Log: pagedLog, Records: one(pagedLog, 1).Records})
 		check(t, s.Read(ctx, q, new(storage.Frame)))
+	}
+}
+
+func TestFileWithTheLastWritesBeforeACrashMustBeBackOrGivenUp(t *testing.T) {
+	t.Parallel()
+	live := faulty.New()
+	s := startWith(t, live, pagedSettings)
+	s.must(t, storage.Op{Kind: storage.Create, Log: pagedLog})
+	large := storage.Op{Kind: storage.Append, Log: pagedLog}
+	for seq := range uint64(1000) {
+		large.Records = append(large.Records, one(pagedLog, seq+1).Records...)
+	}
+	s.must(t, large)
+	killed := live.Crash(faulty.LoseNothing())
+	read, err := conformance.Settings(t, table, settings(t, pagedSettings))
+	check(t, err)
+	for _, name := range []string{"segments/0000000000000001.segment", "journal/0000000000000001.journal"} {
+		d := killed.Crash(faulty.LoseNothing())
+		if d.Bytes(name) == nil && !writeOnce {
+			continue
+		}
+		check(t, d.Rename(name, name+".away"))
+		before := d.Digest()
+		_, _, err := Driver{Disk: d}.Open(t.Context(), read, new(conformance.Host))
+		wantMissing(t, err)
+		if d.Digest() != before || !strings.Contains(err.Error(), name) {
+			t.Errorf("the refusal has changed files, or does not name %s: %v", name, err)
+		}
+		without := d.Crash(faulty.LoseNothing())
+		check(t, d.Rename(name+".away", name))
+		startWith(t, d, pagedSettings).holds(t, 1000)
+
+		file, err := without.Open(name, disk.Create)
+		check(t, err)
+		_, err = file.WriteAt([]byte("accept\n"), 0)
+		check(t, errors.Join(err, file.Close()))
+		if damage := startWith(t, without, pagedSettings).opening.Damage; len(damage) == 0 || !damage[0].Acknowledged {
+			t.Errorf("without %s: damage %+v", name, damage)
+		}
 	}
 }

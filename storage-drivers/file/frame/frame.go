@@ -24,6 +24,7 @@ const (
 	flagErase                 // remove
 	flagOutOfLine             // append: the records are out of line, in a segment file
 	flagCompress              // append
+	flagLinked                // append out of line: see Place.Linked
 )
 
 // Op is one decoded operation. Its slices point into the frame.

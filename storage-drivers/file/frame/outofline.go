@@ -12,6 +12,7 @@ type Place struct {
 	File   uint64
 	Life   uint64 // the file's generation when they were written
 	Offset uint32 // of the first record
+	Linked bool   // the file's directory entry was durable before the frame was written
 }
 
 // sizeFieldSize is the number of bytes in which a frame stores the size of an out-of-line record.
@@ -21,6 +22,9 @@ const sizeFieldSize = 4
 // are stored at the given location.
 func AppendPlaced(b []byte, of *Op, records *Records, at Place) []byte {
 	flags := byte(flagOutOfLine)
+	if at.Linked {
+		flags |= flagLinked
+	}
 	if of.Compress {
 		flags |= flagCompress
 	}

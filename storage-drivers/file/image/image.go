@@ -61,6 +61,7 @@ type Image struct {
 	detached       map[uint64]*segment.Segment   // by file ID: begun by Place, and in no log yet
 	placed         map[frame.Place][]byte        // the records that Place has written, until Apply
 	missingRecords bool                          // a replay has missed out-of-line records
+	givenUp        []uint64                      // see GiveUp
 	erasures       []erasure
 	erased         uint64   // counts the records that were ever erased
 	compactionDue  bool     // see Untidy

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -38,6 +39,9 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 		return journal, Placed{}, err
 	}
 	journal, extents, err := im.reserve(frames, batches, logs, journal)
+	if err == nil {
+		err = im.files.Link(extents)
+	}
 	if err != nil {
 		return journal, Placed{}, err
 	}
@@ -110,6 +114,7 @@ func (im *Image) reserve(
 			var records frame.Records
 			records, rest = rest.Split(p.segment.Room())
 			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.extent.Add(records.Content())}
+			at.Linked = true
 			im.placed[at] = records.Content()
 			journal = frame.AppendPlaced(journal, op, &records, at)
 		}
@@ -222,7 +227,7 @@ func (im *Image) replayOutOfLine(l *log, records *frame.Records) error {
 		return err
 	}
 	for _, r := range lost {
-		im.missingRecords = true
+		im.missingRecords = im.missingRecords || !slices.Contains(im.givenUp, at.File)
 		l.damage = l.damage.add(r)
 		im.damage = append(im.damage, segmentDamage{storage.Damage{
 			Log: l.id, Range: r, Where: fmt.Sprintf("%s from %d on", im.files.Place(at.File), at.Offset),
@@ -266,4 +271,22 @@ func (im *Image) Doubtful() bool {
 	missingRecords := im.missingRecords
 	im.missingRecords = false
 	return missingRecords
+}
+
+// OutOfLineFiles adds the files that hold records of frames to a map, with whether they are known to have been created.
+func OutOfLineFiles(frames []byte, batches int, files map[uint64]bool) error {
+	return eachOp(frames, batches, frame.ReadKnown, func(op *frame.Op) error {
+		if at := op.Records.Place; at != nil {
+			files[at.File] = at.Linked
+		}
+		return nil
+	}, func() {})
+}
+
+// GiveUp makes a replay keep the out-of-line records of a file as damaged ones, so that their sequences stay in use.
+func (im *Image) GiveUp(file uint64) {
+	im.mu.Lock()
+	defer im.mu.Unlock()
+	im.givenUp = append(im.givenUp, file)
+	im.files.Spend(file)
 }

@@ -55,3 +55,16 @@ func (im *Image) recheckDamage(l *log) {
 		}
 	}
 }
+
+// MissingFiles returns the IDs of the segment files that were missing when the image was loaded.
+func (im *Image) MissingFiles() map[uint64]bool {
+	im.mu.RLock()
+	defer im.mu.RUnlock()
+	missing := make(map[uint64]bool)
+	for _, d := range im.damage {
+		if d.Missing {
+			missing[d.segment.File] = true
+		}
+	}
+	return missing
+}

@@ -31,6 +31,7 @@ type End struct {
 	// write.
 	Acknowledged bool
 	Durable      uint64   // number of the last group known to have been durable; the limit, if that ended the replay
+	Absent       string   // the path of the file at which it ended, if that does not exist
 	Files        []uint64 // IDs of the files that the replay entered
 }
 
@@ -121,17 +122,18 @@ func eachFile(d disk.Disk, dir string, store Store, visit func(*file) error) err
 
 // replay is one pass along the chain of groups.
 type replay struct {
-	disk  disk.Disk
-	dir   string
-	store Store
-	at    Position
-	lost  func(frames []byte)
-	file  *file
-	buf   []byte
-	group Group
-	files []uint64
-	size  int64  // the least length that the file must have
-	why   string // why the file cannot be used
+	disk   disk.Disk
+	dir    string
+	store  Store
+	at     Position
+	lost   func(frames []byte)
+	file   *file
+	buf    []byte
+	group  Group
+	files  []uint64
+	size   int64  // the least length that the file must have
+	why    string // why the file cannot be used
+	absent bool   // it does not exist
 
 	durable uint64 // number of the last group that later ones record as durable
 }
@@ -179,6 +181,7 @@ func (p *replay) enter() (bool, error) {
 	switch {
 	case errors.Is(err, errIdentity), errors.Is(err, fs.ErrNotExist):
 		p.why = err.Error()
+		p.absent = errors.Is(err, fs.ErrNotExist)
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("journal: %w", err)
@@ -238,6 +241,9 @@ func readAt(f io.ReaderAt, b []byte, off int64) (int, error) {
 func (p *replay) end() (End, error) {
 	end := End{At: p.at, Files: p.files, Durable: p.durable}
 	end.Where = fmt.Sprintf("%s at %d", p.disk.Place(fileName(p.dir, p.at.File)), p.at.Offset)
+	if p.absent {
+		end.Absent = p.disk.Place(fileName(p.dir, p.at.File))
+	}
 	if p.why != "" {
 		end.Why = p.why
 		end.Acknowledged = true

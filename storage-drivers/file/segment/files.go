@@ -96,6 +96,7 @@ func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, 
 			f.next = max(f.next, id+1)
 			f.sizes[id] = entry.Size
 			f.bytes += entry.Size
+			f.dirDirty = true // a process that was killed may have created it
 		}
 	}
 	return f, nil

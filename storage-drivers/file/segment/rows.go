@@ -2,7 +2,10 @@ package segment
 
 import (
 	"errors"
+	"fmt"
 	"sync"
+
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 
 const (
@@ -70,4 +73,28 @@ func (w *Rows) End() ([]*File, error) {
 		err = errors.Join(err, w.files.Done(file))
 	}
 	return nil, err
+}
+
+// Link makes the directory entries of the extents' files durable, before the journal refers to them. An absent file is
+// then never the result of a crash. Calls must not overlap.
+func (f *Files) Link(rows []*Row) error {
+	unlinked := false
+	for _, r := range rows {
+		unlinked = unlinked || !r.segment.linked
+		r.segment.linked = true // an error stops the store
+		if r.head == nil {
+			continue
+		}
+		file, err := f.Use(r.segment.File, disk.Create)
+		if err == nil {
+			err = f.Done(file)
+		}
+		if err != nil {
+			return fmt.Errorf("segment: %w", err)
+		}
+	}
+	if !unlinked {
+		return nil
+	}
+	return f.syncDir()
 }
