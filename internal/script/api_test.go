@@ -173,7 +173,8 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 		body, want string
 	}{
 		{transform.OnPublish, `if (!o.id) ctx.reject("no")`, "rejected:  payload"},
-		{transform.OnIngest, `if (!msg.headers.has("Token")) ctx.reject("no")`, "rejected: no"},
+		{transform.OnIngest, `if (!msg.headers.has("Token")) ctx.reject("no")`, "rejected: no (to allow markers..."},
+		{transform.OnPublish, `return {subject: o.a.b}`, "failed (script error at main.ts:1 (to allow markers..."},
 		{transform.OnPublish, `return {subject: "t." + msg.subject}`, "subject=t.in"},
 		{transform.OnDeliver, `if (ctx.subscriber !== "boss") return null`, "dropped"},
 		{transform.OnDeliver, `if (ctx.subscriber !== "boss") return {json: o.card.slice(-4)}`, "rejected:  payload"},

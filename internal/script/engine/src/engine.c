@@ -138,6 +138,7 @@ void trellis_message(const trellis_message_t *m) {
     } else if (!written) {
         trellis_bytes report = take_report();
         trellis_fail(report);
+        put_marker_hint();
         free_text(report);
     }
     JS_FreeValue(js, result);

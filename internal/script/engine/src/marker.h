@@ -5,6 +5,9 @@
 
 #include "values.h"
 
+/* Ends the rejection or failure of a marker whose payload was read. It equals engine.MarkerHint. */
+static const char marker_hint[] = " (to allow markers such as a deletion, return early if msg.data is empty)";
+
 static bool is_marker(const trellis_message_t *m) {
     return m->payload.size == 0 && m->reply.size == 1 && m->reply.at[0] == ' ';
 }

@@ -192,10 +192,16 @@ static bool put_replacements(JSValueConst array) {
     return written;
 }
 
+static void put_marker_hint(void) {
+    if (current.read_payload && is_marker(current.parts))
+        trellis_put(marker_hint, strlen(marker_hint));
+}
+
 static void put_rejection(void) {
     trellis_bytes reason = text_of(current.rejection);
     trellis_reject("");
     trellis_put(reason.at, reason.size);
+    put_marker_hint();
     free_text(reason);
 }
 
