@@ -29,7 +29,7 @@ type deployments struct {
 // A reload that enables or disables JetStream may replace one manager with the other.
 func deploymentComponents(n *Node) []Component {
 	d := &deployments{Node: n}
-	n.awaitDeployments = d.catchUp
+	n.deployments = d
 	manager := func(enabled func(*config.Options) bool) Component {
 		return Component{
 			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Stop: d.closeManager,
@@ -192,6 +192,14 @@ func (d *deployments) resume() error {
 	}
 	d.admit()
 	d.clientsHeld.Store(false)
+	return nil
+}
+
+// load applies what this server's replica of the meta group records.
+func (d *deployments) load(ctx context.Context) error {
+	if m := d.manager.Load(); m != nil {
+		return m.Load(ctx)
+	}
 	return nil
 }
 

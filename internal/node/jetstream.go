@@ -79,6 +79,7 @@ func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
 	}
 	c := &jetstream.Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
 	c.Stores = r.localStores
+	c.LoadTransforms = s.deployments.load
 	c.Importing = s.importWaiting
 	stores := s.stores
 	c.Unwritable = func() bool {

@@ -98,9 +98,9 @@ type Node struct {
 	clusterImport    atomic.Pointer[changeover.Member] // nil unless this start takes part in importing a cluster
 	streamsPostponed atomic.Bool                       // until every server has imported
 
-	awaitDeployments func() error // the last step of Start
-	catchingUp       atomic.Bool  // until the server has the cluster's deployed transforms
-	clientsHeld      atomic.Bool  // until it has also started the components that need them
+	deployments *deployments
+	catchingUp  atomic.Bool // until the server has the cluster's deployed transforms
+	clientsHeld atomic.Bool // until it has also started the components that need them
 
 	pluginLines observe.Logs
 
@@ -175,7 +175,7 @@ func (n *Node) Start() error {
 		if err := n.startWaiting(); err != nil {
 			return err
 		}
-		if err := n.awaitDeployments(); err != nil {
+		if err := n.deployments.catchUp(); err != nil {
 			return err
 		}
 		n.serving.Store(true)

@@ -29,8 +29,16 @@ func Selection(o *config.Options, transforms ...*config.Transform) error {
 			refuse("on", "the list is empty, so the transform would never run")
 		case len(t.Subjects) == 0:
 			refuse("subjects", "the list is empty, so the transform would never run")
+		case len(t.Subjects) == 1 && t.Subjects[0] == t.RejectsTo:
+			refuse("rejects_to", "the transform skips this subject, and has no other")
 		case !slices.ContainsFunc(t.Subjects, selects):
 			refuse("except", "it covers all subjects, so the transform would never run")
+		}
+		for _, pattern := range t.Subjects {
+			if slices.ContainsFunc(strings.Split(pattern, "."), hidesWildcard) {
+				refuse("subjects", fmt.Sprintf("%q has a wildcard within a token, where it matches only itself; "+
+					"write several subjects as a list", pattern))
+			}
 		}
 		for _, name := range t.Accounts {
 			if err := Account(o, name); err != nil {
@@ -40,6 +48,8 @@ func Selection(o *config.Options, transforms ...*config.Transform) error {
 	}
 	return report.Err()
 }
+
+func hidesWildcard(token string) bool { return len(token) > 1 && strings.ContainsAny(token, "*>") }
 
 // Account returns an error if a server with these options cannot have an account of that name.
 func Account(o *config.Options, name string) error {

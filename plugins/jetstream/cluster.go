@@ -31,6 +31,8 @@ type Cluster struct {
 	LoadAccount func(ctx context.Context, name string)
 	// Importing, if set, says what the import of a cluster of nats-server waits for, or returns "".
 	Importing func() string
+	// LoadTransforms, if set, installs the transforms that Meta records. No stream is served until it succeeds.
+	LoadTransforms func(context.Context) error
 }
 
 const (
@@ -85,6 +87,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
+	c.feed.Prepare = parts.LoadTransforms
 	c.calls = c.newCalls()
 	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers

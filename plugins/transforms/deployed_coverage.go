@@ -31,7 +31,7 @@ func coverageGap(previous, fresh *planned) string {
 		return "it has another order or rejects_to"
 	case previous.Driver == fresh.Driver && previous.deployed.Digest == fresh.deployed.Digest &&
 		lacksSettings(previous.Config, fresh.Config):
-		return "its config has fewer entries"
+		return "its config lacks entries of the new one"
 	case unsampled&transform.Subscriber != 0, unsampled != 0 && fresh.description.Dependence != transform.OnMessage:
 		return "it reads parts of a message that the new one does not get"
 	}
@@ -59,9 +59,12 @@ func lacksSettings(previous, fresh *option.Value) bool {
 	if previous == nil || fresh == nil {
 		return fresh != nil && len(fresh.Fields) > 0
 	}
-	return len(fresh.List) > len(previous.List) || !within(fresh.Fields, previous.Fields, func(f, p option.Field) bool {
-		return f.Key == p.Key && !lacksSettings(p.Value, f.Value)
-	})
+	hasElement := func(f, p *option.Value) bool {
+		return option.Same(f, p) || f.Kind == option.Map && !lacksSettings(p, f)
+	}
+	hasMember := func(f, p option.Field) bool { return f.Key == p.Key && !lacksSettings(p.Value, f.Value) }
+	return len(fresh.List) > len(previous.List) || !within(fresh.List, previous.List, hasElement) ||
+		!within(fresh.Fields, previous.Fields, hasMember)
 }
 
 // revealsMore reports whether the previous version's outputs keep a word of the input that those of the fresh version

@@ -16,8 +16,6 @@ import (
 const (
 	// Limits on each list of samples. The latest sample is always kept, whatever its size.
 	probationSamples, probationBytes = 64, 16 << 20
-	// sampleInterval is the time between two samples of successes, once their list is full.
-	sampleInterval = time.Second
 	// replayTime bounds the replay of the failures in one comparison.
 	replayTime = time.Second
 )
@@ -32,7 +30,8 @@ type probation struct {
 
 	mu                  sync.Mutex // guards this group
 	failures, successes sampleList
-	lastSuccess         time.Time
+	// incomplete is set once a success has found its list full. Publishers must not choose which ones are compared.
+	incomplete bool
 
 	comparing sync.Mutex // held during a comparison; guards result
 	result    observe.Comparison
@@ -125,22 +124,32 @@ func (p *probation) watches(s *passage.Stage) bool {
 
 // see runs on the path of real messages.
 func (p *probation) see(seen sighting) {
-	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	due := now.Sub(p.lastSuccess) >= sampleInterval
+	if p.incomplete {
+		return
+	}
 	var r transform.Result
 	for i := range seen.batch.Messages {
 		seen.answer.Read(i, 0, &r)
 		switch {
 		case r.Verdict == transform.Unanswered:
 			p.failures.add(seen, i)
-		case r.Verdict != transform.Unchanged && (due || !p.successes.full()):
+		case r.Verdict == transform.Unchanged:
+		case p.successes.full():
+			p.incomplete = true
+			go p.fresh.host.owner.detach(p)
+			return
+		default:
 			p.successes.add(seen, i)
-			p.lastSuccess = now
-			due = false
 		}
 	}
+}
+
+func (p *probation) isIncomplete() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.incomplete
 }
 
 func (p *probation) take(l *sampleList) []probationSample {
@@ -158,6 +167,9 @@ func (p *probation) hasSamples() bool {
 }
 
 func (p *probation) compare(ctx context.Context, t *Transforms) error {
+	if p.isIncomplete() {
+		p.result.Gap = "the new one has handled more messages than can be compared"
+	}
 	if p.result.Gap != "" || !p.hasSamples() {
 		return nil
 	}

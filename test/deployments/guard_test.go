@@ -71,6 +71,22 @@ func TestTrafficCannotWeakenATransform(t *testing.T) {
 	}
 }
 
+func TestPublisherCannotCrowdOutTheEvidenceAgainstARollback(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+block)
+	app := p.as("app")
+	app.deploy(rule(`{"cvc": json.cvc}`), nil)
+	app.deploy(rule(`{"cvc": "", "n": json.n + 1}`), nil)
+	for range 70 {
+		app.pass("orders.new", `{"cvc":"","n":1}`)
+	}
+	app.pass("orders.new", `{"cvc":"123","n":1}`)
+	for range 60 {
+		app.pass("orders.new", `{"cvc":"1","n":"x"}`)
+	}
+	p.WaitForAt("ERR", "more messages than can be compared")
+}
+
 func TestAnotherServerVetoesARollbackThatRevealsData(t *testing.T) {
 	t.Parallel()
 	all := startCluster(t, block)
@@ -85,6 +101,12 @@ func TestAnotherServerVetoesARollbackThatRevealsData(t *testing.T) {
 }
 
 func TestReturningServerStoresNothingUntransformed(t *testing.T) {
+	t.Parallel()
+	t.Run("to a running cluster", func(t *testing.T) { returnAfterADeployment(t, false) })
+	t.Run("before the others", func(t *testing.T) { returnAfterADeployment(t, true) })
+}
+
+func returnAfterADeployment(t *testing.T, first bool) {
 	t.Parallel()
 	all := newCluster(t, 3, jetStream+block)
 	late := all[2]
@@ -107,10 +129,22 @@ func TestReturningServerStoresNothingUntransformed(t *testing.T) {
 		}
 		return err
 	})
-	late.Server = server.Launch(t, late.options)
+	stopped := all[2:]
+	if first {
+		stopped = all[:2]
+		all[0].Kill()
+		all[1].Kill()
+		late.start()
+		app = late.as("app")
+		js, err = app.conn.JetStream()
+		check(t, err)
+	}
+	for _, p := range stopped {
+		p.Server = server.Launch(t, p.options)
+	}
 	pace := time.Tick(time.Millisecond)
 	for deadline := time.Now().Add(server.Patience); ; <-pace {
-		_, err := app.conn.Request("orders.new", []byte(`{"card":"4111"}`), time.Second)
+		_, err := js.Publish("orders.new", []byte(`{"card":"4111"}`), nats.RetryAttempts(0), nats.AckWait(time.Second))
 		if err == nil || time.Now().After(deadline) {
 			check(t, err)
 			break
@@ -212,6 +246,8 @@ func TestTransformThatWouldNeverRunIsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		list("m", usual+", accounts: [app]"):            `there is no account "app"; did you mean "APP"?`,
 		list("m", usual+`, except: "*"`):                "covers all subjects",
+		list("m", usual+", rejects_to: a"):              "skips this subject",
+		list("m", `on: publish, subjects: "a.>,b.>"`):   "wildcard within a token",
 		list("m", "on: [], subjects: a"):                "on: the list is empty",
 		list("m", "on: publish, subjects: []"):          "subjects: the list is empty",
 		list("m", usual+", subjects: b"):                `"subjects" replaces the earlier one`,

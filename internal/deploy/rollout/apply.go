@@ -18,6 +18,8 @@ const (
 	barrierTimeout = 3 * time.Second
 )
 
+var errLoading = errors.New("the version is being loaded")
+
 // apply stores a record, unless it comes from the store, and installs its version. If that cannot be opened, a
 // placeholder runs, because the previous version may cover less. The caller holds the applying lock.
 func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
@@ -32,6 +34,10 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	case kept:
 		next.instance = old.instance
 	case c.Current() != nil:
+		if m.unconfirmed.Load() && len(m.reserved()) == 0 { // a missed change, which may take long to fetch and compile
+			m.installPlaceholder(ctx, c, old, errLoading)
+			old = m.entry(key)
+		}
 		next.instance, err = m.instanceFor(ctx, c)
 	}
 	if err != nil {

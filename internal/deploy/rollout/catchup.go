@@ -54,11 +54,13 @@ func (m *Manager) CatchUp(ctx context.Context, waiting func()) {
 			m.awaitJoin(ctx)
 			return
 		}
-		if m.Cluster.Meta.Current() && m.barrier(ctx) == nil && m.followOrHold(ctx) {
+		if m.Cluster.Meta.Current() && m.barrier(ctx) == nil && m.Load(ctx) == nil {
 			return
 		}
 		waited := time.Since(began)
 		if m.heardEnough(topology, replies, waited) {
+			m.unconfirmed.Store(true)
+			m.tasks.Go(func() { m.keepAsking(replies) })
 			return
 		}
 		if waited > logAt {
@@ -88,13 +90,30 @@ func (m *Manager) awaitJoin(ctx context.Context) {
 	}
 }
 
-// followOrHold applies the records of an up-to-date replica, and reports whether each runs or has a placeholder.
-func (m *Manager) followOrHold(ctx context.Context) bool {
+// Load applies the records of this server's replica of the meta group, which must be up to date. If it succeeds, each
+// runs or has a placeholder.
+func (m *Manager) Load(ctx context.Context) error {
+	ctx, leave, err := m.enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	return m.whileApplying(ctx, func() error {
 		_, _ = m.follow(ctx, false) // maintain logs what persists
+		m.unconfirmed.Store(false)
 		_, err := m.clusterRecords()
 		return err
-	}) == nil
+	})
+}
+
+// keepAsking gets the records of the servers that connect after the start, without waiting for an election.
+func (m *Manager) keepAsking(replies map[string]reply) {
+	for m.unconfirmed.Load() && wait.Sleep(m.ctx, pollInterval) {
+		upToDate := m.askPeers(m.ctx, replies)
+		if upToDate {
+			m.unconfirmed.Store(false)
+		}
+	}
 }
 
 // askPeers asks the servers that have not offered their records yet, and reports whether this one is now up to date.

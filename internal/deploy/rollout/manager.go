@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/signature"
@@ -90,6 +91,8 @@ type Manager struct {
 	unfollow func()
 	// returning is set if the server knew its cluster when it started, unlike a new or wiped one.
 	returning bool
+	// unconfirmed is set while the server serves clients with records that no meta leader has vouched for.
+	unconfirmed atomic.Bool
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc

@@ -28,6 +28,10 @@ type Describer func(*engine.Stream) (meta.Spec, error)
 
 // Feed passes the meta group's assignments to a controller, and settles its strays. It is safe for concurrent use.
 type Feed struct {
+	// Prepare, if set before Start, is called when the meta group's replica is up to date, before streams are served.
+	// After an error it is called again.
+	Prepare func(context.Context) error
+
 	controller *Controller
 	meta       *meta.Cluster
 	describe   Describer
@@ -130,6 +134,9 @@ func (f *Feed) confirm() bool {
 	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
 	if err := f.meta.Barrier(ctx); err != nil {
+		return false
+	}
+	if f.Prepare != nil && f.Prepare(c.ctx) != nil {
 		return false
 	}
 	f.mu.Lock()
