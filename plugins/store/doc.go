@@ -22,9 +22,9 @@
 //
 // # Deleting data
 //
-// A copy is deleted only on proof of another, or of an order to delete the data. A failed read, a silent server and an
-// empty store prove nothing. This is the list, for all layers, of the places that delete, truncate, overwrite or set
-// aside stored data, each with the proof that it needs. Add every new one.
+// A copy is deleted only on proof of another, or of an order to delete the data. A failed read, a cache, a silent
+// server and an empty store prove nothing. This is the list, for all layers, of the places that delete, truncate,
+// overwrite or set aside stored data, each with the proof that it needs. Add every new one.
 //
 // Drivers:
 //

@@ -105,6 +105,30 @@ func TestReplicaThatDiffersKeepsItsMessagesUntilItsSourceHasReadThem(t *testing.
 	})
 }
 
+func TestDeletedFileThatIsStillOpenProvesNoCopy(t *testing.T) {
+	for name, change := range map[string]func(*cluster){
+		"scale-down": func(c *cluster) { c.setMembers(c.leader().name) },
+		"catch-up":   func(c *cluster) { c.follower().replica.Group().Resync() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, "abc", func(t *testing.T, c *cluster) {
+				c.settleMarks()
+				disk := c.leader().disk
+				for file := range findOnDisk(disk, mark(0)) {
+					if strings.Contains(file, "segments") {
+						c.check(disk.Delete(file))
+					}
+				}
+				change(c)
+				c.converge()
+				if c.Count("Replaced damaged messages") == 0 {
+					t.Error("the leader has not repaired its copy")
+				}
+			})
+		})
+	}
+}
+
 // interruptCatchUp leaves one server running. It has had 150 messages and a consumer, and has copied others until a
 // condition held. The two others have lost their disks.
 func (c *cluster) interruptCatchUp(until func(*server) bool) *server {

@@ -198,7 +198,8 @@ func (c *Copier) fetchPage(
 // discarding local messages: they may be the last good copies, from which the source still has to repair its own.
 func (c *Copier) CheckReplaceable(ctx context.Context, r storage.Range) (err error) {
 	for err == nil && r.First != 0 && r.First <= r.Last {
-		_, r.First, err = c.fetchPage(ctx, c.Fetch, &request{kind: askRecords, log: layout.Messages, span: r})
+		q := request{kind: askRecords, log: layout.Messages, span: r, copied: asProof}
+		_, r.First, err = c.fetchPage(ctx, c.Fetch, &q)
 	}
 	return err
 }

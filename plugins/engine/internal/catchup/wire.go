@@ -31,9 +31,12 @@ type request struct {
 	kind   kind
 	log    layout.Log
 	span   storage.Range
-	copied [len(stateLogs)]uint64 // askManifest: the last record of each log that need not be sent
+	copied [len(stateLogs)]uint64 // askManifest: the last record of each log that need not be sent; see asProof
 	limits storage.Limits
 }
+
+// asProof, as the field copied of askRecords, has the source read past its caches. Earlier versions ignore it.
+var asProof = [len(stateLogs)]uint64{1}
 
 // stateLogs are the logs that a copy replaces as a whole.
 var stateLogs = [...]layout.Log{layout.Consumers, layout.Metadata}
