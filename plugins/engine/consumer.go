@@ -36,6 +36,7 @@ type Consumer struct {
 	activity  Activity
 
 	missed      missedMessages
+	inOrder     bool  // see DeliverInOrder
 	unavailable error // why the last read has failed
 }
 

@@ -84,7 +84,7 @@ func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
 			})
 		}
 	}
-	if r.Effective && r.Attempts > 0 && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
+	if r.Effective && r.Attempts > 0 && !c.inOrder && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
 		c.missed.remove(seqset.One(a.Seq))
 	}
 	return r

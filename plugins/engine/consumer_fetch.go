@@ -338,7 +338,7 @@ func (f *fetch) deliverRetainedLocked(r *storage.Record) {
 // emitLocked adds the consumer's latest delivery to the page.
 func (f *fetch) emitLocked(r *storage.Record, attempts int) {
 	c := f.consumer
-	if c.missed.set.Contains(r.Seq) {
+	if c.missed.set.Contains(r.Seq) && !c.inOrder {
 		c.deliveredMissedLocked(r.Seq)
 	}
 	d := Delivery{*r, c.acks.Delivered().Consumer, attempts, c.remaining.count}

@@ -268,7 +268,9 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	}
 	lowest := c.lowestHeldLocked()
 	c.acks.Reset(cmp.Or(seq, c.floorLocked().Stream+1))
-	c.missed.remove(storage.Range{First: 1, Last: storage.MaxSequence})
+	if !c.inOrder {
+		c.missed.remove(storage.Range{First: 1, Last: storage.MaxSequence})
+	}
 	c.missUnindexedLocked(c.acks.Next())
 	c.selection.counted = 0
 	if c.stored.selectedTo != 0 { // the document must not bring the selection back

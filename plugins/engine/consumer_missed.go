@@ -152,10 +152,19 @@ func (c *Consumer) missLocked(r storage.Range) {
 	}
 }
 
+// DeliverInOrder is for a consumer whose client, such as a mirror, acknowledges and discards a message that comes after
+// later ones. The consumer holds the lost messages that it passes over for good, and its ack floor passes them. This is
+// not stored, so a frontend calls it whenever it starts to serve the consumer.
+func (c *Consumer) DeliverInOrder() {
+	c.stream.mu.Lock()
+	defer c.stream.mu.Unlock()
+	c.inOrder = true
+}
+
 // deliversLateLocked reports whether the consumer's client can use a message that comes after later ones.
 func (c *Consumer) deliversLateLocked() bool {
 	set := &c.settings
-	return !set.Ordered && !set.Hidden && !(set.Volatile && set.Ack == AckNone)
+	return !c.inOrder && !set.Ordered && !set.Hidden && !(set.Volatile && set.Ack == AckNone)
 }
 
 // missUnindexedLocked counts the unindexed messages from a sequence on as missed, since no fetch will meet them.
@@ -191,7 +200,7 @@ func (c *Consumer) nextMissedLocked(from uint64) uint64 {
 // floorLocked returns the ack floor.
 func (c *Consumer) floorLocked() Position {
 	floor := Position(c.acks.Floor())
-	if seq := c.nextMissedLocked(0); seq != 0 {
+	if seq := c.nextMissedLocked(0); seq != 0 && !c.inOrder {
 		floor.Stream = min(floor.Stream, seq-1)
 	}
 	return floor

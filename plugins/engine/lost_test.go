@@ -399,3 +399,22 @@ func TestPurgeBySubjectAppliesToALostMessageWhenItReturns(t *testing.T) {
 		}
 	}
 }
+
+func TestStreamKeepsWhatTheConsumerOfAMirrorHasMissed(t *testing.T) {
+	t.Parallel()
+	withLossFixture(t, "interest", interestStream, func(h lossFixture) {
+		c := h.consumer("c", consumerKinds["all"])
+		c.DeliverInOrder()
+		h.publish("a", "a", "a")
+		h.spoil(2, corrupt)
+		h.drain(c, 1, 3)
+		h.heal()
+		h.drain(c)
+		h.check(c.Reset(h.Context(), 0))
+		h.drain(c)
+		h.check(c.Reset(h.Context(), 1))
+		h.drain(c, 2) // a mirror discards it
+		h.restart()
+		h.expectGet(2, nil)
+	})
+}

@@ -83,6 +83,9 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 	c.fetchCtx = remotewait.With(c.ctx, awaitDownload)
 	c.touch()
 	c.deadLetters.consumer = c
+	if stored.Config.AckPolicy == api.AckFlowControl {
+		e.DeliverInOrder()
+	}
 	if lastSeq := s.stream.Engine().State().Last; stored.Config.Push() {
 		c.push = delivery.NewPush(demandOwner{c}, &c.out, lastSeq)
 		c.demand = c.push
