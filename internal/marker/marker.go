@@ -10,12 +10,12 @@ import (
 
 // Rules and scripts declare that they read every part, so only they know whether a result rests on the payload.
 const (
-	// Reply is the reply subject with which they get a marker. No real subject has a space.
+	// Reply is the reply subject with which they get a marker, and makes an empty message one.
+	// No real subject has a space.
 	Reply = " "
-	// ReadPayload is the reason with which a script rejects a marker whose payload it has read.
+	// ReadPayload begins the reason with which a script rejects a marker whose payload it has read. The words headers,
+	// subject, publisher, subscriber, account and connection follow, as far as its code has them.
 	ReadPayload = " payload"
-	// ReadPayloadWithHeaders is ReadPayload from a script that may change headers.
-	ReadPayloadWithHeaders = " payload headers"
 )
 
 const (
@@ -28,15 +28,15 @@ func Is(hook transform.Hooks, connection auth.ConnectionType, m *transform.Messa
 	switch {
 	case len(m.Payload) > 0:
 		return false
-	case hasSuffix(m.Reply, ".3.$FI"), hasSuffix(m.Reply, ".4.$FI"): // the end or ping of a fast batch
+	case EndsBatch(m.Reply, m.Header), string(m.Reply) == Reply:
 		return true
 	case len(m.Header) == 0:
 		return false
-	case endsAtomicBatch(m), isKey(m.Subject) && deletes(m.Header):
+	case isKey(m.Subject) && Deletes(m.Header) && !bytes.EqualFold(header.Get(m.Header, "Nats-Rollup"), []byte("all")):
 		return true
-	case hook == transform.OnDeliver, header.HasPrefix(m.Reply, "$JS.ACK."): // no client may use that reply subject
+	case IsDelivery(hook, m):
 		_, status := header.Status(m.Header)
-		return status || deletes(m.Header) || header.Has(m.Header, "Nats-Msg-Size") || clearsRetained(m.Header)
+		return status || Deletes(m.Header) || header.Has(m.Header, "Nats-Msg-Size") || clearsRetained(m.Header)
 	case hook == transform.OnIngest:
 		return header.HasPrefix(m.Subject, "$MQTT.rmsgs.") ||
 			header.HasPrefix(m.Subject, "$MQTT.msgs.") && clearsRetained(m.Header)
@@ -44,10 +44,9 @@ func Is(hook transform.Hooks, connection auth.ConnectionType, m *transform.Messa
 	return (connection == auth.MQTT || connection == auth.MQTTWS) && clearsRetained(m.Header)
 }
 
-// IsExpiry reports whether a stored message is the marker of an expired subject, and nothing else.
-func IsExpiry(block, payload []byte) bool {
-	return len(payload) == 0 && header.Has(block, reasonField) &&
-		len(header.AppendWithout(nil, block, isProtocolField)) == 0
+// IsDelivery reports whether m is on its way to a reader. No client may use the reply subject of a consumer.
+func IsDelivery(hook transform.Hooks, m *transform.Message) bool {
+	return hook == transform.OnDeliver || header.HasPrefix(m.Reply, "$JS.ACK.")
 }
 
 // WithFields returns a marker's header block with the application's fields replaced by those of another block.
@@ -65,10 +64,13 @@ func isProtocolField(name []byte) bool {
 	return header.HasPrefix(name, "Nats-", "Nmqtt-Pub", "Nmqtt-R") || string(name) == operationField
 }
 
-// endsAtomicBatch is false in a fast batch, which would store the message.
-func endsAtomicBatch(m *transform.Message) bool {
-	return string(header.Get(m.Header, "Nats-Batch-Commit")) == "eob" &&
-		len(header.Get(m.Header, "Nats-Batch-Id")) > 0 && !hasSuffix(m.Reply, ".$FI")
+// EndsBatch reports whether an empty message is the end of an atomic batch, or the end or ping of a fast one. No stream
+// stores it.
+func EndsBatch(reply, block []byte) bool {
+	if hasSuffix(reply, ".$FI") {
+		return hasSuffix(reply, ".3.$FI") || hasSuffix(reply, ".4.$FI")
+	}
+	return string(header.Get(block, "Nats-Batch-Commit")) == "eob" && len(header.Get(block, "Nats-Batch-Id")) > 0
 }
 
 // isKey reports whether a subject is that of a key, in this JetStream domain or another.
@@ -77,8 +79,8 @@ func isKey(subject []byte) bool {
 		header.HasPrefix(subject, "$JS.") && bytes.Contains(subject, []byte(".API.$KV."))
 }
 
-// deletes reports whether clients take a message for the deletion of a key.
-func deletes(block []byte) bool {
+// Deletes reports whether clients take a message for the deletion of a key.
+func Deletes(block []byte) bool {
 	if operation, found := header.Lookup(block, operationField); found {
 		return string(operation) == "DEL" || string(operation) == "PURGE"
 	}

@@ -124,10 +124,12 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 	var inputs []transform.Message
 	var indexes []int // of the inputs in the batch
 	for i := range in.Messages {
-		m := &in.Messages[i]
-		if selected(m) && (route == intake.Scheduled || !marker.IsExpiry(m.Header, m.Body)) {
+		if m := &in.Messages[i]; selected(m) {
 			inputs = append(inputs, transform.Message{Subject: m.Subject, Header: m.Header, Payload: m.Body})
 			indexes = append(indexes, i)
+			if route != intake.Scheduled && len(m.Body) == 0 && marker.Deletes(m.Header) { // under any new subject
+				inputs[len(inputs)-1].Reply = []byte(marker.Reply)
+			}
 		}
 	}
 	if len(inputs) == 0 {

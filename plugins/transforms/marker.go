@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/marker"
@@ -35,16 +36,10 @@ func (p *planned) reportsPayloadUse() bool {
 	return p.Driver == "rule" || p.description.Name == "script"
 }
 
-// judgesPayloads reports whether a rejection or drop by the driver is taken to rest on the payload.
-func (p *planned) judgesPayloads() bool {
-	reads := p.description.Reads
-	return reads&transform.Payload != 0 && reads&(transform.Publisher|transform.Subscriber) == 0
-}
-
 // markerWrites returns the parts of a marker that the driver may change.
 func (p *planned) markerWrites() transform.Parts {
 	writes := p.description.Writes & (transform.Subject | transform.Header)
-	if p.judgesPayloads() && p.description.Reads&transform.Subject == 0 { // it routes by the payload
+	if p.description.Reads&^transform.Account == transform.Payload { // it routes by the payload
 		writes &^= transform.Subject
 	}
 	return writes
@@ -52,19 +47,17 @@ func (p *planned) markerWrites() transform.Parts {
 
 // evaluateMarkers is evaluate for a batch of markers. It calls the driver for one at a time, since failures are usual.
 func (s *stage) evaluateMarkers(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	skips := s.judgesPayloads() && s.markerWrites() == 0
+	skips := s.description.Reads == transform.Payload && s.markerWrites() == 0
 	var result transform.Answer
 	for i := range batch.Messages {
 		if skips {
 			answer.Keep()
 			continue
 		}
-		err := s.callWithMarker(ctx, batch, &batch.Messages[i], &result)
-		if blamesNoMessage(err) || ctx.Err() != nil {
-			pipeline.FailRest(answer, len(batch.Messages), publicReason(cmp.Or(err, ctx.Err())))
+		if err := s.answerMarker(ctx, batch, &batch.Messages[i], &result, answer); err != nil {
+			pipeline.FailRest(answer, len(batch.Messages), publicReason(err))
 			break
 		}
-		s.answerMarker(batch, &batch.Messages[i], result.Result(0, 0), err, answer)
 	}
 	return s.checkOutput(batch, answer)
 }
@@ -76,7 +69,7 @@ func (s *stage) callWithMarker(
 	whole := *batch
 	whole.Messages = []transform.Message{*m}
 	narrow(&single, &whole, s.description.Reads)
-	if s.reportsPayloadUse() {
+	if s.reportsPayloadUse() && len(m.Payload) == 0 {
 		single.Messages[0].Reply = []byte(marker.Reply)
 	}
 	result.Reset()
@@ -86,44 +79,109 @@ func (s *stage) callWithMarker(
 	return cmp.Or(err, s.description.Check(result, 1))
 }
 
-// answerMarker adds the result for a marker to answer, given the driver's result and error.
+// answerMarker adds the result for a marker to answer, unless the driver cannot be called. result is scratch.
 func (s *stage) answerMarker(
-	batch *transform.Batch, m *transform.Message, r transform.Result, err error, answer *transform.Answer,
-) {
-	reason := string(r.Reason())
-	failed := r.Verdict == transform.Unanswered
-	mayGuard := s.description.Reads&transform.Publisher != 0 && isInbound(batch.Hook)
-	switch reports := s.reportsPayloadUse(); {
+	ctx context.Context, batch *transform.Batch, m *transform.Message, result, answer *transform.Answer,
+) error {
+	err := s.callWithMarker(ctx, batch, m, result)
+	if blamesNoMessage(err) || ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	r := result.Result(0, 0)
+	switch use, needed := s.payloadUse(r); {
+	case needed:
+		s.answerWithoutPayload(ctx, batch, m, use, result, answer)
 	case r.Verdict == transform.Unchanged:
 		answer.Keep()
 	case r.Verdict == transform.Replaced:
 		s.changeMarker(m, r, answer)
-	case reports && (reason == marker.ReadPayload || reason == marker.ReadPayloadWithHeaders):
-		passMarker(batch.Hook, m, reason == marker.ReadPayloadWithHeaders, answer)
-	case s.judgesPayloads(), failed && !reports && !mayGuard && s.description.Reads&transform.Payload != 0:
-		passMarker(batch.Hook, m, s.description.Writes&transform.Header != 0, answer)
-	case failed:
+	case r.Verdict == transform.Dropped:
+		answer.Drop()
+	case r.Verdict == transform.Rejected:
+		answer.Reject(string(r.Reason()))
+	default:
 		err = cmp.Or(err, errInvalidResult)
 		s.stats.failures.Add(1)
 		s.stats.quarantine(s.host.log, s.host.Now(), batch, m, errorOf(err, 0))
-		pipeline.FailRest(answer, answer.Answered()+1, cmp.Or(reason, publicReason(err)))
-	case r.Verdict == transform.Dropped:
-		answer.Drop()
-	default:
-		answer.Reject(reason)
+		pipeline.FailRest(answer, answer.Answered()+1, cmp.Or(string(r.Reason()), publicReason(err)))
 	}
+	return nil
 }
 
-func isInbound(hook transform.Hooks) bool { return hook&(transform.OnPublish|transform.OnIngest) != 0 }
+// payloadUse describes a driver that has no result for a marker, because it needs the payload.
+type payloadUse struct {
+	guards transform.Parts // by which it might have refused the marker
+	writes transform.Parts // that it might have changed
+}
 
-// passMarker passes a marker for which the driver needed a payload. If it might have masked a header, readers get none
-// of the application's.
-func passMarker(hook transform.Hooks, m *transform.Message, writesHeaders bool, answer *transform.Answer) {
-	if !writesHeaders || isInbound(hook) {
-		answer.Keep()
-		return
+var scriptWords = map[string]transform.Parts{
+	"headers": transform.Header, "subject": transform.Subject,
+	"publisher": transform.Publisher, "subscriber": transform.Subscriber,
+	"account": transform.Account, "connection": transform.Connection,
+}
+
+// payloadUse reports whether the result for a marker may rest on its missing payload.
+func (s *stage) payloadUse(r transform.Result) (use payloadUse, needed bool) {
+	if s.reportsPayloadUse() {
+		words, needed := strings.CutPrefix(string(r.Reason()), marker.ReadPayload)
+		for word := range strings.FieldsSeq(words) {
+			use.guards |= scriptWords[word]
+		}
+		use.writes = use.guards & s.markerWrites()
+		return use, needed
 	}
-	answer.Replace(transform.Change{}.WithHeader(marker.WithFields(m.Header, nil)))
+	const client = transform.Publisher | transform.Subscriber
+	reads := s.description.Reads
+	needed = r.Verdict == transform.Unanswered || !accepts(r) && reads&client == 0
+	return payloadUse{reads & (client | transform.Header), s.markerWrites()}, needed && reads&transform.Payload != 0
+}
+
+func accepts(r transform.Result) bool {
+	return r.Verdict == transform.Unchanged || r.Verdict == transform.Replaced
+}
+
+// routesByMissingMember reports whether a script has built a subject from a member that the stand-in payload lacks.
+func routesByMissingMember(m *transform.Message, r transform.Result) bool {
+	missing := []byte("undefined")
+	for n := range r.Messages {
+		if bytes.Count(r.Message(n, *m).Subject, missing) > bytes.Count(m.Subject, missing) {
+			return true
+		}
+	}
+	return false
+}
+
+const markerRefused = "the transform may be a guard or a route, and does not accept this marker; " +
+	"to allow it, the transform must keep markers before it reads the payload"
+
+// answerWithoutPayload adds the result for a marker whose payload the driver needs. If the driver may also guard or
+// route, it is asked what it does with an empty JSON object from the same client, with the same subject and headers.
+func (s *stage) answerWithoutPayload(
+	ctx context.Context, batch *transform.Batch, m *transform.Message, use payloadUse, result, answer *transform.Answer,
+) {
+	delivery := marker.IsDelivery(batch.Hook, m)
+	if delivery {
+		use.guards &= transform.Subscriber
+	} else if marker.EndsBatch(m.Reply, m.Header) { // the batch's messages were judged
+		use.guards = 0
+	}
+	var r transform.Result
+	if (use.guards != 0 || use.writes != 0 && !delivery) && !s.description.Effects {
+		standIn := *m
+		standIn.Payload = []byte("{}")
+		_ = s.callWithMarker(ctx, batch, &standIn, result) // the result shows a failure
+		r = result.Result(0, 0)
+	}
+	switch {
+	case use.guards != 0 && !accepts(r), !delivery && routesByMissingMember(m, r):
+		answer.Reject(markerRefused)
+	case r.Verdict == transform.Replaced && !delivery:
+		s.changeMarker(m, r, answer)
+	case use.writes&transform.Header == 0, accepts(r) && !delivery:
+		answer.Keep()
+	default: // it might have masked a header
+		answer.Replace(transform.Change{}.WithHeader(marker.WithFields(m.Header, nil)))
+	}
 }
 
 // changeMarker applies the subjects and the application's headers of a result. Each subject gets one marker.

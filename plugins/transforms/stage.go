@@ -163,5 +163,8 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 	return s.transformer.Transform(ctx, batch, answer)
 }
 
+// EditsHeaders reports whether the driver removes only the fields that its settings name.
+func (s *stage) EditsHeaders() bool { return s.Driver == "rule" }
+
 // Close does nothing, because the generation closes the transformer.
 func (*stage) Close(context.Context) error { return nil }

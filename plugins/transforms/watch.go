@@ -116,6 +116,9 @@ func (r *recorder) Outage(account string, patterns []string) error {
 	return stageOf(&r.inner).Outage(account, patterns)
 }
 
+// EditsHeaders forwards to the transform's stage.
+func (r *recorder) EditsHeaders() bool { return stageOf(&r.inner).EditsHeaders() }
+
 // stageOf returns a transform's stage, which may be inside recorders.
 func stageOf(s *passage.Stage) *stage {
 	if r, ok := s.Transformer.(*recorder); ok {

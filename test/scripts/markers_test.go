@@ -172,6 +172,75 @@ func TestHeaderOnlyDeliveriesRevealNoMaskedHeader(t *testing.T) {
 	}
 }
 
+func TestMarkersMeetGuardsAndRoutesThatReadThePayloadFirst(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, `(m, ctx) => {
+		const json = m.json();
+		if (ctx.hook == "deliver") return ctx.subscriber == "boss" ? undefined : null;
+		if (m.subject.endsWith("boss") && ctx.publisher.user != "boss") return null;
+		if (m.headers.get("Token") != "ok") return ctx.reject("no");
+		if (m.subject.endsWith("by")) return { subject: m.subject + json.id };
+		return { json, subject: m.subject + ".routed", headers: { Token: "*" } };
+	}`, `{ name: in, script: main.js, on: publish, subjects: "$KV.b.s.>" }
+		{ name: out, script: main.js, on: deliver, subjects: "$KV.b.secret" }
+		{ name: rule, driver: rule, on: publish, subjects: "$KV.b.r", config: { rules: [
+			{ when: 'json.owner == publisher.user' }, { reject: '"not yours"' } ] } }`)
+	const operation = "KV-Operation"
+	g.responds(`"seq":1`, "$KV.b.secret", cardValue)
+	g.responds("not yours", "$KV.b.r", "", operation, "DEL")
+	g.responds("may be a guard", "$KV.b.s.k", "", operation, "DEL")
+	g.responds("may be a guard", "$KV.b.s.boss", "", operation, "DEL", "Token", "ok")
+	g.responds("or a route", "$KV.b.s.by", "", operation, "DEL", "Token", "ok")
+	g.responds("rejected by in", "$KV.b.s.k", "", operation, "PURGE", "Token", "ok", "Nats-Rollup", "all")
+	g.responds(`"seq":2`, "$KV.b.s.k", "", operation, "DEL", "Token", "ok")
+	m := g.first(jetstream.ConsumerConfig{HeadersOnly: true})
+	if h := m.Headers(); m.Subject() != "$KV.b.s.k.routed" || h.Get("Token") != "*" || h.Get(operation) != "DEL" {
+		t.Errorf("got %s with %v", m.Subject(), h)
+	}
+}
+
+func TestEndOfABatchReachesNoSubscriberPastASchema(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, "", `{ name: in, on: publish, subjects: a.in, `+cardSchema+` }
+		{ name: out, on: deliver, subjects: a.out, `+cardSchema+` }`)
+	sub := natsgo.Subscribe(t, g.nc, "a.*")
+	for _, subject := range []string{"a.in", "a.out"} {
+		must(t, g.nc.PublishRequest(subject, "x.3.$FI", nil))
+		must(t, g.nc.Publish(subject, []byte(cardValue)))
+		if m, err := sub.NextMsg(server.Patience); err != nil || string(m.Data) != cardValue {
+			t.Errorf("got %v, %v", m, err)
+		}
+	}
+}
+
+func TestSourceCopiesARenamedMarkerPastASchema(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, "", `{ name: g, on: ingest, subjects: "copy.>", `+cardSchema+` }`)
+	must(t, g.kv.Delete(g.ctx, "k"))
+	renamed := []jetstream.SubjectTransformConfig{{Source: "$KV.b.>", Destination: "copy.>"}}
+	stream, err := g.js.CreateStream(g.ctx, jetstream.StreamConfig{
+		Name: "copy", Sources: []*jetstream.StreamSource{{Name: "KV_b", SubjectTransforms: renamed}},
+	})
+	must(t, err)
+	consumer, err := stream.CreateConsumer(g.ctx, jetstream.ConsumerConfig{})
+	must(t, err)
+	if m, err := consumer.Next(jetstream.FetchMaxWait(server.Patience)); err != nil || m.Subject() != "copy.k" {
+		t.Errorf("got %v, %v", m, err)
+	}
+}
+
+func TestNewHeadersKeepThePublishersConditions(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, `m => m.json().map(json => ({ json, headers: { Part: "1" } }))`, `
+		{ name: early, script: main.js, on: publish, subjects: "$KV.b.early" }
+		{ name: late, script: main.js, on: ingest, subjects: "$KV.b.late" }`)
+	for i, subject := range []string{"$KV.b.early", "$KV.b.late"} {
+		g.responds(fmt.Sprintf(`"seq":%d}`, 3*i+1), subject, "[1,2,3]", "Nats-Msg-Id", subject)
+		g.responds(`"duplicate":true`, subject, "[1,2,3]", "Nats-Msg-Id", subject)
+		g.responds("wrong last sequence", subject, "[1]", "Nats-Expected-Last-Subject-Sequence", "0")
+	}
+}
+
 func TestSubjectOutsideEmitNamesTheOption(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t, `m => ({ subject: "elsewhere" })`, `{ name: g, script: main.js, on: publish, subjects: in }`)

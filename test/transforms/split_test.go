@@ -185,6 +185,7 @@ func severalStreams(s *site) {
 	s.holds(second, "b")
 	s.must(second.Purge(s.ctx))
 	s.acks("3 @b @b", `"seq":3`, "Nats-Msg-Id", "a")
+	s.acks("4 @b", "an atomic batch cannot be split", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "1")
 	s.holds(first, "1 2 3")
 	s.holds(second, "b b")
 }

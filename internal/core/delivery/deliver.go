@@ -170,6 +170,9 @@ func (s *Source) sendTransformed(d *destination, m *Message) bool {
 		s.holdPart(d, m)
 		return true
 	}
+	if s.split != nil && m.endsBatch() {
+		return false
+	}
 	if getresponse.IsMark(m.Reply) {
 		m = s.egress.unmarked(m)
 	}

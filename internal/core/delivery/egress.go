@@ -95,7 +95,7 @@ func (eg *egress) deliver() {
 		for i := range b.items {
 			it := &b.items[i]
 			s.output.endRun()
-			if it.splitsBetweenAccounts() {
+			if it.splitsBetweenAccounts() || it.message.endsBatch() && it.storedSubject() == nil {
 				s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
 			} else {
 				s.deliverEach(it.entry, &it.message)

@@ -229,6 +229,9 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		var out transform.Message
 		out.Header, out.Payload = it.Header(), it.Body()
 		parts := r.Alter(n, &out)
+		if it.HeaderSize > 0 && parts&transform.Header != 0 {
+			out.Header = it.stage.KeepConditions(it.Header(), out.Header, r.Messages)
+		}
 		if q.publisher.source.leaf != nil {
 			out.Header = pipeline.KeepRejectMark(it.Header(), out.Header)
 		}

@@ -34,7 +34,7 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	s := &q.publisher.source
 	d, stage, io := s.dispatcher, q.items[q.head].stage, q.io
 	if q.isMarker(&q.items[q.head]) {
-		stage = stage.ForMarkers()
+		stage = q.stageForMarkers(stage, n)
 	}
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {

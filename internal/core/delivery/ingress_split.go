@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -12,6 +13,18 @@ type StreamDirectory func(account string, subject []byte) string
 
 // SetStreamDirectory replaces the stream directory. nil removes it.
 func (d *Dispatcher) SetStreamDirectory(f StreamDirectory) { d.streams.Store(&f) }
+
+// stageForMarkers returns the stage to call with the first n items, which are markers. The end of a batch then travels
+// like a split message, so that only streams get it.
+func (q *ingressQueue) stageForMarkers(stage *pipeline.Stage, n int) *pipeline.Stage {
+	variant := stage.ForMarkers()
+	for i := range n {
+		if it := &q.items[q.head+i]; variant != stage && it.endsBatch() {
+			q.results[it.result].splitBy = stage
+		}
+	}
+	return variant
+}
 
 // holdHead keeps a part that has passed its transforms until the other parts of its message have.
 func (q *ingressQueue) holdHead() {

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/marker"
 )
 
 // maxImportDepth bounds the number of service imports that one request passes.
@@ -97,6 +98,9 @@ type importer struct {
 
 // request forwards m to a service, and reports whether any receiver accepted it.
 func (im *importer) request(r *serviceRoute, m *Message) bool {
+	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
+		return false // with another reply subject it would be an ordinary message that no transform has judged
+	}
 	outputs := m.transformed.outputsOf(r.hook)
 	if outputs == nil {
 		return im.requestOn(r, r.entry, m)

@@ -5,7 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/split"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -21,6 +23,7 @@ type splitMessage struct {
 	streams  int        // that are known to capture parts, and so must respond
 	received uint32     // parts that have come from the source's peer
 	subject  []byte     // of the first part that has a holder
+	batched  bool       // it belongs to an atomic batch
 	diverges bool       // the parts have several subjects, so a holder may have only some
 }
 
@@ -49,6 +52,14 @@ func (s *Subscription) takesBundles() bool {
 	return s.target.bundles != nil && bytes.Equal(s.key, s.target.bundles.plain)
 }
 
+// endsBatch reports whether m is the end of a batch. That passes transforms unjudged, so after one only streams get it.
+func (m *Message) endsBatch() bool {
+	return len(m.Payload) == m.HeaderSize && marker.EndsBatch(m.Reply, m.Payload)
+}
+
+// scattered reports whether several streams may get different parts.
+func (sm *splitMessage) scattered() bool { return sm.streams > 1 || sm.diverges && len(sm.holders) > 1 }
+
 // deliverSplit calls deliver, which delivers all parts of a message. Within another split message, they join that.
 func (s *Source) deliverSplit(deliver func()) {
 	if s.split != nil {
@@ -74,6 +85,7 @@ func (sm *splitMessage) holderOf(d *destination, m *Message) *partHolder {
 	if sm.subject == nil {
 		sm.subject = bytes.Clone(m.Subject)
 	}
+	sm.batched = sm.batched || header.Has(m.Header(), "Nats-Batch-Id")
 	sm.diverges = sm.diverges || !bytes.Equal(sm.subject, m.Subject)
 	i := slices.IndexFunc(sm.holders, func(h *partHolder) bool {
 		return h.to.sub.target == d.sub.target && h.to.sub.account == d.sub.account
@@ -134,6 +146,9 @@ func (s *Source) excludeIfRejected(it *egressItem, h *egressHook, a *Account) {
 // source's peer waits there for the outcome.
 func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 	s.heldParts -= sm.bytes
+	if sm.batched && sm.scattered() { // the commit might reach only one of them
+		sm.failure = "an atomic batch cannot be split among several streams or servers"
+	}
 	c := s.newAckCollector(sm, outcomeTo)
 	for _, h := range sm.holders {
 		failure := sm.failure

@@ -46,8 +46,7 @@ var collectedExport = exchange.Export{Response: exchange.Single}
 
 // newAckCollector returns nil if each holder's response covers the whole message.
 func (s *Source) newAckCollector(sm *splitMessage, outcomeTo []byte) *ackCollector {
-	scattered := sm.streams > 1 || sm.diverges && len(sm.holders) > 1
-	if len(outcomeTo) == 0 && sm.failure == "" && len(sm.excluded) == 0 && !scattered {
+	if len(outcomeTo) == 0 && sm.failure == "" && len(sm.excluded) == 0 && !sm.scattered() {
 		return nil
 	}
 	c := &ackCollector{dispatcher: s.dispatcher, required: sm.streams, waiting: 1}

@@ -289,6 +289,7 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		next.Message = result.Message(n, item.Message)
 		next.Changed |= result.Changes(n)
 		if result.Changes(n)&transform.Header != 0 {
+			next.Header = s.KeepConditions(item.Header, next.Header, result.Messages)
 			next.Header = KeepRejectMark(item.Header, next.Header)
 		}
 		if size := len(next.Header) + len(next.Payload); limit >= 0 && int64(size) > limit {

@@ -10,14 +10,19 @@ import (
 // forMarker returns the rules as they apply to the marker that is bound to scope.
 //
 // A rule whose condition needs the payload is undecided, and so is a default rule after it. Of such a rule only the
-// removal of the headers that it would change remains, since it may be a mask.
-func (rs rules) forMarker(scope *expression.Scope) rules {
+// removal of the headers that it would change remains, since it may be a mask. But before a message is accepted, a
+// condition that also reads the publisher or a header may be a guard, and counts against the marker.
+func (rs rules) forMarker(scope *expression.Scope, hook transform.Hooks) rules {
 	var decided rules
 	var masked []string
 	undecided := false
 	for _, r := range rs {
-		if r.needsPayload(scope) || undecided && r.when == nil {
-			undecided = true
+		unknown := r.needsPayload(scope)
+		guards := unknown && hook != transform.OnDeliver && r.when.Reads()&(transform.Publisher|transform.Header) != 0
+		if guards && (r.drop || r.reject != nil) {
+			r.when = nil
+		} else if unknown || undecided && r.when == nil {
+			undecided = undecided || !guards
 			masked = append(masked, r.changedHeaders()...)
 			continue
 		}
