@@ -154,11 +154,10 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 		return transform.Message{Subject: []byte(body), Reply: []byte(" ")}
 	}
 	o := open(t, source, "{}")
-	o.hook = transform.OnDeliver
 	for body, want := range map[string]string{
-		`msg.json()`:                         "rejected:  payload",
-		`return {json: msg}`:                 "rejected:  payload",
-		`if (!msg.data.length) ctx.reject()`: "rejected:  payload",
+		`msg.json()`:                         "rejected:  payload subject",
+		`return {json: msg}`:                 "rejected:  payload subject",
+		`if (!msg.data.length) ctx.reject()`: "rejected:  payload subject",
 		`ctx.reject("no"); msg.json()`:       "rejected: no",
 		`console.log(msg); return null`:      "dropped",
 		`return {subject: "a" + msg.reply}`:  "subject=a",
@@ -166,26 +165,7 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 		expect(t, o.run(marker(body), marker("return")), want, "unchanged")
 	}
 	o = open(t, `export default (msg) => ({headers: msg.json()})`, "{}")
-	o.hook = transform.OnDeliver
 	expect(t, o.run(marker("in")), "rejected:  payload headers")
-	for _, c := range []struct {
-		hook       transform.Hooks
-		body, want string
-	}{
-		{transform.OnPublish, `if (!o.id) ctx.reject("no")`, "rejected:  payload"},
-		{transform.OnIngest, `if (!msg.headers.has("Token")) ctx.reject("no")`, "rejected: no (to allow markers..."},
-		{transform.OnPublish, `return {subject: o.a.b}`, "failed (script error at main.ts:1 (to allow markers..."},
-		{transform.OnPublish, `return {subject: "t." + msg.subject}`, "subject=t.in"},
-		{transform.OnDeliver, `if (ctx.subscriber !== "boss") return null`, "dropped"},
-		{transform.OnDeliver, `if (ctx.subscriber !== "boss") return {json: o.card.slice(-4)}`, "rejected:  payload"},
-	} {
-		o = open(t, "export default (msg, ctx) => { const o = msg.json(); "+c.body+" }", "{}")
-		o.hook = c.hook
-		expect(t, o.run(marker("in")), c.want)
-	}
-	o = open(t, `export default (msg, ctx) => {
-		const order = msg.json();
-		return ctx.publisher.user === msg.subject ? {json: order} : null;
-	}`, "{}")
-	expect(t, o.run(marker("boss"), marker("ann")), "dropped", "payload={}")
+	o = open(t, `export default (msg, ctx) => { if (msg.json().owner !== ctx.publisher.user) ctx.reject() }`, "{}")
+	expect(t, o.run(marker("in")), "rejected:  payload publisher")
 }

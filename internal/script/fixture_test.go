@@ -19,7 +19,6 @@ import (
 type opened struct {
 	transform.Transformer
 	tb     testing.TB
-	hook   transform.Hooks
 	host   *conformance.Host
 	status func() artefact.Status
 }
@@ -48,7 +47,7 @@ func tryOpen(tb testing.TB, path, beside, config string) (*opened, error) {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	o := &opened{tb: tb, hook: transform.OnPublish, host: new(conformance.Host), status: p.Status}
+	o := &opened{tb: tb, host: new(conformance.Host), status: p.Status}
 	o.Transformer, err = p.Transform.Open(context.Background(), settings, o.host)
 	if err != nil {
 		return nil, err
@@ -82,7 +81,7 @@ func (o *opened) run(messages ...transform.Message) []string { return o.runIn("A
 
 func (o *opened) runIn(account string, messages ...transform.Message) []string {
 	o.tb.Helper()
-	batch := &transform.Batch{Hook: o.hook, Account: account, Connection: "MQTT", Messages: messages}
+	batch := &transform.Batch{Hook: transform.OnPublish, Account: account, Connection: "MQTT", Messages: messages}
 	batch.Publisher = &transform.Identity{User: "ann", Account: account, Tags: []string{"x", "y"}, Address: "10.0.0.1"}
 	var answer transform.Answer
 	err := o.Transform(context.Background(), batch, &answer)

@@ -16,10 +16,6 @@ const maxCallers = 3
 
 // Explain implements wasm.Script. The text is one line, such as "TypeError: not a function at a.ts:3:9".
 func (p program) Explain(report string) (text, place string) {
-	if failure, found := strings.CutSuffix(report, engine.MarkerHint); found {
-		text, place = p.Explain(failure)
-		return text + engine.MarkerHint, place + engine.MarkerHint
-	}
 	end := strings.LastIndexByte(report, 0)
 	message := strings.Join(strings.Fields(report[:max(end, 0)]), " ")
 	positions := p.positions(report[end+1:])

@@ -27,9 +27,6 @@ func prelude() []byte {
 // BundleName is the file name of the script in a stack.
 const BundleName = "<bundle>"
 
-// MarkerHint ends the failure of a script that has read the missing payload of a marker.
-const MarkerHint = " (to allow markers such as a deletion, return early if msg.data is empty)"
-
 // Settings returns what the module is opened with. config is the transform's settings as JSON.
 func Settings(code, config []byte, grants []string) []byte {
 	options, _ := json.Marshal(map[string]any{"config": string(config), "grants": grants}) // these types cannot fail

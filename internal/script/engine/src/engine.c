@@ -134,11 +134,10 @@ void trellis_message(const trellis_message_t *m) {
     if (has_read_marker()) {
         JS_FreeValue(js, take_backtrace());
         JS_FreeValue(js, JS_GetException(js));
-        report_marker_read();
+        trellis_reject(marker_reason);
     } else if (!written) {
         trellis_bytes report = take_report();
         trellis_fail(report);
-        put_marker_hint();
         free_text(report);
     }
     JS_FreeValue(js, result);

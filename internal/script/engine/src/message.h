@@ -22,7 +22,6 @@ static struct {
     JSValue parsed;    /* the value that msg.json() returned last, or undefined */
     JSValue rejection; /* the reason given to ctx.reject, or undefined */
     bool read_payload; /* before any rejection */
-    bool dropped;
 } current;
 
 static trellis_bytes read_payload(void) {
@@ -30,10 +29,7 @@ static trellis_bytes read_payload(void) {
     return current.parts->payload;
 }
 
-static bool has_read_marker(void) {
-    bool refused = current.dropped || !JS_IsUndefined(current.rejection);
-    return current.read_payload && is_marker(current.parts) && may_pass_marker(refused);
-}
+static bool has_read_marker(void) { return current.read_payload && is_marker(current.parts); }
 
 /* Reports whether a method may read the current message, and throws if not. A method that was taken off its message,
    as in ({json}) => json(), reads the current one. */
@@ -86,12 +82,9 @@ static JSValue message_text(JSContext *js, JSValueConst self, int count, JSValue
 static JSValue message_json(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
     if (!is_readable(self))
         return JS_EXCEPTION;
-    trellis_bytes payload = read_payload();
-    if (is_marker(current.parts))
-        return JS_NewObject(js); /* lets a guard reach its check: who may overwrite a key with {} may delete it */
     JS_FreeValue(js, current.parsed);
     current.parsed = JS_UNDEFINED;
-    JSValue parsed = decode_with(json_parse, payload, &lossy.payload);
+    JSValue parsed = decode_with(json_parse, read_payload(), &lossy.payload);
     current.parsed = JS_DupValue(js, parsed);
     return parsed;
 }
@@ -124,7 +117,6 @@ static void begin_message(const trellis_message_t *parts) {
     current.parsed = JS_UNDEFINED;
     current.rejection = JS_UNDEFINED;
     current.read_payload = false;
-    current.dropped = false;
 }
 
 static void end_message(void) {

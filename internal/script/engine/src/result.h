@@ -163,11 +163,6 @@ static bool put_replacement(JSValueConst object, bool alone) {
     return written && check_omitted(given);
 }
 
-static void put_drop(void) {
-    current.dropped = true;
-    trellis_drop();
-}
-
 static bool put_unchanged(void) {
     trellis_keep();
     return check_omitted(0);
@@ -182,7 +177,7 @@ static bool put_replacements(JSValueConst array) {
         return false;
     }
     if (count == 0)
-        put_drop();
+        trellis_drop();
     bool written = true;
     for (uint32_t i = 0; i < count && written; i++) {
         JSValue element = JS_GetPropertyUint32(js, array, i);
@@ -192,16 +187,10 @@ static bool put_replacements(JSValueConst array) {
     return written;
 }
 
-static void put_marker_hint(void) {
-    if (current.read_payload && is_marker(current.parts))
-        trellis_put(marker_hint, strlen(marker_hint));
-}
-
 static void put_rejection(void) {
     trellis_bytes reason = text_of(current.rejection);
     trellis_reject("");
     trellis_put(reason.at, reason.size);
-    put_marker_hint();
     free_text(reason);
 }
 
@@ -214,7 +203,7 @@ static bool put_result(JSValueConst value) {
     else if (JS_IsUndefined(value))
         written = put_unchanged();
     else if (JS_IsNull(value))
-        put_drop();
+        trellis_drop();
     else
         written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value, true);
     if (!written || has_read_marker()) { /* a getter or toJSON can read it this late */
