@@ -16,7 +16,7 @@ import (
 func TestNumbersAndBytesAreKeptOrTheExpressionFails(t *testing.T) {
 	t.Parallel()
 	m := transform.Message{Payload: []byte(`{"id":12345678901234567891,"next":12345678901234567892,"one":1.0,` +
-		`"fine":12.345678901234567891,"huge":1e400,"list":[1.50,1e400],"half":"\ud83d",` +
+		`"zero":-0,"fine":12.345678901234567891,"huge":1e400,"list":[1.50,1e400],"half":"\ud83d",` +
 		"\"unit\":\"\xB0C\",\"other\":\"\xB1C\",\"names\":{\"\xe8\":1,\"\xe9\":2}}")}
 	const fails = ""
 	for source, want := range map[string]string{
@@ -35,6 +35,7 @@ func TestNumbersAndBytesAreKeptOrTheExpressionFails(t *testing.T) {
 		`{"a": 1} == {"a": json.one}`:                 `true`,
 		`[json.list[json.one], int(json.fine)]`:       `[1e400,12]`,
 		`[-json.one, type(json.id) == double]`:        `[-1,true]`,
+		`[json.zero, json.zero == 0]`:                 `[-0,true]`,
 		`json.unit`:                                   "\xB0C",
 		`json.unit == json.other`:                     `false`,
 		`json.names.with({})`:                         "{\"\xe8\":1,\"\xe9\":2}",

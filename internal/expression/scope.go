@@ -235,7 +235,7 @@ func (s *Scope) decode(v jsonindex.Value) ref.Val {
 		return types.True
 	case jsonindex.Number:
 		s.chargeBytes(len(v.Raw()))
-		if n, ok := v.Int(); ok {
+		if n, ok := v.Int(); ok && string(v.Raw()) != "-0" {
 			return types.Int(n)
 		}
 		s.charge(floatCost(v.Raw()))
