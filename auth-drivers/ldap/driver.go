@@ -63,7 +63,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 		lifetime: lifetimeOption.Get(settings),
 	}
 	a.lookup.attributes = append(a.rules.Names(), a.lookup.userAttribute, a.lookup.groupAttribute)
-	a.lookup.exceptedGroups = exceptedGroups(a.rules.Conditions())
+	a.lookup.ruleGroups = a.rules.Conditions()
 	return a, nil
 }
 

@@ -57,22 +57,17 @@ func (r *result) memberOfAny(groups []string) bool {
 	})
 }
 
-// exceptedGroups returns the groups of the rules before the first one without a condition, or nil if there is none.
-func exceptedGroups(conditions [][]string) []string {
-	catchAll := slices.IndexFunc(conditions, func(groups []string) bool { return len(groups) == 0 })
-	return slices.Concat(conditions[:max(catchAll, 0)]...)
-}
-
 var errHidden = errors.New("the membership cannot be read; check the DN and the rights of bind_dn")
 
-// confirmNoMembership asks the directory about each excepted group, before a user gets the rule for all others. In the
-// result of a search, a hidden membership looks like none.
+// confirmNoMembership asks the directory about the groups of the rules that a user skips. In the result of a
+// search, a hidden membership looks like none.
 func (l *lookup) confirmNoMembership(conn *ldap.Conn, user result) error {
 	confirm := l.confirmByAttribute
 	if l.groupSearch != nil {
 		confirm = l.confirmBySearch
 	}
-	for _, group := range l.exceptedGroups {
+	matching := slices.IndexFunc(l.ruleGroups, user.memberOfAny)
+	for _, group := range slices.Concat(l.ruleGroups[:max(matching, 0)]...) {
 		if err := confirm(conn, user, group); err != nil {
 			return fmt.Errorf("cannot tell whether %q is in the group %q: %w", user.entry.DN, group, err)
 		}
@@ -81,10 +76,10 @@ func (l *lookup) confirmNoMembership(conn *ldap.Conn, user result) error {
 }
 
 func (l *lookup) confirmByAttribute(conn *ldap.Conn, user result, group string) error {
-	if len(user.groups) > 0 {
-		return nil // the attribute is readable
-	}
 	member, err := conn.Compare(user.entry.DN, l.groupAttribute, group)
+	if len(user.groups) > 0 && ldap.IsErrorWithCode(err, ldap.LDAPResultUnwillingToPerform) {
+		return nil // the directory has no compare operation, and has shown the attribute
+	}
 	if err != nil && !ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchAttribute) {
 		return requestError("comparing "+l.groupAttribute, err)
 	}

@@ -43,6 +43,8 @@ func TestHiddenMembershipNeverLeadsToTheCatchAllRule(t *testing.T) {
 	}
 	d := sso.StartDirectory(t, "access to attrs=member by * none")
 	expectAccount(t, d, "alice", "cannot tell", direct, service, byMember)
+	d = sso.StartDirectory(t, `access to attrs=memberOf val="cn=operators,ou=groups,dc=example,dc=com" by * none`)
+	expectAccount(t, d, "alice", "cannot tell", userSearch)
 }
 
 func TestUserWithoutGroupsGetsTheCatchAllRule(t *testing.T) {

@@ -25,8 +25,8 @@ type lookup struct {
 	bindDN, bindPassword    string  // of the service account; empty for none
 	userAttribute           string
 	groupAttribute          string
-	attributes              []string // to read from the user's entry
-	exceptedGroups          []string // of the rules before the one that matches every user; nil without such a rule
+	attributes              []string   // to read from the user's entry
+	ruleGroups              [][]string // the condition of each rule
 }
 
 // result is an authenticated user, or the reason why there is none.
@@ -64,7 +64,7 @@ func (l *lookup) run(conn *ldap.Conn, login, password string) (result, error) {
 	}
 	r.name = names[0]
 	r.groups, err = l.readGroups(conn, r)
-	if err != nil || r.memberOfAny(l.exceptedGroups) {
+	if err != nil {
 		return r, err
 	}
 	return r, l.confirmNoMembership(conn, r)
