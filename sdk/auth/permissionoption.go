@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -14,12 +13,12 @@ const (
 )
 
 // PermissionsOption returns an option that holds a permissions block in the NATS configuration language. As in
-// nats-server, an empty allow list is treated as absent; it gets a warning.
+// nats-server, an empty allow list is treated as absent.
 func PermissionsOption(name string) *option.Of[*Permissions] {
 	return permissionsBlock(name, ignoreEmptyLists)
 }
 
-func ignoreEmptyLists(n *option.Node, p *Permissions) {
+func ignoreEmptyLists(p *Permissions) {
 	lists := []*Subjects{&p.Subscribe}
 	if p.Responses == nil {
 		lists = append(lists, &p.Publish)
@@ -27,15 +26,12 @@ func ignoreEmptyLists(n *option.Node, p *Permissions) {
 	for _, s := range lists {
 		if s.Allow != nil && len(s.Allow) == 0 {
 			s.Allow = nil
-			if !slices.Contains(s.Deny, ">") {
-				n.Warnf(`an empty allow list permits every subject; write { deny: ">" } to permit none`)
-			}
 		}
 	}
 }
 
 // permissionsBlock returns an option in which an empty allow list permits nothing. adjust may be nil.
-func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *option.Of[*Permissions] {
+func permissionsBlock(name string, adjust func(*Permissions)) *option.Of[*Permissions] {
 	return option.Custom(name, option.TypeBlock, func(n *option.Node) *Permissions {
 		if n.Kind() != option.Map {
 			n.Errorf("Expected permissions to be a map/struct, got %v", n)
@@ -52,7 +48,7 @@ func permissionsBlock(name string, adjust func(*option.Node, *Permissions)) *opt
 			p.Publish.Allow = []string{}
 		}
 		if adjust != nil {
-			adjust(n, p)
+			adjust(p)
 		}
 		return p
 	}).Fields(permissionsTable)

@@ -105,7 +105,7 @@ func TestResponses(t *testing.T) {
 			Permissions{Publish: Subjects{Allow: nothing}, Responses: &Responses{Max: 1, Expires: 2 * time.Minute}},
 		},
 		{"switched off", block(field("allow_responses", yes(false))), Permissions{}},
-		{"empty lists", block(field("publish", list()), field("subscribe", block(field("allow", list())))), Permissions{}},
+		{"empty lists", emptyLists, Permissions{Publish: Subjects{Allow: nothing}, Subscribe: Subjects{Allow: nothing}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			got, complaints := read(block(field("permissions", test.permissions)))
@@ -194,5 +194,17 @@ func TestAdmit(t *testing.T) {
 	verdict = terms.Admit(&Attempt{}, at(t, "2026-01-05T18:00:00Z"), Identity{User: "u", Key: "k"})
 	if verdict.Outcome != Reject || verdict.Reason != OutsideHours || verdict.Identity != nil {
 		t.Errorf("got %+v", verdict)
+	}
+}
+
+var emptyLists = block(field("publish", list()), field("subscribe", block(field("allow", list()))))
+
+func TestEmptyListsAreAbsentInTheBlocksOfNATSServer(t *testing.T) {
+	var report option.Report
+	permissions := PermissionsOption("permissions")
+	user := option.NewNode("user", option.Position{}, block(field("permissions", emptyLists)), &report)
+	got := permissions.Get(option.NewTable(permissions).Read(user))
+	if !reflect.DeepEqual(got, &Permissions{}) || !report.Clean() {
+		t.Errorf("got %#v, %v", got, report.Lines())
 	}
 }
