@@ -327,7 +327,7 @@ func TestStoreLostSegment(t *testing.T) {
 	if err := os.Remove(h.path("main/segments/0000000000000001.segment")); err != nil {
 		t.Fatal(err)
 	}
-	h.store(t, "export", "--log", "ORDERS").expect(t, fails, "is damaged from 2 to 3: known to be damaged")
+	h.store(t, "export", "--log", "ORDERS").expect(t, fails, "cannot be read from 2 to 3: the file is gone")
 }
 
 func TestStoreRepairFailsIfDamageStays(t *testing.T) {
