@@ -168,4 +168,6 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 	expect(t, o.run(marker("in")), "rejected:  payload headers")
 	o = open(t, `export default (msg, ctx) => { if (msg.json().owner !== ctx.publisher.user) ctx.reject() }`, "{}")
 	expect(t, o.run(marker("in")), "rejected:  payload publisher")
+	o = open(t, `export default (m) => ({json: [m.json().account_no, "subaccount", "subjects", m.subject]})`, "{}")
+	expect(t, o.run(marker("in")), "rejected:  payload subject")
 }
