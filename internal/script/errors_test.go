@@ -144,6 +144,7 @@ func TestAMistakeNeverDeliversTheOriginal(t *testing.T) {
 		`msg.headers.set("A", "b")`:             "changed msg.headers",
 		`msg.data.fill(42) && {subject: "s"}`:   "changed msg.data",
 		`delete o.card && msg`:                  "which is a copy",
+		`delete o.card && {...msg}`:             "which is a copy",
 		`earlier`:                               "only during the call",
 		`void (async () => o.summary.total)()`:  "'total' of undefined",
 		`queueMicrotask(() => o.summary.total)`: "'total' of undefined",

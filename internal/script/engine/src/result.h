@@ -149,7 +149,9 @@ static bool put_replacement(JSValueConst object, bool alone) {
         values[member] = JS_UNDEFINED;
     bool written = read_members(object, values) && read_inherited(object, values) && choose_payload(values);
     bool keeps_payload = JS_IsUndefined(values[TEXT]) && JS_IsUndefined(values[JSON]) && values[DATA] == current.data;
-    if (alone && object == current.object && keeps_payload)
+    bool keeps_rest = JS_IsUndefined(values[SUBJECT]) && JS_IsUndefined(values[REPLY]) &&
+                      JS_IsUndefined(values[HEADERS]); /* as {...msg} does */
+    if (alone && keeps_payload && (object == current.object || keeps_rest))
         written = written && check_parsed();
     trellis_replace();
     uint32_t given = 0;
