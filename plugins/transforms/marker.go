@@ -169,8 +169,11 @@ func (s *stage) answerWithoutPayload(
 	if (use.guards != 0 || use.writes != 0 && !delivery) && !s.description.Effects {
 		standIn := *m
 		standIn.Payload = []byte("{}")
-		_ = s.callWithMarker(ctx, batch, &standIn, result) // the result shows a failure
+		err := s.callWithMarker(ctx, batch, &standIn, result)
 		r = result.Result(0, 0)
+		if delivery && err != nil && strings.Contains(errorOf(err, 0).Error(), "TypeError") {
+			use.guards = 0 // a script has missed a member, which is no refusal of the reader
+		}
 	}
 	switch {
 	case use.guards != 0 && !accepts(r), !delivery && routesByMissingMember(m, r):

@@ -183,10 +183,16 @@ func TestMarkersMeetGuardsAndRoutesThatReadThePayloadFirst(t *testing.T) {
 		return { json, subject: m.subject + ".routed", headers: { Token: "*" } };
 	}`, `{ name: in, script: main.js, on: publish, subjects: "$KV.b.s.>" }
 		{ name: out, script: main.js, on: deliver, subjects: "$KV.b.secret" }
+		{ name: deny, driver: rule, on: publish, subjects: "$KV.b.deny", config: { rules: [
+			{ when: 'json.total < 0', drop: true }, { when: 'publisher.user == "boss"' }, { reject: '"closed"' } ] } }
+		{ name: route, driver: rule, on: publish, subjects: "$KV.b.to.>", config: { rules: [
+			{ subject: 'subject + json.id' } ] } }
 		{ name: rule, driver: rule, on: publish, subjects: "$KV.b.r", config: { rules: [
 			{ when: 'json.owner == publisher.user' }, { reject: '"not yours"' } ] } }`)
 	const operation = "KV-Operation"
 	g.responds(`"seq":1`, "$KV.b.secret", cardValue)
+	g.responds("closed", "$KV.b.deny", "", operation, "DEL")
+	g.responds("rejected by route", "$KV.b.to.k", "", operation, "DEL")
 	g.responds("not yours", "$KV.b.r", "", operation, "DEL")
 	g.responds("may be a guard", "$KV.b.s.k", "", operation, "DEL")
 	g.responds("may be a guard", "$KV.b.s.boss", "", operation, "DEL", "Token", "ok")
@@ -197,6 +203,12 @@ func TestMarkersMeetGuardsAndRoutesThatReadThePayloadFirst(t *testing.T) {
 	if h := m.Headers(); m.Subject() != "$KV.b.s.k.routed" || h.Get("Token") != "*" || h.Get(operation) != "DEL" {
 		t.Errorf("got %s with %v", m.Subject(), h)
 	}
+}
+
+func TestMarkersPassAMaskThatDependsOnTheReader(t *testing.T) {
+	t.Parallel()
+	const mask = `(m, ctx) => ctx.subscriber == "boss" ? m : { json: { card: m.json().card.slice(-2) } }`
+	startGuarded(t, mask, `{ name: g, script: main.js, on: deliver, subjects: "$KV.b.>" }`).useBucket()
 }
 
 func TestEndOfABatchReachesNoSubscriberPastASchema(t *testing.T) {
@@ -237,6 +249,7 @@ func TestNewHeadersKeepThePublishersConditions(t *testing.T) {
 	for i, subject := range []string{"$KV.b.early", "$KV.b.late"} {
 		g.responds(fmt.Sprintf(`"seq":%d}`, 3*i+1), subject, "[1,2,3]", "Nats-Msg-Id", subject)
 		g.responds(`"duplicate":true`, subject, "[1,2,3]", "Nats-Msg-Id", subject)
+		g.responds("expected stream does not match", subject, "[1]", "Nats-Expected-Stream", "OTHER")
 		g.responds("wrong last sequence", subject, "[1]", "Nats-Expected-Last-Subject-Sequence", "0")
 	}
 }

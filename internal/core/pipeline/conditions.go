@@ -10,8 +10,8 @@ import (
 // headerEditor is a transformer that may know that it removes only the fields that it was told to.
 type headerEditor interface{ EditsHeaders() bool }
 
-// KeepConditions returns the new header block of one of a result's messages. If it has lost all of the publisher's ID,
-// expectations and batch fields, it gets them back: the meaning of the acknowledgement rests on them.
+// KeepConditions returns the new header block of one of a result's messages. If it has lost all of the publisher's
+// instructions to a stream, it gets them back: the meaning of the acknowledgement rests on them.
 func (s *Stage) KeepConditions(old, changed []byte, messages int) []byte {
 	if len(old) == 0 || s.Hook == transform.OnDeliver || len(changed) == 0 && messages == 1 ||
 		!bytes.Contains(old, []byte("Nats-")) {
@@ -40,4 +40,7 @@ func (s *Stage) KeepConditions(old, changed []byte, messages int) []byte {
 var conditionFields = []string{
 	"Nats-Msg-Id", "Nats-Expected-Last-Msg-Id", "Nats-Expected-Last-Sequence", "Nats-Expected-Last-Subject-Sequence",
 	"Nats-Expected-Last-Subject-Sequence-Subject", "Nats-Batch-Id", "Nats-Batch-Sequence", "Nats-Batch-Commit",
+	"Nats-Expected-Stream", "Nats-TTL", "Nats-Rollup", "Nats-Incr", "Nats-Scheduler", "Nats-Schedule",
+	"Nats-Schedule-Next", "Nats-Schedule-Target", "Nats-Schedule-Source", "Nats-Schedule-TTL", "Nats-Schedule-Rollup",
+	"Nats-Schedule-Time-Zone",
 }

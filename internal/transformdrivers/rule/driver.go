@@ -52,7 +52,7 @@ func (rs rules) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		scope.Bind(m, batch.Publisher)
 		applicable := rs
 		if string(m.Reply) == marker.Reply {
-			applicable = rs.forMarker(scope, batch.Hook)
+			applicable = rs.forMarker(scope, batch.Hook, m)
 		}
 		if err := applicable.apply(scope, m, answer); err != nil {
 			answer.Skip()

@@ -4,25 +4,35 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/expression"
+	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // forMarker returns the rules as they apply to the marker that is bound to scope.
 //
-// A rule whose condition needs the payload is undecided, and so is a default rule after it. Of such a rule only the
-// removal of the headers that it would change remains, since it may be a mask. But before a message is accepted, a
-// condition that also reads the publisher or a header may be a guard, and counts against the marker.
-func (rs rules) forMarker(scope *expression.Scope, hook transform.Hooks) rules {
+// A rule whose condition needs the payload is undecided, and so is a default rule after one that accepts.
+// Of such a rule only the removal of the headers that it would change remains, since it may be a mask.
+//
+// But before a message is accepted, a condition that also reads the publisher or a header may be a guard, and
+// counts against the marker. A route that needs the payload fails a deletion, which would miss its value.
+func (rs rules) forMarker(scope *expression.Scope, hook transform.Hooks, m *transform.Message) rules {
 	var decided rules
 	var masked []string
 	undecided := false
+	deletes := hook&(transform.OnPublish|transform.OnIngest) != 0 && len(m.Header) > 0 &&
+		!marker.EndsBatch(nil, m.Header)
 	for _, r := range rs {
 		unknown := r.needsPayload(scope)
+		if deletes && r.subject != nil && (unknown || readsPayload(r.subject)) {
+			decided = append(decided, r)
+			continue
+		}
+		refuses := r.drop || r.reject != nil
 		guards := unknown && hook != transform.OnDeliver && r.when.Reads()&(transform.Publisher|transform.Header) != 0
-		if guards && (r.drop || r.reject != nil) {
+		if guards && refuses {
 			r.when = nil
 		} else if unknown || undecided && r.when == nil {
-			undecided = undecided || !guards
+			undecided = undecided || !guards && !refuses
 			masked = append(masked, r.changedHeaders()...)
 			continue
 		}
