@@ -140,11 +140,11 @@ func accepts(r transform.Result) bool {
 	return r.Verdict == transform.Unchanged || r.Verdict == transform.Replaced
 }
 
-// routesByMissingMember reports whether a script has built a subject from a member that the stand-in payload lacks.
-func routesByMissingMember(m *transform.Message, r transform.Result) bool {
-	missing := []byte("undefined")
+// reroutes reports whether a result has another subject. If that comes from a stand-in payload, it may not be where
+// the values went.
+func reroutes(m *transform.Message, r transform.Result) bool {
 	for n := range r.Messages {
-		if bytes.Count(r.Message(n, *m).Subject, missing) > bytes.Count(m.Subject, missing) {
+		if !bytes.Equal(r.Message(n, *m).Subject, m.Subject) {
 			return true
 		}
 	}
@@ -152,7 +152,7 @@ func routesByMissingMember(m *transform.Message, r transform.Result) bool {
 }
 
 const markerRefused = "the transform may be a guard or a route, and does not accept this marker; " +
-	"to allow it, the transform must keep markers before it reads the payload"
+	"to allow it, the transform must keep or route markers before it reads the payload"
 
 // answerWithoutPayload adds the result for a marker whose payload the driver needs. If the driver may also guard or
 // route, it is asked what it does with an empty JSON object from the same client, with the same subject and headers.
@@ -176,7 +176,7 @@ func (s *stage) answerWithoutPayload(
 		}
 	}
 	switch {
-	case use.guards != 0 && !accepts(r), !delivery && routesByMissingMember(m, r):
+	case use.guards != 0 && !accepts(r), !delivery && !marker.EndsBatch(m.Reply, m.Header) && reroutes(m, r):
 		answer.Reject(markerRefused)
 	case r.Verdict == transform.Replaced && !delivery:
 		s.changeMarker(m, r, answer)

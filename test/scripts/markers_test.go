@@ -175,12 +175,13 @@ func TestHeaderOnlyDeliveriesRevealNoMaskedHeader(t *testing.T) {
 func TestMarkersMeetGuardsAndRoutesThatReadThePayloadFirst(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t, `(m, ctx) => {
+		if (m.subject.endsWith("early")) return { subject: m.subject + ".routed" };
 		const json = m.json();
 		if (ctx.hook == "deliver") return ctx.subscriber == "boss" ? undefined : null;
 		if (m.subject.endsWith("boss") && ctx.publisher.user != "boss") return null;
 		if (m.headers.get("Token") != "ok") return ctx.reject("no");
-		if (m.subject.endsWith("by")) return { subject: m.subject + json.id };
-		return { json, subject: m.subject + ".routed", headers: { Token: "*" } };
+		if (m.subject.endsWith("by")) return { subject: m.subject + (json.id ?? "none") };
+		return { json, headers: { Token: "*" } };
 	}`, `{ name: in, script: main.js, on: publish, subjects: "$KV.b.s.>" }
 		{ name: out, script: main.js, on: deliver, subjects: "$KV.b.secret" }
 		{ name: deny, driver: rule, on: publish, subjects: "$KV.b.deny", config: { rules: [
@@ -200,8 +201,12 @@ func TestMarkersMeetGuardsAndRoutesThatReadThePayloadFirst(t *testing.T) {
 	g.responds("rejected by in", "$KV.b.s.k", "", operation, "PURGE", "Token", "ok", "Nats-Rollup", "all")
 	g.responds(`"seq":2`, "$KV.b.s.k", "", operation, "DEL", "Token", "ok")
 	m := g.first(jetstream.ConsumerConfig{HeadersOnly: true})
-	if h := m.Headers(); m.Subject() != "$KV.b.s.k.routed" || h.Get("Token") != "*" || h.Get(operation) != "DEL" {
+	if h := m.Headers(); m.Subject() != "$KV.b.s.k" || h.Get("Token") != "*" || h.Get(operation) != "DEL" {
 		t.Errorf("got %s with %v", m.Subject(), h)
+	}
+	g.responds(`"seq":3`, "$KV.b.s.early", "", operation, "DEL")
+	if m := g.first(jetstream.ConsumerConfig{FilterSubject: "$KV.b.s.early.>"}); m.Subject() != "$KV.b.s.early.routed" {
+		t.Errorf("the marker is on %s", m.Subject())
 	}
 }
 
