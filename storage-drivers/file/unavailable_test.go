@@ -153,6 +153,7 @@ func TestFileWithTheLastWritesBeforeACrashMustBeBackOrGivenUp(t *testing.T) {
 		large.Records = append(large.Records, one(pagedLog, seq+1).Records...)
 	}
 	s.must(t, large)
+	s.must(t, storage.Op{Kind: storage.Accept, Log: pagedLog}) // records that the append is durable
 	killed := live.Crash(faulty.LoseNothing())
 	read, err := conformance.Settings(t, table, settings(t, pagedSettings))
 	check(t, err)
@@ -160,6 +161,14 @@ func TestFileWithTheLastWritesBeforeACrashMustBeBackOrGivenUp(t *testing.T) {
 		d := killed.Crash(faulty.LoseNothing())
 		if d.Bytes(name) == nil && !writeOnce {
 			continue
+		}
+		for _, size := range []int64{0, 8 << 10} {
+			short := killed.Crash(faulty.LoseNothing())
+			file, err := short.Open(name, disk.Existing)
+			check(t, err)
+			check(t, errors.Join(file.Truncate(size), file.Close()))
+			_, _, err = Driver{Disk: short}.Open(t.Context(), read, new(conformance.Host))
+			wantMissing(t, err)
 		}
 		check(t, d.Rename(name, name+".away"))
 		before := d.Digest()

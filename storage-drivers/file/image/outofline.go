@@ -273,11 +273,11 @@ func (im *Image) Doubtful() bool {
 	return missingRecords
 }
 
-// OutOfLineFiles adds the files that hold records of frames to a map, with whether they are known to have been created.
-func OutOfLineFiles(frames []byte, batches int, files map[uint64]bool) error {
+// EachOutOfLine calls visit for the out-of-line appends of frames, with the offset at which their records end.
+func EachOutOfLine(frames []byte, batches int, visit func(at *frame.Place, end int64)) error {
 	return eachOp(frames, batches, frame.ReadKnown, func(op *frame.Op) error {
 		if at := op.Records.Place; at != nil {
-			files[at.File] = at.Linked
+			visit(at, int64(at.Offset)+int64(op.Records.Bytes()))
 		}
 		return nil
 	}, func() {})

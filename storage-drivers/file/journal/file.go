@@ -168,6 +168,8 @@ func openFile(d disk.Disk, dir string, store Store, id uint64, mode disk.Mode) (
 // errIdentity means that a file's header does not match its name or its store.
 var errIdentity = errors.New("not this journal's file")
 
+var errNoHeader = fmt.Errorf("%w: its header is cut off", errIdentity)
+
 func (f *file) identify(store Store) error {
 	head := make([]byte, fileHead)
 	n, err := readAt(f, head, 0)
@@ -175,7 +177,7 @@ func (f *file) identify(store Store) error {
 	case err != nil:
 		return err
 	case n < len(head):
-		return fmt.Errorf("%w: its header is cut off", errIdentity)
+		return errNoHeader
 	case !bytes.Equal(head[:len(fileMagic)], fileMagic):
 		return fmt.Errorf("%w: it begins with %q", errIdentity, head[:len(fileMagic)])
 	case binary.LittleEndian.Uint32(head[atFileSum:]) != crc32.Checksum(head[:atFileSum], castagnoli):

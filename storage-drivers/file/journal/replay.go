@@ -31,7 +31,7 @@ type End struct {
 	// write.
 	Acknowledged bool
 	Durable      uint64   // number of the last group known to have been durable; the limit, if that ended the replay
-	Absent       string   // the path of the file at which it ended, if that does not exist
+	Absent       string   // the name of the file at which it ended, if that is absent or cut off
 	Files        []uint64 // IDs of the files that the replay entered
 }
 
@@ -133,7 +133,7 @@ type replay struct {
 	files  []uint64
 	size   int64  // the least length that the file must have
 	why    string // why the file cannot be used
-	absent bool   // it does not exist
+	absent bool   // it does not exist, or lacks its header
 
 	durable uint64 // number of the last group that later ones record as durable
 }
@@ -181,7 +181,7 @@ func (p *replay) enter() (bool, error) {
 	switch {
 	case errors.Is(err, errIdentity), errors.Is(err, fs.ErrNotExist):
 		p.why = err.Error()
-		p.absent = errors.Is(err, fs.ErrNotExist)
+		p.absent = errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoHeader)
 		return false, nil
 	case err != nil:
 		return false, fmt.Errorf("journal: %w", err)
@@ -242,7 +242,7 @@ func (p *replay) end() (End, error) {
 	end := End{At: p.at, Files: p.files, Durable: p.durable}
 	end.Where = fmt.Sprintf("%s at %d", p.disk.Place(fileName(p.dir, p.at.File)), p.at.Offset)
 	if p.absent {
-		end.Absent = p.disk.Place(fileName(p.dir, p.at.File))
+		end.Absent = fileName(p.dir, p.at.File)
 	}
 	if p.why != "" {
 		end.Why = p.why
@@ -263,6 +263,7 @@ func (p *replay) end() (End, error) {
 		return end, err
 	}
 	if p.file.written < p.size {
+		end.Absent = fileName(p.dir, p.at.File)
 		end.Acknowledged = true
 		end.Why = fmt.Sprintf("the file has %d bytes, and had %d", p.file.written, p.size)
 	}

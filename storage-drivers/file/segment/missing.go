@@ -3,8 +3,6 @@ package segment
 import (
 	"errors"
 	"fmt"
-	"io/fs"
-	"strings"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
@@ -69,19 +67,5 @@ func (f *Files) CloseIdle(id uint64) {
 	}
 }
 
-// GiveUpText is what an operator writes into a file to declare that its content will not come back.
-const GiveUpText = "accept"
-
-// Probe reports whether a file exists, and whether it holds GiveUpText.
-func (f *Files) Probe(id uint64) (exists, givenUp bool, err error) {
-	file, err := f.Use(id, disk.ReadOnly)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, false, nil
-	}
-	if err != nil {
-		return false, false, err
-	}
-	var start [32]byte
-	n, err := readAt(file, start[:], 0)
-	return true, strings.Trim(string(start[:n]), "\ufeff \r\n") == GiveUpText, errors.Join(err, f.Done(file))
-}
+// Name returns the name of a file on its disk.
+func (f *Files) Name(id uint64) string { return f.name(id) }
