@@ -197,7 +197,7 @@ func (a *appender) rememberID(m *Message, seq uint64, at int64) {
 // checkSequences checks the sequences that a message expects.
 func (a *appender) checkSequences(m *Message) error {
 	s, e := a.stream, &m.Expect
-	if len(s.unindexed) > 0 {
+	if s.hasUnknownSubjects() {
 		if err := a.checkUnindexed(m); err != nil {
 			return err
 		}

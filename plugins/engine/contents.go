@@ -25,11 +25,12 @@ type contents struct {
 	deadlines     *ttl.Deadlines
 	sourceOffsets sourceOffsets
 
-	declaredLost  seqset.Set // as in the stream's document
-	unindexed     seqset.Set // see unindexed.go
-	truncationDue bool       // keptFrom has risen, though perhaps not the first sequence
-	pendingPurges []pendingPurge
-	documentDue   bool // the next write batch must save the stream's document
+	declaredLost    seqset.Set // as in the stream's document
+	unindexed       seqset.Set // see unindexed.go
+	truncationDue   bool       // keptFrom has risen, though perhaps not the first sequence
+	undeclaredDrops seqset.Set // dropped messages that may have been the last of their subject
+	pendingPurges   []pendingPurge
+	documentDue     bool // the next write batch must save the stream's document
 
 	metadata    metadataLog
 	checkpoints checkpointer

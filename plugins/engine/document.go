@@ -27,7 +27,8 @@ type streamDocument struct {
 	DeclaredLost seqset.Set `json:",omitempty"` // see Stream.DeclareLost
 	Dropped      seqset.Set `json:",omitempty"` // see Stream.dropLost
 
-	PendingPurges []pendingPurge `json:",omitempty"`
+	UndeclaredDrops seqset.Set     `json:",omitempty"`
+	PendingPurges   []pendingPurge `json:",omitempty"`
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -77,6 +78,7 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 	document := streamDocument{
 		Name: s.name, Created: s.created, Settings: s.settings, Config: s.config, Destination: s.destination,
 		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(), PendingPurges: s.pendingPurges,
+		UndeclaredDrops: s.undeclaredDrops,
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }

@@ -158,6 +158,7 @@ func (c *contents) applyDocument(s *Stream, d *storage.Document) error {
 	c.settings, c.config, c.revision = document.Settings, document.Config, d.Revision
 	c.settings.Store, c.destination = s.store.name, document.Destination
 	c.pendingPurges = document.PendingPurges
+	c.undeclaredDrops = document.UndeclaredDrops
 	c.declaredLost = document.DeclaredLost
 	s.dropped.Store(&document.Dropped)
 	if len(c.declaredLost) > 0 {

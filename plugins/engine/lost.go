@@ -108,6 +108,9 @@ func (s *Stream) findUnavailable(ctx context.Context, d Declaration) (found seqs
 		if errors.Is(err, ErrUnavailable) || err != nil && s.checkKnownLocked(run) != nil {
 			found.Add(run)
 		}
+		for _, r := range s.undeclaredDrops {
+			found.Add(storage.Range{First: max(r.First, rest.First), Last: min(r.Last, run.Last)})
+		}
 		rest.First = run.Last + 1
 		return s.engine.clock.Now().Before(end) && len(found) < maxDeclaredRanges
 	})
@@ -143,6 +146,9 @@ func (s *Stream) declare(ctx context.Context, messages seqset.Set) error {
 		return err
 	}
 	s.store.Losses.Declare(messages...)
+	for _, r := range messages {
+		s.undeclaredDrops.Remove(r)
+	}
 	s.rechecker.start()
 	s.logger().Error("Messages are lost: an operator has declared it", "messages", storeio.Describe(messages))
 	if s.stopped != nil {
@@ -161,9 +167,16 @@ func (s *Stream) dropLost(ctx context.Context, lost storage.Range) error {
 		return s.stopped
 	}
 	lost.Last = min(lost.Last, s.State().Last)
+	endsSubject := s.unindexed.Overlaps(lost)
 	eachInChunks(s.index, lost.First, lost.Last+1, nil, nil, func(seq uint64) {
+		if m, ok := s.index.Get(seq); ok && !endsSubject {
+			endsSubject = s.index.LastOf(slices.Clone(s.index.Name(m.Subject))) == seq
+		}
 		s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
 	})
+	if endsSubject {
+		s.noteDropLocked(lost)
+	}
 	s.removeUnindexedLocked(s.writer.batchLocked(), lost)
 	dropped := slices.Clone(s.droppedRanges())
 	dropped.Add(lost)

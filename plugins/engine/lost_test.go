@@ -350,6 +350,11 @@ func TestSubjectDoesNotGoBackInTimeUnlessTheLossIsDeclared(t *testing.T) {
 			m.Expect.Which, m.Expect.LastOfSubject = engine.ExpectLastOfSubject, 1
 			return h.append(m)
 		},
+		"deliver last": func(h lossFixture) error {
+			settings := engine.ConsumerSettings{Start: engine.StartWithLast, Filters: []string{"a"}}
+			_, err := h.stream.AddConsumer(h.Context(), "c", settings, nil)
+			return err
+		},
 		"watch": func(h lossFixture) error {
 			settings := engine.ConsumerSettings{Start: engine.StartWithLastPerSubject}
 			_, err := h.stream.AddConsumer(h.Context(), "c", settings, nil)
@@ -416,5 +421,51 @@ func TestStreamKeepsWhatTheConsumerOfAMirrorHasMissed(t *testing.T) {
 		h.drain(c, 2) // a mirror discards it
 		h.restart()
 		h.expectGet(2, nil)
+	})
+}
+
+func TestMoveDoesNotTurnASubjectBackUntilTheLossIsDeclared(t *testing.T) {
+	t.Parallel()
+	for _, indexed := range []bool{false, true} {
+		withLossFixture(t, fmt.Sprint("indexed ", indexed), engine.Settings{}, func(h lossFixture) {
+			h.publish("a", "a", "b")
+			h.spoil(2, corrupt)
+			if !indexed {
+				h.restart()
+			}
+			h.check(h.stream.Update(h.Context(), engine.Settings{Store: "other"}, nil))
+			time.Sleep(time.Minute)
+			for _, want := range []error{engine.ErrUnknownSubject, nil} {
+				h.restart()
+				h.expectGet(2, engine.ErrNotFound)
+				q := engine.Lookup{Select: engine.Latest, Filters: []string{"a"}}
+				if _, err := h.stream.Get(h.Context(), &q, new(storage.Frame)); !errors.Is(err, want) {
+					h.Errorf("getting the last message: %v, want %v", err, want)
+				}
+				_, err := h.stream.DeclareLost(h.Context(), engine.Declaration{Apply: true})
+				h.check(err)
+			}
+		})
+	}
+}
+
+type serverState struct{}
+
+func (serverState) StaysLocal(engine.Name) bool { return true }
+
+func TestLostRecordOfTheServersOwnStateLocksOutNoOtherSubject(t *testing.T) {
+	t.Parallel()
+	withLossFixture(t, "sessions", engine.Settings{MaxPerSubject: 1}, func(h lossFixture) {
+		h.publish("a", "b")
+		h.spoil(1, corrupt)
+		h.check(h.engine.Close(h.Context()))
+		var err error
+		h.engine, err = engine.Open(h.Context(), engine.Options{Stores: h.faults, Tiering: serverState{}})
+		h.check(err)
+		h.stream = h.engine.Recovered()[0]
+		h.stream.Adopt(h.frontend)
+		m := engine.Message{Subject: []byte("new")}
+		m.Expect.Which = engine.ExpectLastOfSubject
+		h.check(h.append(m))
 	})
 }

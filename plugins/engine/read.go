@@ -77,7 +77,7 @@ func (r *reader) findLocked(q *Lookup) (seqs []uint64, result LookupResult, err 
 		if q.Select == Exactly && s.unindexed.Contains(q.Seq) {
 			seqs = []uint64{q.Seq}
 		}
-		if err == nil && len(s.unindexed) > 0 {
+		if err == nil && s.hasUnknownSubjects() {
 			err = s.checkLookupLocked(q, seqs)
 		}
 		if q.Select == From && err == nil && len(s.unindexed) > 0 {

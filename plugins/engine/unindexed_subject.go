@@ -17,8 +17,27 @@ import (
 // [ErrUnavailable]. The errors that wrap it have no text of a driver.
 var ErrUnknownSubject = fmt.Errorf("%w: the subject of a lost message is unknown", ErrUnavailable)
 
-// checkKnownLocked returns an error if a range has an unindexed message that was not declared lost.
+func (c *contents) hasUnknownSubjects() bool { return len(c.unindexed)+len(c.undeclaredDrops) > 0 }
+
+// noteDropLocked keeps the checks in force for lost messages that a copy removes without an operator's word.
+func (s *Stream) noteDropLocked(lost storage.Range) {
+	if s.store.Losses.Declared().Covers(lost) {
+		return
+	}
+	s.undeclaredDrops.Add(lost)
+	if drops := s.undeclaredDrops; len(drops) > maxDroppedRanges {
+		s.undeclaredDrops.Add(storage.Range{First: drops[0].First, Last: drops[1].Last})
+	}
+}
+
+// checkKnownLocked returns an error if a range has an unindexed or dropped message that was not declared lost.
 func (s *Stream) checkKnownLocked(r storage.Range) error {
+	if policy := s.engine.tiering; policy != nil && policy.StaysLocal(s.name) {
+		return nil // the server's own state: one lost MQTT session must not lock out all new clients
+	}
+	if run, ok := s.undeclaredDrops.From(r.First); ok && run.First <= r.Last {
+		return fmt.Errorf("%w: message %d is gone, so run `trellis store declare-lost`", ErrUnknownSubject, run.First)
+	}
 	if !s.unindexed.Overlaps(r) {
 		return nil
 	}
@@ -35,7 +54,7 @@ func (s *Stream) checkKnownLocked(r storage.Range) error {
 // checkLastLocked returns an error unless last, which may be 0, is certain to be the last message of a subject or of a
 // pattern.
 func (s *Stream) checkLastLocked(last uint64, pattern []byte) error {
-	if len(s.unindexed) == 0 {
+	if !s.hasUnknownSubjects() {
 		return nil
 	}
 	if last != 0 && s.settings.MaxPerSubject == 1 && !subject.HasWildcard(pattern) { // a later one would replace it
@@ -57,7 +76,8 @@ func (s *Stream) checkLookupLocked(q *Lookup, found []uint64) error {
 
 // checkStartLocked returns an error if a new consumer may start with messages that an unindexed one has replaced.
 func (c *Consumer) checkStartLocked() error {
-	if c.acks.SelectedTo() == 0 || c.stream.settings.MaxPerSubject == 1 {
+	startsWithLast := c.settings.Start == StartWithLast && len(c.settings.Filters) > 0
+	if c.acks.SelectedTo() == 0 && !startsWithLast || c.stream.settings.MaxPerSubject == 1 {
 		return nil
 	}
 	return c.stream.checkKnownLocked(storage.Range{First: c.acks.Next(), Last: storage.MaxSequence})

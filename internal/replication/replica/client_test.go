@@ -107,7 +107,7 @@ func (s *server) get(q engine.Lookup) (r storage.Record, err error) {
 	return r, err
 }
 
-// contents returns all messages as text, by sequence.
+// contents returns all messages that are not lost as text, by sequence.
 func (s *server) contents() map[uint64]string {
 	s.cluster.t.Helper()
 	all := make(map[uint64]string)
@@ -116,6 +116,10 @@ func (s *server) contents() map[uint64]string {
 		_, err := s.stream().Get(context.Background(), &q, &f)
 		if errors.Is(err, engine.ErrNotFound) {
 			return all
+		}
+		if lost, ok := engine.LostRange(err); ok {
+			q.Seq = lost.Last + 1
+			continue
 		}
 		s.cluster.check(err)
 		for _, r := range f.Records {
