@@ -55,7 +55,8 @@ func (cs *consumerSet) reconcileLocked() {
 		c.reconcileLocked()
 	}
 	cs.stream.repeatPurgesLocked()
-	cs.sweepLocked(cs.stream.state.First, ">") // for the messages that only lost volatile consumers held
+	// This removes the messages that only lost volatile consumers held.
+	cs.sweepLocked(max(cs.stream.state.First, cs.stream.rescuedTo+1), ">")
 }
 
 // loadDocumentLocked adds the consumer of a document with an empty state. It reuses a stored consumer of that name.

@@ -30,7 +30,8 @@ type contents struct {
 	truncationDue   bool       // keptFrom has risen, though perhaps not the first sequence
 	undeclaredDrops seqset.Set // dropped messages that may have been the last of their subject
 	pendingPurges   []pendingPurge
-	documentDue     bool // the next write batch must save the stream's document
+	rescuedTo       uint64 // see Replica.markRescued
+	documentDue     bool   // the next write batch must save the stream's document
 
 	metadata    metadataLog
 	checkpoints checkpointer

@@ -29,6 +29,7 @@ type streamDocument struct {
 
 	UndeclaredDrops seqset.Set     `json:",omitempty"`
 	PendingPurges   []pendingPurge `json:",omitempty"`
+	RescuedTo       uint64         `json:",omitempty"` // see Replica.markRescued
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -79,6 +80,7 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 		Name: s.name, Created: s.created, Settings: s.settings, Config: s.config, Destination: s.destination,
 		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(), PendingPurges: s.pendingPurges,
 		UndeclaredDrops: s.undeclaredDrops,
+		RescuedTo:       s.rescuedTo,
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"iter"
 	"slices"
@@ -97,6 +98,9 @@ func (r *Replica) KeepPartial(
 	if err := r.keepMessages(ctx, batches); err != nil {
 		return err
 	}
+	if err := r.markRescued(ctx); err != nil {
+		return err
+	}
 	if err := r.Salvage(ctx); err != nil {
 		return err
 	}
@@ -158,6 +162,30 @@ func (r *Replica) keepMessages(ctx context.Context, batches iter.Seq2[[]storage.
 		}
 	}
 	return r.local.Apply(ctx, s.noOp())
+}
+
+// markRescued records the last message of an unfinished copy. The consumers that need these messages may be missing, so
+// interest retention keeps them until a consumer has released them.
+func (r *Replica) markRescued(ctx context.Context) error {
+	s := r.stream
+	d, err := storeio.Document(ctx, r.local, s.id.ReplicaKey())
+	if d == nil {
+		return cmp.Or(err, ErrIncomplete)
+	}
+	document, err := decodeDocument[streamDocument](d)
+	if err != nil || document.Settings.Retention != Interest {
+		return err
+	}
+	messages, err := s.store.logState(ctx, s, layout.Messages)
+	if err != nil {
+		return err
+	}
+	document.RescuedTo = messages.Last
+	value, err := json.Marshal(document)
+	if err != nil {
+		return err
+	}
+	return r.local.Apply(ctx, storeio.PutDocument(d.Key, value, d.Revision))
 }
 
 // saveConsumers writes a snapshot of each loaded consumer. Without one in the log, its later changes would not count.

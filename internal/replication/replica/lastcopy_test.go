@@ -187,6 +187,38 @@ func TestUnfinishedCopyIsKeptWhenTheOthersAreLost(t *testing.T) {
 	}
 }
 
+func TestUnfinishedCopyKeepsTheMessagesOfAConsumerThatItLacks(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		c.logBytes = 16 << 10
+		c.settings.Retention = engine.Interest
+		c.start("abc")
+		leader, behind := c.converge(), c.follower().name
+		time.Sleep(time.Minute)
+		c.crash(behind, faulty.LoseNothing())
+		leader.addConsumer("c", engine.ConsumerSettings{})
+		c.outrun(leader, 1500)
+		c.net.SetLatency(func() time.Duration { return 20 * time.Millisecond })
+		c.start(behind)
+		for c.server(behind).log(messageLog).Count == 0 {
+			time.Sleep(5 * time.Millisecond)
+		}
+		c.net.Isolate(behind)
+		for name := range strings.SplitSeq(othersThan(behind), "") {
+			c.wipe(name)
+		}
+		c.net.HealAll()
+		time.Sleep(10 * time.Second)
+		kept := int(c.server(behind).log(messageLog).Count)
+		c.start(othersThan(behind))
+		if c.converge().stream().Consumer("c") != nil {
+			t.Fatal("the copy has got as far as the consumer")
+		}
+		c.crash("abc", faulty.LoseNothing())
+		c.start("abc")
+		c.expectEqualContents(kept)
+	})
+}
+
 // expectWorkingStream checks that the stream of interruptCatchUp has its settings, continues after last, and keeps the
 // progress of its consumer.
 func (c *cluster) expectWorkingStream(last uint64) {
