@@ -52,7 +52,7 @@ func (s *Store) requireFiles(ctx context.Context, im *image.Image, from journal.
 			return err
 		case givenUp:
 			im.GiveUp(e.File)
-		case missing[e.File] || durable || !exists && e.Linked:
+		case missing[e.File] || durable || !exists && e.Linked || s.files.Size(e.File) == 0 && e.HeaderSynced:
 			return s.absentError(name)
 		}
 	}

@@ -153,6 +153,7 @@ func TestFileWithTheLastWritesBeforeACrashMustBeBackOrGivenUp(t *testing.T) {
 		large.Records = append(large.Records, one(pagedLog, seq+1).Records...)
 	}
 	s.must(t, large)
+	early := live.Crash(faulty.LoseNothing())
 	s.must(t, storage.Op{Kind: storage.Accept, Log: pagedLog}) // records that the append is durable
 	killed := live.Crash(faulty.LoseNothing())
 	read, err := conformance.Settings(t, table, settings(t, pagedSettings))
@@ -162,8 +163,8 @@ func TestFileWithTheLastWritesBeforeACrashMustBeBackOrGivenUp(t *testing.T) {
 		if d.Bytes(name) == nil && !writeOnce {
 			continue
 		}
-		for _, size := range []int64{0, 8 << 10} {
-			short := killed.Crash(faulty.LoseNothing())
+		for size, source := range map[int64]*faulty.Disk{0: early, 8 << 10: killed} {
+			short := source.Crash(faulty.LoseNothing())
 			file, err := short.Open(name, disk.Existing)
 			check(t, err)
 			check(t, errors.Join(file.Truncate(size), file.Close()))

@@ -20,11 +20,12 @@ const (
 
 // The flags of an operation.
 const (
-	flagSparse    = 1 << iota // append, repair: the sequences are listed, because they have gaps
-	flagErase                 // remove
-	flagOutOfLine             // append: the records are out of line, in a segment file
-	flagCompress              // append
-	flagLinked                // append out of line: see Place.Linked
+	flagSparse       = 1 << iota // append, repair: the sequences are listed, because they have gaps
+	flagErase                    // remove
+	flagOutOfLine                // append: the records are out of line, in a segment file
+	flagCompress                 // append
+	flagLinked                   // append out of line: see Place.Linked
+	flagHeaderSynced             // likewise Place.HeaderSynced
 )
 
 // Op is one decoded operation. Its slices point into the frame.

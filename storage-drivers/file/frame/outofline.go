@@ -9,10 +9,11 @@ import (
 
 // Place is the location of out-of-line records, which are contiguous in a segment file.
 type Place struct {
-	File   uint64
-	Life   uint64 // the file's generation when they were written
-	Offset uint32 // of the first record
-	Linked bool   // the file's directory entry was durable before the frame was written
+	File         uint64
+	Life         uint64 // the file's generation when they were written
+	Offset       uint32 // of the first record
+	Linked       bool   // the file's directory entry was durable before the frame was written
+	HeaderSynced bool   // so was its header
 }
 
 // sizeFieldSize is the number of bytes in which a frame stores the size of an out-of-line record.
@@ -22,6 +23,9 @@ const sizeFieldSize = 4
 // are stored at the given location.
 func AppendPlaced(b []byte, of *Op, records *Records, at Place) []byte {
 	flags := byte(flagOutOfLine)
+	if at.HeaderSynced {
+		flags |= flagHeaderSynced
+	}
 	if at.Linked {
 		flags |= flagLinked
 	}

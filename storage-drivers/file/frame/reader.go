@@ -94,6 +94,7 @@ func (r *Reader) records(records *Records, flags byte) error {
 	if flags&flagOutOfLine != 0 {
 		r.outOfLine(records)
 		records.Place.Linked = flags&flagLinked != 0
+		records.Place.HeaderSynced = flags&flagHeaderSynced != 0
 		return nil
 	}
 	records.bytes = r.bytes()

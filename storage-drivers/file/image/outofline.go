@@ -38,9 +38,9 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 	if err != nil || len(logs) == 0 {
 		return journal, Placed{}, err
 	}
-	journal, extents, err := im.reserve(frames, batches, logs, journal)
+	journal, extents, err := im.reserve(frames, batches, logs, journal, durable)
 	if err == nil {
-		err = im.files.Link(extents)
+		err = im.files.Link(extents, durable)
 	}
 	if err != nil {
 		return journal, Placed{}, err
@@ -82,7 +82,7 @@ func (im *Image) findLargeAppends(frames []byte, batches, least int) (map[storag
 
 // reserve allocates segment space for the records of logs, and appends frames with their locations to journal.
 func (im *Image) reserve(
-	frames []byte, batches int, logs map[storage.LogID]*largeAppend, journal []byte,
+	frames []byte, batches int, logs map[storage.LogID]*largeAppend, journal []byte, durable bool,
 ) ([]byte, []*segment.Row, error) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
@@ -115,6 +115,7 @@ func (im *Image) reserve(
 			records, rest = rest.Split(p.segment.Room())
 			at := frame.Place{File: p.segment.File, Life: p.segment.Life, Offset: p.extent.Add(records.Content())}
 			at.Linked = true
+			at.HeaderSynced = durable
 			im.placed[at] = records.Content()
 			journal = frame.AppendPlaced(journal, op, &records, at)
 		}

@@ -75,26 +75,45 @@ func (w *Rows) End() ([]*File, error) {
 	return nil, err
 }
 
-// Link makes the directory entries of the extents' files durable, before the journal refers to them. An absent file is
-// then never the result of a crash. Calls must not overlap.
-func (f *Files) Link(rows []*Row) error {
+// Link makes the directory entries of the extents' files durable, and with durable also their headers, before the
+// journal refers to them. An absent or empty file is then never the result of a crash. Calls must not overlap.
+func (f *Files) Link(rows []*Row, durable bool) error {
 	unlinked := false
 	for _, r := range rows {
-		unlinked = unlinked || !r.segment.linked
-		r.segment.linked = true // an error stops the store
-		if r.head == nil {
-			continue
+		s := r.segment
+		syncHeader := durable && !s.headerSynced
+		if r.head != nil || syncHeader {
+			if err := f.prepare(r, syncHeader); err != nil {
+				return fmt.Errorf("segment: %w", err)
+			}
 		}
-		file, err := f.Use(r.segment.File, disk.Create)
-		if err == nil {
-			err = f.Done(file)
-		}
-		if err != nil {
-			return fmt.Errorf("segment: %w", err)
-		}
+		unlinked = unlinked || !s.linked
+		s.linked = true // an error stops the store
+		s.headerSynced = s.headerSynced || syncHeader
 	}
 	if !unlinked {
 		return nil
 	}
 	return f.syncDir()
+}
+
+// prepare creates the file of an extent with its header, if it is new.
+func (f *Files) prepare(r *Row, syncHeader bool) error {
+	mode := disk.Existing
+	if r.head != nil {
+		mode = disk.Create
+	}
+	file, err := f.Use(r.segment.File, mode)
+	if err != nil {
+		return err
+	}
+	if r.head != nil {
+		_, err = file.WriteAt(r.head, 0)
+		f.Wrote(file, 0)
+		r.head = nil
+	}
+	if err == nil && syncHeader {
+		err = f.syncFile(file)
+	}
+	return errors.Join(err, f.Done(file))
 }

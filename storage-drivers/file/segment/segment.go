@@ -34,13 +34,14 @@ type Segment struct {
 	block   Block // the last index block
 	indexed int   // entries that the index blocks cover, including the blocks themselves
 
-	written   uint32 // offset up to which the file is written
-	hasHeader bool   // the file has this segment's header
-	linked    bool   // see Files.Link, which alone uses it
-	growsFast bool   // the buffer was large when the last write began
-	writing   chunks // being written, from the offset written on
-	tail      chunks // the buffer: entries after those being written
-	Capacity  uint32 // size in bytes at which the segment is full
+	written      uint32 // offset up to which the file is written
+	hasHeader    bool   // the file has this segment's header
+	linked       bool   // see Files.Link, which alone uses it
+	headerSynced bool   // likewise
+	growsFast    bool   // the buffer was large when the last write began
+	writing      chunks // being written, from the offset written on
+	tail         chunks // the buffer: entries after those being written
+	Capacity     uint32 // size in bytes at which the segment is full
 }
 
 // run is a series of records with consecutive sequences in consecutive entries.
