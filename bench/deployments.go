@@ -142,6 +142,7 @@ func (s deploySuite) rollout(ctx context.Context, reference compiler) (compiling
 	p.streams = durable.of(p.name)
 	p.more = []byte(deploymentsBlock)
 	p.ownCache = true
+	p.needsCluster = true
 	d, err := deploy(ctx, cluster(replicas), replicas, p, s.dir)
 	if err != nil {
 		return 0, 0, err

@@ -37,6 +37,8 @@ type program struct {
 	disabled string // fast paths to turn off
 	// ownCache gives each server an empty cache of compiled modules, as on a machine of its own.
 	ownCache bool
+	// needsCluster means that a server serves no client until the others have started.
+	needsCluster bool
 	// startTimeout replaces readyWithin, unless it is 0.
 	startTimeout time.Duration
 }

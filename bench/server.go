@@ -156,6 +156,7 @@ type server struct {
 	exited chan struct{} // closed when the process has ended
 
 	startTimeout time.Duration
+	needsCluster bool // see program
 }
 
 // startServer starts the binary on a free port of the loopback interface and
@@ -211,6 +212,7 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 	}
 	s := &server{addr: addr, name: b.name, log: base + ".log", argv: append(wrap, b.path, "-c", config)}
 	s.startTimeout = cmp.Or(b.startTimeout, readyWithin)
+	s.needsCluster = b.needsCluster
 	s.env = []string{fastPathVariable + "=" + b.disabled}
 	if b.ownCache {
 		s.env = append(s.env, "XDG_CACHE_HOME="+base+".cache")
@@ -242,6 +244,9 @@ func (s *server) launch(ctx context.Context) error {
 		defer close(exited)
 		_ = cmd.Wait() // the server is always ended by a signal, so its exit code says nothing
 	}()
+	if s.needsCluster {
+		return nil // deployment.start waits for it
+	}
 	if err := s.awaitReady(ctx); err != nil {
 		s.stop()
 		return fmt.Errorf("%s: %w\n%s", s.name, err, s.logTail())

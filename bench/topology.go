@@ -76,6 +76,9 @@ func (d *deployment) start(ctx context.Context, n int) (err error) {
 	for i := 0; i < n && err == nil; i++ {
 		err = d.startNext(ctx)
 	}
+	for i := 0; i < n && err == nil && d.program.needsCluster; i++ {
+		err = d.servers[i].awaitReady(ctx)
+	}
 	if err == nil {
 		err = awaitInterest(d.addresses())
 	}
