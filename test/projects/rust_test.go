@@ -93,7 +93,7 @@ func TestRustProjectBuildsAfterAddingACrate(t *testing.T) {
 	folder := newProject(t, "transform", "rust")
 	for name, change := range map[string][2]string{
 		"Cargo.toml": {"[dependencies]\n", "[dependencies]\nshout = { git = \"file://" + crate + "\" }\n"},
-		"src/lib.rs": {"name.to_ascii_uppercase()", "shout::shout(name)"},
+		"src/lib.rs": {"name.to_ascii_uppercase()", "shout::shout(&name)"},
 	} {
 		before, after, found := strings.Cut(readText(t, filepath.Join(folder, name)), change[0])
 		if !found {
