@@ -22,6 +22,10 @@ import (
 // when the test fails.
 const Patience = 30 * time.Second
 
+// logTimeout is the least time that a test waits for a log line. A start with a process plugin can take seconds of CPU,
+// and many tests start their servers at once.
+const logTimeout = 3 * Patience
+
 // Options says how to run the program. The zero value runs it without a configuration file on
 // a port of 127.0.0.1 that stays reserved until the test ends, so a later run can listen on the same address.
 type Options struct {
@@ -185,7 +189,7 @@ func (s *Server) WaitForAt(level, text string) Line {
 // await returns the first line behind the first seen ones that is meant, waiting for it if need be.
 func (s *Server) await(seen int, what string, meant func(Line) bool) Line {
 	s.tb.Helper()
-	limit := max(s.timeout, Patience)
+	limit := max(s.timeout, logTimeout)
 	deadline := time.After(limit)
 	for {
 		lines, closed, grown := s.stderr.from(seen)
