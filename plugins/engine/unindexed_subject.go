@@ -19,7 +19,7 @@ var ErrUnknownSubject = fmt.Errorf("%w: the subject of a lost message is unknown
 
 func (c *contents) hasUnknownSubjects() bool { return len(c.unindexed)+len(c.undeclaredDrops) > 0 }
 
-// noteDropLocked keeps the checks in force for lost messages that a copy removes without an operator's word.
+// noteDropLocked keeps the checks active for lost messages that a copy removes without an operator's word.
 func (s *Stream) noteDropLocked(lost storage.Range) {
 	if s.store.Losses.Declared().Covers(lost) {
 		return

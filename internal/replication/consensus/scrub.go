@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// A replica that is current may still be damaged where nobody has read it. So before other replicas are deleted or
+// A replica that is current may still be damaged where it was not read. So before other replicas are deleted or
 // overwritten, the one that stays reads all its state, and repairs it from them.
 
 const (
