@@ -5,9 +5,9 @@ go 1.26.0
 // These tests import the stan.go client, whose own tests import nats-server without declaring it. Hiding them from
 // patterns keeps nats-server out of this file when it is tidied. Name them to run them.
 ignore (
-	./test/paths
-	./test/streaming
-	./test/streamingdaemon
+	./test/system/paths
+	./test/system/streaming
+	./test/process/streamingdaemon
 )
 
 require (

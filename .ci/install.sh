@@ -100,7 +100,7 @@ install_go_tools() {
 install_all() {
   local downloads failed=0
   { install_system_packages && install_linters && install_deployment_tools &&
-    npm_install examples/guests/schema && npm_install test/scripts/testdata; } &
+    npm_install examples/guests/schema && npm_install test/process/scripts/testdata; } &
   downloads=$!
   go mod download && GOGC=$compiler_gc install_go_tools || failed=1
   wait "$downloads" && return $failed

@@ -37,7 +37,7 @@ func (o options) streamingPrograms(ctx context.Context, dir string) (all [2]prog
 		all[0], err = existing(streamingName, o.nats)
 	} else {
 		all[0] = program{name: streamingName, path: filepath.Join(dir, "original")}
-		_, err = goTool(ctx, "../test/streamingdaemon/original",
+		_, err = goTool(ctx, "../test/process/streamingdaemon/original",
 			"build", "-o", all[0].path, "github.com/nats-io/nats-streaming-server")
 	}
 	if err != nil {

@@ -25,8 +25,8 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/server/servertest"
-	"github.com/trellismq/trellis/test/realm"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 func must[T any](value T, err error) func(*testing.T) T {

@@ -29,8 +29,8 @@ var kitGuests = []struct {
 	{"examples/guests/route/route.wasm", frame.Transform, `{"routes": [{"member": "a", "is": "b", "to": "c"}]}`},
 	{"examples/guests/schema/schema.wasm", frame.Transform, `{"members": {"a": "string"}}`},
 	{"examples/guests/shelf/shelf.wasm", frame.Storage, `{}`},
-	{"test/corpus/version1/auth-c.wasm", frame.Auth, `{"phrase": "` + phrase + `"}`},
-	{"test/corpus/version1/auth-rust.wasm", frame.Auth, `{"phrase": "` + phrase + `"}`},
+	{"test/compat/corpus/version1/auth-c.wasm", frame.Auth, `{"phrase": "` + phrase + `"}`},
+	{"test/compat/corpus/version1/auth-rust.wasm", frame.Auth, `{"phrase": "` + phrase + `"}`},
 }
 
 // kitGuest is one of them, open.

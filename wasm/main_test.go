@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 // guests is where tests keep guests that they build: those in Go are too large to be part of the source.

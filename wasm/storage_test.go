@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // A store in C.

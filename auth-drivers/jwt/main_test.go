@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/plugin"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 // TestMain is also the driver as a process.

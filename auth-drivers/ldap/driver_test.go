@@ -15,11 +15,11 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/freeport"
-	"github.com/trellismq/trellis/test/proptest"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/sso"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/sso"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // Members of settings.

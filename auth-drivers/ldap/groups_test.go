@@ -8,7 +8,7 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/sso"
+	"github.com/trellismq/trellis/test/kit/sso"
 )
 
 const guestsAndOthers = `"rules": [

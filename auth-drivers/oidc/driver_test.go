@@ -19,10 +19,10 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/proptest"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/sso"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/sso"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // settingsFor returns settings that accept every token of the issuer. more starts with a comma.

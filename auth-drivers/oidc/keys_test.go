@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/sso"
+	"github.com/trellismq/trellis/test/kit/sso"
 )
 
 // openAt opens the driver on a stopped clock, and returns a function that advances it.

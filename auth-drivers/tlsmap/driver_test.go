@@ -15,7 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 // subjectOf encodes a subject given most specific first, as people write it.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 func TestConformance(t *testing.T) {

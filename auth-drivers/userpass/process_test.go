@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/plugin"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Auth: Driver{}}) }

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 var drivers = Drivers{Auth: []auth.Driver{nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}}}

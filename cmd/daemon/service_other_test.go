@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // A service manager that waits for it is told once clients are let in.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/windows/svc"
 
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // managed is a service run by a test in the place of the manager.

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // ledger keeps what an observer is told.

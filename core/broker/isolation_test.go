@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // recorder is a transport that keeps what is written.

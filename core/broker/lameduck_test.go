@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 func TestLeave(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // Listeners of either kind of address know where clients come from.

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 func TestNoticeOfARejection(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // collector is a service that keeps what it is told.

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // allowed is permissions with an allow list for subscribing.

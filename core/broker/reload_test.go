@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // notebook is a Logger whose lines and switches a test can reach.

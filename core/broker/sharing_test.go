@@ -12,8 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // Connections may share a goroutine. One that has to wait for something, here for a

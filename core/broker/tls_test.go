@@ -17,8 +17,8 @@ import (
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // security is what both sides of TLS tests need.

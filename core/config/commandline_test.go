@@ -44,7 +44,7 @@ func refused(t *testing.T, text string, args ...string) error {
 	return parse(t, args...).Overrides.Apply(o)
 }
 
-// flagNames are those of the reference (test/checklist/spec/02, flags), by flag,
+// flagNames are those of the reference (test/repo/checklist/spec/02, flags), by flag,
 // and log_format of ours.
 var flagNames = []string{
 	"a addr net", "p port", "n name server_name", "P pid", "m http_port", "ms https_port", "c config", "t", "sl signal",

@@ -16,7 +16,7 @@ const (
 	curveKey    = "XDQPHEKNYD4ZW6V5ASDGWJMLXNSU4XLB5BHUUUQDIOTGX5666KWQCWIT"
 )
 
-// spelled lists the options of the reference (test/checklist/spec/02, options
+// spelled lists the options of the reference (test/repo/checklist/spec/02, options
 // reference) by block: all names of an option, and a value it accepts. %s stands
 // for the fields of the block.
 var spelled = []struct {

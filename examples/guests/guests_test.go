@@ -20,9 +20,9 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/examples/internal/program"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/wasm"
 )
 

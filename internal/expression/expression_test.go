@@ -13,7 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 var (

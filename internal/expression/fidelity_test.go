@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestNumbersAndBytesAreKeptOrTheExpressionFails(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 var errStubborn = errors.New("stubborn")

@@ -22,7 +22,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // broken is a driver that can be configured but not opened.

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const faulty = `interface Order { total: number }

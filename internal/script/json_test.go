@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // comparer reads the payload with the engine's JSON reader and with QuickJS's, and rejects it if they differ. Otherwise

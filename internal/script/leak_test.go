@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // everything takes each path of the engine's C code, whose references are counted by hand.

@@ -12,17 +12,17 @@ import (
 
 	"github.com/evanw/esbuild/pkg/api"
 
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // npmFolder has scripts, and the npm packages that they import.
-const npmFolder = "../../test/scripts/testdata"
+const npmFolder = "../../test/process/scripts/testdata"
 
 func needPackages(t *testing.T, names ...string) {
 	t.Helper()
 	for _, name := range names {
 		if _, err := os.Stat(filepath.Join(npmFolder, "node_modules", name)); err != nil {
-			t.Skip("NOT TESTED: scripts with npm packages; run npm install in test/scripts/testdata")
+			t.Skip("NOT TESTED: scripts with npm packages; run npm install in test/process/scripts/testdata")
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // calculator returns the value of the expression in the reply subject, in which o is the parsed payload.

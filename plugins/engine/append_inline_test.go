@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 // On an idle stream the batch has completed when AppendInline returns. Under contention no batch is lost or reordered.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // bySubject selects by subjects of the form KEY.VERDICT. The key "none" is no key, and the verdicts "skip" and "fail"

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 type storeSet = enginetest.Shelf

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 // eventFrontend is a frontend that waits for what it is told.

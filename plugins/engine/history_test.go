@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // naiveStream is what a stream with consumers means: lists, gone through from end to end each time.

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 // narrow is a driver that takes little at once.

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 // interrupting is stores that end a context at the first read of a checkpoint log.

@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // naive is a stream as one would write it down without a thought for speed.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // While the store is slow, asynchronous publishes wait in the inbox. Only when that is full are they rejected.

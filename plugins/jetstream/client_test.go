@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // client is a NATS connection with helpers that fail the test on errors.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // slowReads is a store that, once it is slow, answers reads when it is released.

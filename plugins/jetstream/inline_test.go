@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // inlineCounter is a store that counts the inline commits that it is offered.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // remote is a store whose database goes away.

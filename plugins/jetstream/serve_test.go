@@ -14,8 +14,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // testStores holds the one store of a test.

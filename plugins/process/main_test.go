@@ -25,7 +25,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/testrun"
+	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
 // behaviours are what the test binary does as a plugin, by its first argument.

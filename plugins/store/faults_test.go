@@ -13,7 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // impatient is a clock on which everything is due at once.

@@ -21,7 +21,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
 	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // layered is a driver whose stores are sessions of the layer above another driver.

@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // timed is a clock that tells what is waited for.

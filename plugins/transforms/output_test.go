@@ -6,7 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // invalidOutputs maps a payload for the fake driver to the reason why its output is refused.

@@ -12,7 +12,7 @@ import (
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 // plain is a driver whose transformer is a function of one message.

@@ -9,7 +9,7 @@ import (
 
 	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/transform"
-	"github.com/trellismq/trellis/test/natsgo"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
 func TestPlans(t *testing.T) {

@@ -3,7 +3,7 @@ package proto
 import goplugin "github.com/hashicorp/go-plugin"
 
 // Version is the version of the services in plugin.proto. It must be the same in broker and plugin.
-// docs/plugins/processes.md states the compatibility guarantees, and test/corpus enforces them.
+// docs/plugins/processes.md states the compatibility guarantees, and test/compat/corpus enforces them.
 const Version = 1
 
 // Handshake lets a plugin program detect that a broker started it, rather than a user.

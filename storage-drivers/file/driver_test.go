@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // settings makes settings of a fresh store, with small files so that much happens to them.

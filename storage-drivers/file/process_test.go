@@ -6,9 +6,9 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/testrun"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/testrun"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestMain(m *testing.M) {

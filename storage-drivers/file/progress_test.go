@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // defaultSizes undoes the small files of settings.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 func BenchmarkSubmit(b *testing.B) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 // Pages of a process are fetched before they are wanted. Nobody may notice: what was removed is not there, and what was added is.

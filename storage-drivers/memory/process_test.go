@@ -5,8 +5,8 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/plugin"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Storage: Driver{}}) }

@@ -3,7 +3,7 @@ package memory
 import (
 	"testing"
 
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 func BenchmarkSubmit(b *testing.B) {

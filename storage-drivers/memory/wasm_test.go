@@ -7,8 +7,8 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestConformanceAsWASM(t *testing.T) {

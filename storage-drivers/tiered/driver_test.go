@@ -19,9 +19,9 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/objects/dir"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
-	"github.com/trellismq/trellis/test/proptest"
-	"github.com/trellismq/trellis/test/testrun"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/testrun"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestMain(m *testing.M) { testrun.Main(m) }

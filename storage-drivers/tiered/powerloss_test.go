@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/crashtest"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/objects/dir"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // closeCounter adds up the requests of the stores that a test has closed.

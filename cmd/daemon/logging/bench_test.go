@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // What a line of the protocol costs the goroutine that logs it, while as many

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 func TestLevels(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // waitUntil waits until a condition holds that nobody announces.

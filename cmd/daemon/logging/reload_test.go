@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // reloaded goes over to other options.

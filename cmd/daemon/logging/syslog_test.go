@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/test/freeport"
-	"github.com/trellismq/trellis/test/transcript"
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 func TestSyslogAddresses(t *testing.T) {

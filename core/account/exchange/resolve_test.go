@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func stream(subject string, accounts ...string) *Export {

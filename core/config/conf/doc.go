@@ -7,7 +7,7 @@
 // environment variables with it, so that both syntaxes understand them alike.
 //
 // The rules, and the texts of the errors, are those that users of nats-server
-// know (test/checklist/spec/02-config-cli-daemon.md, configuration language).
+// know (test/repo/checklist/spec/02-config-cli-daemon.md, configuration language).
 // Where that language has accidents, such as [1,2,3] losing its last bracket,
 // this package accepts what was meant.
 //

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// The worked examples of test/checklist/spec/02-config-cli-daemon.md lie in
+// The worked examples of test/repo/checklist/spec/02-config-cli-daemon.md lie in
 // testdata/examples: a file and the JSON that it means.
 func TestExamples(t *testing.T) {
 	environment := files{

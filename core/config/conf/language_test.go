@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestLanguage holds the rules of test/checklist/spec/02-config-cli-daemon.md,
+// TestLanguage holds the rules of test/repo/checklist/spec/02-config-cli-daemon.md,
 // configuration language, by the lines of its checklist.
 func TestLanguage(t *testing.T) {
 	for _, line := range []struct {

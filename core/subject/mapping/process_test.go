@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/sdk/conformance/transformtest"
 	"github.com/trellismq/trellis/sdk/plugin"
-	"github.com/trellismq/trellis/test/runtimes"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: mapping.Driver{}}) }

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/conformance/transformtest"
-	"github.com/trellismq/trellis/test/runtimes"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestConformanceAsWASM(t *testing.T) {

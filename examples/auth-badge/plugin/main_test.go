@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/examples/internal/program"
-	"github.com/trellismq/trellis/test/natsgo"
-	"github.com/trellismq/trellis/test/server"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
 )
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }

@@ -14,10 +14,10 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
-// Package test/console has the tests against servers. These need addresses and times that it cannot produce.
+// Package test/process/console has the tests against servers. These need addresses and times that it cannot produce.
 
 func TestPlainHTTPNeedsLoopbackAtBothEnds(t *testing.T) {
 	t.Parallel()

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 func unregister(t *testing.T, client *session.Conn) {

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
-	"github.com/trellismq/trellis/test/wire"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // polled connects a client that the poller serves.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func routeParser() *Parser {

@@ -18,10 +18,10 @@ import (
 	"github.com/klauspost/compress/s2"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
-// These tests write the files themselves. test/differential has those that read the files of real servers.
+// These tests write the files themselves. test/compat/differential has those that read the files of real servers.
 
 var le = binary.LittleEndian
 

@@ -20,7 +20,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/streaming"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // contents is a sink that keeps one channel.

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func operation(kind uint64, field int, body []byte) []byte {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/simkit"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/simkit"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // simulation drives one group through faults while clients write. The seed fixes the faults, latencies, pauses and

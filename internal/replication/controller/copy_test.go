@@ -10,8 +10,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus/memnet"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
-	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 // failing is a catalog, and the service of a copy that cannot be created.

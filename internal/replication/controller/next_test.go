@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestNext(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestAssignmentsSurviveFailoverAndRestart(t *testing.T) {

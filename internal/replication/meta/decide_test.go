@@ -15,7 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // leader makes decisions and applies them at once, without a group.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 // cluster is a set of real servers. Its streams are in an account that no frontend serves.

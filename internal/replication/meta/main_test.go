@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/trellismq/trellis/test/testrun"
+	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
 func TestMain(m *testing.M) { os.Exit(testrun.Main(m)) }

@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 // benchCluster runs replicas on real files, in real time, with a network in memory.

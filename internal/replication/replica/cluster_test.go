@@ -24,8 +24,8 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
-	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 var (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/simkit"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/simkit"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the

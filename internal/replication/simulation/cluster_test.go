@@ -17,7 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 // cluster is the servers of one run.

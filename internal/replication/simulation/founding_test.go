@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 func TestStreamWhoseStoreChangesBeforeItsFoundersStartGetsALeader(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 // history is what the clients of a run were promised. It is safe for concurrent use.

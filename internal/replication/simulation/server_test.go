@@ -23,7 +23,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/enginetest"
+	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 const (

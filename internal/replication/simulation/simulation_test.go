@@ -13,8 +13,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/test/simkit"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/simkit"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestSimulation(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/enginetest"
-	"github.com/trellismq/trellis/test/simkit"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/simkit"
 )
 
 // catalogue records the store of each log. Its entries are durable once they are visible.

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/replication/transport"
-	"github.com/trellismq/trellis/test/testcluster"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 const accounts = `

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/stan.go/pb"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func marshal(t interface{ Fatal(...any) }, m interface{ Marshal() ([]byte, error) }) []byte {

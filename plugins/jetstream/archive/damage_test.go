@@ -14,7 +14,7 @@ import (
 // Whatever happens to a real archive, reading it returns either a named error or exactly the original items.
 func TestDamageIsNeverAccepted(t *testing.T) {
 	t.Parallel()
-	intact, err := os.ReadFile("../../../test/commands/testdata/account-backup/ORDERS/stream.arc.s2")
+	intact, err := os.ReadFile("../../../test/process/commands/testdata/account-backup/ORDERS/stream.arc.s2")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // Version is the version of the frame format. A frame of another version is refused. docs/plugins/abi.md states the
-// compatibility guarantees, and test/corpus enforces them.
+// compatibility guarantees, and test/compat/corpus enforces them.
 const Version = 1
 
 // HeaderSize is the size of a frame's header in bytes.

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // thorough makes a test damage every byte in use of small stores, and more of larger ones, which takes minutes.

@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // sizes are those of the driver's files, and of what it keeps.

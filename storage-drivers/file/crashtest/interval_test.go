@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // syncingEvery opens stores with sync: interval.

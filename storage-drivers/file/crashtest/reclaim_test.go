@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // reclaiming opens stores that keep small logs inline from so many logs on, and have a size limit unless it is 0.

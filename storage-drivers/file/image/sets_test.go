@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // A set of ranges must hold what a set of sequences would, in as few ranges as it takes.

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 const dir = "segments"

@@ -22,8 +22,8 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/objecttest"
 	"github.com/trellismq/trellis/sdk/storage/object"
-	"github.com/trellismq/trellis/test/proptest"
-	"github.com/trellismq/trellis/test/s3test"
+	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/s3test"
 )
 
 func open(t *testing.T, members string) object.Bucket {

@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
-	"github.com/trellismq/trellis/test/testrun"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testrun"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // server is nil if none is installed.

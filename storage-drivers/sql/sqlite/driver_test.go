@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 var subject = rowtest.Subject{

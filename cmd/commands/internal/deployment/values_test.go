@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/oci"
 	"github.com/trellismq/trellis/sdk/option"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 var testBlock = option.NewTable(option.Switch("clock"), option.Size("state"), option.Number("fuel"),

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/test/testsize"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // naiveIndex is the reference model: a list of messages, scanned for every question.

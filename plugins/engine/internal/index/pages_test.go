@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // storedPages is the source of one extent.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func encode(e *Encoder, entry *Entry) {

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/test/proptest"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestRangesSurviveEncodingAndMatchASet(t *testing.T) {

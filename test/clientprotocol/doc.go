@@ -1,4 +1,0 @@
-// Package clientprotocol tests the NATS client protocol of one server, as listed in
-// test/checklist/spec/01-client-protocol.md. The tests start the trellis binary and use raw sockets, unless the
-// checklist line names a client library. The files follow the checklist's headings.
-package clientprotocol

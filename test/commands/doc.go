@@ -1,4 +1,0 @@
-// Package commands tests the commands of the program as a user runs them: as
-// processes, in a terminal where they ask or draw, and against a running server.
-// Package test/server finds the program.
-package commands

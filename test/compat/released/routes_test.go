@@ -1,0 +1,74 @@
+package released
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/web"
+)
+
+// listener is the network and address of an HTTP server.
+type listener struct{ network, address string }
+
+// httpListeners starts a broker and an account server, and returns their listeners by the names in routes.txt.
+func httpListeners(t *testing.T) map[string]listener {
+	dir := must(os.MkdirTemp("", "admin"))(t) // t.TempDir can be too long for a socket
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	broker := server.Start(t, server.Options{
+		Dir: dir, Config: "admin_socket: admin.sock\nstreaming { cluster_id: routes }",
+		Args: append([]string{"--profile", "-1"}, web.AnyPort...),
+	})
+	const profiling, resolver = "profiling port: ", "resolver: URL(http://"
+	profilerPort := strings.TrimPrefix(broker.WaitFor(profiling).Text, profiling)
+
+	accounts := server.Launch(t, server.Options{Listen: "none", Args: []string{
+		"account-server", "-hp", "127.0.0.1:-1", "-dir", t.TempDir(), "-operator", realm.New(t).Operator(t.TempDir()),
+	}})
+	_, url, _ := strings.Cut(accounts.WaitFor(resolver).Text, resolver)
+	accountsAddress, _, _ := strings.Cut(url, "/")
+	return map[string]listener{
+		"monitor":        {"tcp", strings.TrimPrefix(web.Of(broker, t).URL(), "http://")},
+		"profiler":       {"tcp", "127.0.0.1:" + profilerPort},
+		"admin":          {"unix", filepath.Join(dir, "admin.sock")},
+		"account-server": {"tcp", accountsAddress},
+	}
+}
+
+// hasRoute reports whether a handler, and not the router, answers a request. A handler may refuse the request.
+func (l listener) hasRoute(t *testing.T, method, path string) bool {
+	t.Helper()
+	client := http.Client{Timeout: server.Patience, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, l.network, l.address)
+		},
+	}}
+	response := must(client.Do(must(http.NewRequest(method, "http://localhost"+path, nil))(t)))(t)
+	defer response.Body.Close()
+	body := strings.TrimSpace(string(must(io.ReadAll(response.Body))(t)))
+	return response.StatusCode != http.StatusMethodNotAllowed && body != "404 page not found" && body != "Unknown profile"
+}
+
+func TestReleasedRoutesStillAnswer(t *testing.T) {
+	t.Parallel()
+	listeners := httpListeners(t)
+	for name, l := range listeners {
+		if l.hasRoute(t, http.MethodGet, "/debug/pprof/absent") || l.hasRoute(t, http.MethodPost, "/absent") {
+			t.Errorf("%s answers an unknown path, so a lost route would go unnoticed", name)
+		}
+	}
+	for _, route := range releasedNames(t, "routes") {
+		fields := strings.Fields(route)
+		if !listeners[fields[0]].hasRoute(t, fields[1], fields[2]) {
+			t.Errorf("%s was released and is gone", route)
+		}
+	}
+}

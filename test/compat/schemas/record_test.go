@@ -1,0 +1,60 @@
+package schemas
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/record"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// What the clients of other tests have received is as the schemas say. Nothing has to be among it: that varies with timing.
+func TestRecord(t *testing.T) {
+	folder := os.Getenv(record.Variable)
+	if folder == "" {
+		t.Skip(record.Variable, "names no record")
+	}
+	files, err := os.ReadDir(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	count := 0
+	for _, file := range files {
+		text, err := os.ReadFile(filepath.Join(folder, file.Name()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		name, documents, _ := bytes.Cut(text, []byte("\n"))
+		t.Run(string(name), func(t *testing.T) {
+			for document := range bytes.Lines(documents) {
+				judge(t, document)
+				count++
+			}
+		})
+	}
+	if t.Log(count, "documents"); count == 0 {
+		t.Error("nothing was recorded")
+	}
+}
+
+// Whether a request finds its stream or consumer can be a matter of timing, so a refusal that is seldom in the record is always judged here.
+func TestRefusals(t *testing.T) {
+	const endpoints = `STREAM.CREATE.S STREAM.UPDATE.S STREAM.INFO.S STREAM.DELETE.S STREAM.PURGE.S STREAM.MSG.GET.S STREAM.MSG.DELETE.S STREAM.NAMES
+		STREAM.LIST STREAM.SNAPSHOT.S STREAM.RESTORE.S CONSUMER.CREATE.S.C CONSUMER.INFO.S.C CONSUMER.DELETE.S.C CONSUMER.PAUSE.S.C CONSUMER.UNPIN.S.C
+		CONSUMER.NAMES.S CONSUMER.LIST.S`
+	conn := natsgo.Connect(t, server.Start(t, server.Options{Config: "jetstream { store_dir: data }"}).URL(""))
+	for endpoint := range strings.FieldsSeq(endpoints) {
+		answer, err := conn.Request("$JS.API."+endpoint, []byte("{no JSON"), natsgo.Patience)
+		if err != nil {
+			t.Fatal(endpoint, err)
+		}
+		kind := judge(t, answer.Data)
+		if validate(t, kind, bytes.Replace(answer.Data, []byte(`"code"`), []byte(`"other"`), 1)) == nil {
+			t.Errorf("%s would do without its code", answer.Data)
+		}
+	}
+}

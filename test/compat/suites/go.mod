@@ -1,0 +1,3 @@
+module github.com/trellismq/trellis/test/compat/suites
+
+go 1.26.0

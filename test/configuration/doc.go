@@ -1,3 +1,0 @@
-// Package configuration tests options, logging, signals, reload and lame duck mode against the trellis binary, as
-// listed in test/checklist/spec/02-config-cli-daemon.md. Parsing of files and flags is tested in core/config.
-package configuration

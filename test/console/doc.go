@@ -1,3 +1,0 @@
-// Package console tests the console's logins, views and actions over HTTP. It has tests only; those in a browser are in
-// test/interop.
-package console

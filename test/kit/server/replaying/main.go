@@ -1,0 +1,23 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+)
+
+func main() {
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: enginetest.Opener})
+	os.Exit(daemon.Run(ctx, daemon.Process{
+		Program: os.Args[0], Args: os.Args[1:], Environment: os.LookupEnv,
+		Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals,
+	}, server.BuiltinDrivers()))
+}

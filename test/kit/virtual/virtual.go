@@ -1,0 +1,58 @@
+package virtual
+
+import (
+	"context"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/jwt"
+	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/oidc"
+	"github.com/trellismq/trellis/auth-drivers/tlsmap"
+	"github.com/trellismq/trellis/auth-drivers/token"
+	"github.com/trellismq/trellis/auth-drivers/userpass"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/kit/enginetest"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// NewClock returns a clock at the current second, because JWT libraries and clients stamp real time.
+func NewClock() *clocktest.Manual { return clocktest.NewAt(time.Now().Truncate(time.Second)) }
+
+// Start is server.Start for a server in this process that takes its time from clock.
+func Start(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
+	tb.Helper()
+	return server.Start(tb, inProcess(clock, o))
+}
+
+// Launch is Start for a server that may fail to start; see server.Launch.
+func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
+	tb.Helper()
+	return server.Launch(tb, inProcess(clock, o))
+}
+
+func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
+	drivers := daemon.Drivers{
+		Auth: []auth.Driver{
+			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
+			oidc.Driver{},
+		},
+		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
+	}
+	o.InProcess = func(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
+		ctx := node.WithHooks(context.Background(), node.Hooks{Clock: clock, OpenEngine: enginetest.Opener})
+		return daemon.Run(ctx, daemon.Process{
+			Args: args, Environment: os.LookupEnv, Stdout: stdout, Stderr: stderr, Signals: signals,
+		}, drivers)
+	}
+	return o
+}

@@ -1,0 +1,4 @@
+// Package clientprotocol tests the NATS client protocol of one server, as listed in
+// test/repo/checklist/spec/01-client-protocol.md. The tests start the trellis binary and use raw sockets, unless the
+// checklist line names a client library. The files follow the checklist's headings.
+package clientprotocol

@@ -1,0 +1,86 @@
+package commands
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/web"
+)
+
+// tenant is a module whose source lies beside it.
+var tenant = filepath.Join("..", "..", "..", "examples", "guests", "tenant", "c", "tenant.wasm")
+
+func TestPluginCommands(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		args []string
+		code int
+		want string
+	}{
+		{[]string{"list"}, succeeds, "transform  mapping"},
+		{[]string{"inspect", tenant}, succeeds, "tenant  string, required  Name of the tenant"},
+		{[]string{"inspect", "--json", tenant}, succeeds, `"dependence": "subject"`},
+		{[]string{"inspect", "nothing.wasm"}, fails, "nothing.wasm: no such file"},
+		{[]string{"inspect"}, misused, "a program or module is required"},
+		{[]string{"verify", tenant}, succeeds, "tenant.wasm: can be used"},
+		{[]string{"verify", "--sum", strings.Repeat("1", 64), tenant}, fails, "checksum mismatch"},
+		{[]string{"build", t.TempDir()}, misused, "it has no plugin.json"},
+		{[]string{"new", "transform"}, misused, "a contract and a folder are required"},
+		{[]string{"explain"}, misused, "exactly one subject is required"},
+	} {
+		r := run(t, append([]string{"plugin"}, test.args...)...)
+		if r.code != test.code || !strings.Contains(r.stdout+r.stderr, test.want) {
+			t.Errorf("%v: %d, %s%s\nwant %d, %s", test.args, r.code, r.stdout, r.stderr, test.code, test.want)
+		}
+	}
+}
+
+// Cases tell a plugin that does what they say from one that does not.
+func TestPluginCases(t *testing.T) {
+	t.Parallel()
+	cases := filepath.Join(t.TempDir(), "cases.json")
+	for becomes, want := range map[string]int{"ACME.a": succeeds, "acme.a": fails} {
+		text := `{"settings": {"tenant": "acme"}, "cases": [{"name": "any", "message": {"subject": "a"}, "becomes": [{"subject": "` + becomes + `"}]}]}`
+		if err := os.WriteFile(cases, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if r := run(t, "plugin", "test", "--plugin", tenant, "--cases", cases); r.code != want {
+			t.Errorf("%s: %d\n%s%s", becomes, r.code, r.stdout, r.stderr)
+		}
+	}
+}
+
+func TestPluginExplain(t *testing.T) {
+	t.Parallel()
+	socket := filepath.ToSlash(filepath.Join(t.TempDir(), "admin"))
+	s := server.Start(t, server.Options{Args: web.AnyPort, File: "server.conf", Config: `
+		admin_socket: "` + socket + `"
+		accounts: { A: { users: [ { user: a, password: a } ] }, $SYS: { users: [ { user: s, password: s } ] } }
+		transforms: [
+			{ name: second, driver: mapping, on: publish, order: 2, subjects: b, emit: c, config: { mappings: { b: c } } }
+			{ name: first, driver: mapping, on: [publish, deliver], subjects: a, emit: b, config: { mappings: { a: b } } }
+		]`})
+	want := []string{"ON", "publish", "first", "mapping", "a", "becomes b", "publish", "second", "mapping", "b", "becomes c", "deliver", "first"}
+	for name, args := range map[string][]string{
+		"NATS":          {"--server", s.URL(""), "--user", "s", "--password", "s"},
+		"HTTP":          {"--monitor", web.Of(s, t).URL()},
+		"configuration": {"-c", s.Path("server.conf")},
+		"socket":        {"--socket", socket},
+	} {
+		r := run(t, append([]string{"plugin", "explain", "a", "--account", "A"}, args...)...)
+		rest := r.stdout
+		for _, word := range want {
+			_, after, found := strings.Cut(rest, word)
+			if !found {
+				t.Fatalf("%s: no %q in its place: %s%s", name, word, r.stdout, r.stderr)
+			}
+			rest = after
+		}
+	}
+	if r := run(t, "plugin", "explain", "x", "--monitor", web.Of(s, t).URL()); !strings.Contains(r.stdout, "no transform applies to x") {
+		t.Errorf("%s%s", r.stdout, r.stderr)
+	}
+}

@@ -1,0 +1,159 @@
+package projects
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/runtimes"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+
+// buildTime is how long a build may take on a machine that has much else to do.
+const buildTime = 10 * time.Minute
+
+// toolchains skips a test that is slow because no cache helps its compiler, or that needs a package registry.
+func toolchains(t *testing.T) {
+	t.Helper()
+	runtimes.LargeGuest(t)
+	if os.Getenv("TRELLIS_TOOLCHAINS") == "" {
+		t.Skip("set TRELLIS_TOOLCHAINS=1 to build projects in all languages")
+	}
+}
+
+// environment keeps Go and Rust from using a network or downloaded modules. The tools of a distribution come first:
+// they are the ones that can make WASM modules of Rust. Linking is faster without debug information.
+func environment(more ...string) []string {
+	path := []string{"/usr/bin", os.Getenv("PATH")}
+	compilers, _ := filepath.Glob("../../../examples/guests/*/node_modules/.bin") // the pattern is good
+	for _, folder := range compilers {
+		if absolute, err := filepath.Abs(folder); err == nil {
+			path = append(path, absolute)
+		}
+	}
+	more = append(more, "GOPROXY=off", "GOMODCACHE="+filepath.Join(os.TempDir(), "trellis-no-modules"),
+		"GOFLAGS=-trimpath -ldflags=-w", "CARGO_NET_OFFLINE=true",
+		"PATH="+strings.Join(path, string(os.PathListSeparator)))
+	return append(os.Environ(), more...)
+}
+
+func trellis(t *testing.T, folder string, args ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), buildTime)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, server.Binary(t), args...)
+	cmd.Dir, cmd.Env = folder, environment()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("trellis %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// tools are the programs that each language needs.
+var tools = map[string][]string{
+	"c":              {"clang", "wasm-ld"},
+	"go":             {"go"},
+	"go-wasm":        {"go"},
+	"rust":           {"cargo", "/usr/lib/rustlib/wasm32-unknown-unknown"},
+	"assemblyscript": {"asc"},
+	"python":         {"python3"},
+}
+
+// need leaves a test out that needs tools which are not here.
+func need(t *testing.T, language string) {
+	t.Helper()
+	for _, tool := range tools[language] {
+		shell := exec.Command("/bin/sh", "-c", `[ -d "$0" ] || command -v "$0"`, tool)
+		shell.Env = environment()
+		if shell.Run() != nil {
+			t.Skipf("NOT TESTED: plugins in %s are not built, there is no %s", language, tool)
+		}
+	}
+}
+
+// newProject creates a project named mine and returns its folder.
+func newProject(t *testing.T, contract, language string) string {
+	t.Helper()
+	above := t.TempDir()
+	trellis(t, above, "plugin", "new", contract, "--lang", language, "mine")
+	return filepath.Join(above, "mine")
+}
+
+// conforms runs the conformance tests that match a pattern on a project's last build.
+func conforms(t *testing.T, folder, pattern string) {
+	t.Helper()
+	out := trellis(t, folder, "plugin", "test", "--run", pattern)
+	if !strings.Contains(out, "conforms to its contract") {
+		t.Errorf("tested: %s", out)
+	}
+}
+
+func TestProjects(t *testing.T) {
+	toolchains(t)
+	t.Parallel()
+	for contract, languages := range map[string][]string{
+		"transform": {"c", "rust", "assemblyscript", "typescript", "go", "go-wasm"},
+		"auth":      {"c", "rust", "go", "go-wasm"},
+		"storage":   {"c", "go", "go-wasm"},
+	} {
+		for _, language := range languages {
+			t.Run(contract+"/"+language, func(t *testing.T) {
+				if strings.HasPrefix(language, "go") {
+					testsize.FullOnly(t) // TestOwnPlugins builds projects in Go at the default size
+				}
+				t.Parallel()
+				need(t, language)
+				folder := newProject(t, contract, language)
+				trellis(t, folder, "plugin", "build")
+				conforms(t, folder, checks[contract])
+				serves[contract](t, server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf", "-sd", t.TempDir()}}))
+			})
+		}
+	}
+}
+
+// checks are those of the contract that a project is held against here. Stores have very many; the drivers that these
+// projects begin with go through all of them elsewhere.
+var checks = map[string]string{"storage": "storage/crowd"}
+
+// serves tries a broker with the project's own configuration, by contract.
+var serves = map[string]func(*testing.T, *server.Server){
+	"transform": func(t *testing.T, s *server.Server) {
+		nc := natsgo.Connect(t, s.URL(""))
+		sub := natsgo.Subscribe(t, nc, "ACME.>")
+		natsgo.Publish(t, nc, "orders.new", "x")
+		natsgo.Expect(t, sub, "ACME.orders.new", "x")
+	},
+	"auth": func(t *testing.T, s *server.Server) {
+		natsgo.Connect(t, s.URL(""), nats.UserInfo("ann", "open sesame"))
+		if nc, err := nats.Connect(s.URL(""), nats.UserInfo("ann", "open barley")); err == nil {
+			nc.Close()
+			t.Error("somebody got in without the phrase")
+		}
+		s.WaitFor("authentication refused: wrong phrase")
+	},
+	"storage": func(t *testing.T, s *server.Server) {
+		nc := natsgo.Connect(t, s.URL(""))
+		js, err := nc.JetStream()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"s"}}); err != nil {
+			t.Fatal(err)
+		}
+		if ack, err := js.Publish("s", []byte("x")); err != nil || ack.Sequence != 1 {
+			t.Errorf("stored %+v, %v", ack, err)
+		}
+	},
+}

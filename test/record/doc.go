@@ -1,2 +1,0 @@
-// Package record keeps the documents of JetStream that the clients of tests receive, for test/schemas to hold against the published schemas.
-package record

@@ -1,3 +1,0 @@
-// Package streams tests JetStream streams through real clients, as listed in
-// test/checklist/spec/05-jetstream-streams.md.
-package streams

@@ -1,3 +1,0 @@
-module github.com/trellismq/trellis/test/suites
-
-go 1.26.0

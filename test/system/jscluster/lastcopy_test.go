@@ -1,0 +1,171 @@
+package jscluster
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/testcluster"
+)
+
+// stopWithStream stops a cluster whose stream S has grown from one replica on n1 to three, and has five messages.
+func stopWithStream(t *testing.T) *cluster {
+	t.Helper()
+	c := startCluster(t, 3)
+	app, sys := connect(t, c.Servers[0], "app"), connect(t, c.Servers[0], "sys")
+	app.create("S", 1, on("n1"))
+	app.publish("S", 1, 5)
+	app.update("S", 3, "")
+	app.settled("S")
+	for _, s := range c.Servers {
+		sys.awaitStored(s, 1, 5)
+	}
+	for _, s := range c.Servers {
+		s.Stop()
+	}
+	return c
+}
+
+// awaitRefusedRescue starts all servers, and waits until they have decided not to restart S.
+func (c *cluster) awaitRefusedRescue() {
+	c.t.Helper()
+	for _, s := range c.Servers {
+		s.Start()
+	}
+	c.Servers[0].Log.Await("The group has lost its majority, and is not restarted")
+	sys := connect(c.t, c.Servers[0], "sys")
+	testcluster.Await(c.t, func() error {
+		h := sys.healthz(c.Servers[0])
+		return errorUnless(strings.Contains(h.Error, "set aside"), "the health check does not name the cause")
+	})
+}
+
+var storeFiles = []string{"checkpoint.1", "checkpoint.2", "journal", "segments"}
+
+func TestStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
+	t.Parallel()
+	c := stopWithStream(t)
+	for _, s := range c.Servers[1:] { // as if they had copied nothing yet
+		dir := storeOf(t, s)
+		for _, name := range append(storeFiles, "trellis.catalogue") {
+			check(t, os.RemoveAll(filepath.Join(dir, name)))
+		}
+	}
+	origin := c.Servers[0]
+	dir := storeOf(t, origin)
+	damageCheckpoints(t, dir)
+	origin.Start()
+	origin.Stop() // the next start must remember
+	c.awaitRefusedRescue()
+
+	origin.Stop()
+	folders, _ := filepath.Glob(filepath.Join(dir, "damaged-*"))
+	damageCheckpoints(t, folders[0]) // flips the bits back
+	for _, name := range storeFiles {
+		check(t, os.RemoveAll(filepath.Join(dir, name)))
+		check(t, os.Rename(filepath.Join(folders[0], name), filepath.Join(dir, name)))
+	}
+	origin.Start()
+	c.awaitHealthy()
+	app := connect(t, origin, "app")
+	app.publish("S", 6, 6)
+	app.expectMessages("S", 6)
+}
+
+func TestOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
+	t.Parallel()
+	c := stopWithStream(t)
+	for _, s := range c.Servers {
+		damageCheckpoints(t, storeOf(t, s))
+	}
+	c.awaitRefusedRescue()
+	rescued, err := c.Servers[0].Node().Replication().Meta.Rescue(t.Context(), true)
+	if err != nil || len(rescued) != 1 || !rescued[0].Done || len(rescued[0].Warnings) != 3 {
+		t.Fatalf("the rescue returns %+v: %v", rescued, err)
+	}
+	c.awaitHealthy()
+	connect(t, c.Servers[0], "app").publish("S", 1, 1)
+}
+
+func TestDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {
+	t.Parallel()
+	c := stopWithStream(t)
+	check(t, os.Remove(filepath.Join(storeOf(t, c.Servers[0]), "trellis.catalogue")))
+	check(t, os.WriteFile(filepath.Join(storeOf(t, c.Servers[1]), "trellis.catalogue"), []byte("damage\n"), 0o600))
+	for _, s := range c.Servers[:2] {
+		damageCheckpoints(t, storeOf(t, s))
+		for attempt := range 2 {
+			if err := s.TryStart(); err == nil || !strings.Contains(err.Error(), "Without an intact catalogue") {
+				t.Fatalf("start %d of %s ends with: %v", attempt, s.Name, err)
+			}
+		}
+	}
+}
+
+func TestServersThatSetTheirMetadataAsideFoundNoNewCluster(t *testing.T) {
+	t.Parallel()
+	c := stopWithStream(t)
+	for _, s := range c.Servers {
+		damageCheckpoints(t, filepath.Join(storeOf(t, s), "cluster-meta"))
+		s.Start()
+	}
+	c.Servers[0].Log.Await("has set its damaged metadata aside")
+	for _, s := range c.Servers {
+		folders, _ := filepath.Glob(filepath.Join(storeOf(t, s), "cluster-meta", "damaged-*"))
+		check(t, os.RemoveAll(folders[0]))
+	}
+	c.awaitVoters()
+}
+
+func TestScaleDownKeepsAMessageThatIsDamagedOnTheLeader(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	app := connect(t, c.Servers[0], "app")
+	app.create("S", 3, "")
+	const payload = "precious payload"
+	_, err := app.Publish(app.ctx, "S.x", []byte(payload))
+	check(t, err)
+	for _, s := range c.Servers {
+		connect(t, s, "sys").awaitStored(s, 1, 1)
+	}
+	for _, s := range c.Servers {
+		s.Stop() // writes the segments
+	}
+	c.start()
+	app = connect(t, c.Servers[0], "app")
+	leader := c.named(app.settled("S").Cluster.Leader)
+	overwriteInSegments(t, leader, payload)
+	app.update("S", 1, "")
+	for _, s := range c.except(leader.Name) {
+		connect(t, s, "sys").awaitStored(s, 0, 0)
+	}
+	stream, err := app.Stream(app.ctx, "S")
+	check(t, err)
+	m, err := stream.GetMsg(app.ctx, 1)
+	if err != nil || string(m.Data) != payload {
+		t.Errorf("got %+v: %v", m, err)
+	}
+}
+
+// overwriteInSegments damages a text in the store of a server, which may be running.
+func overwriteInSegments(t *testing.T, s *testcluster.Server, text string) {
+	t.Helper()
+	segments, _ := filepath.Glob(filepath.Join(storeOf(t, s), "segments", "*"))
+	found := false
+	for _, path := range segments {
+		data, _ := os.ReadFile(path) // it may be gone
+		for at := bytes.LastIndex(data, []byte(text)); at >= 0; at = bytes.LastIndex(data[:at], []byte(text)) {
+			file, err := os.OpenFile(path, os.O_WRONLY, 0)
+			check(t, err)
+			_, err = file.WriteAt([]byte{data[at] ^ 1}, int64(at))
+			check(t, err)
+			check(t, file.Close())
+			found = true
+		}
+	}
+	if !found {
+		t.Fatalf("the segments of %s lack %q", s.Name, text)
+	}
+}
