@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -26,7 +27,7 @@ type account struct {
 	interest      consumer.Interest
 	stopObserving func() // detaches interest from the broker
 
-	changeMu sync.Mutex // serializes creating, updating and deleting streams, so that checks hold until the change
+	changeMu wait.Mutex // serializes creating, updating and deleting streams, so that checks hold until the change
 
 	mu      sync.RWMutex // guards the fields below
 	streams catalog

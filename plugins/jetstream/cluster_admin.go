@@ -153,14 +153,26 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 	if owner == nil {
 		return api.ErrNotEnabledForAccount
 	}
-	owner.changeMu.Lock()
-	defer owner.changeMu.Unlock()
-	a, current, err := c.lookup(account, name)
+	a, err := c.revertAssignment(r, owner, name)
 	if err != nil {
 		return err
 	}
+	response.StreamInfo, _, err = c.awaitStream(r, a)
+	return err
+}
+
+// revertAssignment commits the cancellation of a stream's change of members or store.
+func (c *cluster) revertAssignment(ctx context.Context, owner *account, name string) (*meta.Assignment, error) {
+	if !owner.changeMu.LockContext(ctx) {
+		return nil, api.ErrClusterNotAvailable
+	}
+	defer owner.changeMu.Unlock()
+	a, current, err := c.lookup(owner.name, name)
+	if err != nil {
+		return nil, err
+	}
 	if a.Change == nil && a.StoreMove == nil {
-		return api.ErrStreamReconfigureNotInProgress
+		return nil, api.ErrStreamReconfigureNotInProgress
 	}
 	config := *current
 	config.Metadata = withStore(current.Metadata, a.FormerStore())
@@ -171,12 +183,8 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 			config.Placement = &api.Placement{Cluster: p.Cluster, Tags: p.Tags}
 		}
 	}
-	a, err = c.Meta.CancelChange(r, a, nextDocument(a, &config))
-	if err != nil {
-		return metaError(err, api.ErrStreamUpdate)
-	}
-	response.StreamInfo, _, err = c.awaitStream(r, a)
-	return err
+	a, err = c.Meta.CancelChange(ctx, a, nextDocument(a, &config))
+	return a, metaError(err, api.ErrStreamUpdate)
 }
 
 // moveStream handles ACCOUNT.STREAM.MOVE, which takes a stream off one server.

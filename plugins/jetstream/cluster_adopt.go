@@ -64,7 +64,9 @@ func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
 	if account == nil {
 		return api.ErrNotEnabledForAccount
 	}
-	account.changeMu.Lock()
+	if !account.changeMu.LockContext(ctx) {
+		return ctx.Err()
+	}
 	defer account.changeMu.Unlock()
 	a = c.Meta.Get(a.ID)
 	if !c.lacksReplicas(a) { // a client has updated it meanwhile

@@ -57,7 +57,9 @@ func (c *cluster) create(
 	config := &body.StreamConfig
 	a = c.Meta.Lookup(account.name, config.Name)
 	if a == nil { // a stream that exists is only compared, and does not wait for the commits of others
-		account.changeMu.Lock()
+		if !account.changeMu.LockContext(ctx) {
+			return nil, false, api.ErrClusterNotAvailable
+		}
 		defer account.changeMu.Unlock()
 		a = c.Meta.Lookup(account.name, config.Name)
 	}
@@ -204,7 +206,7 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 		return nil, nil, err
 	}
 	c, config := r.js.cluster, &body.StreamConfig
-	a, old, err := c.validateUpdate(r.account, r.arg(0), &body)
+	a, old, err := c.validateUpdate(r, r.account, r.arg(0), &body)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -212,7 +214,9 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	r.account.changeMu.Lock()
+	if !r.account.changeMu.LockContext(r) {
+		return nil, nil, api.ErrClusterNotAvailable
+	}
 	defer r.account.changeMu.Unlock()
 	if current := c.Meta.Get(a.ID); current == nil || current.Deleted || !bytes.Equal(current.Config, a.Config) {
 		return nil, nil, errConcurrentUpdate
@@ -230,9 +234,11 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 // validateUpdate completes and checks a new configuration, and returns the assignment and configuration that it is to
 // replace.
 func (c *cluster) validateUpdate(
-	account *account, name string, body *api.StreamRequest,
+	ctx context.Context, account *account, name string, body *api.StreamRequest,
 ) (*meta.Assignment, *api.StreamConfig, error) {
-	account.changeMu.Lock()
+	if !account.changeMu.LockContext(ctx) {
+		return nil, nil, api.ErrClusterNotAvailable
+	}
 	defer account.changeMu.Unlock()
 	config := &body.StreamConfig
 	if err := account.resolveConfig(config, false, body.Pedantic); err != nil {

@@ -2,9 +2,9 @@ package jetstream
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -33,7 +33,7 @@ type localCopy struct {
 	drained       drainedServer
 	share         copyShare
 
-	serviceMu    sync.Mutex // held while the service starts, stops or is reconfigured
+	serviceMu    wait.Mutex // held while the service starts, stops or is reconfigured
 	directGets   *directget.Service
 	upstreamGets *directget.Service // of a mirror, for the name of its upstream
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -97,7 +98,7 @@ type JetStream struct {
 	fullLoggedAt    [storageTypes]atomic.Int64 // the minute of the last warning about full storage, in Unix seconds
 	outOfStorageDue atomic.Int64               // when the next OUT_OF_STORAGE advisory may be sent, in Unix ns
 
-	enableMu sync.Mutex // held while an account is enabled, disabled or purged
+	enableMu wait.Mutex // held while an account is enabled, disabled or purged
 
 	mu       sync.RWMutex                      // guards the maps, which are keyed by account
 	accounts map[string]*account               // enabled accounts

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -39,7 +39,7 @@ type migration struct {
 	closed    atomic.Bool           // the frontend does not serve clients; it ends after the engine's Importing
 	rejection atomic.Pointer[error] // of a message, until a response reports it
 
-	mu    sync.Mutex // held while a request or an update changes the stream; follows changeMu and serviceMu
+	mu    wait.Mutex // held while a request or an update changes the stream; follows changeMu and serviceMu
 	parts transfer.Assembler
 }
 

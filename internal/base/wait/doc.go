@@ -1,2 +1,3 @@
-// Package wait has the cancellable sleep and the exponential back-off that every retry loop uses.
+// Package wait has the cancellable sleep and the exponential back-off that every retry loop uses, and the locks
+// for operations that wait.
 package wait

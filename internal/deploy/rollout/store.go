@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -43,7 +42,7 @@ type Store struct {
 type localStore struct {
 	candidates func() []Store
 
-	mu   sync.Mutex // held during each operation
+	mu   wait.Mutex // held during each operation
 	home string     // the name of the store in which records were found or written
 }
 

@@ -3,9 +3,9 @@ package controller
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -38,7 +38,7 @@ type Feed struct {
 	wake       chan struct{}
 	stop       []func()
 
-	mu         sync.Mutex // held from reading the meta group's state until the controller has it
+	mu         wait.Mutex // held from reading the meta group's state until the controller has it
 	generation uint64     // of the meta group, when the assignments were last read
 }
 

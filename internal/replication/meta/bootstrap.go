@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
@@ -50,7 +51,7 @@ type bootstrap struct {
 	started  time.Time
 	reported time.Time // when the log last said what is missing
 
-	mu      sync.Mutex // serializes changes of the identity
+	mu      wait.Mutex // serializes changes of the identity
 	pending ID         // this server's proposal while it collects promises
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -17,7 +16,7 @@ const gatherWait = 5 * time.Second
 
 // leadership is the goroutine that runs while this node leads.
 type leadership struct {
-	mu     sync.Mutex // held until it has ended
+	mu     wait.Mutex // held until it has ended
 	cancel context.CancelFunc
 	done   chan struct{}
 }

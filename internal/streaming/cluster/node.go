@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/replica"
@@ -68,8 +69,8 @@ type Node struct {
 	wake   chan struct{} // asks for maintenance
 
 	leadership leadership
-	changing   sync.Mutex // held while the list of nodes is changed
-	rescuing   sync.Mutex // held while a replica is rescued
+	changing   wait.Mutex // held while the list of nodes is changed
+	rescuing   wait.Mutex // held while a replica is rescued
 
 	mu           sync.Mutex
 	founding     *registry.Channel // of the registry's group; nil until the node has a cluster

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -16,7 +17,7 @@ type nameLocks struct {
 }
 
 type nameLock struct {
-	sync.Mutex
+	wait.Mutex
 	users int // goroutines that hold it or wait for it; guarded by nameLocks.mu
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -59,7 +60,7 @@ type Set struct {
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
 
-	changeMu sync.RWMutex // read-locked during each change of a consumer; see lockName
+	changeMu wait.RWMutex // read-locked during each change of a consumer; see lockName
 	names    nameLocks
 	claims   claims
 
