@@ -34,6 +34,12 @@ func Main(drivers daemon.Drivers) {
 	os.Exit(code)
 }
 
+// Run runs the command that p.Args name, such as "store", "verify", and returns its exit code. It is to the commands
+// what daemon.Run is to the server. Of p it uses Args, Stdout and Stderr; the standard input is empty.
+func Run(ctx context.Context, p daemon.Process, drivers daemon.Drivers) int {
+	return run(ctx, tree(drivers), p.Args, streams{in: strings.NewReader(""), out: p.Stdout, err: p.Stderr})
+}
+
 // links are the programs that the commands stand in for, by name.
 var links = map[string][]string{
 	"mkpasswd":            {"passwd"},

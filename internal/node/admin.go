@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -47,9 +48,9 @@ func adminComponent(n *Node) Component {
 	}
 }
 
-func (a *adminSocket) start(_ context.Context, o *config.Options) error {
+func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 	a.path = o.Files.AdminSocket
-	listener, err := listenPrivately(a.path)
+	listener, err := a.listen(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot listen on the admin socket: %w", err)
 	}
@@ -81,6 +82,13 @@ func (a *adminSocket) stop(context.Context) {
 	if err := os.Remove(a.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		a.log.Errorf("Cannot remove the admin socket: %v", err)
 	}
+}
+
+func (a *adminSocket) listen(ctx context.Context) (net.Listener, error) {
+	if hostnet.IsSystem(a.host) {
+		return listenPrivately(a.path)
+	}
+	return a.host.Listen(ctx, "unix", a.path)
 }
 
 // listenPrivately binds the socket in a private directory and moves it into place after setting its mode, so that other

@@ -21,6 +21,9 @@ func brokerComponent(n *Node) Component {
 		Name: "broker",
 		Start: func(_ context.Context, o *config.Options) (err error) {
 			n.broker, err = broker.New(n.brokerOptions(o))
+			if err == nil && n.config.Network != nil {
+				n.broker.Sessions().Network().SetHost(n.host)
+			}
 			return err
 		},
 		Stop: func(context.Context) {

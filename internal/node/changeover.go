@@ -137,7 +137,7 @@ func (s *changeoverService) probeClientPort(o *config.Options) error {
 	if s.config.DontListen || o.Client.Port <= 0 {
 		return nil
 	}
-	l, err := net.Listen("tcp", net.JoinHostPort(o.Client.Host, strconv.Itoa(int(o.Client.Port))))
+	l, err := s.host.Listen(s.ctx, "tcp", net.JoinHostPort(o.Client.Host, strconv.Itoa(int(o.Client.Port))))
 	if err != nil {
 		return err
 	}

@@ -89,7 +89,7 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	r, err := routing.New(routing.Config{
 		ServerID: c.broker.ID(), ServerName: c.broker.Name(), Version: broker.NATSVersion,
 		Dispatcher: sessions.Dispatcher(), Network: sessions.Network(), Log: c.log,
-		Dial: c.config.DialRoute, OnTopology: c.topologyChanged,
+		OnTopology: c.topologyChanged,
 	}, c.options(o))
 	if err != nil {
 		return err
@@ -143,7 +143,7 @@ func (n *Node) advertisedAddresses(listener *net.TCPAddr, listenHost, advertise 
 	if host != "" || !listener.IP.IsUnspecified() {
 		return []string{net.JoinHostPort(cmp.Or(host, listenHost), port)}
 	}
-	addrs, err := net.InterfaceAddrs()
+	addrs, err := n.host.InterfaceAddrs()
 	if err != nil {
 		n.log.Warnf("Cannot list the network addresses to advertise to clients: %v", err)
 	}

@@ -94,7 +94,7 @@ func (n *Node) startGateways(_ context.Context, o *config.Options) error {
 	m, err := gateway.New(gateway.Config{
 		ServerID: n.broker.ID(), ServerName: n.broker.Name(), Version: broker.NATSVersion,
 		Dispatcher: sessions.Dispatcher(), Network: sessions.Network(), Router: n.Router(), Log: n.log,
-		Dial: n.config.DialRoute, LoadAccount: n.jwtAccounts.Load,
+		LoadAccount: n.jwtAccounts.Load,
 	}, gatewayOptions(o, n.gatewayTLS))
 	if err != nil {
 		return err

@@ -2,9 +2,9 @@ package node
 
 import (
 	"context"
-	"net"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -14,8 +14,8 @@ type Hooks struct {
 	Clock clock.Clock
 	// OpenEngine replaces engine.Open.
 	OpenEngine EngineOpener
-	// DialRoute opens the TCP connections of routes and leaf nodes.
-	DialRoute func(ctx context.Context, address string) (net.Conn, error)
+	// Network opens the server's listeners and its connections to other servers. Drivers find it with hostnet.From.
+	Network hostnet.Network
 }
 
 // EngineOpener opens an engine and returns it with the function that closes it.

@@ -67,7 +67,7 @@ func (n *Node) Leafs() *leaf.Manager { return n.leafs.Load() }
 func (l leafNodes) start(_ context.Context, o *config.Options) error {
 	m, err := leaf.New(leaf.Config{
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
-		Sessions: l.broker.Sessions(), Dial: l.config.DialRoute, LoadAccount: l.loadAccount,
+		Sessions: l.broker.Sessions(), LoadAccount: l.loadAccount,
 		HasJetStream:  func(account string) bool { return hasJetStream(l.Options(), account) },
 		LocalSubjects: l.mqttLocalSubjects,
 		Extension:     l.extension, Extended: l.discoverServers,

@@ -87,7 +87,7 @@ func (m monitoring) serveHTTP(o *config.Options) error {
 	host := cmp.Or(c.Host, o.Client.Host)
 	listener, err := m.monitor.Listen(monitor.ListenOptions{
 		Host: host, Port: int(port), TLS: secure, BasePath: c.BasePath, Errorf: m.log.Errorf,
-		ConsoleAPI: http.HandlerFunc(m.serveConsoleAPI),
+		ConsoleAPI: http.HandlerFunc(m.serveConsoleAPI), Network: m.host,
 	})
 	if err != nil {
 		return err

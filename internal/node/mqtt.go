@@ -61,7 +61,7 @@ func (m *mqttService) start(_ context.Context, o *config.Options) error {
 		Standalone: isStandalone(o),
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return n.broker.Sessions().Settings().MaxPayload },
-		Replicas:   func() int { return mqttReplicas(n.Options()) },
+		Replicas:   func() int { return mqttReplicas(n.host, n.Options()) },
 	}, mqttStateSettings(o.MQTT))
 	m.server = mqtt.NewServer(n.broker.Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))

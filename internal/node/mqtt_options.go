@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"math"
-	"net"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/mqtt"
 	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
@@ -97,7 +97,7 @@ func mqttStateSettings(c *config.MQTT) state.Settings {
 }
 
 // mqttReplicas returns the number of addresses behind the configured routes, from 1 to 3.
-func mqttReplicas(o *config.Options) int {
+func mqttReplicas(network hostnet.Network, o *config.Options) int {
 	if !isClustered(o) || o.JetStream == nil || !o.JetStream.Enabled {
 		return 1
 	}
@@ -105,7 +105,7 @@ func mqttReplicas(o *config.Options) int {
 	defer cancel()
 	n := 0
 	for _, route := range o.Cluster.Routes {
-		addresses, _ := net.DefaultResolver.LookupHost(ctx, route.Hostname())
+		addresses, _ := network.LookupHost(ctx, route.Hostname())
 		n += max(len(addresses), 1)
 	}
 	return min(max(n, 1), maxMQTTReplicas)

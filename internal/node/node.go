@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/console/backend"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
@@ -83,6 +84,7 @@ type Node struct {
 	config     Config
 	log        Logger
 	clock      clock.Clock
+	host       hostnet.Network
 	mqtt       *mqttService // nil until its component has started
 	components []Component
 	current    atomic.Pointer[loadedOptions]
@@ -151,7 +153,8 @@ func New(ctx context.Context, c Config) *Node {
 		n.clock = clock.System()
 	}
 	n.progress.notify = c.Starting
-	n.ctx, n.cancel = context.WithCancel(ctx)
+	n.ctx, n.cancel = context.WithCancel(hostnet.WithNetwork(ctx, c.Network))
+	n.host = hostnet.From(n.ctx)
 	n.components = n.newComponents()
 	n.started = make([]bool, len(n.components))
 	n.setOptions(c.Options)

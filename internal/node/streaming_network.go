@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 )
@@ -44,6 +45,9 @@ func (s streamingService) network(o *config.Options, log *slog.Logger) (natsconn
 	}
 	if c.TLS.Insecure {
 		log.Warn("TLS certificate chain and hostname will not be verified. DO NOT USE IN PRODUCTION!")
+	}
+	if network := s.host; !hostnet.IsSystem(network) {
+		options = append(options, nats.SetCustomDialer(hostnet.Dialer{Network: network}), nats.SkipHostLookup())
 	}
 	urls, err := externalURL(c.NATSURL)
 	options = append(options, streamingTLS(c)...)

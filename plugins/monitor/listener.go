@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 // headerTimeout is how long a request may take to say what it wants.
@@ -22,6 +24,8 @@ type ListenOptions struct {
 	BasePath string      // path under which everything lies, as written
 	// ConsoleAPI serves the requests of the console's logins. It may be nil. Internal use.
 	ConsoleAPI http.Handler
+	// Network replaces the system's network. It may be nil. Internal use.
+	Network hostnet.Network
 	// Errorf takes lines about requests that failed for reasons other than theirs.
 	Errorf func(format string, args ...any)
 }
@@ -36,7 +40,10 @@ type Listener struct {
 // Listen opens the port and serves.
 func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
 	address := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
-	l, err := net.Listen("tcp", address)
+	if o.Network == nil {
+		o.Network = hostnet.System{}
+	}
+	l, err := o.Network.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("can't listen to the monitor port: %w", err)
 	}

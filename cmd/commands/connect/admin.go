@@ -5,13 +5,15 @@ import (
 	"context"
 	"net"
 	"net/http"
+
+	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 // Admin sends a request to the admin socket of a server on this machine.
 func Admin(ctx context.Context, socket, verb string, body []byte) (*http.Response, error) {
 	client := http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
+			return hostnet.From(ctx).DialContext(ctx, "unix", socket)
 		},
 		DisableKeepAlives: true,
 	}}

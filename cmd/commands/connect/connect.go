@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/internal/clientfiles"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
@@ -32,6 +33,9 @@ type Dialer struct {
 // NewDialer reads the flags. A password that is missing is asked for, on a terminal.
 func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 	d := &Dialer{servers: cmd.String("server"), options: []nats.Option{nats.Timeout(patience)}}
+	if network := hostnet.From(ctx); !hostnet.IsSystem(network) {
+		d.options = append(d.options, nats.SetCustomDialer(hostnet.Dialer{Network: network}), nats.SkipHostLookup())
+	}
 	for _, read := range []func(context.Context, *cli.Command) ([]nats.Option, error){identity, security} {
 		options, err := read(ctx, cmd)
 		if err != nil {

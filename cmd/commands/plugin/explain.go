@@ -17,6 +17,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
@@ -77,7 +78,10 @@ func askByHTTP(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	if err != nil {
 		return nil, err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	client := http.Client{Transport: &http.Transport{
+		DialContext: hostnet.From(ctx).DialContext, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true,
+	}}
+	answer, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}

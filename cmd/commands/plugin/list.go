@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"text/tabwriter"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -39,7 +39,7 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 				if err := listConfigured(rows, drivers, o); err != nil {
 					return err
 				}
-				if listens(o.Files.AdminSocket) {
+				if listens(ctx, o.Files.AdminSocket) {
 					fmt.Fprintln(rows)
 					return errors.Join(rows.Flush(), showStatus(ctx, cmd))
 				}
@@ -52,8 +52,8 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 // listens reports whether a server is behind a socket.
-func listens(socket string) bool {
-	conn, err := net.Dial("unix", socket)
+func listens(ctx context.Context, socket string) bool {
+	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
 	return err == nil && conn.Close() == nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
@@ -29,6 +30,7 @@ type Logger interface {
 type Network struct {
 	clock  *timing.Clock
 	log    Logger
+	host   hostnet.Network
 	ctx    context.Context
 	cancel context.CancelFunc
 	// handshakeSlots limits the TLS handshakes that compute at a time to the number of processors.
@@ -48,10 +50,18 @@ type Network struct {
 // NewNetwork returns a network without listeners.
 func NewNetwork(c *timing.Clock, log Logger) *Network {
 	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
+	n.host = hostnet.System{KeepAlive: -1}
 	n.lingerLimits = defaultLingerLimits
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
+
+// SetHost replaces the system's network. It must precede the first listener and connection.
+func (n *Network) SetHost(host hostnet.Network) { n.host = host }
+
+// Host returns the network on which listeners and connections are opened.
+func (n *Network) Host() hostnet.Network { return n.host }
 
 // Close closes all listeners and waits until every connection has finished. The caller must have told the handlers
 // to close.
@@ -114,7 +124,7 @@ func (n *Network) sharedPoller() *poller {
 
 // Dial opens a TCP connection. See [Network.Adopt].
 func (n *Network) Dial(ctx context.Context, address string) (*Conn, error) {
-	conn, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
+	conn, err := n.host.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -152,12 +162,13 @@ type Listener struct {
 
 // Listen opens a TCP listener. kind names its connections in log lines, as in "client".
 func (n *Network) Listen(kind, address string) (*Listener, error) {
-	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
-	listener, err := (&net.ListenConfig{KeepAlive: -1}).Listen(context.Background(), "tcp", address)
+	listener, err := n.host.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	n.sharedPoller() // needs descriptors, which may have run out by the first accept
+	if hostnet.IsSystem(n.host) {
+		n.sharedPoller() // needs descriptors, which may have run out by the first accept
+	}
 	release := context.AfterFunc(n.ctx, func() { listener.Close() })
 	return &Listener{network: n, listener: listener, kind: kind, release: release}, nil
 }

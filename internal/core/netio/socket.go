@@ -32,7 +32,17 @@ type portableSocket struct {
 	eof      bool                             // the peer has closed its side
 }
 
+// tcpConn is a TCP connection of the system's network or an injected one.
+type tcpConn interface {
+	halfClosed
+	CloseWrite() error
+	SetLinger(seconds int) error
+}
+
 func newPortableSocket(conn net.Conn) *portableSocket {
+	if injected, ok := conn.(interface{ TryWrite([][]byte) (int, error) }); ok {
+		return &portableSocket{conn: conn, tryWrite: injected.TryWrite}
+	}
 	return &portableSocket{conn: conn, tryWrite: nonBlockingWriter(conn)}
 }
 
@@ -59,14 +69,14 @@ func (s *portableSocket) readLoop(h Handler, in input) error {
 func (s *portableSocket) blocking() bool { return true }
 
 func (s *portableSocket) closeWrite() halfClosed {
-	if tcp, ok := s.conn.(*net.TCPConn); ok && !s.eof && tcp.CloseWrite() == nil {
+	if tcp, ok := s.conn.(tcpConn); ok && !s.eof && tcp.CloseWrite() == nil {
 		return tcp
 	}
 	return nil
 }
 
 func (s *portableSocket) close(reset bool) {
-	if tcp, ok := s.conn.(*net.TCPConn); ok && reset {
+	if tcp, ok := s.conn.(tcpConn); ok && reset {
 		_ = tcp.SetLinger(0) // fails only if the connection is gone
 	}
 	s.conn.Close()

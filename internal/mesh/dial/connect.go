@@ -6,26 +6,27 @@ import (
 	"net"
 	"net/url"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 // addressTimeout is how long [First] waits for one address.
 const addressTimeout = time.Second
 
-// Func opens a TCP connection to a host and port. It may be nil; see [Func.Open].
+// Func opens a TCP connection to a host and port.
 type Func func(ctx context.Context, address string) (net.Conn, error)
 
-// Open calls f, or net.Dialer if f is nil. That turns TCP keep-alives off, since the protocols have pings.
-func (f Func) Open(ctx context.Context, address string) (net.Conn, error) {
-	if f != nil {
-		return f(ctx, address)
+// On returns the Func that dials on a network.
+func On(network hostnet.Network) Func {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return network.DialContext(ctx, "tcp", address)
 	}
-	return (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
 }
 
 // Resolve returns the IP addresses of a host, each with the port. Their order is random, which spreads the connections
 // over a cluster that has one name.
-func Resolve(ctx context.Context, host, port string) ([]string, error) {
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+func Resolve(ctx context.Context, network hostnet.Network, host, port string) ([]string, error) {
+	ips, err := network.LookupHost(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -40,7 +41,7 @@ func Resolve(ctx context.Context, host, port string) ([]string, error) {
 func First(ctx context.Context, addresses []string, connect Func) (conn net.Conn, address string, err error) {
 	for _, address = range addresses {
 		attempt, cancel := context.WithTimeout(ctx, addressTimeout)
-		conn, err = connect.Open(attempt, address)
+		conn, err = connect(attempt, address)
 		cancel()
 		if err == nil {
 			break

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -56,8 +57,9 @@ func New(c Config, o Options) (*Manager, error) {
 	d := c.Dispatcher
 	m := &Manager{
 		config: c, name: o.Name, log: c.Log, clock: d.Clock(), host: peer.NewHost(d, c.Log), listener: listener,
-		address: advertisedAddress(&o, listener.Addr()), replyPrefix: delivery.ReplyPrefix(o.Name, c.ServerID),
-		links: make(map[*link]struct{}), remotes: make(map[string]*remote), members: make(map[string]string),
+		address:     advertisedAddress(c.Network.Host(), &o, listener.Addr()),
+		replyPrefix: delivery.ReplyPrefix(o.Name, c.ServerID),
+		links:       make(map[*link]struct{}), remotes: make(map[string]*remote), members: make(map[string]string),
 	}
 	m.options.Store(&o)
 	m.outbound.Store(new(map[string]*delivery.Target))
@@ -78,10 +80,10 @@ func New(c Config, o Options) (*Manager, error) {
 }
 
 // advertisedAddress replaces an unspecified listen address with the first global one of the machine.
-func advertisedAddress(o *Options, listening *net.TCPAddr) string {
+func advertisedAddress(network hostnet.Network, o *Options, listening *net.TCPAddr) string {
 	host, port, _ := peer.SplitAdvertise(o.Advertise) // Validate has checked it
 	if host == "" && listening.IP.IsUnspecified() {
-		addrs, _ := net.InterfaceAddrs() // without them, only this machine can be meant
+		addrs, _ := network.InterfaceAddrs() // without them, only this machine can be meant
 		host = "127.0.0.1"
 		for _, addr := range slices.Backward(addrs) {
 			if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {

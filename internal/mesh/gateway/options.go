@@ -26,7 +26,6 @@ type Config struct {
 	Network              *netio.Network
 	Router               *routing.Router // nil for a cluster of one server; it must not listen yet
 	Log                  peer.Logger
-	Dial                 dial.Func
 	// LoadAccount defines an account that is fetched on demand. It may be nil.
 	LoadAccount func(ctx context.Context, name string) error
 }

@@ -149,11 +149,11 @@ func (r *remote) connect(address string) error {
 	m := r.manager
 	m.log.Debugf("Connecting to gateway %q at %q", r.name, address)
 	host, port, _ := net.SplitHostPort(address)
-	resolved, err := dial.Resolve(m.ctx, host, port)
+	resolved, err := dial.Resolve(m.ctx, m.config.Network.Host(), host, port)
 	if err != nil {
 		return err
 	}
-	conn, _, err := dial.First(m.ctx, resolved, m.config.Dial)
+	conn, _, err := dial.First(m.ctx, resolved, dial.On(m.config.Network.Host()))
 	if err != nil {
 		return err
 	}

@@ -176,11 +176,11 @@ func (d *dialer) connect(r *Remote, address string) (net.Conn, error) {
 	m := d.manager
 	m.log.Debugf("Trying to connect as leafnode to remote server on %q", address)
 	if r.Proxy != nil {
-		return r.Proxy.tunnel(d.ctx, m.config.Dial, address, r.DialTimeout)
+		return r.Proxy.tunnel(d.ctx, dial.On(m.config.Sessions.Network().Host()), address, r.DialTimeout)
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, r.DialTimeout)
 	defer cancel()
-	return m.config.Dial.Open(ctx, address)
+	return m.config.Sessions.Network().Host().DialContext(ctx, "tcp", address)
 }
 
 // nextURL returns the next URL in rotation. Discovered URLs precede configured ones.

@@ -80,7 +80,7 @@ func (m *Manager) Listen() error {
 		}
 		m.listener = listener
 		m.addr = listener.Addr()
-		m.url = advertisedAddress(l, m.addr)
+		m.url = m.advertisedAddress(l, m.addr)
 		m.log.Noticef("Listening for leafnode connections on %s", net.JoinHostPort(l.Host, strconv.Itoa(m.addr.Port)))
 		listener.Start(m.accept)
 	}
@@ -89,10 +89,10 @@ func (m *Manager) Listen() error {
 }
 
 // advertisedAddress returns the host and port under which leaf nodes reach a listener.
-func advertisedAddress(l *Listener, bound *net.TCPAddr) string {
+func (m *Manager) advertisedAddress(l *Listener, bound *net.TCPAddr) string {
 	host, port, _ := peer.SplitAdvertise(l.Advertise) // validated
 	if host == "" && bound.IP.IsUnspecified() {
-		addrs, _ := net.InterfaceAddrs() // without any, the listen address is all there is
+		addrs, _ := m.config.Sessions.Network().Host().InterfaceAddrs() // without any, the listen address remains
 		for _, addr := range addrs {
 			if network, ok := addr.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
 				host = network.IP.String()

@@ -21,7 +21,6 @@ type Config struct {
 	Version              string // the nats-server version that this server reports
 	APILevel             int
 	Sessions             *session.Manager
-	Dial                 dial.Func
 	// LoadAccount makes an account known that a JWT defines. It may block.
 	LoadAccount func(ctx context.Context, name string) error
 	// HasJetStream reports whether an account uses this server's JetStream.

@@ -26,7 +26,7 @@ var proxyPorts = map[string]string{"http": "80", "https": "443"}
 func (p *Proxy) tunnel(ctx context.Context, via dial.Func, address string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.Timeout, timeout))
 	defer cancel()
-	conn, err := via.Open(ctx, net.JoinHostPort(p.URL.Hostname(), cmp.Or(p.URL.Port(), proxyPorts[p.URL.Scheme])))
+	conn, err := via(ctx, net.JoinHostPort(p.URL.Hostname(), cmp.Or(p.URL.Port(), proxyPorts[p.URL.Scheme])))
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
 	}

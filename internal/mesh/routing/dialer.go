@@ -230,7 +230,8 @@ func (d *dialer) open(account string, connected bool) (*route, error) {
 
 // resolve returns the URL's addresses in random order, without those of this server.
 func (d *dialer) resolve() ([]string, error) {
-	addresses, err := dial.Resolve(d.ctx, d.url.Hostname(), cmp.Or(d.url.Port(), defaultRoutePort))
+	network := d.router.config.Network.Host()
+	addresses, err := dial.Resolve(d.ctx, network, d.url.Hostname(), cmp.Or(d.url.Port(), defaultRoutePort))
 	if err != nil {
 		return nil, err
 	}
@@ -252,7 +253,7 @@ func sameMachine(a, b string) bool {
 
 func (d *dialer) connect(ctx context.Context, address string) (net.Conn, error) {
 	d.router.log.Debugf("Trying to connect to route on %s (%s)", d.url.Host, address)
-	return d.router.config.Dial.Open(ctx, address)
+	return d.router.config.Network.Host().DialContext(ctx, "tcp", address)
 }
 
 // serverName returns the name that the server's certificate must have. For an IP address, each mismatch switches

@@ -28,7 +28,6 @@ type Config struct {
 	Dispatcher           *delivery.Dispatcher
 	Network              *netio.Network
 	Log                  peer.Logger
-	Dial                 dial.Func
 	// OnTopology is called, one call at a time, when the cluster's name or its URLs change.
 	OnTopology func(Topology)
 }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 var errCut = errors.New("the link is cut")
@@ -144,4 +146,14 @@ func (l *Link) release(conns ...net.Conn) {
 		conn.Close()
 		delete(l.conns, conn)
 	}
+}
+
+// relayed is the system's network, with a server's connections to other members led through their links.
+type relayed struct {
+	hostnet.System
+	server *Server
+}
+
+func (r relayed) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	return r.server.cluster.dial(ctx, r.server, address)
 }

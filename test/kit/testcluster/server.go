@@ -3,7 +3,6 @@ package testcluster
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"strings"
 
@@ -60,10 +59,9 @@ func (s *Server) TryStart() error {
 		return err
 	}
 	s.Log.apply(o)
-	dial := func(ctx context.Context, address string) (net.Conn, error) { return s.cluster.dial(ctx, s, address) }
 	s.node = node.New(context.Background(), node.Config{
 		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
-		Hooks: node.Hooks{Clock: s.cluster.clock, DialRoute: dial},
+		Hooks: node.Hooks{Clock: s.cluster.clock, Network: relayed{server: s}},
 	})
 	if err = s.node.Start(); err != nil {
 		s.Stop()

@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
@@ -60,7 +61,8 @@ func run(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	// This transport ignores HTTP_PROXY, which containers often inherit.
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: timeout}
+	transport := &http.Transport{DialContext: hostnet.From(ctx).DialContext, DisableKeepAlives: true}
+	client := http.Client{Transport: transport, Timeout: timeout}
 	response, err := client.Do(request)
 	if err != nil {
 		return redact.Error(err)

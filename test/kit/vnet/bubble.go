@@ -1,0 +1,99 @@
+package vnet
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const (
+	// hangTimeout is the real time in which virtual time must advance by a heartbeat.
+	hangTimeout = 3 * time.Minute
+	heartbeat   = 100 * time.Millisecond
+	// maxDuration ends a test that waits for ever, in virtual time.
+	maxDuration = 48 * time.Hour
+)
+
+var current atomic.Pointer[Network]
+
+// Current returns the network of the running [Test], or nil.
+func Current() *Network { return current.Load() }
+
+// Test runs f as the subtest "virtual", in a bubble of testing/synctest with a new network. Its clock starts at the
+// real time, so that certificates and tokens are valid. f may have subtests, but no parallel ones.
+//
+// No other test may run meanwhile, because nats.go pools its timers globally, and a timer must not enter or leave a
+// bubble. So Test panics in a parallel test.
+func Test(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	t.Setenv("TRELLIS_TEST_VIRTUAL", "1") // makes package testing refuse t.Parallel, here and in every parent
+	EmptyPools()
+	defer EmptyPools()
+	defer current.Store(nil)
+	var beats atomic.Int64
+	defer watch(t.Name(), &beats)()
+	defer ignoreBlockedGoroutines()
+	now := time.Now()
+	synctest.Test(t, func(bubble *testing.T) {
+		time.Sleep(time.Until(now))
+		go beat(t.Name(), &beats, bubble.Context().Done())
+		current.Store(New())
+		t.Run("virtual", f) // the bubble's own T allows no subtests
+	})
+}
+
+// EmptyPools empties every sync.Pool of the process.
+func EmptyPools() {
+	runtime.GC() // moves their items to the victim caches
+	runtime.GC()
+}
+
+// ignoreBlockedGoroutines accepts goroutines that outlive the test, as those of client libraries do. They never run
+// again.
+func ignoreBlockedGoroutines() {
+	r := recover()
+	if r != nil && !strings.Contains(fmt.Sprint(r), "main bubble goroutine has exited") {
+		panic(r)
+	}
+}
+
+// beat counts the heartbeats of virtual time.
+func beat(test string, beats *atomic.Int64, done <-chan struct{}) {
+	ticks := time.Tick(heartbeat)
+	for range maxDuration / heartbeat {
+		select {
+		case <-ticks:
+			beats.Add(1)
+		case <-done:
+			return
+		}
+	}
+	crash(fmt.Sprintf("%s has not ended after %v of virtual time", test, maxDuration))
+}
+
+// watch ends the process if the heartbeats stop. It runs outside the bubble.
+func watch(test string, beats *atomic.Int64) (stop func()) {
+	done := make(chan struct{})
+	go func() {
+		for seen := int64(-1); seen != beats.Load(); {
+			seen = beats.Load()
+			select {
+			case <-time.After(hangTimeout):
+			case <-done:
+				return
+			}
+		}
+		crash(test + `: virtual time stands still; look for a goroutine of the bubble that is not "durable"`)
+	}()
+	return func() { close(done) }
+}
+
+func crash(reason string) {
+	debug.SetTraceback("all")
+	panic(reason)
+}
