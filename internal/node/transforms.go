@@ -32,7 +32,7 @@ func transformsComponent(n *Node) Component {
 			if err := applyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}
-			n.warnOfProtocolSubjects(o)
+			n.warnOfSelections(o)
 			return nil
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
@@ -41,7 +41,7 @@ func transformsComponent(n *Node) Component {
 			}
 			change, err := n.transforms.Prepare(ctx, old, next)
 			if change != nil {
-				n.warnOfProtocolSubjects(next)
+				n.warnOfSelections(next)
 			}
 			return change, err
 		},

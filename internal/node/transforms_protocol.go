@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -74,8 +75,8 @@ func protocolWarnings(o *config.Options) (lines []string) {
 	return lines
 }
 
-func (n *Node) warnOfProtocolSubjects(o *config.Options) {
-	for _, line := range protocolWarnings(o) {
+func (n *Node) warnOfSelections(o *config.Options) {
+	for _, line := range append(protocolWarnings(o), transformcheck.Warnings(o)...) {
 		n.log.Warnf("%s", line)
 	}
 }

@@ -80,7 +80,8 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 			return nil, err
 		}
 	}
-	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), deploymentWarnings(o))
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o),
+		deploymentWarnings(o))
 	for _, warning := range o.ReplacedSecrets {
 		unchecked = append(unchecked, warning.String())
 	}

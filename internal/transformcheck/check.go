@@ -21,18 +21,17 @@ func Selection(o *config.Options, transforms ...*config.Transform) error {
 		refuse := func(key string, cause any) {
 			report.Errorf(t.Written.PosOf(key), "transform %q: %s: %v", t.Name, key, cause)
 		}
-		selects := func(pattern string) bool {
-			return !slices.ContainsFunc(t.Except, func(except string) bool { return subject.SubsetOf(pattern, except) })
-		}
+		selects := func(pattern string) bool { return !covered(pattern, t.Except) }
+		selectsNoCopy := func(pattern string) bool { return pattern != t.RejectsTo && selects(pattern) }
 		switch {
 		case len(t.On) == 0:
 			refuse("on", "the list is empty, so the transform would never run")
 		case len(t.Subjects) == 0:
 			refuse("subjects", "the list is empty, so the transform would never run")
-		case len(t.Subjects) == 1 && t.Subjects[0] == t.RejectsTo:
-			refuse("rejects_to", "the transform skips this subject, and has no other")
 		case !slices.ContainsFunc(t.Subjects, selects):
 			refuse("except", "it covers all subjects, so the transform would never run")
+		case !slices.ContainsFunc(t.Subjects, selectsNoCopy):
+			refuse("rejects_to", "the transform skips this subject, and has no other")
 		}
 		for _, pattern := range t.Subjects {
 			if slices.ContainsFunc(strings.Split(pattern, "."), hidesWildcard) {
@@ -49,6 +48,46 @@ func Selection(o *config.Options, transforms ...*config.Transform) error {
 	return report.Err()
 }
 
+// covered reports whether each subject that matches a pattern also matches one of others. No set of literal tokens
+// covers a "*", so several patterns can share the work only by the number of tokens.
+func covered(pattern string, others []string) bool {
+	coveredByOne := func(part string) bool {
+		return slices.ContainsFunc(others, func(other string) bool { return subject.SubsetOf(part, other) })
+	}
+	for !coveredByOne(pattern) {
+		prefix, open := strings.CutSuffix(pattern, ">")
+		if !open || prefix != "" && !strings.HasSuffix(prefix, ".") || !coveredByOne(prefix+"*") {
+			return false
+		}
+		pattern = prefix + "*.>"
+	}
+	return true
+}
+
+// Warnings returns a line for each transform that names the default account although no client can log in to it.
+func Warnings(o *config.Options) (lines []string) {
+	for _, t := range o.Transforms {
+		if slices.Contains(t.Accounts, account.Default) && !usesDefaultAccount(o) {
+			lines = append(lines, fmt.Sprintf("%s: transform %q: accounts: no user is in %q, "+
+				"which does not stand for the other accounts", t.Written.PosOf("accounts"), t.Name, account.Default))
+		}
+	}
+	return lines
+}
+
+func usesDefaultAccount(o *config.Options) bool {
+	a := o.Authorization
+	if len(o.Auth) > 0 || a != nil && (len(a.Users) > 0 || a.User != "" || a.Token != "" || a.Callout != nil) {
+		return true
+	}
+	hasOwnUsers := func(a *config.Account) bool {
+		return len(a.Users) > 0 && a.Name != cmp.Or(o.System.Account, account.System)
+	}
+	return !hasOperator(o) && !slices.ContainsFunc(o.Accounts, hasOwnUsers)
+}
+
+func hasOperator(o *config.Options) bool { return len(o.Operator.JWTs)+len(o.Operator.TrustedKeys) > 0 }
+
 func hidesWildcard(token string) bool { return len(token) > 1 && strings.ContainsAny(token, "*>") }
 
 // Account returns an error if a server with these options cannot have an account of that name.
@@ -57,7 +96,7 @@ func Account(o *config.Options, name string) error {
 	for _, a := range o.Accounts {
 		known = append(known, a.Name)
 	}
-	operator := len(o.Operator.JWTs)+len(o.Operator.TrustedKeys) > 0
+	operator := hasOperator(o)
 	similar := slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, name) })
 	switch {
 	case slices.Contains(known, name), operator && nkeys.IsValidPublicAccountKey(name):
