@@ -11,10 +11,10 @@ import (
 // Rules and scripts declare that they read every part, so only they know whether a result rests on the payload.
 const (
 	// Reply is the reply subject with which they get a marker, and makes an empty message one.
-	// No real subject has a space.
+	// No real subject has a space. With a payload it makes a probe, which a script rejects if it reads any part.
 	Reply = " "
-	// ReadPayload begins the reason with which a script rejects a marker whose payload it has read. The words headers,
-	// subject, publisher, subscriber, account and connection follow, as far as its code has them.
+	// ReadPayload begins the reason with which a script rejects a marker whose payload it has read. The parts that its
+	// bytecode reads or sets follow, as in "publisher? headers=".
 	ReadPayload = " payload"
 )
 
@@ -32,11 +32,12 @@ func Is(hook transform.Hooks, connection auth.ConnectionType, m *transform.Messa
 		return true
 	case len(m.Header) == 0:
 		return false
-	case isKey(m.Subject) && Deletes(m.Header) && !bytes.EqualFold(header.Get(m.Header, "Nats-Rollup"), []byte("all")):
+	case IsKey(m.Subject) && DeletesOneKey(m.Header), CancelsSchedule(m.Reply, m.Header):
 		return true
 	case IsDelivery(hook, m):
 		_, status := header.Status(m.Header)
-		return status || Deletes(m.Header) || header.Has(m.Header, "Nats-Msg-Size") || clearsRetained(m.Header)
+		return status || Deletes(m.Header) || header.Has(m.Header, "Nats-Msg-Size") || clearsRetained(m.Header) ||
+			endsSchedule(m.Header)
 	case hook == transform.OnIngest:
 		return header.HasPrefix(m.Subject, "$MQTT.rmsgs.") ||
 			header.HasPrefix(m.Subject, "$MQTT.msgs.") && clearsRetained(m.Header)
@@ -73,8 +74,24 @@ func EndsBatch(reply, block []byte) bool {
 	return string(header.Get(block, "Nats-Batch-Commit")) == "eob" && len(header.Get(block, "Nats-Batch-Id")) > 0
 }
 
-// isKey reports whether a subject is that of a key, in this JetStream domain or another.
-func isKey(subject []byte) bool {
+// CancelsSchedule reports whether an empty message asks a stream to end a schedule. The last message that a schedule
+// produces has the same fields, but is no request.
+func CancelsSchedule(reply, block []byte) bool {
+	return len(reply) > 0 && !header.HasPrefix(reply, "$JS.ACK.") && endsSchedule(block) &&
+		!header.Has(block, "Nats-Schedule") && !header.Has(block, "Nats-Rollup")
+}
+
+func endsSchedule(block []byte) bool {
+	return string(header.Get(block, "Nats-Schedule-Next")) == "purge" && len(header.Get(block, "Nats-Scheduler")) > 0
+}
+
+// DeletesOneKey reports whether an empty message with this header block is a marker if it goes to a key.
+func DeletesOneKey(block []byte) bool {
+	return Deletes(block) && !bytes.EqualFold(header.Get(block, "Nats-Rollup"), []byte("all"))
+}
+
+// IsKey reports whether a subject is that of a key, in this JetStream domain or another.
+func IsKey(subject []byte) bool {
 	return header.HasPrefix(subject, "$KV.") ||
 		header.HasPrefix(subject, "$JS.") && bytes.Contains(subject, []byte(".API.$KV."))
 }

@@ -170,7 +170,7 @@ func (s *Source) sendTransformed(d *destination, m *Message) bool {
 		s.holdPart(d, m)
 		return true
 	}
-	if s.split != nil && m.endsBatch() {
+	if s.split != nil && m.forStreamsOnly() {
 		return false
 	}
 	if getresponse.IsMark(m.Reply) {

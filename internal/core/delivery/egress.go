@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -16,10 +17,16 @@ const maxHookChains = 1024
 // egress runs the export, import and deliver transforms of one source.
 type egress struct {
 	source     *Source
-	chains     map[pipeline.HookPoint]*hookChain // of the source's pipeline
-	batch      *egressBatch                      // non-nil while output.run.entry is egressRun
-	scratch    *Message                          // see copyOf; nil until needed
-	rejections int                               // total number of rejected messages
+	chains     map[chainID]*hookChain // of the source's pipeline
+	batch      *egressBatch           // non-nil while output.run.entry is egressRun
+	scratch    *Message               // see copyOf; nil until needed
+	rejections int                    // total number of rejected messages
+}
+
+// chainID identifies a chain within its source.
+type chainID struct {
+	pipeline.HookPoint
+	toBucket bool
 }
 
 // hookChain is a chain with the run that is being filled, if any.
@@ -33,13 +40,14 @@ func (eg *egress) active() bool {
 	return eg.source.stagesActive() && hasEgressStages(eg.source.pipeline)
 }
 
-func (eg *egress) chainAt(at pipeline.HookPoint) *hookChain {
+func (eg *egress) chainAt(at chainID) *hookChain {
 	chain := eg.chains[at]
 	if chain == nil {
 		if eg.chains == nil || len(eg.chains) == maxHookChains {
-			eg.chains = make(map[pipeline.HookPoint]*hookChain)
+			eg.chains = make(map[chainID]*hookChain)
 		}
-		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at)}
+		chain = &hookChain{Chain: pipeline.NewChain(eg.source.pipeline, at.HookPoint)}
+		chain.ToBucket = at.toBucket
 		eg.chains[at] = chain
 	}
 	return chain
@@ -95,7 +103,7 @@ func (eg *egress) deliver() {
 		for i := range b.items {
 			it := &b.items[i]
 			s.output.endRun()
-			if it.splitsBetweenAccounts() || it.message.endsBatch() && it.storedSubject() == nil {
+			if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
 				s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
 			} else {
 				s.deliverEach(it.entry, &it.message)
@@ -160,6 +168,7 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 	outputs := it.outputsOf(d.hook)
 	var ack ackSubject
 	renumbered := false
+	remaining := 0 // parts of a consumer's delivery
 	if isConsumerDelivery(m) {
 		n := outputs.len()
 		if n != 1 || outputs.count > 1 {
@@ -169,6 +178,11 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 				n = 0
 			}
 		}
+		if n == 0 && eg.endsKeyListing(d, it) {
+			eg.sendEndOfListing(d, m, send)
+			return
+		}
+		remaining = n
 		if n > 0 || it.withheld.Cause != withheld.Failed {
 			ack, renumbered = eg.numberOutputs(d, m, n)
 		}
@@ -178,6 +192,11 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		next := eg.apply(m, item)
 		if renumbered && item.Changed&transform.Reply == 0 {
 			next.Reply, next.Tail = ack.withSequence(ack.sequence), nil
+		}
+		remaining--
+		if remaining > 0 && item.Changed&transform.Reply == 0 {
+			next.Reply = split.ContinuedAck(next.Reply)
+			next.Tail = nil
 		}
 		ack.sequence++
 		send(next, item)

@@ -82,7 +82,8 @@ func (e *matchEntry) addHook(h egressHook) *egressHook {
 func (e *matchEntry) addAccountHook(
 	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
 ) *egressHook {
-	chain := s.egress.chainAt(pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType})
+	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType}
+	chain := s.egress.chainAt(chainID{at, a.importsKey(name, 0)})
 	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
 	if previous == nil {
 		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
@@ -116,7 +117,7 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	if s.pipeline.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
 		at.Subscriber = subscriber.User()
 	}
-	h := egressHook{chain: s.egress.chainAt(at), previous: d.hook, name: name, local: name}
+	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
 	h.name = presentedSubject(s.dispatcher.ctx, h.chain.Chain, name)
 	if h.previous == nil {
 		from, resolved, done := h.chain.Resolve(s.dispatcher.ctx, h.name)

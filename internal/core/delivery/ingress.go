@@ -121,7 +121,9 @@ func (q *ingressQueue) isMarker(it *ingressItem) bool {
 // isEmptyMarker is separate so that isMarker is inlined.
 func (q *ingressQueue) isEmptyMarker(it *ingressItem) bool {
 	m := transform.Message{Subject: it.Subject, Reply: it.Reply, Header: it.Header()}
-	return marker.Is(transform.OnPublish, q.publisher.source.connType, &m)
+	s := &q.publisher.source
+	return marker.Is(transform.OnPublish, s.connType, &m) ||
+		marker.DeletesOneKey(m.Header) && s.account.importsKey(m.Subject, 0)
 }
 
 // deliver delivers the head, and the following items that have the same entry.

@@ -14,12 +14,12 @@ type StreamDirectory func(account string, subject []byte) string
 // SetStreamDirectory replaces the stream directory. nil removes it.
 func (d *Dispatcher) SetStreamDirectory(f StreamDirectory) { d.streams.Store(&f) }
 
-// stageForMarkers returns the stage to call with the first n items, which are markers. The end of a batch then travels
-// like a split message, so that only streams get it.
+// stageForMarkers returns the stage to call with the first n items, which are markers. The end of a batch or schedule
+// then travels like a split message, so that only streams get it.
 func (q *ingressQueue) stageForMarkers(stage *pipeline.Stage, n int) *pipeline.Stage {
 	variant := stage.ForMarkers()
 	for i := range n {
-		if it := &q.items[q.head+i]; variant != stage && it.endsBatch() {
+		if it := &q.items[q.head+i]; variant != stage && it.forStreamsOnly() {
 			q.results[it.result].splitBy = stage
 		}
 	}
@@ -58,7 +58,7 @@ func (q *ingressQueue) deliverParts(result *publishResult) {
 	for i := range q.parts {
 		part := &q.parts[i]
 		e := p.finalEntry(part.Subject)
-		if len(q.parts) > 1 && e.reachesOlderPeer() && controlsStorage(part.Header()) {
+		if len(q.parts) > 1 && p.source.reachesOlderStream(e, part) {
 			q.reject(result, part.Reply, result.splitBy.Name, olderPeer)
 			return
 		}
@@ -87,7 +87,12 @@ func (p *Publisher) finalEntry(subject []byte) *matchEntry {
 	return p.source.matcher.lookupFrom(len(p.source.pipeline.At(transform.OnPublish)), subject)
 }
 
-const olderPeer = "a split message with JetStream headers would reach a server that cannot keep its parts together"
+// reachesOlderStream reports whether a part may be stored by a server that does not keep it with the others, although
+// its publisher relies on that.
+func (s *Source) reachesOlderStream(e *matchEntry, part *Message) bool {
+	acksSingly := func(d destination) bool { return d.sub.target.peer != nil && s.mayAckSingly(&d, part) }
+	return e.reachesOlderPeer() && (controlsStorage(part.Header()) || slices.ContainsFunc(e.plain, acksSingly))
+}
 
 func (e *matchEntry) reachesOlderPeer() bool {
 	return slices.ContainsFunc(e.plain, func(d destination) bool {

@@ -23,6 +23,8 @@ type Peer struct {
 	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
 	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
 	Splits         bool         // it keeps the parts of a split message together; see package split
+	JetStream      bool         // it may have streams that this server's stream directory does not list
+	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
 	Gateway        *GatewayLink // nil unless it is an outbound gateway connection
 	// Permissions limit the messages from the peer with their publish rules, and those to it with their subscribe
@@ -288,8 +290,11 @@ func (d *destination) queueList() []byte {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
-	if s.split != nil && d.sub.target.peer.Splits {
-		d = s.markedFor(d, m)
+	if s.split != nil {
+		d = s.partFor(d, m)
+		if d == nil {
+			return
+		}
 	}
 	if t := d.sub.target; t.logged.Load() {
 		line, payload := d.appendPeerLine(nil, m)

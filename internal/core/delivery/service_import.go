@@ -70,6 +70,18 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 	}
 }
 
+// importsKey reports whether service imports turn a subject into that of a key. depth counts those before a. Only the
+// first matching import is followed, so that cycles cost little.
+func (a *Account) importsKey(name []byte, depth int) bool {
+	for _, service := range a.imports.Load().services {
+		if subject.Matches(service.Local, name) {
+			remote := service.AppendRemote(nil, name)
+			return marker.IsKey(remote) || depth < maxImportDepth && service.exporter.importsKey(remote, depth+1)
+		}
+	}
+	return false
+}
+
 func newScopedEntry(s *Source, scope *importScope, name []byte) *matchEntry {
 	e := &matchEntry{scope: scope}
 	e.buildInScope(s, name)

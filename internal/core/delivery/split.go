@@ -52,9 +52,15 @@ func (s *Subscription) takesBundles() bool {
 	return s.target.bundles != nil && bytes.Equal(s.key, s.target.bundles.plain)
 }
 
-// endsBatch reports whether m is the end of a batch. That passes transforms unjudged, so after one only streams get it.
-func (m *Message) endsBatch() bool {
-	return len(m.Payload) == m.HeaderSize && marker.EndsBatch(m.Reply, m.Payload)
+// forStreamsOnly reports whether m ends a batch or a schedule. That passes transforms unjudged on any subject, so after
+// one only streams get it.
+func (m *Message) forStreamsOnly() bool {
+	return len(m.Payload) == m.HeaderSize && m.endsBatchOrSchedule()
+}
+
+// endsBatchOrSchedule is separate so that forStreamsOnly is inlined.
+func (m *Message) endsBatchOrSchedule() bool {
+	return marker.EndsBatch(m.Reply, m.Payload) || marker.CancelsSchedule(m.Reply, m.Payload)
 }
 
 // scattered reports whether several streams may get different parts.

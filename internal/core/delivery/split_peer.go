@@ -2,9 +2,14 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/split"
 )
 
@@ -23,6 +28,47 @@ func (s *Source) markedFor(d *destination, m *Message) *destination {
 	return &marked
 }
 
+const olderPeer = "the parts would reach a server that cannot store them together; upgrade it"
+
+// mayAckSingly reports whether the peer behind d may have a stream that would acknowledge the part m on its own.
+func (s *Source) mayAckSingly(d *destination, m *Message) bool {
+	peer, a := d.sub.target.peer, d.sub.account
+	switch {
+	case peer.Splits, len(m.Reply) == 0, peerproto.IsAck(m.Reply), m.forStreamsOnly():
+		return false
+	case s.isMQTT(), header.HasPrefix(m.Subject, "$MQTT."): // MQTT waits for the acknowledgement of each part
+		return false
+	}
+	name := m.Subject
+	if d.name != nil {
+		name = d.name
+	}
+	var found sublist.Result[*Subscription]
+	a.interest.Match(subject.View(name), &found)
+	interested := func(sub *Subscription) bool { return sub.target.peer != nil }
+	if peer.Gateway == nil && !slices.ContainsFunc(found.Plain, interested) { // only a queue group gets it
+		return false
+	}
+	directory := s.dispatcher.streams.Load()
+	if !peer.Replicates || directory == nil || *directory == nil {
+		return peer.JetStream || peer.Replicates
+	}
+	return (*directory)(a.name, name) != "" && !slices.ContainsFunc(found.Plain, (*Subscription).takesBundles)
+}
+
+// partFor returns the destination for a part of the current split message, or nil after it has failed the message.
+func (s *Source) partFor(d *destination, m *Message) *destination {
+	switch {
+	case d.sub.target.peer.Splits:
+		return s.markedFor(d, m)
+	case s.mayAckSingly(d, m):
+		s.split.holderOf(d, m)
+		s.split.failure = olderPeer
+		return nil
+	}
+	return d
+}
+
 // notePartLost makes a peer that cannot take the part m refuse the others.
 func (s *Source) notePartLost(d *destination, m *Message) {
 	if s.split != nil && d.sub.target.peer.Splits {
@@ -32,6 +78,9 @@ func (s *Source) notePartLost(d *destination, m *Message) {
 
 // sendEnd sends the frame that ends a split message. outcomeTo may be nil.
 func (s *Source) sendEnd(h *partHolder, outcomeTo []byte) {
+	if !h.to.sub.target.peer.Splits {
+		return
+	}
 	m := Message{Subject: []byte("_"), Reply: outcomeTo}
 	s.sendControl(h.to.sub.target, h.to.sub.account, h.mark, &m)
 }

@@ -12,6 +12,9 @@ const maxCachedSubjects = 64
 // Chain is the stages at one hook point. It belongs to one goroutine.
 type Chain struct {
 	HookPoint
+	// ToBucket is set if a service import takes the messages to the keys of a bucket, under another subject.
+	ToBucket bool
+
 	stages []Stage
 	cache  []map[string]*transform.Answer // by stage, then subject
 }

@@ -28,5 +28,9 @@ func (s *Stage) ForMarkers() *Stage {
 
 func (r *Run) isMarker(item int) bool {
 	m := &r.items[item].Message
-	return len(m.Payload) == 0 && marker.Is(r.chain.Hook, r.chain.Connection, m)
+	return len(m.Payload) == 0 && r.chain.isMarker(m)
+}
+
+func (c *Chain) isMarker(m *transform.Message) bool {
+	return marker.Is(c.Hook, c.Connection, m) || c.ToBucket && marker.DeletesOneKey(m.Header)
 }

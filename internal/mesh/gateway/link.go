@@ -212,6 +212,7 @@ func (l *link) registerLocked(info *peerproto.Info) {
 	other := peer.Remote{
 		ID: info.ID, Name: info.Name, Headers: info.Headers && o.Headers,
 		Tracing: info.Proto >= peerproto.VersionTracing, Limits: info.Limits, Extensions: info.Extensions,
+		JetStream: !info.Trellis, Replicates: info.Replicates, // a nats-server does not tell
 	}
 	if o.JetStream && !info.Trellis {
 		l.policy.Permissions = routing.ForeignPermissions(o.Domain)

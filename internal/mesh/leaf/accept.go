@@ -263,7 +263,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		},
 		remote: peer.Remote{
 			ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing,
-			Extensions: c.Extensions, Limits: l.assumedLimits(0),
+			Extensions: c.Extensions, Limits: l.assumedLimits(0), JetStream: c.JetStream,
 		},
 		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
 	}

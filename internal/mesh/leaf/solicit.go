@@ -201,7 +201,7 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 		},
 		remote: peer.Remote{
 			ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing,
-			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload),
+			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload), JetStream: hub.JetStream,
 		},
 		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
 	}, func() {

@@ -71,6 +71,8 @@ type Remote struct {
 	Tracing     bool                  // it understands message tracing
 	LeafSupport peerproto.LeafSupport // of a route
 	Extensions  peerproto.Extensions
+	// JetStream and Replicates are as in [delivery.Peer].
+	JetStream, Replicates bool
 	// Limits are what the other side accepts. Unless they are valid, it is taken to have the limits of this side.
 	Limits peerproto.Limits
 
@@ -162,7 +164,7 @@ func (c *Conn) Establish(r Remote) {
 		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
-		Splits: r.Extensions.Splits,
+		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

@@ -195,7 +195,7 @@ func (r *Router) establishLocked(rt *route) {
 	rt.conn.Establish(peer.Remote{
 		ID: info.ID, Name: info.Name, Account: rt.account, Headers: info.Headers && r.settings.Load().Headers,
 		Tracing: info.Proto >= peerproto.VersionTracing, LeafSupport: info.LeafSupport, Extensions: info.Extensions,
-		Limits: info.Limits,
+		Limits: info.Limits, JetStream: info.JetStream, Replicates: info.Replicates,
 	})
 	if _, requested := rt.remote.requested[rt.account]; requested {
 		rt.remote.requested[rt.account] = false

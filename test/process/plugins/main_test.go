@@ -41,6 +41,8 @@ func serve(which string) {
 		plugin.Serve(plugin.Drivers{Transform: stamp{}})
 	case "fragile":
 		serveFragile(os.Args[2])
+	case "guard":
+		plugin.Serve(plugin.Drivers{Transform: jsonGuard{}})
 	case "veto":
 		plugin.Serve(plugin.Drivers{Transform: veto{}})
 	case "file":

@@ -89,6 +89,20 @@ func (s *site) subscribe(options ...nats.SubOpt) *nats.Subscription {
 	return sub
 }
 
+// settleByLastPart checks that a split message stays pending until its last part is acknowledged.
+func (s *site) settleByLastPart(config jetstream.ConsumerConfig) {
+	s.Helper()
+	config.AckWait = time.Hour
+	parts := s.fetch(s.consumer(config), "split/1", "split/2")
+	if metadata, err := parts[0].Metadata(); err != nil || metadata.NumPending != 0 {
+		s.Errorf("the first part has %+v, %v", metadata, err)
+	}
+	s.must(parts[0].DoubleAck(s.ctx))
+	s.awaitPending(1)
+	s.must(parts[1].DoubleAck(s.ctx))
+	s.awaitPending(0)
+}
+
 func TestConsumersPassWithheldMessages(t *testing.T) {
 	t.Parallel()
 	everywhere(t, map[string]func(*site){
@@ -142,6 +156,33 @@ func TestConsumersPassWithheldMessages(t *testing.T) {
 			s.must(err)
 			if reason := letter.Header.Get("Trellis-Reason"); reason != "rejected by judge: not for you" {
 				s.Errorf("dead letter %q has the reason %q", letter.Data, reason)
+			}
+		},
+		"split": func(s *site) {
+			s.fill(jetstream.WorkQueuePolicy, "split")
+			s.settleByLastPart(jetstream.ConsumerConfig{})
+		},
+		"split with ack all": func(s *site) {
+			s.fill(jetstream.LimitsPolicy, "split", "a")
+			c := s.consumer(jetstream.ConsumerConfig{AckPolicy: jetstream.AckAllPolicy, AckWait: time.Hour})
+			messages := s.fetch(c, "split/1", "split/2", "a|seen")
+			s.must(messages[0].DoubleAck(s.ctx))
+			s.must(messages[2].DoubleAck(s.ctx))
+			s.awaitPending(1)
+		},
+		"key listing": func(s *site) {
+			prefix := "$KV." + s.name + "."
+			s.create(jetstream.StreamConfig{
+				Name: "KV_" + s.name, Subjects: []string{prefix + ">"}, MaxMsgsPerSubject: 1,
+			})
+			for _, key := range []string{"hidden.1", "shown", "hidden.2"} {
+				_, err := s.owner.Publish(s.ctx, prefix+key, []byte("a"))
+				s.must(err)
+			}
+			kv, err := s.reader.KeyValue(s.ctx, s.name)
+			s.must(err)
+			if keys, err := kv.Keys(s.ctx); !slices.Equal(keys, []string{"shown"}) || s.ctx.Err() != nil {
+				s.Errorf("the keys are %q: %v, %v", keys, err, s.ctx.Err())
 			}
 		},
 		"ack all": func(s *site) {

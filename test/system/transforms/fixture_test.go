@@ -69,7 +69,8 @@ func (j judge) Transform(_ context.Context, batch *sdk.Batch, answer *sdk.Answer
 
 const (
 	judgeOnDeliver = `
-transforms: [ { name: judge, driver: judge, on: deliver, subjects: ["g.>", "$KV.>"] } ]
+transforms: [ { name: judge, driver: judge, on: deliver, subjects: ["g.>", "$KV.>"] }
+  { name: hide, driver: rule, on: deliver, subjects: "$KV.*.hidden.*", config { rules: [{ drop: true }] } } ]
 `
 	accounts = `
 no_auth_user: app

@@ -170,7 +170,7 @@ func TestConsumerTransformSplitsAndKeepsDroppedWorkInTheQueue(t *testing.T) {
 	server := startSelecting(t, forConsumers)
 	s := newSite(t, server.Connect(), server.Connect())
 	stream := s.fill(jetstream.WorkQueuePolicy, "drop", "split")
-	s.must(s.fetch(s.consumer(metadata("transform", "judge")), "split/1", "split/2")[1].DoubleAck(s.ctx))
+	s.settleByLastPart(metadata("transform", "judge"))
 	info, err := stream.Info(s.ctx)
 	s.must(err)
 	if info.State.Msgs != 1 || info.State.FirstSeq != 1 {

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // splitter makes a message of each word. It moves "@x" to the subject with x appended, and rejects "no" alone.
@@ -258,6 +259,40 @@ func TestAckCoversAllPartsFromALeafNode(t *testing.T) {
 		s.subscribeAt(leaf.Connect(), "anowhere")
 		severalStreams(s)
 	})
+}
+
+func TestSplitRequestIsRefusedIfAnotherServerWouldStoreItsPartsSingly(t *testing.T) {
+	t.Parallel()
+	for _, hook := range []string{"publish", "import"} {
+		t.Run(hook, func(t *testing.T) {
+			t.Parallel()
+			hub := testcluster.Start(t, testcluster.Options{}).Reserve()
+			hub.Settings.Standalone = true
+			address := hub.ReserveLeafAddr()
+			startWithJudge(t, hub, splitOn(hook, hook)+fmt.Sprintf(`accounts {
+				APP { users: [{user: app, password: p}], exports: [{service: "g.>"}] }
+				GUEST { users: [{user: guest, password: p}], imports: [{service: {account: APP, subject: "g.>"}}] } }
+				leafnodes { listen: %q, authorization { timeout: "1h" } }`, address), false)
+			t.Cleanup(hub.Stop)
+			leaf := wire.Open(t, address)
+			leaf.Send(`CONNECT {"user":"app","pass":"p","name":"old","server_id":"O","jetstream":true}`,
+				"\r\nLS+ g.>\r\n")
+			received := func() (all string) {
+				leaf.Send("PING\r\n")
+				for op := leaf.Next(); op != "PONG\r\n"; op = leaf.Next() {
+					all += op
+				}
+				return all
+			}
+			received()
+			guest := hub.Connect(nats.UserInfo("guest", "p"))
+			s := newSite(t, guest, guest)
+			s.acks("1 2 3", "cannot store them together")
+			if got := received(); strings.Contains(got, "MSG g.") {
+				t.Errorf("the leaf node got %q", got)
+			}
+		})
+	}
 }
 
 // subscribeAt subscribes on another connection, and waits until the reader's messages arrive there.

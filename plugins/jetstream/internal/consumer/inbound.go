@@ -63,7 +63,8 @@ func (s *Set) Handle(m *broker.Message) {
 
 // handleAck passes an acknowledgement to the engine. One with a reply subject is confirmed once it is durable.
 func (c *Consumer) handleAck(m *broker.Message) {
-	metadata, ok := wire.ParseMetadata(c.metadataTokens(m.Subject))
+	tokens := c.metadataTokens(m.Subject)
+	metadata, ok := wire.ParseMetadata(tokens)
 	if !ok {
 		return
 	}
@@ -82,7 +83,11 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	case wire.AckTerm:
 		ack.Kind, ack.Reason = engine.Term, string(argument)
 	}
-	if m.HeaderSize > 0 {
+	partial := ack.Kind == engine.Ack && wire.IsContinued(tokens) // only the last part settles a split message
+	if partial {
+		ack.Kind = engine.Progress
+	}
+	if m.HeaderSize > 0 && !partial {
 		if cause, size, isReport := withheld.Parse(m.Header()); isReport {
 			c.settleWithheld(ack, cause, size)
 			return
@@ -105,8 +110,12 @@ func (c *Consumer) handleAck(m *broker.Message) {
 	if result.Ahead && (kind == wire.Nak || kind == wire.AckProgress) {
 		c.confirm(m.Reply) // the message was never delivered, but confirming these two kinds promises nothing
 	}
-	if result.Effective {
+	switch {
+	case !result.Effective:
+	case !partial:
 		c.recordAck(kind, &metadata, result.Given, now)
+	case c.Config().AckPolicy == api.AckAll:
+		c.failed.add(ack.Seq)
 	}
 	if kind == wire.AckNext {
 		c.handlePull(m.Connection, argument, m.Reply, false)

@@ -105,7 +105,8 @@ func (c *Consumer) acknowledge(ack engine.Acknowledgement, onDurable func(error)
 	return result
 }
 
-// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform.
+// failedDeliveries holds the pending messages of an AckAll consumer whose delivery failed in a transform, or of which
+// the client has acknowledged only some parts.
 type failedDeliveries struct {
 	mu sync.Mutex
 	// retries has, by stream sequence, the consumer sequence of the redelivery, or notRetried.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -54,6 +55,7 @@ func (o *Outbox) AddPart(m broker.Outgoing) {
 		at--
 	}
 	m.To = o.Messages[at-1].To
+	o.Messages[at-1].Reply = split.ContinuedAck(m.Reply)
 	o.Messages = slices.Insert(o.Messages, at, m)
 	o.Seqs = slices.Insert(o.Seqs, at, 0)
 }

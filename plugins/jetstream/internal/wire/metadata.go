@@ -50,6 +50,13 @@ func ParseMetadata(tokens []byte) (m Metadata, ok bool) {
 	return m, true
 }
 
+// IsContinued reports whether metadata tokens are those of a part of a split delivery that other parts follow. Its
+// count of pending messages has a leading zero.
+func IsContinued(tokens []byte) bool {
+	last := tokens[bytes.LastIndexByte(tokens, '.')+1:]
+	return len(last) > 1 && last[0] == '0' && bytes.Count(tokens, []byte{'.'}) == 4
+}
+
 // ParseAckSubject returns the metadata in a whole reply subject of either form.
 func ParseAckSubject(reply []byte) (m Metadata, ok bool) {
 	const shortPrefix, longPrefix, metadata = 4, 6, 5 // tokens
