@@ -155,9 +155,9 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 	}
 	o := open(t, source, "{}")
 	for body, want := range map[string]string{
-		`msg.json()`:                         "rejected:  payload subject",
-		`return {json: msg}`:                 "rejected:  payload subject",
-		`if (!msg.data.length) ctx.reject()`: "rejected:  payload subject",
+		`msg.json()`:                         "rejected:  payload subject?",
+		`return {json: msg}`:                 "rejected:  payload subject?",
+		`if (!msg.data.length) ctx.reject()`: "rejected:  payload subject?",
 		`ctx.reject("no"); msg.json()`:       "rejected: no",
 		`console.log(msg); return null`:      "dropped",
 		`return {subject: "a" + msg.reply}`:  "subject=a",
@@ -165,9 +165,9 @@ func TestReadingThePayloadOfAMarkerIsReported(t *testing.T) {
 		expect(t, o.run(marker(body), marker("return")), want, "unchanged")
 	}
 	o = open(t, `export default (msg) => ({headers: msg.json()})`, "{}")
-	expect(t, o.run(marker("in")), "rejected:  payload headers")
+	expect(t, o.run(marker("in")), "rejected:  payload headers=")
 	o = open(t, `export default (msg, ctx) => { if (msg.json().owner !== ctx.publisher.user) ctx.reject() }`, "{}")
-	expect(t, o.run(marker("in")), "rejected:  payload publisher")
+	expect(t, o.run(marker("in")), "rejected:  payload publisher?")
 	o = open(t, `export default (m) => ({json: [m.json().account_no, "subaccount", "subjects", m.subject]})`, "{}")
-	expect(t, o.run(marker("in")), "rejected:  payload subject")
+	expect(t, o.run(marker("in")), "rejected:  payload subject?")
 }

@@ -156,3 +156,31 @@ func TestAMistakeNeverDeliversTheOriginal(t *testing.T) {
 	expect(t, o.run(calculation(`msg`, `{"a": 1.0}`), calculation(`delete o.a && [msg, {json: o}]`, `{"a":1}`)),
 		"", " | payload={}")
 }
+
+func TestChangedJSONThatIsNotReturnedFailsTheMessage(t *testing.T) {
+	t.Parallel()
+	o := open(t, calculator, "{}")
+	const members = `"card":"4111","id":1790000000123456789,"user":{"pin":1.50},"list":[2,{"a":1}]}`
+	large := `{"pad":"` + strings.Repeat("x", 40<<10) + `",` + members
+	for _, change := range []string{
+		`o.card = "*"`, `o.card += "*"`, `delete o.card`, `o.more = 1`, `o.user.pin = 0`, `o.list.pop()`,
+		`o.list.reverse()`, `o.list[1].a++`, `delete o.list[0]`, `o.card = "*", msg.json()`, `msg.json().card = "*"`,
+		`Object.defineProperty(o, "card", {enumerable: false})`,
+	} {
+		for _, result := range []string{`undefined`, `{}`, `{headers: {A: 1}}`, `[{subject: "a"}, {subject: "b"}]`} {
+			m := calculation(fmt.Sprintf("(%s, %s)", change, result), "{"+members)
+			expectFailure(t, o.run(m)[0], "return { json: value }")
+		}
+	}
+	expectFailure(t, o.run(calculation(`void (o.card = "*")`, large))[0], "return { json: value }")
+	for result, want := range map[string]string{
+		`(o.card, {subject: "s"})`:                                     "subject=s",
+		`(Object.freeze(o), {subject: "s"})`:                           "subject=s",
+		`(o.list.push(1), o.list.pop(), {subject: "s"})`:               "subject=s",
+		`(Array.from("0123456789", () => msg.json()), {subject: "s"})`: "subject=s",
+		`(o.card = "*", {text: msg.text()})`:                           "payload={" + members,
+		`(o.card = "*", ctx.reject("no"))`:                             "rejected: no",
+	} {
+		expect(t, o.run(calculation(result, "{"+members)), want)
+	}
+}

@@ -33,8 +33,10 @@ func (probe) ForMarkers() transform.Transformer { return probe(func(sighting) {}
 
 // reportsPayloadUse reports whether the driver understands [marker.Reply].
 func (p *planned) reportsPayloadUse() bool {
-	return p.Driver == "rule" || p.description.Name == "script"
+	return p.Driver == "rule" || p.isScript()
 }
+
+func (p *planned) isScript() bool { return p.description.Name == "script" }
 
 // markerWrites returns the parts of a marker that the driver may change.
 func (p *planned) markerWrites() transform.Parts {
@@ -114,20 +116,26 @@ type payloadUse struct {
 	writes transform.Parts // that it might have changed
 }
 
-var scriptWords = map[string]transform.Parts{
-	"headers": transform.Header, "subject": transform.Subject,
-	"publisher": transform.Publisher, "subscriber": transform.Subscriber,
-	"account": transform.Account, "connection": transform.Connection,
+// scriptUses has the entries of a script's [marker.ReadPayload].
+var scriptUses = map[string]payloadUse{
+	"headers?":    {guards: transform.Header, writes: transform.Header}, // they can be changed in place
+	"headers=":    {writes: transform.Header},
+	"subject?":    {guards: transform.Subject},
+	"subject=":    {guards: transform.Subject, writes: transform.Subject},
+	"publisher?":  {guards: transform.Publisher},
+	"subscriber?": {guards: transform.Subscriber},
+	"account?":    {guards: transform.Account},
+	"connection?": {guards: transform.Connection},
 }
 
 // payloadUse reports whether the result for a marker may rest on its missing payload.
 func (s *stage) payloadUse(r transform.Result) (use payloadUse, needed bool) {
 	if s.reportsPayloadUse() {
-		words, needed := strings.CutPrefix(string(r.Reason()), marker.ReadPayload)
-		for word := range strings.FieldsSeq(words) {
-			use.guards |= scriptWords[word]
+		entries, needed := strings.CutPrefix(string(r.Reason()), marker.ReadPayload)
+		for entry := range strings.FieldsSeq(entries) {
+			use.guards |= scriptUses[entry].guards
+			use.writes |= scriptUses[entry].writes
 		}
-		use.writes = use.guards & s.markerWrites()
 		return use, needed
 	}
 	const client = transform.Publisher | transform.Subscriber

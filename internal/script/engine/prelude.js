@@ -15,6 +15,7 @@
  * @property {(name: string, n: number) => boolean} count
  * @property {(level: number, line: string) => void} log
  * @property {(message: object) => Uint8Array} peek
+ * @property {() => void} looked
  * @property {(into: Uint8Array) => void} random
  * @property {() => number} randomNumber
  * @property {(text: string) => Uint8Array} encode
@@ -59,6 +60,15 @@ function (native, messagePrototype, optionsText) {
   function jsonReplacer(_, value) {
     if (value instanceof Promise) throw new TypeError("a Promise cannot be written as JSON; await it");
     return typeof value === "bigint" ? /** @type {any} */ (JSON).rawJSON(String(value)) : value;
+  }
+
+  /** Returns the JSON value of a probe, which reports any access and ends the call there. @param {object} value */
+  function watched(value) {
+    const getTrap = () => {
+      native.looked();
+      throw new TypeError("a probe has no content");
+    };
+    return new Proxy(value, new Proxy({}, { get: getTrap }));
   }
 
   // --- Headers ---
@@ -405,5 +415,7 @@ function (native, messagePrototype, optionsText) {
     },
   });
 
-  return { context, jsonReplacer, parseHeaders, sameHeaders, formatHeaders, toBytes, typeName, watchParser, report };
+  return {
+    context, jsonReplacer, parseHeaders, sameHeaders, formatHeaders, toBytes, typeName, watched, watchParser, report,
+  };
 });

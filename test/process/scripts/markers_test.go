@@ -77,6 +77,10 @@ func TestMarkersPassWhatJudgesPayloads(t *testing.T) {
 		"rule":             {driver: `driver: rule, config: { rules: [ ` + cardMask + `, { reject: '"no card"' } ] }`},
 		"masking script":   {"script: main.js", `m => ({ json: { ...m.json(), card: "****" } })`},
 		"rejecting script": {"script: main.js", `(m, ctx) => m.text().includes("card") ? m : ctx.reject("no card")`},
+		"validator that names the subject": {"script: main.js", `(m, ctx) => {
+			const o = m.json();
+			if (!o.card && !o.account) return ctx.reject("the publisher has sent no card on " + m.subject);
+		}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -263,4 +267,44 @@ func TestSubjectOutsideEmitNamesTheOption(t *testing.T) {
 	t.Parallel()
 	g := startGuarded(t, `m => ({ subject: "elsewhere" })`, `{ name: g, script: main.js, on: publish, subjects: in }`)
 	g.responds("rejected by g: invalid subject: the option emit (--emit in a deployment)", "in", "")
+}
+
+func TestScheduleIsCanceledPastASchema(t *testing.T) {
+	t.Parallel()
+	g := startGuarded(t, "", `{ name: g, on: [publish, ingest], subjects: "s.>", `+cardSchema+` }`)
+	config := jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, AllowMsgSchedules: true}
+	stream, err := g.js.CreateStream(g.ctx, config)
+	must(t, err)
+	sub := natsgo.Subscribe(t, g.nc, "s.cancel")
+	g.responds(`"seq":1`, "s.plan", cardValue, "Nats-Schedule", "@every 1h", "Nats-Schedule-Target", "s.due")
+	cancel := []string{"Nats-Schedule-Next", "purge", "Nats-Scheduler", "s.plan"}
+	g.responds("rejected by g", "s.cancel", "smuggled", cancel...)
+	g.responds(`"seq":2`, "s.cancel", "", cancel...)
+	if _, err := stream.GetMsg(g.ctx, 1); !errors.Is(err, jetstream.ErrMsgNotFound) {
+		t.Errorf("the schedule: %v", err)
+	}
+	g.responds(`"seq":3`, "s.cancel", cardValue)
+	natsgo.Expect(t, sub, "s.cancel", cardValue)
+}
+
+func TestKeyIsDeletedThroughAPrefixedImport(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `jetstream { store_dir: js }
+		accounts {
+			A { jetstream: enabled, users: [{ user: a, password: p }], exports: [{ service: "$KV.b.>" }] }
+			B { users: [{ user: b, password: p }]
+				imports: [{ service: { account: A, subject: "$KV.b.>" }, to: "from.a.>" }] }
+		}
+		transforms: [{ name: g, on: [publish, import, export], subjects: ["$KV.b.>", "from.>"]
+			driver: schema, config: { schema: { type: object } } }]`})
+	ctx, cancel := context.WithTimeout(t.Context(), server.Patience)
+	defer cancel()
+	js, err := jetstream.New(natsgo.Connect(t, s.URL(""), nats.UserInfo("a", "p")))
+	must(t, err)
+	_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b"})
+	must(t, err)
+	g := &guarded{T: t, ctx: ctx, nc: natsgo.Connect(t, s.URL(""), nats.UserInfo("b", "p"))}
+	g.responds(`"seq":1`, "from.a.k", "", "KV-Operation", "DEL")
+	g.responds("rejected by g", "from.a.k", "", "KV-Operation", "PURGE", "Nats-Rollup", "all")
+	g.responds("rejected by g", "from.$KV.b.k", "", "KV-Operation", "DEL")
 }

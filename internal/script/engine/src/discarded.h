@@ -46,21 +46,31 @@ static JSValue json_string(JSValueConst value) {
     return text ? string_of_utf8(js, text, size) : JS_EXCEPTION;
 }
 
-/* Checks the value of msg.json() if a script returns msg with the original payload. */
-static bool check_parsed(void) {
-    if (!JS_IsObject(current.parsed))
-        return true;
+static bool equals_payload(JSValueConst value) {
+    JSValue after = json_string(value);
     JSValue original = decode_with(json_parse, current.parts->payload, &lossy.payload);
-    JSValue parsed = JS_DupValue(js, current.parsed); /* a getter in it can replace current.parsed */
     JSValue before = json_string(original);
-    JSValue after = json_string(parsed);
-    bool unchanged = JS_IsString(after) && JS_IsStrictEqual(js, before, after);
+    bool equal = JS_IsString(after) && JS_IsStrictEqual(js, before, after);
     JS_FreeValue(js, original);
-    JS_FreeValue(js, parsed);
     JS_FreeValue(js, before);
     JS_FreeValue(js, after);
+    return equal;
+}
+
+/* Checks the values of msg.json() if a result passes on only the original payload. */
+static bool check_parsed(void) {
+    if (matches_snapshot())
+        return true;
+    parsed.wants_snapshot = true;
+    bool unchanged = true;
+    for (uint32_t i = 0; i < parsed.count && unchanged; i++) {
+        JSValue value = JS_DupValue(js, parsed.values[i]); /* a getter in it can call json() */
+        unchanged = equals_payload(value);
+        JS_FreeValue(js, value);
+    }
     if (!unchanged)
-        JS_ThrowTypeError(js, "the script has changed the value of msg.json(), which is a copy; return it as json");
+        JS_ThrowTypeError(js, "the script has changed the value of msg.json(), which is a copy; return { json: value } "
+                              "to apply the change, or { text: msg.text() } to discard it");
     return unchanged;
 }
 

@@ -94,6 +94,7 @@ static bool run_module(trellis_bytes code) {
     JSValue module = compile(code);
     if (JS_IsException(module))
         return false;
+    inspect_for_markers(module);
     JSModuleDef *definition = JS_VALUE_GET_PTR(module);
     if (JS_IsException(settle(JS_EvalFunction(js, module))))
         return false;
@@ -111,7 +112,6 @@ void trellis_open(trellis_bytes settings) {
     trellis_bytes prelude_code = next_setting(&settings);
     trellis_bytes options = next_setting(&settings);
     trellis_bytes code = {settings.at, settings.size - 1};
-    inspect_for_markers(code);
     if (run_prelude(prelude_code, options) && run_module(code)) {
         literals_end_call();
         JS_RunGC(JS_GetRuntime(js));

@@ -5,6 +5,7 @@
 #include "json.h"
 #include "literal.h"
 #include "marker.h"
+#include "parsed.h"
 #include "text.h"
 
 /* The members of a message and of a result. The last three are the ways to give a payload. */
@@ -19,9 +20,9 @@ static struct {
     const trellis_message_t *parts;
     JSValue object;
     JSValue data;      /* the array that msg.data returned, or undefined */
-    JSValue parsed;    /* the value that msg.json() returned last, or undefined */
     JSValue rejection; /* the reason given to ctx.reject, or undefined */
     bool read_payload; /* before any rejection */
+    bool read_other;   /* anything else that a publisher can influence */
 } current;
 
 static trellis_bytes read_payload(void) {
@@ -29,7 +30,10 @@ static trellis_bytes read_payload(void) {
     return current.parts->payload;
 }
 
-static bool has_read_marker(void) { return current.read_payload && is_marker(current.parts); }
+/* Reports whether the result rests on the payload of a marker, or on any part of a probe. */
+static bool has_read_marker(void) {
+    return has_marker_reply(current.parts) && (current.read_payload || (current.read_other && is_probe(current.parts)));
+}
 
 /* Reports whether a method may read the current message, and throws if not. A method that was taken off its message,
    as in ({json}) => json(), reads the current one. */
@@ -57,6 +61,7 @@ static JSValue keep_member(JSValueConst self, JSValue value, int member) {
 static JSValue get_member(JSContext *js, JSValueConst self, int member) {
     if (!is_readable(self))
         return JS_EXCEPTION;
+    current.read_other = true;
     switch (member) {
     case SUBJECT:
         return new_string(current.parts->subject);
@@ -82,11 +87,15 @@ static JSValue message_text(JSContext *js, JSValueConst self, int count, JSValue
 static JSValue message_json(JSContext *js, JSValueConst self, int count, JSValueConst *arguments) {
     if (!is_readable(self))
         return JS_EXCEPTION;
-    JS_FreeValue(js, current.parsed);
-    current.parsed = JS_UNDEFINED;
-    JSValue parsed = decode_with(json_parse, read_payload(), &lossy.payload);
-    current.parsed = JS_DupValue(js, parsed);
-    return parsed;
+    if (is_probe(current.parts)) {
+        JSValue value = json_parse(js, current.parts->payload.at, current.parts->payload.size);
+        return JS_IsException(value) ? value : call_prelude("watched", 1, &value);
+    }
+    trellis_bytes payload = read_payload();
+    make_room_for_parsed(payload.size);
+    JSValue value = decode_with(json_parse, payload, &lossy.payload);
+    remember_parsed(value, payload.size);
+    return value;
 }
 
 static const JSCFunctionListEntry message_members[] = {
@@ -114,15 +123,15 @@ static void begin_message(const trellis_message_t *parts) {
     current.parts = parts;
     current.object = JS_NewObjectClass(js, message_class);
     current.data = JS_UNDEFINED;
-    current.parsed = JS_UNDEFINED;
     current.rejection = JS_UNDEFINED;
     current.read_payload = false;
+    current.read_other = false;
 }
 
 static void end_message(void) {
     JS_FreeValue(js, current.object);
     JS_FreeValue(js, current.data);
-    JS_FreeValue(js, current.parsed);
+    forget_parsed();
     JS_FreeValue(js, current.rejection);
     current.parts = NULL;
     lossy.payload = false;

@@ -40,6 +40,7 @@ NATIVE(reject) {
 
 /* Returns the hook's number, the account, the connection type and the subscriber, by index. */
 NATIVE(batch) {
+    current.read_other = true;
     if (!current.parts)
         return throw_outside_call();
     trellis_message_t context;
@@ -50,6 +51,7 @@ NATIVE(batch) {
 }
 
 NATIVE(publisher) {
+    current.read_other = true;
     if (!current.parts)
         return throw_outside_call();
     trellis_publisher_t p;
@@ -64,6 +66,7 @@ NATIVE(publisher) {
 }
 
 NATIVE(lookup) {
+    current.read_other = true;
     trellis_bytes bucket = text_of(arguments[0]), key = text_of(arguments[1]);
     trellis_result r = trellis_lookup(bucket, key);
     free_text(bucket);
@@ -74,6 +77,7 @@ NATIVE(lookup) {
 }
 
 NATIVE(increment) {
+    current.read_other = true;
     trellis_bytes key = text_of(arguments[0]);
     trellis_result r = trellis_increment(key, integer_of(arguments[1]), integer_of(arguments[2]));
     free_text(key);
@@ -81,6 +85,7 @@ NATIVE(increment) {
 }
 
 NATIVE(ask) {
+    current.read_other = true;
     trellis_bytes body = bytes_of(arguments[1]);
     if (!body.at)
         return JS_EXCEPTION;
@@ -91,6 +96,7 @@ NATIVE(ask) {
 }
 
 NATIVE(state_get) {
+    current.read_other = true;
     static trellis_region value;
     trellis_bytes key = text_of(arguments[0]);
     int32_t size = host_state_get(key.at, key.size, value.at, value.size);
@@ -103,6 +109,7 @@ NATIVE(state_get) {
 }
 
 NATIVE(state_put) {
+    current.read_other = true;
     trellis_bytes value = bytes_of(arguments[1]);
     if (!value.at)
         return JS_EXCEPTION;
@@ -113,6 +120,7 @@ NATIVE(state_put) {
 }
 
 NATIVE(count) {
+    current.read_other = true;
     trellis_bytes name = text_of(arguments[0]);
     bool counted = host_count(name.at, name.size, integer_of(arguments[1]));
     free_text(name);
@@ -128,6 +136,12 @@ NATIVE(log) {
 
 /* Returns the payload of a message for the log, which does not count as reading it. */
 NATIVE(peek) { return is_readable(arguments[0]) ? new_array(current.parts->payload) : JS_EXCEPTION; }
+
+/* Notes that the script has looked into the JSON value of a probe. */
+NATIVE(looked) {
+    current.read_payload = true;
+    return JS_UNDEFINED;
+}
 
 NATIVE(random) {
     trellis_bytes into = bytes_of(arguments[0]);
@@ -184,6 +198,7 @@ static const JSCFunctionListEntry native_functions[] = {
     JS_CFUNC_DEF("count", 2, native_count),
     JS_CFUNC_DEF("log", 2, native_log),
     JS_CFUNC_DEF("peek", 1, native_peek),
+    JS_CFUNC_DEF("looked", 0, native_looked),
     JS_CFUNC_DEF("random", 1, native_random),
     JS_CFUNC_DEF("randomNumber", 0, native_random_number),
     JS_CFUNC_DEF("encode", 1, native_encode),

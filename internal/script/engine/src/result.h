@@ -140,19 +140,16 @@ static bool check_payload(int member, JSValueConst value) {
     return false;
 }
 
-/* alone is false for a part of a split, which may be the original beside a changed copy. */
-static bool put_replacement(JSValueConst object, bool alone) {
+/* Sets *new_payload if the object has a payload other than the message's. */
+static bool put_replacement(JSValueConst object, bool *new_payload) {
     if (JS_GetClassID(object) != PLAIN_CLASS && JS_GetClassID(object) != message_class && !JS_IsProxy(object))
         return refuse_type("a script returns undefined, null, an object or an array of objects, not %s", object);
     JSValue values[MEMBERS];
     for (int member = 0; member < MEMBERS; member++)
         values[member] = JS_UNDEFINED;
     bool written = read_members(object, values) && read_inherited(object, values) && choose_payload(values);
-    bool keeps_payload = JS_IsUndefined(values[TEXT]) && JS_IsUndefined(values[JSON]) && values[DATA] == current.data;
-    bool keeps_rest = JS_IsUndefined(values[SUBJECT]) && JS_IsUndefined(values[REPLY]) &&
-                      JS_IsUndefined(values[HEADERS]); /* as {...msg} does */
-    if (alone && keeps_payload && (object == current.object || keeps_rest))
-        written = written && check_parsed();
+    *new_payload |= !JS_IsUndefined(values[TEXT]) || !JS_IsUndefined(values[JSON]) ||
+                    (!JS_IsUndefined(values[DATA]) && (parsed.count == 0 || !is_original(DATA, values[DATA])));
     trellis_replace();
     uint32_t given = 0;
     for (int member = 0; member < MEMBERS; member++) {
@@ -167,7 +164,7 @@ static bool put_replacement(JSValueConst object, bool alone) {
 
 static bool put_unchanged(void) {
     trellis_keep();
-    return check_omitted(0);
+    return check_omitted(0) && check_parsed();
 }
 
 static bool put_replacements(JSValueConst array) {
@@ -180,13 +177,18 @@ static bool put_replacements(JSValueConst array) {
     }
     if (count == 0)
         trellis_drop();
-    bool written = true;
+    bool written = true, new_payload = false; /* a part may be the original beside a changed copy */
     for (uint32_t i = 0; i < count && written; i++) {
         JSValue element = JS_GetPropertyUint32(js, array, i);
-        written = !JS_IsException(element) && put_replacement(element, count == 1);
+        written = !JS_IsException(element) && put_replacement(element, &new_payload);
         JS_FreeValue(js, element);
     }
-    return written;
+    return written && (count == 0 || new_payload || check_parsed());
+}
+
+static bool put_single(JSValueConst object) {
+    bool new_payload = false;
+    return put_replacement(object, &new_payload) && (new_payload || check_parsed());
 }
 
 static void put_rejection(void) {
@@ -207,7 +209,7 @@ static bool put_result(JSValueConst value) {
     else if (JS_IsNull(value))
         trellis_drop();
     else
-        written = JS_IsArray(value) ? put_replacements(value) : put_replacement(value, true);
+        written = JS_IsArray(value) ? put_replacements(value) : put_single(value);
     if (!written || has_read_marker()) { /* a getter or toJSON can read it this late */
         trellis_state.answer.used = used;
         trellis_state.count = count;
