@@ -136,10 +136,10 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		if told := new(frame.FailureError); errors.As(err, &told) {
 			if !t.effects {
 				p.put(i)
-				return told
+				return err
 			}
 			// The host does not retry a batch with effects, so the later messages get their results here.
-			fault = told
+			fault = err
 			answer.Truncate(at)
 			answer.Skip()
 			at++
@@ -215,11 +215,11 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 		budget = t.budget(&batch.Messages[at])
 	}
 	if b, err = i.ask(i.convert, size, budget); err != nil {
-		return err
+		return i.metered(err, budget)
 	}
 	if err = i.reader.Read(b, answer); err != nil {
 		if told := new(frame.FailureError); errors.As(err, &told) {
-			return err
+			return i.metered(err, budget)
 		}
 		return fmt.Errorf("%w: %w", ErrAnswer, err)
 	}

@@ -39,3 +39,22 @@ func trap(err error, left int64) error {
 	reason, _, _ := strings.Cut(err.Error(), "\n") // what follows is a trace of the stack
 	return fmt.Errorf("%w: %s", ErrTrap, strings.TrimPrefix(reason, "wasm error: "))
 }
+
+// meteredError is the error of a call with the fuel that it has used.
+type meteredError struct {
+	error
+	fuel int64
+}
+
+func (e meteredError) Unwrap() error { return e.error }
+
+// FuelUsed lets the host tell whether a failure depends on the message.
+func (e meteredError) FuelUsed() int64 { return e.fuel }
+
+// metered adds the fuel to the error of the latest call. A call that was stopped for its length has used its budget.
+func (i *instance) metered(err error, budget int64) error {
+	if errors.Is(err, ErrFuel) || errors.Is(err, ErrTime) {
+		return meteredError{err, budget}
+	}
+	return meteredError{err, budget - i.left()}
+}

@@ -33,6 +33,8 @@ func (v *Verdicts) Count(verdict string) uint64 {
 type Comparison struct {
 	// Replayed counts the fresh version's sampled failures, and Regressions those that the previous one transforms.
 	Replayed, Regressions uint64
+	// Broken is set if the fresh version fails in a way that no publisher has chosen since its deployment.
+	Broken bool
 	// Gap says in what the previous version covers less. It is empty if nothing shows that.
 	Gap string
 }

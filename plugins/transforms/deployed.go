@@ -50,6 +50,7 @@ func (t *Transforms) OpenDeployed(ctx context.Context, d Deployment, drivers Dri
 	if err != nil {
 		return nil, err
 	}
+	g.history.due.Store(true)
 	return &Deployed{owner: t, generation: g}, nil
 }
 

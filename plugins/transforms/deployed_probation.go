@@ -27,13 +27,16 @@ var errNoPrevious = errors.New("this server has not run the previous version sin
 type probation struct {
 	fresh    *generation
 	previous planned
+	earlier  []probationSample // from the history of the previous version
 
 	mu                  sync.Mutex // guards this group
 	failures, successes sampleList
 	// incomplete is set once a success has found its list full. Publishers must not choose which ones are compared.
 	incomplete bool
 
-	comparing sync.Mutex // held during a comparison; guards result
+	comparing sync.Mutex // held during a comparison; guards this group
+	tried     bool       // a trial has had a failure to explain
+	finding   finding
 	result    observe.Comparison
 }
 
@@ -55,12 +58,17 @@ func (l *sampleList) full() bool {
 	return len(l.samples) >= probationSamples || l.bytes >= probationBytes
 }
 
-// add copies message i of a batch.
-func (l *sampleList) add(seen sighting, i int) {
-	for l.full() {
+// makeRoom removes the oldest samples until the list is below both limits.
+func (l *sampleList) makeRoom(samples, bytes int) {
+	for len(l.samples) >= samples || l.bytes >= bytes {
 		l.bytes -= l.samples[0].size
 		l.samples = slices.Delete(l.samples, 0, 1)
 	}
+}
+
+// add copies message i of a batch.
+func (l *sampleList) add(seen sighting, i int) {
+	l.makeRoom(probationSamples, probationBytes)
 	input := *seen.batch
 	input.Messages = input.Messages[i : i+1]
 	output := transform.Batch{Messages: resultMessages(seen.answer.Result(i, 0), input.Messages[0])}
@@ -74,6 +82,7 @@ func (l *sampleList) add(seen sighting, i int) {
 // Internal use: only the server needs it.
 func (d *Deployed) BeginProbation(previous *Deployed) {
 	p := &probation{fresh: d.generation, previous: previous.generation.planned}
+	p.earlier = usableHistory(previous.generation, d.generation)
 	p.result.Gap = coverageGap(&p.previous, &p.fresh.planned)
 	d.probation.Store(p)
 	if p.result.Gap == "" {
@@ -170,7 +179,7 @@ func (p *probation) compare(ctx context.Context, t *Transforms) error {
 	if p.isIncomplete() {
 		p.result.Gap = "the new one has handled more messages than can be compared"
 	}
-	if p.result.Gap != "" || !p.hasSamples() {
+	if p.result.Gap != "" || !p.hasSamples() && (p.tried || len(p.earlier) == 0) {
 		return nil
 	}
 	current := t.holdCurrent()
@@ -190,33 +199,55 @@ func (p *probation) compare(ctx context.Context, t *Transforms) error {
 			return nil
 		}
 	}
+	failures := p.take(&p.failures)
+	if !p.tried {
+		p.finding, err = p.try(ctx, t, current.plan, failures)
+		if err != nil {
+			return err
+		}
+		p.tried = len(failures) > 0
+		p.result.Broken = p.finding == broken || p.finding == alwaysFails
+	}
+	if p.finding == handlesEarlier {
+		p.result.Gap = "the new one handles messages from before its deployment"
+		return nil
+	}
 	deadline := time.Now().Add(replayTime)
-	for i, s := range p.take(&p.failures) {
+	for i, s := range failures {
 		if i >= probationSamples/4 && time.Now().After(deadline) {
 			break
 		}
 		outputs, _ := s.replay(ctx, previous, current.plan)
 		p.result.Replayed++
 		changed := func(m transform.Message) bool { return !sameMessage(m, s.batch.Messages[0]) }
-		if slices.ContainsFunc(outputs, changed) {
+		if slices.ContainsFunc(outputs, changed) || p.finding == alwaysFails && len(outputs) > 0 {
 			p.result.Regressions++
 		}
 	}
 	return nil
 }
 
-// replay returns what a generation makes of the sample.
-func (s *probationSample) replay(ctx context.Context, g *generation, plan *Plan) (_ []transform.Message, ok bool) {
+// stageIn returns the stage of a generation for the sample's hook, or nil.
+func (s *probationSample) stageIn(g *generation, plan *Plan) *passage.Stage {
 	stages := g.stages(&g.planned, plan)
 	if s.consumer {
 		stages = []passage.Stage{g.consumerStage(g.planned, plan)}
 	}
 	at := indexOfStage(stages, s.batch.Hook, g.Name)
 	if at < 0 {
+		return nil
+	}
+	return &stages[at]
+}
+
+// replay returns what a generation makes of the sample.
+func (s *probationSample) replay(ctx context.Context, g *generation, plan *Plan) (_ []transform.Message, ok bool) {
+	target := s.stageIn(g, plan)
+	if target == nil {
 		return nil, false
 	}
 	var answer transform.Answer
-	_ = callAside(ctx, &stages[at], &s.batch, &answer) // the answer shows a failure
+	_ = callAside(ctx, target, &s.batch, &answer) // the answer shows a failure
 	failOversized(&s.batch, &answer, g.host.owner.broker().MaxPayload())
 	r := answer.Result(0, 0)
 	return resultMessages(r, s.batch.Messages[0]), r.Verdict != transform.Unanswered

@@ -17,6 +17,7 @@ type generation struct {
 	host        *driverHost
 	transformer transform.Transformer
 	verdicts    verdictCounters
+	history     history
 }
 
 // open opens a driver. The caller owns one reference to the result.

@@ -114,6 +114,9 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	defer s.Release()
 	err := s.evaluateMetered(ctx, batch, answer)
 	s.countVerdicts(answer, len(batch.Messages))
+	if s.history.due.Load() && !s.markers {
+		s.history.record(batch, answer)
+	}
 	return err
 }
 

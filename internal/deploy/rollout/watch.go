@@ -149,6 +149,8 @@ func (m *Manager) compare(e *entry, p *probation, needed uint64, share float64) 
 		return coversLess + found.Gap
 	case regressions < needed || float64(regressions) < share*float64(replayed):
 		return fmt.Sprintf("the previous version transforms only %d of %d such messages", regressions, replayed)
+	case !found.Broken:
+		return "a publisher may have chosen these messages, and nothing shows that it fails on ordinary ones"
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (*counted) BeginProbation(Instance)                              {}
 func (*counted) EndProbation()                                        {}
 
 func (c *counted) Compare(context.Context) (observe.Comparison, error) {
-	return observe.Comparison{Replayed: c.Verdicts().Failed, Regressions: c.Verdicts().Failed}, nil
+	return observe.Comparison{Replayed: c.Verdicts().Failed, Regressions: c.Verdicts().Failed, Broken: true}, nil
 }
 
 func openStore(t *testing.T, name string) *store.Store {

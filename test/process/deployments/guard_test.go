@@ -92,6 +92,7 @@ func TestAnotherServerVetoesARollbackThatRevealsData(t *testing.T) {
 	all := startCluster(t, block)
 	app := all[0].as("app")
 	app.deploy(rule(`{"cvc": json.cvc}`), nil)
+	app.pass("orders.new", `{"cvc":"1","n":"x"}`)
 	app.deploy(rule(`{"n": json.n + 1}`), nil)
 	all[1].as("app").pass("orders.new", `{"cvc":"123","n":1}`)
 	for range 10 {
@@ -135,6 +136,7 @@ func returnAfterADeployment(t *testing.T, first bool) {
 		all[0].Kill()
 		all[1].Kill()
 		late.start()
+		late.WaitForAt("WRN", "running the deployed transforms that were last known")
 		app = late.as("app")
 		js, err = app.conn.JetStream()
 		check(t, err)
@@ -185,6 +187,15 @@ func TestWipedServerWaitsForTheOthers(t *testing.T) {
 	}
 	start(all[:2]...)
 	expectVersion(t, "1", wiped)
+}
+
+func TestServerWithoutDeploymentsServesAlone(t *testing.T) {
+	t.Parallel()
+	alone := newCluster(t, 3, jetStream)[0]
+	alone.start()
+	if m := alone.as("app").pass("orders.new", "x"); string(m.Data) != "x" {
+		t.Errorf("got %q with %v", m.Data, m.Header)
+	}
 }
 
 func TestDeploymentsFollowTheDefaultStore(t *testing.T) {
