@@ -18,55 +18,85 @@ const checkpointLog = 4
 // followAll feeds the history of each stream to a follower. A stream that has moved, or whose store has lost some of
 // it, is left out: a leader replicates neither.
 func followAll(lived []*engine.Stream, logs map[string]*commands) error {
+	byStore := make(map[string]map[streamID]*history)
+	for name, log := range logs {
+		byStore[name] = log.histories()
+	}
 	for _, s := range lived {
-		log := logs[s.Settings().Store]
-		if log == nil || fleeting(s) {
+		h := byStore[s.Settings().Store][s.ID()]
+		if h == nil || h.unreplicated || fleeting(s) {
 			continue
 		}
-		if h, ok := log.historyOf(s.ID()); ok {
-			if err := h.follow(s); err != nil {
-				return fmt.Errorf("%w: follower of stream %q: %w", ErrDiffers, s.Name().Stream, err)
-			}
+		if err := h.follow(s); err != nil {
+			return fmt.Errorf("%w: follower of stream %q: %w", ErrDiffers, s.Name().Stream, err)
 		}
 	}
 	return nil
 }
 
+type streamID = [15]byte
+
 // history is the part of a command log that concerns one stream.
 type history struct {
-	initial [][]storage.Op // create the stream, or restate what the store held when the log began
-	steps   [][]storage.Op // as a leader would replicate them
+	initial      [][]storage.Op // create the stream, or restate what the store held when the log began
+	steps        [][]storage.Op // as a leader would replicate them
+	unreplicated bool           // it has an operation that no leader replicates
 }
 
-func (c *commands) historyOf(id [15]byte) (h history, ok bool) {
+// histories splits the command log by stream, in one pass.
+func (c *commands) histories() map[streamID]*history {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	digits := hex.AppendEncode(nil, id[:])
-	foreign := func(op storage.Op) bool {
-		if key := op.Document.Key; len(key) > 0 {
-			return len(key) < 2 || !bytes.HasPrefix(key[2:], digits)
-		}
-		return [15]byte(op.Log[:15]) != id || op.Log[15] == checkpointLog
-	}
-	for i := range c.batches {
-		ops := slices.DeleteFunc(slices.Clone(c.batches[i].Ops), foreign)
-		initial := c.batches[i].Epoch == 0 || len(h.initial) == 0
-		for k := range ops {
-			switch key := ops[k].Document.Key; {
-			case bytes.HasPrefix(key, []byte("m/")), !initial && ops[k].Kind == storage.Create,
-				ops[k].Kind == storage.TruncateAfter:
-				return h, false
-			case !initial && bytes.HasPrefix(key, []byte("s/")):
-				ops[k].Document.Key = append([]byte("r/"), digits...)
+	all := make(map[streamID]*history)
+	for _, batch := range c.batches {
+		parts := make(map[streamID][]storage.Op)
+		for _, op := range batch.Ops {
+			if id, ok := streamOf(op); ok {
+				parts[id] = append(parts[id], op)
 			}
 		}
-		if len(ops) > 0 && initial {
-			h.initial = append(h.initial, ops)
-		} else if len(ops) > 0 {
-			h.steps = append(h.steps, ops)
+		for id, ops := range parts {
+			if all[id] == nil {
+				all[id] = new(history)
+			}
+			all[id].add(id, batch.Epoch, ops)
 		}
 	}
-	return h, len(h.initial) > 0
+	return all
+}
+
+// streamOf returns the stream whose replicated state an operation changes.
+func streamOf(op storage.Op) (id streamID, ok bool) {
+	key := op.Document.Key
+	if len(key) == 0 {
+		return streamID(op.Log[:len(id)]), op.Log[len(id)] != checkpointLog
+	}
+	const start = len("s/")
+	end := start + hex.EncodedLen(len(id))
+	if len(key) < end {
+		return id, false
+	}
+	_, err := hex.Decode(id[:], key[start:end])
+	return id, err == nil
+}
+
+// add appends the stream's part of one batch.
+func (h *history) add(id streamID, epoch uint64, ops []storage.Op) {
+	initial := epoch == 0 || len(h.initial) == 0
+	for k := range ops {
+		switch key := ops[k].Document.Key; {
+		case bytes.HasPrefix(key, []byte("m/")), !initial && ops[k].Kind == storage.Create,
+			ops[k].Kind == storage.TruncateAfter:
+			h.unreplicated = true
+		case !initial && bytes.HasPrefix(key, []byte("s/")):
+			ops[k].Document.Key = hex.AppendEncode([]byte("r/"), id[:])
+		}
+	}
+	if initial {
+		h.initial = append(h.initial, ops)
+	} else {
+		h.steps = append(h.steps, ops)
+	}
 }
 
 // follow applies the history to a follower, which must end with the digest of the stream that wrote it.
