@@ -2,12 +2,12 @@ package wasm_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 )
 
@@ -36,7 +36,7 @@ func goGuest(t testing.TB, path string) string {
 	if _, err := os.Stat(built); err == nil {
 		return built
 	}
-	build := exec.Command("go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", built, "./"+path)
+	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", built, "./"+path)
 	build.Dir = ".."
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {

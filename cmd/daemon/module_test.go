@@ -8,6 +8,9 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/gotool"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const ownProgram = `package main
@@ -45,9 +48,7 @@ func (closed) Close(context.Context) error { return nil }
 
 // A module that is not ours builds a program with a driver of its own.
 func TestProgramOfAnotherModule(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
+	testsize.BuildsProject(t)
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +66,7 @@ func TestProgramOfAnotherModule(t *testing.T) {
 		}
 	}
 	program := filepath.Join(dir, "broker.exe")
-	build := exec.Command("go", "build", "-ldflags=-w", "-o", program, ".")
+	build := gotool.Command("build", "-ldflags=-w", "-o", program, ".")
 	build.Dir = dir
 	build.Env = append(os.Environ(), "GOWORK="+filepath.Join(dir, "go.work"))
 	if out, err := build.CombinedOutput(); err != nil {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -20,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/examples/internal/program"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -121,7 +121,7 @@ func TestToken(t *testing.T) {
 	runtimes.LargeGuest(t)
 	dir := t.TempDir()
 	module, configuration := filepath.Join(dir, "token.wasm"), filepath.Join(dir, "token.conf")
-	build := exec.Command("go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "./token")
+	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "./token")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -3,7 +3,6 @@ package fuel_test
 import (
 	"bytes"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 
@@ -18,10 +18,10 @@ import (
 func goGuest(t testing.TB) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "guest.wasm")
-	build := exec.Command("go", "build", "-o", path, "./testdata/guest")
+	build := gotool.Command("build", "-o", path, "./testdata/guest")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Skipf("SKIPPED: the guest in Go cannot be built: %v\n%s", err, out)
+		t.Fatalf("the guest in Go cannot be built: %v\n%s", err, out)
 	}
 	source, err := os.ReadFile(path)
 	if err != nil {

@@ -14,7 +14,7 @@ func Build(t *testing.T, to, from string) (top string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-o", to, from)
+	build := exec.Command("go", "build", "-ldflags=-w", "-o", to, from)
 	build.Dir = top
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)

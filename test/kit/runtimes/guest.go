@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/wasm"
 )
 
@@ -65,7 +65,7 @@ func (g Guest) Build(t testing.TB, dir string) string {
 	if err := os.WriteFile(source, fmt.Appendf(nil, guestSource, g.Package, g.Contract, g.Driver), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, source)
+	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, source)
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build the guest: %v\n%s", err, out)

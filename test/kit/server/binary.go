@@ -3,7 +3,6 @@ package server
 import (
 	"crypto/sha256"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
@@ -107,7 +107,7 @@ func sharedPath() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	root, err := moduleRoot()
+	root, err := gotool.ModuleRoot()
 	if err != nil {
 		return "", err
 	}
@@ -116,29 +116,13 @@ func sharedPath() (string, error) {
 	return filepath.Join(folder, fmt.Sprintf("%x%s", sum[:8], strings.Join(raceFlag, ""))), os.MkdirAll(folder, 0o755)
 }
 
-// moduleRoot is the folder of the module whose tests run.
-func moduleRoot() (string, error) {
-	here, err := os.Getwd()
-	if err != nil {
-		return "", err
-	}
-	for dir := here; ; dir = filepath.Dir(dir) {
-		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
-			return dir, nil
-		}
-		if dir == filepath.Dir(dir) {
-			return "", fs.ErrNotExist
-		}
-	}
-}
-
 func compile(path string) error {
 	args := append([]string{"build", "-ldflags=-w", "-o", path}, raceFlag...)
 	program := shippedProgram
 	if built.replaying {
 		program = replayingProgram
 	}
-	if out, err := exec.Command("go", append(args, program)...).CombinedOutput(); err != nil {
+	if out, err := gotool.Command(append(args, program)...).CombinedOutput(); err != nil {
 		return fmt.Errorf("building %s: %w\n%s", program, err, out)
 	}
 	return nil

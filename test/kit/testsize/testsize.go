@@ -27,3 +27,12 @@ func FullOnly(tb testing.TB) {
 		tb.Skipf("runs at full size (%s=1)", Variable)
 	}
 }
+
+// BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the part guests of .ci/run. It is for tests that
+// run a compiler on a project outside this module, which is slow and may need a package registry.
+func BuildsProject(tb testing.TB) {
+	tb.Helper()
+	if os.Getenv("TRELLIS_TOOLCHAINS") == "" {
+		tb.Skip("builds another project (TRELLIS_TOOLCHAINS=1)")
+	}
+}

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)```")
 
 // The commands of docs/plugins/README.md are run as they stand there, each block in a terminal of its own.
 func TestFirstFiveMinutes(t *testing.T) {
+	testsize.BuildsProject(t)
 	need(t, "c")
 	page, err := os.ReadFile("../../../docs/plugins/README.md")
 	if err != nil {

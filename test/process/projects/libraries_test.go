@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // usesLibraries imports a module that no project has, and a package that is not vendored of a module that is.
@@ -50,7 +51,7 @@ func write(t *testing.T, folder, name, text string) {
 }
 
 func TestGoProjectUsesLibraries(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	for _, language := range []string{"go", "go-wasm"} {
 		t.Run(language, func(t *testing.T) {

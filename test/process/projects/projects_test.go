@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
-	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -21,15 +20,6 @@ func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 
 // buildTime is how long a build may take on a machine that has much else to do.
 const buildTime = 10 * time.Minute
-
-// toolchains skips a test that is slow because no cache helps its compiler, or that needs a package registry.
-func toolchains(t *testing.T) {
-	t.Helper()
-	runtimes.LargeGuest(t)
-	if os.Getenv("TRELLIS_TOOLCHAINS") == "" {
-		t.Skip("set TRELLIS_TOOLCHAINS=1 to build projects in all languages")
-	}
-}
 
 // environment keeps Go and Rust from using a network or downloaded modules. The tools of a distribution come first:
 // they are the ones that can make WASM modules of Rust. Linking is faster without debug information.
@@ -100,7 +90,7 @@ func conforms(t *testing.T, folder, pattern string) {
 }
 
 func TestProjects(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	for contract, languages := range map[string][]string{
 		"transform": {"c", "rust", "assemblyscript", "typescript", "go", "go-wasm"},

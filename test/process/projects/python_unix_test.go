@@ -13,10 +13,11 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestPythonProjects(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	need(t, "python")
 	auth, transform := newProject(t, "auth", "python"), newProject(t, "transform", "python")

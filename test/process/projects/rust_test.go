@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func readText(t *testing.T, path string) string {
@@ -23,7 +24,7 @@ func readText(t *testing.T, path string) string {
 }
 
 func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	need(t, "rust")
 	folder := newProject(t, "transform", "rust")
@@ -79,7 +80,7 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 
 // A crate in a local Git repository stands for one in a registry: cargo has to fetch both, and refuses to when offline.
 func TestRustProjectBuildsAfterAddingACrate(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	need(t, "rust")
 	crate := t.TempDir()

@@ -26,6 +26,7 @@ import (
 
 // What somebody does who needs an authenticator and a transform of their own: begin projects, write the drivers, run them, exchange them.
 func TestOwnPlugins(t *testing.T) {
+	testsize.BuildsProject(t)
 	t.Run("spec 10 scenario 25 custom authenticator and WASM transform", func(t *testing.T) {
 		runtimes.LargeGuest(t)
 		doc := howto.Follow(t, 25)

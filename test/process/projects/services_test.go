@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/system/services/kitcheck"
 )
 
@@ -34,7 +35,7 @@ func checkProbe(t *testing.T, folder, file, source, place string) {
 }
 
 func TestKitsHaveThePublisherAndAllServices(t *testing.T) {
-	toolchains(t)
+	testsize.BuildsProject(t)
 	t.Parallel()
 	const limits = `, limits: { timeout: "1m" }`
 	for language, kit := range map[string]struct{ file, source, module string }{

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/gotool"
 )
 
 const module = "github.com/trellismq/trellis"
@@ -40,7 +41,7 @@ func (p listedPackage) files() []string {
 // listPackages runs go list once for all tests.
 var listPackages = sync.OnceValues(func() ([]byte, error) {
 	const fields = "Dir,ImportPath,Name,GoFiles,IgnoredGoFiles,Imports,TestImports,XTestImports"
-	command := exec.Command("go", "list", "-C", filepath.Join("..", "..", ".."), "-json="+fields, "./...")
+	command := gotool.Command("list", "-C", filepath.Join("..", "..", ".."), "-json="+fields, "./...")
 	command.Stderr = os.Stderr
 	return command.Output()
 })

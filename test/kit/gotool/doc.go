@@ -1,0 +1,6 @@
+// Package gotool runs the go command from tests.
+//
+// go test caches a result until the test binary changes, or a file that the test itself has opened. It does not see
+// what a child process reads, so a test that builds a program would still pass from the cache after that program broke.
+// [Command] makes the result depend on the sources.
+package gotool
