@@ -301,8 +301,8 @@ func TestMigratingAnEmptyStoreFails(t *testing.T) {
 	newStorehouse(t).store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, `store "main" is empty`)
 }
 
+// This runs alone for the same reason as TestStoreMigrateKilled.
 func TestKilledMoveIsUndoneAtTheStartOrResumed(t *testing.T) {
-	t.Parallel()
 	s := newSwap(t, plainJetStream)
 	s.create("DELETED")
 	s.Stop()

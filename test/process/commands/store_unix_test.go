@@ -13,12 +13,11 @@ import (
 )
 
 // A migration that is killed goes on when it is run again, and a bar shows how far it is.
+// It runs alone: while other tests start processes, this one can be held up until the migration has ended.
 func TestStoreMigrateKilled(t *testing.T) {
-	t.Parallel()
 	const records = 40000
 	for _, way := range [][2]string{{"main", "archive"}, {"archive", "vault"}} {
 		t.Run(way[0]+" to "+way[1], func(t *testing.T) {
-			t.Parallel()
 			h := newStorehouse(t)
 			h.write(t, "many.jsonl", manyLines(records))
 			in := h.store(t, "import", "--from", "many.jsonl", "--store", way[0]).expect(t, succeeds)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -33,6 +34,11 @@ func TestModuleOfAStoreIsExchanged(t *testing.T) {
 	module, err := os.ReadFile(path)
 	must(t, err)
 	module = append(module, 0, 2, 1, 'x') // an empty custom section
+	next := filepath.Join(dir, "next.wasm")
+	must(t, os.WriteFile(next, module, 0o600))
+	if out, ok := command(t, dir, "plugin", "inspect", next); !ok { // compiles it, so that the reload ends in time
+		t.Fatal(out)
+	}
 	address := strings.Fields(s.WaitFor("Starting http monitor on ").Text)
 	for i, version := range [][]byte{module, []byte("no module")} {
 		must(t, os.WriteFile(path, version, 0o600))
