@@ -270,7 +270,10 @@ func (f *fetch) deliverLocked() {
 			break
 		} else if record != nil {
 			f.deliverStoredLocked(record, i < f.redeliveries)
-		} else if f.absent = s.checkMissingLocked(seq); f.absent != nil {
+			continue
+		}
+		f.absent = s.checkMissingLocked(seq)
+		if f.absent != nil {
 			f.end = 0
 			break
 		}
