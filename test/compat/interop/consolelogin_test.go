@@ -16,9 +16,9 @@ import (
 	deployer "github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
@@ -208,7 +208,7 @@ func (s *loginSite) addTransform() {
 			"on": json.RawMessage(`"publish"`), "subjects": json.RawMessage(`"refunds.>"`),
 			"config": fmt.Appendf(nil, `{"rules": [{"when": %q, "drop": true}]}`, condition),
 		}
-		testcluster.Await(s.t, func() error {
+		poll.Until(s.t, func() error {
 			_, err := deployer.New(s.app).Deploy(s.t.Context(), request, nil)
 			return err
 		})

@@ -14,8 +14,8 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 	"github.com/trellismq/trellis/test/kit/wire"
 	"github.com/trellismq/trellis/test/system/mqtt"
@@ -92,7 +92,7 @@ func (s *consoleSite) start(name string) { s.servers[name] = server.Start(s.t, s
 
 func (s *consoleSite) awaitHealthy(name string) {
 	site := web.Of(s.servers[name], s.t)
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		if health := site.Request("GET", "/healthz"); health.Status != 200 {
 			return fmt.Errorf("%s is not healthy: %s", name, health.Body)
 		}
@@ -110,7 +110,7 @@ func (s *consoleSite) connect(serverName, clientName string) *nats.Conn {
 
 // call repeats a JetStream request until it succeeds, since placement needs all servers to have joined.
 func (s *consoleSite) call(nc *nats.Conn, subject, format string, args ...any) {
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		reply, err := nc.Request("$JS.API."+subject, fmt.Appendf(nil, format, args...), server.Patience)
 		if err == nil && strings.Contains(string(reply.Data), `"error"`) {
 			err = fmt.Errorf("%s: %s", subject, reply.Data)

@@ -14,7 +14,8 @@ func natsGo(folder, run string, packages []string) (bool, error) {
 	if len(packages) == 0 {
 		packages = []string{"./test", "./jetstream/test", "./micro/test"}
 	}
-	out, err := exec.Command("go", "-C", "../../..", "list", "-m", "-f", "{{.Dir}}", "github.com/nats-io/nats.go").Output()
+	out, err := exec.Command("go", "-C", "../../..", "list", "-m", "-f", "{{.Dir}}",
+		"github.com/nats-io/nats.go").Output()
 	if err != nil {
 		return false, fmt.Errorf("finding nats.go: %w", err)
 	}

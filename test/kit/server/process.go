@@ -40,8 +40,8 @@ type Options struct {
 	// Timeout replaces the usual limit on the wait for a log line, for a server that computes for long.
 	Timeout time.Duration
 
-	// InProcess, if set, runs in place of a child process; see package test/kit/virtual. Program and Env are ignored, and
-	// Dir is not the working directory.
+	// InProcess, if set, runs in place of a child process; see package test/kit/virtual. Program and Env are ignored,
+	// and Dir is not the working directory.
 	InProcess RunFunc
 }
 

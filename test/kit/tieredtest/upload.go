@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/objects/s3"
 	"github.com/trellismq/trellis/storage-drivers/tiered"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 // UploadUnindexed wraps the file store of a stopped server, and uploads its messages without an engine. A small stream
@@ -35,7 +35,7 @@ func UploadUnindexed(t *testing.T, dir, endpoint string) {
 			t.Error(err)
 		}
 	}()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if records, _ := opening.Remote.Held(); records == 0 {
 			return errors.New("nothing is uploaded")
 		}

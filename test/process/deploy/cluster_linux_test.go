@@ -100,7 +100,8 @@ func (c *container) start() {
 	for _, v := range c.mounts {
 		volumes = append(volumes, v.source+":"+v.target+":"+map[bool]string{true: "ro", false: "rw"}[v.readOnly])
 	}
-	script := "exec unshare --mount --pid --fork --kill-child test/process/deploy/testdata/container.sh " + words(slices.Concat(
+	const container = "exec unshare --mount --pid --fork --kill-child test/process/deploy/testdata/container.sh "
+	script := container + words(slices.Concat(
 		[]string{c.root()}, volumes, []string{"--"}, image.environment, c.env,
 		[]string{"unshare", "--root=" + c.root(), "--wd=" + image.folder, "--setuid=" + user, "--setgid=" + group},
 		image.entryPoint, c.args)...) + " >>" + c.log() + " 2>&1"

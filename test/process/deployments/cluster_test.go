@@ -17,8 +17,8 @@ import (
 
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -78,7 +78,7 @@ func (l *load) publish(conn *nats.Conn, sub *nats.Subscription, bursts *atomic.I
 func (l *load) awaitTraffic() {
 	for i := range l.bursts {
 		before := l.bursts[i].Load()
-		testcluster.Await(l.t, func() error {
+		poll.Until(l.t, func() error {
 			if l.bursts[i].Load() < before+2 && !l.t.Failed() {
 				return fmt.Errorf("publisher %d is stuck", i)
 			}
@@ -117,7 +117,7 @@ func shadowing(u *user, request api.DeployRequest, module []byte) (wait func() e
 // deployEventually repeats a deployment while the cluster recovers from a kill.
 func deployEventually(u *user, request api.DeployRequest, module []byte) {
 	u.t.Helper()
-	testcluster.Await(u.t, func() error {
+	poll.Until(u.t, func() error {
 		_, err := u.Deploy(u.t.Context(), request, module)
 		return err
 	})
@@ -293,7 +293,7 @@ func TestClusterNeedsJetStreamOnEveryServer(t *testing.T) {
 	expectError(t, err, api.Unavailable, "need JetStream")
 	all[0].WaitFor("metadata leader")
 	sys := all[0].as("sys")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		_, err := sys.Deploy(t.Context(), stamp(1), module(t, "stamp"))
 		if err != nil && !strings.Contains(err.Error(), "server n3: it is not a member of the JetStream cluster") {
 			return err
@@ -316,7 +316,7 @@ func TestLeafNodeIsSeparate(t *testing.T) {
 		}
 	})
 	check(t, err)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		_, err := onLeaf.conn.Request("ping", nil, time.Second)
 		return err
 	})
@@ -374,14 +374,14 @@ func TestRollingUpgradeAcknowledgesNoSplitThatAnEarlierVersionWouldStore(t *test
 	check(t, err)
 	_, err = old.as("app").conn.Subscribe("p.service", func(m *nats.Msg) { _ = m.Respond(m.Data) })
 	check(t, err)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		placement := &nats.Placement{Tags: []string{"old"}}
 		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"p.stored"}, Placement: placement})
 		return err
 	})
 	awaitMembers(all...)
 	for subject, want := range map[string]string{"p.stored": "cannot store them together", "p.service": "71"} {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			m, err := app.Request(subject, []byte("[71,72]"), server.Patience)
 			if err == nil && !strings.Contains(m.Header.Get("Description")+string(m.Data), want) {
 				t.Errorf("%s: got %q with %v", subject, m.Data, m.Header)

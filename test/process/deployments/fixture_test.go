@@ -15,8 +15,8 @@ import (
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
@@ -101,7 +101,7 @@ func awaitMembers(all ...*process) {
 	probe := mapping("probe", "probe.a", "probe.b")
 	for _, p := range all {
 		sys := p.as("sys")
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			result, err := sys.Deploy(t.Context(), probe, nil)
 			if err == nil && len(result.Servers) != len(all) {
 				return fmt.Errorf("%s reaches only %v", p.name, result.Servers)

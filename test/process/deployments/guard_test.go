@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -117,13 +117,13 @@ func returnAfterADeployment(t *testing.T, first bool) {
 	app := all[0].as("app")
 	js, err := app.conn.JetStream()
 	check(t, err)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		placement := &nats.Placement{Tags: []string{"late"}}
 		_, err := js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"orders.>"}, Placement: placement})
 		return err
 	})
 	late.Stop()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		result, err := app.Deploy(t.Context(), with(rule(`{"card": "***"}`), `"on": "ingest"`), nil)
 		if err == nil && fmt.Sprint(result.Offline) != "[n3]" {
 			t.Errorf("offline: %v", result.Offline)
@@ -152,7 +152,7 @@ func returnAfterADeployment(t *testing.T, first bool) {
 			break
 		}
 	}
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		m, err := js.GetMsg("S", 1)
 		if err == nil && string(m.Data) != `{"card":"***"}` {
 			t.Errorf("the stream has %s", m.Data)

@@ -17,8 +17,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestBadInputChangesNothing(t *testing.T) {
@@ -176,7 +176,7 @@ func TestClientThatLeavesCancelsItsDeployment(t *testing.T) {
 	leaving.conn.Close()
 	expectError(t, wait(), api.Unknown)
 	app := p.as("app")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		request := stamp(2)
 		request.Shadow = time.Millisecond
 		result, err := app.Deploy(t.Context(), request, module(t, "stamp"))

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -85,7 +85,7 @@ func TestSealedStoreHidesDeploymentsAndItsBackupFoundsACluster(t *testing.T) {
 	expectVersion(t, "987654321", all[1])
 	for _, member := range all {
 		app := member.as("app")
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if version := app.version("orders.probe"); version != "987654321" {
 				return fmt.Errorf("%s runs version %q", member.name, version)
 			}
@@ -103,7 +103,7 @@ func TestUnusedModulesAreDeleted(t *testing.T) {
 	}
 	_, err := app.Deploy(t.Context(), with(stamp(8), `"config": {}`), padded(wasm, 8))
 	expectError(t, err, api.Invalid, "version")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for line := range strings.Lines(web.Of(p.Server, t).Get("/metrics").Body) {
 			counts := strings.HasPrefix(line, "gnatsd_storez_logs{") && strings.Contains(line, `store="default"`)
 			if counts && strings.HasSuffix(line, " 5\n") {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestTenantsSeeOnlyTheirOwnMessagesAndTransforms(t *testing.T) {
@@ -137,7 +137,7 @@ func TestDeliveriesFailBeyondTheQuota(t *testing.T) {
 		`"on": "deliver", "subjects": "big", "config": {"rules": [{"when": "size(json) == 0", "drop": true}]}`)}, nil)
 	app.subscribe("big").SetPendingLimits(1, 1) //nolint:errcheck // the messages do not matter
 	payload := []byte("[" + strings.Repeat("1,", 100_000) + "1]")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		check(t, app.conn.Publish("big", payload))
 		check(t, app.conn.FlushTimeout(server.Patience))
 		if !strings.Contains(p.Stderr(), "CPU quota exceeded") {

@@ -24,7 +24,7 @@ func TestManualListsExactlyTheFastPaths(t *testing.T) {
 	}
 	var switches []string
 	for _, folder := range []string{"core", "internal", "plugins", "server", "storage-drivers", "wasm"} {
-		err := filepath.WalkDir(filepath.Join("..", "..", "..", folder), func(path string, _ fs.DirEntry, err error) error {
+		err := filepath.WalkDir(filepath.Join("../../..", folder), func(path string, _ fs.DirEntry, err error) error {
 			if strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
 				switches = append(switches, names(`(?m)^[^/\n]*fastpath\.Enabled\("([^"]+)"\)`, path)...)
 			}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
@@ -168,7 +168,7 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 		servers, sites = append(servers, s), append(sites, site)
 	}
 	for _, site := range sites[:2] {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if health := site.Request("GET", "/healthz"); health.Status != 200 {
 				return fmt.Errorf("not healthy: %s", health.Body)
 			}
@@ -197,7 +197,7 @@ func TestDashboardAlertsAndDocsNameOnlyExportedMetrics(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		all.add("process_start_time_seconds 1\n")
 	}
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for _, site := range sites {
 			all.add(site.Get("/metrics").Body)
 		}

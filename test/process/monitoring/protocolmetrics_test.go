@@ -12,8 +12,8 @@ import (
 	"github.com/gobwas/ws/wsutil"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
@@ -32,7 +32,7 @@ func webSocketAddr(s *server.Server) string {
 // awaitSamples is expectSamples for counts that follow the response that a client sees.
 func awaitSamples(t *testing.T, site *web.Site, want [][3]string) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		page := site.Get("/metrics").Body
 		for _, w := range want {
 			if got := samples(page, w[0], w[1]); got != w[2] {

@@ -19,8 +19,8 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -163,22 +163,21 @@ func TestDefaultFuelGrowsWithTheMessageAndFailuresNameTheirCause(t *testing.T) {
 func TestLeaderWithoutItsIngestTransformHandsOver(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c := testcluster.Start(t, testcluster.Options{})
-	var routes []string
-	for range 3 {
-		routes = append(routes, c.Reserve().RouteURL())
-	}
+	names := []string{"a", "b", "c"}
+	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
 	health := make(map[string]string)
-	for _, s := range c.Servers {
-		health[s.Name] = freeport.Addr(t)
-		down := filepath.Join(dir, s.Name+".down")
-		s.Settings = testcluster.Settings{Routes: routes, Config: fragileOn(t, "ingest", down) +
-			fmt.Sprintf("http: %q\njetstream { store_dir: %q }", health[s.Name], filepath.Join(dir, s.Name))}
-		s.Start()
+	var cluster []*server.Server
+	for i, name := range names {
+		health[name] = freeport.Addr(t)
+		config := fragileOn(t, "ingest", filepath.Join(dir, name+".down")) + fmt.Sprintf(`
+			server_name: %s, http: %q, jetstream { store_dir: data }
+			cluster { name: C, listen: %q, routes: ["nats://%s"] }`,
+			name, health[name], routes[i], strings.Join(routes, `", "nats://`))
+		cluster = append(cluster, server.Start(t, server.Options{Config: config}))
 	}
 	awaitHealth := func(name string, status int, text string) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			response, err := http.Get("http://" + health[name] + "/healthz")
 			if err != nil {
 				return err
@@ -191,25 +190,25 @@ func TestLeaderWithoutItsIngestTransformHandsOver(t *testing.T) {
 			return err
 		})
 	}
-	js, err := c.Servers[0].Connect().JetStream()
+	js, err := natsgo.Connect(t, cluster[0].URL("")).JetStream()
 	must(t, err)
 	var info *nats.StreamInfo
-	testcluster.Await(t, func() (err error) {
+	poll.Until(t, func() (err error) {
 		info, err = js.AddStream(&nats.StreamConfig{Name: "S", Subjects: []string{"in.>"}, Replicas: 3})
 		return err
 	})
 	first, working := info.Cluster.Leader, ""
-	for _, s := range c.Servers {
-		if s.Name != first && working == "" {
-			working = s.Name
+	for _, name := range names {
+		if name != first && working == "" {
+			working = name
 		}
 	}
-	for _, s := range c.Servers {
-		if s.Name != working {
-			write(t, dir, s.Name+".down", "")
+	for _, name := range names {
+		if name != working {
+			write(t, dir, name+".down", "")
 		}
 	}
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		_, err := js.Publish("in.x", nil)
 		if info, _ := js.StreamInfo("S"); err == nil && (info == nil || info.Cluster.Leader != working) {
 			err = fmt.Errorf("%s does not lead", working)
@@ -219,8 +218,8 @@ func TestLeaderWithoutItsIngestTransformHandsOver(t *testing.T) {
 	awaitHealth(first, http.StatusOK, "ok")
 
 	transfers := func() (n int) {
-		for _, s := range c.Servers {
-			n += strings.Count(strings.Join(s.Log.Lines(), "\n"), "Transferring the leadership")
+		for _, s := range cluster {
+			n += strings.Count(s.Stderr(), "Transferring the leadership")
 		}
 		return n
 	}

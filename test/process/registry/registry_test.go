@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/test/kit/freeport"
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // startRegistry starts docker-registry with further lines of configuration, which continue its section http. Commands
@@ -41,7 +41,7 @@ http:
 		_ = registry.Process.Kill()
 		_ = registry.Wait() // it reports the signal
 	})
-	testcluster.Await(w.t, func() error {
+	poll.Until(w.t, func() error {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
 			return err

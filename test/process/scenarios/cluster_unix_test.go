@@ -17,8 +17,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/howto"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -43,7 +43,7 @@ func awaitMesh(t *testing.T, members ...*member) {
 
 func (m *member) awaitPeers(peers int64) {
 	m.t.Helper()
-	testcluster.Await(m.t, func() error {
+	poll.Until(m.t, func() error {
 		v := m.site.Object("/varz")
 		if web.Number(m.t, v, "remotes") != peers || web.Number(m.t, v, "routes") != 4*peers {
 			return fmt.Errorf("%v routes to %v servers:\n%s", v["routes"], v["remotes"], m.Stderr())
@@ -55,7 +55,7 @@ func (m *member) awaitPeers(peers int64) {
 // awaitInterest waits until n other servers have told the member of a subscription.
 func (m *member) awaitInterest(subject string, n int) {
 	m.t.Helper()
-	testcluster.Await(m.t, func() error {
+	poll.Until(m.t, func() error {
 		if got := strings.Count(m.site.Get("/routez?subs=1").Body, strconv.Quote(subject)); got != n {
 			return fmt.Errorf("%d servers subscribe to %s, want %d", got, subject, n)
 		}
@@ -172,7 +172,7 @@ func (s *numberedStream) awaitFlow() {
 		return s.received
 	}
 	want := count() + 5
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		if count() < want {
 			return fmt.Errorf("messages stopped after %d", count())
 		}
@@ -211,7 +211,7 @@ func rollingUpgrade(t *testing.T, d *howto.Dir, signal string) {
 	}
 	stream := startNumberedStream(t, connect(b), connect(a))
 	for _, m := range []*member{a, b, temporary} {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			for _, nc := range clients {
 				if !nc.IsConnected() || len(nc.Servers()) != 3 {
 					return fmt.Errorf("a client is %v and knows %v", nc.Status(), nc.Servers())
@@ -231,7 +231,7 @@ func rollingUpgrade(t *testing.T, d *howto.Dir, signal string) {
 	}
 	awaitMesh(t, a, b)
 	stream.awaitFlow()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		n := web.Number(t, a.site.Object("/varz"), "connections") + web.Number(t, b.site.Object("/varz"), "connections")
 		if n != int64(len(clients)) {
 			return fmt.Errorf("%d of %d clients are connected", n, len(clients))
@@ -300,7 +300,7 @@ func routeRefused(t *testing.T, d *howto.Dir, ca *certstest.Authority, wrong *ce
 		o = d.Server("b.conf")
 	}
 	b := memberOf(t, server.Start(t, o))
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if strings.Count(a.Stderr(), "TLS route handshake error: ") < 2 {
 			return fmt.Errorf("no repeated handshake error:\n%s", a.Stderr())
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestOnlyStreamsInTieredStoresReserveNoDisk(t *testing.T) {
@@ -79,7 +79,7 @@ func TestBucketsAndMirrorsSurviveAKeyRotationAndAnOnlineBackup(t *testing.T) {
 			Name: "M", Mirror: &jetstream.StreamSource{Name: "KV_V"},
 		})
 		s.must(err)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			_, err := mirror.GetMsg(t.Context(), keys)
 			return err
 		})

@@ -12,9 +12,9 @@ import (
 
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -111,7 +111,7 @@ func (s *tieredServer) replay(first, last int) {
 
 func (s *tieredServer) awaitObjects(holds func(*monitor.StoreObjects) bool) (objects *monitor.StoreObjects) {
 	s.t.Helper()
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		var storez struct{ Stores []monitor.Store }
 		web.Of(s.Server, s.t).Read("/storez", &storez)
 		objects = storez.Stores[0].Objects

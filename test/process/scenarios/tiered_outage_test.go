@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/tieredtest"
 )
 
@@ -72,7 +72,7 @@ func TestAStreamWithoutACheckpointWaitsForTheObjectStoreAlone(t *testing.T) {
 	s.must(s.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", "nobody", nil))
 
 	fake.Fail(nil)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if refusing := s.stream().CachedInfo().Config.Metadata["_trellis.refusing"]; refusing != "" {
 			return errors.New(refusing)
 		}

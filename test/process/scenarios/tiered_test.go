@@ -17,8 +17,8 @@ import (
 
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -143,7 +143,7 @@ func TestMaxFileCountsLocalBytesAndMaxBytesCountsAll(t *testing.T) {
 		t.Fatalf("during an outage, message %d got: %v", stored, err)
 	}
 	fake.Fail(nil)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		_, err := s.js.Publish(t.Context(), "T", nil)
 		return err
 	})
@@ -267,7 +267,7 @@ func TestAKillDuringAnUploadLeavesNoObjectBehind(t *testing.T) {
 	fake.Fail(nil)
 	s.start()
 	s.awaitUploads(100)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if slices.Contains(slices.Collect(maps.Keys(fake.Objects())), orphan) {
 			return errors.New("the unconfirmed object is still there")
 		}

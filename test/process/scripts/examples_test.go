@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 const page = "docs/plugins/scripts.md"
@@ -45,7 +45,7 @@ func TestExampleEnrichesFromABucketAndThePublisher(t *testing.T) {
 	must(t, err)
 
 	gold := natsgo.Subscribe(t, nc, "orders.gold")
-	testcluster.Await(t, func() error { // the server's copy of the bucket follows a moment later
+	poll.Until(t, func() error { // the server's copy of the bucket follows a moment later
 		natsgo.Publish(t, nc, "orders.new", `{"customer":"c1","total":5}`)
 		natsgo.Flush(t, nc)
 		if pending, _, _ := gold.Pending(); pending == 0 {

@@ -20,7 +20,8 @@ import (
 // firstStreamingFormat is the first format that has NATS Streaming fixtures.
 const firstStreamingFormat = 3
 
-var writeFormat = flag.Int("write-format", 0, "write the fixtures of this new format `number` into test/compat/released")
+var writeFormat = flag.Int("write-format", 0,
+	"write the fixtures of this new format `number` into test/compat/released")
 
 // formatDir returns the folder of a format's fixtures; see test/compat/released.
 func formatDir(number any) string {
