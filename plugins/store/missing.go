@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -81,6 +82,9 @@ func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, erro
 	entries := c.entries()
 	// A Raft log proves nothing: its group creates it before the catalogue lists it.
 	foreign := slices.ContainsFunc(held, func(l labeledLog) bool { return !isRaftLog(l.id) })
+	if mistake.RaftLogIsForeign.Planted() {
+		foreign = len(held) > 0
+	}
 	for _, l := range held {
 		if _, known := entries[l.id]; known || c.former[l.id] {
 			foreign = false

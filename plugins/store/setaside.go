@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -77,7 +78,7 @@ func (s *Stores) setAsideReplicas(p *Planned, c *Catalogue, damage error) error 
 // known yet.
 func (c *Catalogue) noteSetAside(store string) error {
 	for _, id := range c.In(store) {
-		if !isRaftLog(id) {
+		if !isRaftLog(id) || mistake.ForgetsSetAside.Planted() {
 			continue
 		}
 		id[len(id)-1] = setAsideLogNumber

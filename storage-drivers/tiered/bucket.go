@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/object"
 )
@@ -57,7 +58,7 @@ type bucket struct {
 // put uploads an object and reads it back. The answer to the upload proves nothing, since a proxy may have given it.
 func (b *bucket) put(ctx context.Context, key string, data []byte) error {
 	return b.do(ctx, putRequest, key, len(data), func(ctx context.Context) error {
-		if err := b.driver.Put(ctx, key, data); err != nil {
+		if err := b.driver.Put(ctx, key, data); err != nil || mistake.TrustsUpload.Planted() {
 			return err
 		}
 		return b.readBack(ctx, key, data)

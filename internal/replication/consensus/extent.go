@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -41,7 +42,7 @@ func decodeExtent(data []byte) *Extent {
 
 // measure returns the replica's extent, which is nil without a Repairer.
 func (g *Group) measure() (*Extent, error) {
-	if g.options.Repairer == nil {
+	if g.options.Repairer == nil || mistake.IgnoresPartialCopy.Planted() {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(g.ctx, measureTimeout)

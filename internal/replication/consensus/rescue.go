@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -41,7 +42,7 @@ func (s *supervisor) rescue() error {
 	s.mu.Lock()
 	at, stale := s.position, s.stale
 	s.mu.Unlock()
-	if at.partial && s.options.Repairer == nil {
+	if at.partial && (s.options.Repairer == nil || mistake.IgnoresPartialCopy.Planted()) {
 		return ErrIncomplete
 	}
 	if err := d.writer.writeAndWait(); err != nil {

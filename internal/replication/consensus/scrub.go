@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
@@ -127,6 +128,9 @@ func (s *supervisor) scrubIfOthersLeave() error {
 
 // unverifiedLocked implements Status.Unverified.
 func (g *Group) unverifiedLocked() error {
+	if mistake.ShrinksUnverified.Planted() {
+		return nil
+	}
 	leaves := func(server string) bool { return !slices.Contains(g.wanted, server) }
 	if g.options.Repairer == nil || len(g.wanted) == 0 || !slices.ContainsFunc(g.holders, leaves) {
 		return nil

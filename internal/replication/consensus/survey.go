@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/mistake"
 )
 
 const (
@@ -119,7 +121,8 @@ func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
 
 // endSurvey restarts the group if enough surveys have chosen this replica, and it can read all its data.
 func (s *supervisor) endSurvey(self Member, holders []holder) {
-	needed, in := judge(self, holders, s.options.Repairer != nil), s.instance.Load()
+	keepsPartial := s.options.Repairer != nil && !mistake.IgnoresPartialCopy.Planted()
+	needed, in := judge(self, holders, keepsPartial), s.instance.Load()
 	if needed == 0 || in == nil || in.self != self || in.leader() != (Member{}) {
 		s.survey.verdicts = 0
 		return

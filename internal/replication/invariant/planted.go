@@ -10,5 +10,7 @@ type Mistakes struct{ planted []Mistake }
 // Plant returns a set of mistakes.
 func Plant(mistakes ...Mistake) Mistakes { return Mistakes{mistakes} }
 
-// Has reports whether a mistake is planted.
-func (m Mistakes) Has(mistake Mistake) bool { return slices.Contains(m.planted, mistake) }
+// Has reports whether a mistake is planted, in this set or for the whole process.
+func (m Mistakes) Has(mistake Mistake) bool {
+	return slices.Contains(m.planted, mistake) || mistake.Planted()
+}

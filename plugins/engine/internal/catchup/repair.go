@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -54,7 +55,7 @@ func (c *Copier) Repair(ctx context.Context, d Damage, replicas []Call) (receive
 		if err != nil || d.Range.First == 0 {
 			return received, err
 		}
-		if i == len(replicas) && failure == nil {
+		if i == len(replicas) && (failure == nil || mistake.SilenceIsDamage.Planted()) {
 			return received, storeio.ErrNoGoodCopy
 		}
 		if i == len(replicas) {

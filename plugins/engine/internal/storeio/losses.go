@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -160,7 +161,8 @@ func (l *Losses) Classify(f Failure) error {
 
 func (l *Losses) classifyLocked(f Failure) (isNew bool, err error) {
 	damage, ok := errors.AsType[*storage.DamageError](f.Err)
-	if ok && f.Exact && !damage.Missing && (f.EveryCopy || l.damaged.Covers(f.Range)) {
+	corrupt := ok && (!damage.Missing || mistake.MissingIsLost.Planted())
+	if corrupt && f.Exact && (f.EveryCopy || l.damaged.Covers(f.Range)) {
 		isNew = !l.damaged.Covers(f.Range)
 		l.damaged.Add(f.Range)
 		l.damageWhy = damage.Why
