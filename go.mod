@@ -5,9 +5,9 @@ go 1.26.0
 // These tests import the stan.go client, whose own tests import nats-server without declaring it. Hiding them from
 // patterns keeps nats-server out of this file when it is tidied. Name them to run them.
 ignore (
+	./test/process/streamingdaemon
 	./test/system/paths
 	./test/system/streaming
-	./test/process/streamingdaemon
 )
 
 require (
@@ -59,6 +59,7 @@ require (
 require (
 	cel.dev/expr v0.25.3 // indirect
 	github.com/antlr4-go/antlr/v4 v4.13.1 // indirect
+	github.com/gorilla/websocket v1.5.3 // indirect
 	github.com/klauspost/cpuid/v2 v2.4.0 // indirect
 	github.com/klauspost/crc32 v1.3.0 // indirect
 	github.com/minio/crc64nvme v1.1.1 // indirect

@@ -1,0 +1,67 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/cmd/commands"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/hostnet"
+)
+
+// clientHost runs all clients. No fault cuts its links, so it reaches both sides of a partition.
+const clientHost = "clients"
+
+// connect returns a client that begins at a random server, and reconnects for ever.
+func (w *world) connect(d dice) jetstream.JetStream {
+	var addresses []string
+	for _, s := range shuffled(d, w.servers) {
+		addresses = append(addresses, s.name+":4222")
+	}
+	conn, err := nats.Connect(strings.Join(addresses, ","), w.network.Host(clientHost).NATS(),
+		nats.UserInfo("app", "app"), nats.DontRandomize(), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
+		nats.ReconnectWait(3*poll), nats.ReconnectBufSize(-1), nats.PingInterval(time.Second),
+		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
+	must(err)
+	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(requestTimeout))
+	must(err)
+	return js
+}
+
+// request calls the JetStream API where nats.go has no method, or drops a field of the response.
+func (w *world) request(subject string, response any) error {
+	reply, err := w.admin.Conn().Request("$JS.API."+subject, nil, requestTimeout)
+	if err != nil {
+		return err
+	}
+	var envelope struct{ Error *jetstream.APIError }
+	must(json.Unmarshal(reply.Data, &envelope))
+	if envelope.Error != nil {
+		return envelope.Error
+	}
+	return json.Unmarshal(reply.Data, response)
+}
+
+// command runs a command of the program against a server, as the system account.
+func (w *world) command(s *server, args ...string) (output string, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	var out bytes.Buffer
+	args = append(args, "--server", "nats://admin:admin@"+s.name+":4222")
+	code := commands.Run(hostnet.WithNetwork(ctx, w.network.Host(clientHost)),
+		daemon.Process{Args: args, Stdout: &out, Stderr: &out}, daemon.Drivers{})
+	w.tracef("trellis %s: %s", strings.Join(args, " "), &out)
+	if code != 0 {
+		return "", errors.New(out.String())
+	}
+	return out.String(), nil
+}

@@ -1,0 +1,59 @@
+// Package simulation runs whole servers on virtual time, under overlapping faults. It has no code but its tests, which
+// need the build tag "simulation":
+//
+//	go test -tags simulation ./test/system/simulation -v
+//
+// Servers start from configuration text through daemon.Run. They are driven through nats.go, the Paho MQTT client, the
+// commands, signals and /healthz. Only the network, the disks of file stores, the object service and time are
+// simulated.
+//
+// # A run
+//
+// A seed picks one, three or five servers, and a subset of the features, operations and faults. For 30 seconds the
+// features' clients work and an operator changes streams, while up to three faults are in effect. Faults prefer the
+// writes that follow an unusual event on a server (see moments). Then they end, and the checks run: once at once, and
+// again after all servers have lost power.
+//
+// The ledger judges by what clients saw:
+//
+//   - Every acknowledged message reaches every consumer, mirror, source and MQTT session that should get it, unchanged
+//     or transformed as deployed. A replay has no gaps, even during faults.
+//   - No sequence is given twice, and no message ID is stored twice.
+//   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
+//   - The updates of a key-value bucket are linearizable.
+//   - A server exits or refuses to start only with a full disk, a store that cannot be opened, or the wrong bucket.
+//   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
+//
+// Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory
+// is forfeited when too many of its servers restart. After the loss of a majority, a stream owes only the messages in
+// the survivor's store.
+//
+// # Seeds
+//
+// Each seed runs in a child process, so a search goes on after a panic or a hang. A failure prints the seed and its
+// operations and faults. At the end, a table shows which operations have met which faults. This searches on one core,
+// and keeps the full history of each failure, with the servers' logs:
+//
+//	TRELLIS_SIMULATION_FIRST_SEED=5000 TRELLIS_SIMULATION_SEEDS=1000 TRELLIS_SIMULATION_HISTORIES=/tmp/histories \
+//	  go test -tags simulation ./test/system/simulation -run 'TestSimulation$' -parallel 1 -timeout 0 -v
+//
+// A seed fixes the features and the kinds of operations and faults, but neither Go's scheduling nor the servers' own
+// random numbers. So repeat a failure with -count, and give its fix a small test of its own.
+//
+// # Adding to it
+//
+// Add a file that calls register, like these:
+//
+//   - feature_limits_test.go: a feature creates streams, starts clients with world.repeat, and adds checks with
+//     world.finally.
+//   - operation_reload_test.go: an operation calls world.operation.
+//   - fault_partition_test.go: a fault calls world.fault, and undoes itself. One that destroys data asks copies first.
+//
+// To prove that a kind of fault is found, plant it with internal/base/mistake, and list it in mistakes_test.go.
+//
+// # Not covered
+//
+// Disks take no time. The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
+// The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
+// gateways, leaf nodes, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions.
+package simulation

@@ -1,0 +1,123 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+)
+
+var _ = register(&faults,
+	action{name: "flipped bit", share: 0.35, applies: (*world).clustered, run: flipBits},
+	action{name: "damaged store", share: 0.3, run: damageStore},
+)
+
+// flipBits damages some messages of a stream, on up to all but one of the servers that have them in a segment.
+func flipBits(w *world, d dice) {
+	if !w.copies.risk() {
+		return
+	}
+	defer w.copies.recovered()
+	st := pick(d, w.streams...)
+	servers := w.copies.of(st).servers
+	if !st.keepsAll || st.parts > 1 {
+		return
+	}
+	messages := shuffled(d, slices.Collect(maps.Values(st.owed())))
+	for _, m := range messages[:min(len(messages), 3)] {
+		var holders []*server
+		var flips []func()
+		for _, s := range shuffled(d, w.servers) {
+			if flip := s.locate(m); flip != nil && slices.Contains(servers, s.name) {
+				holders = append(holders, s)
+				flips = append(flips, flip)
+			}
+		}
+		if len(holders) < 2 || !w.copies.noteDamage(m.ID) {
+			continue
+		}
+		count := pick(d, 1, len(holders)-1, len(holders)-1)
+		w.fault("flipped bit", "%s on %s", m.ID, holders[:count]) // nobody is told when it is repaired
+		for _, flip := range flips[:count] {
+			flip()
+		}
+	}
+}
+
+// locate returns a function that damages a message in the server's segments, or nil if none has it.
+func (s *server) locate(m message) (flip func()) {
+	p, text := s.running(), []byte(`"id":"`+m.ID)
+	if p == nil || p.killed.Load() {
+		return nil
+	}
+	each := func(visit func(medium *faulty.Disk, name string, offset int)) {
+		p.disks.each(func(medium *faulty.Disk) {
+			for name := range medium.Files() {
+				if path.Dir(name) != "segments" {
+					continue
+				}
+				if offset := bytes.Index(medium.Bytes(name), text); offset >= 0 {
+					visit(medium, name, offset)
+				}
+			}
+		})
+	}
+	each(func(*faulty.Disk, string, int) {
+		flip = func() {
+			each(func(medium *faulty.Disk, name string, offset int) { must(medium.Flip(name, int64(offset), 1)) })
+		}
+	})
+	return flip
+}
+
+// damageStore kills a server, and damages both checkpoints of a store, which may hold the only copy of a stream. If the
+// server does not recover by itself, the operator puts the repaired files back.
+func damageStore(w *world, d dice) {
+	if !w.copies.risk() {
+		return
+	}
+	defer w.copies.recovered()
+	if w.copies.isDamaged() {
+		return
+	}
+	var end func()
+	store := cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
+	s := w.atMoment(d, momentLimit, func(s *server) {
+		end = w.fault("damaged store", "%s on %s", store, s)
+		s.kill(faulty.LoseNothing())
+	})
+	defer end()
+	defer s.excuse()()
+	s.awaitExit()
+	dir := filepath.Join(s.dir, store)
+	intact := readImage(dir)
+	for _, name := range []string{"checkpoint.1", "checkpoint.2"} {
+		if data := bytes.Clone(intact[name]); len(data) > 0 {
+			for i := 20; i < len(data); i += 64 {
+				data[i] ^= 1
+			}
+			image{name: data}.addTo(dir)
+		}
+	}
+	s.release()
+	if retry(3*time.Second, s.healthy) == nil {
+		return
+	}
+	defer w.alone()()
+	if retry(20*time.Second, s.healthy) == nil {
+		return
+	}
+	w.logf("the repaired store %s is put back on %s", store, s)
+	s.kill(faulty.LoseNothing())
+	s.awaitExit()
+	intact.writeTo(dir)
+	s.release()
+	w.await(s.name+" to recover", s.healthy)
+}

@@ -1,0 +1,103 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang"
+)
+
+var _ = register(&features, feature{name: "mqtt", share: 0.2, start: startMQTT, config: func(w *world) string {
+	return fmt.Sprintf(`mqtt { listen: "NAME:1883", ack_wait: "2s", stream_replicas: %d }`, min(len(w.servers), 3))
+}})
+
+// mqttClient is a device that connects to any server when it has lost its connection. One goroutine uses it.
+type mqttClient struct {
+	w       *world
+	options *paho.ClientOptions
+	conn    paho.Client
+}
+
+func (w *world) newMQTTClient(id string) *mqttClient {
+	d := w.dice("mqtt " + id)
+	dial := func(*url.URL, paho.ClientOptions) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		return w.network.Host(clientHost).DialContext(ctx, "tcp", pick(d, w.servers...).name+":1883")
+	}
+	options := paho.NewClientOptions().AddBroker("tcp://any:1883").SetCustomOpenConnectionFn(dial).
+		SetClientID(id).SetUsername("app").SetPassword("app").SetProtocolVersion(4).SetAutoReconnect(false).
+		SetKeepAlive(4 * time.Second).SetPingTimeout(requestTimeout).SetConnectTimeout(10 * time.Second)
+	return &mqttClient{w: w, options: options}
+}
+
+func (c *mqttClient) connect() error {
+	if c.conn != nil && c.conn.IsConnectionOpen() {
+		return nil
+	}
+	c.conn = paho.NewClient(c.options)
+	err := completed(c.conn.Connect())
+	c.w.tracef("MQTT %s connects: %v", c.options.ClientID, err)
+	return err
+}
+
+func completed(token paho.Token) error {
+	if !token.WaitTimeout(15 * time.Second) {
+		return errors.New("no response")
+	}
+	return token.Error()
+}
+
+// startMQTT adds a session that subscribes once, and must get every message that a publisher has had acknowledged.
+func startMQTT(w *world, d dice) {
+	l := w.newLedger("mqtt")
+	var received, acknowledged sync.Map
+	subscriber, publisher := w.newMQTTClient("subscriber"), w.newMQTTClient("publisher")
+	subscriber.options.SetCleanSession(false).SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) {
+		received.Store(l.verify(strings.ReplaceAll(m.Topic(), "/", "."), m.Payload()).ID, true)
+	})
+	w.await("the MQTT session", subscriber.connect)
+	must(completed(subscriber.conn.Subscribe("mqtt/+", pick[byte](d, 1, 2), nil)))
+	w.repeat("mqtt session", 5*poll, 5*time.Second, func(d dice) {
+		if subscriber.connect() == nil && d.chance(0.2) {
+			subscriber.conn.Disconnect(100)
+		}
+	})
+	publish := func() error {
+		defer w.activity("mqtt")()
+		if err := publisher.connect(); err != nil {
+			return err
+		}
+		m := l.newMessage(d)
+		payload, err := json.Marshal(m)
+		must(err)
+		err = completed(publisher.conn.Publish("mqtt/"+m.Key, pick[byte](d, 1, 2), false, payload))
+		w.tracef("publish of %s: %v", m.ID, err)
+		if err == nil {
+			acknowledged.Store(m.ID, true)
+		}
+		return err
+	}
+	w.repeat("mqtt publishes", poll, 2*time.Second, func(dice) {
+		_ = publish() // it may fail during faults
+	})
+	w.finally("an MQTT publish", l.unlessForfeited(publish))
+	w.finally("the MQTT session to get its messages", l.unlessForfeited(func() error {
+		err := subscriber.connect()
+		for id := range acknowledged.Range {
+			if _, ok := received.Load(id); !ok {
+				return errors.Join(err, fmt.Errorf("it lacks %s", id))
+			}
+		}
+		return err
+	}))
+}

@@ -1,0 +1,40 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+var _ = register(&features, feature{name: "sources", share: 0.25, start: startSources})
+
+// startSources adds a mirror or a source, which must get each message of its origin once and in order.
+func startSources(w *world, d dice) {
+	origin := w.addStream(d, jetstream.StreamConfig{Name: "ORIGIN"})
+	origin.startPublisher(d)
+	origin.startReplays(d)
+	from := &jetstream.StreamSource{Name: origin.name}
+	st := w.addStream(d, pick(d,
+		jetstream.StreamConfig{Name: "MIRROR", Mirror: from},
+		jetstream.StreamConfig{Name: "SOURCED", Sources: []*jetstream.StreamSource{from}}))
+	w.activity("source") // for the whole run
+	w.finally(st.name+" to equal its origin", st.unlessForfeited(func() error {
+		owed := origin.owed()
+		// The origin has no gaps, so a faithful copy has the same sequences.
+		err := st.read(w.admin, func(sequence uint64, m jetstream.Msg) {
+			got := origin.verify(m.Subject(), m.Data())
+			if want, ok := owed[sequence]; ok && got != want {
+				w.violate(misdelivered, "%s has %s as %d, and its origin %s", st.name, got.ID, sequence, want.ID)
+			}
+			delete(owed, sequence)
+		})
+		if err == nil && len(owed) > 0 {
+			return fmt.Errorf("it lacks %v", slices.Sorted(maps.Keys(owed)))
+		}
+		return err
+	}))
+}

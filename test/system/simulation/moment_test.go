@@ -1,0 +1,88 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"sync"
+	"time"
+)
+
+// moments aims faults at the times when a server does something unusual, which a random time would rarely hit. It
+// knows no operation: a moment is a log line or a change of the catalogue, the more likely the rarer its kind has been.
+type moments struct {
+	mu      sync.Mutex
+	seen    map[string]int
+	waiting []*ambush
+}
+
+// ambush is a fault that waits for a moment, and then for some writes of the same server.
+type ambush struct {
+	dice   dice
+	server *server // nil until the moment
+	writes int
+	strike func(*server)
+	done   chan struct{}
+}
+
+// atMoment calls strike with a server that is about to write, or with any server after a time limit. That write waits
+// for strike, which must not block.
+func (w *world) atMoment(d dice, limit time.Duration, strike func(*server)) (victim *server) {
+	a := &ambush{dice: d, writes: between(d, 1, 24), strike: strike, done: make(chan struct{})}
+	if d.chance(0.2) {
+		a.server = pick(d, w.servers...)
+	}
+	m := &w.moments
+	m.mu.Lock()
+	m.waiting = append(m.waiting, a)
+	m.mu.Unlock()
+	timer := time.AfterFunc(limit, func() {
+		m.fire(pick(d, w.servers...), func(other *ambush) bool { return other == a })
+	})
+	defer timer.Stop()
+	<-a.done
+	return a.server
+}
+
+// note reports an event on a server.
+func (m *moments) note(s *server, kind string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.seen == nil {
+		m.seen = make(map[string]int)
+	}
+	m.seen[kind]++
+	for _, a := range m.waiting {
+		if a.server == nil && a.dice.chance(1/float64(1+m.seen[kind])) {
+			a.server = s
+		}
+	}
+}
+
+// beforeWrite runs the faults that are due before a server's next change of its disk.
+func (m *moments) beforeWrite(s *server) {
+	m.fire(s, func(a *ambush) bool {
+		if a.server == s {
+			a.writes--
+		}
+		return a.writes == 0
+	})
+}
+
+func (m *moments) fire(s *server, isDue func(*ambush) bool) {
+	var due, rest []*ambush
+	m.mu.Lock()
+	for _, a := range m.waiting {
+		if isDue(a) {
+			due = append(due, a)
+		} else {
+			rest = append(rest, a)
+		}
+	}
+	m.waiting = rest
+	m.mu.Unlock()
+	for _, a := range due {
+		a.server = s
+		a.strike(s)
+		close(a.done)
+	}
+}

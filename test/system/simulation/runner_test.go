@@ -1,0 +1,152 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
+	"strings"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/test/kit/testrun"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// Each seed runs in a process of its own, so that a panic or a hang ends only that one.
+const (
+	seedVariable     = "TRELLIS_SIMULATION_CHILD"
+	mistakesVariable = "TRELLIS_SIMULATION_MISTAKES"
+	// historiesVariable names a directory for the full histories of failed seeds.
+	historiesVariable = "TRELLIS_SIMULATION_HISTORIES"
+	// runLimit is real time. It is far more than a run takes on a busy machine.
+	runLimit = 3 * time.Minute
+	// shortHistory is the number of lines that a failure prints.
+	shortHistory = 60
+)
+
+func TestMain(m *testing.M) { os.Exit(testrun.InMemory(m.Run)) }
+
+// runChild runs the seed that the parent has asked for, and ends the process.
+func runChild(t *testing.T, seed uint64) {
+	for m := range strings.Lines(os.Getenv(mistakesVariable)) {
+		mistake.Plant(mistake.Mistake(strings.TrimSpace(m)))
+	}
+	go watchForDeadlock()
+	vnet.Test(t, func(t *testing.T) {
+		simulate(t, vnet.Current(), seed)
+		fmt.Println(passedLine)
+		os.Exit(0)
+	})
+}
+
+// watchForDeadlock ends the process if no goroutine has anything to do, which on virtual time means that one waits for
+// a mutex. Unlike a timeout, that does not depend on the machine's load.
+func watchForDeadlock() {
+	samples := []metrics.Sample{
+		{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/not-in-go:goroutines"},
+		{Name: "/sched/goroutines-created:goroutines"},
+	}
+	var created uint64
+	for idle := 0; idle < 20; idle++ {
+		time.Sleep(poll)
+		metrics.Read(samples)
+		if samples[0].Value.Uint64()+samples[1].Value.Uint64() > 0 || samples[2].Value.Uint64() != created {
+			idle = 0
+		}
+		created = samples[2].Value.Uint64()
+	}
+	debug.SetTraceback("all")
+	panic(`virtual time stands still; look for a goroutine of the bubble that is not "durable"`)
+}
+
+// result is the outcome of one seed.
+type result struct {
+	output   string
+	failure  string // empty if the seed has passed
+	events   []string
+	meetings []meeting
+}
+
+func runSeed(t *testing.T, seed uint64, mistakes ...mistake.Mistake) result {
+	dir, err := os.MkdirTemp("", "seed")
+	must(err)
+	defer os.RemoveAll(dir)
+	var planted strings.Builder
+	for _, m := range mistakes {
+		fmt.Fprintln(&planted, m)
+	}
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$",
+		"-test.timeout="+runLimit.String())
+	child.Env = append(os.Environ(), fmt.Sprint(seedVariable, "=", seed), mistakesVariable+"="+planted.String(),
+		"TMPDIR="+dir, "GOMAXPROCS=1", "GOGC=400")
+	output, err := child.CombinedOutput()
+	r := parseResult(string(output))
+	if r.failure == "" && (err != nil || !strings.Contains(r.output, passedLine)) {
+		r.failure = fmt.Sprintf("the run ended without a verdict: %v\n%s", err, output[max(0, len(output)-4000):])
+	}
+	return r
+}
+
+func parseResult(output string) result {
+	r, rest := result{output: output}, output
+	for r.failure == "" && rest != "" {
+		var line string
+		line, rest, _ = strings.Cut(rest, "\n")
+		switch {
+		case strings.HasPrefix(line, eventPrefix):
+			r.events = append(r.events, line[len(eventPrefix):])
+		case strings.HasPrefix(line, meetingPrefix):
+			operation, fault, _ := strings.Cut(line[len(meetingPrefix):], "\t")
+			r.meetings = append(r.meetings, meeting{operation, fault})
+		case strings.HasPrefix(line, violationPrefix):
+			r.failure = line[len(violationPrefix):]
+		case strings.HasPrefix(line, "panic: "), strings.HasPrefix(line, "fatal error: "):
+			r.failure = fmt.Sprintf("%s\n%.3000s", line, rest)
+		}
+	}
+	return r
+}
+
+// report fails the test with the seed's short history.
+func (r result) report(t *testing.T, seed uint64) {
+	t.Errorf("seed %d: %s\n%s", seed, r.failure, strings.Join(r.events[max(0, len(r.events)-shortHistory):], "\n"))
+	if dir := os.Getenv(historiesVariable); dir != "" {
+		must(os.MkdirAll(dir, 0o750))
+		must(os.WriteFile(filepath.Join(dir, fmt.Sprint(seed, ".txt")), []byte(r.output), 0o600))
+	}
+}
+
+// meetingTable shows in how many seeds each operation has met each fault.
+func meetingTable(counts map[meeting]int) string {
+	rows, columns := make(map[string]bool), make(map[string]bool)
+	for _, a := range slices.Concat(faults, finales) {
+		rows[a.name] = true
+	}
+	for _, a := range operations {
+		columns[a.name] = true
+	}
+	for m := range counts {
+		columns[m.operation] = true
+	}
+	var text strings.Builder
+	table, heads := tabwriter.NewWriter(&text, 0, 0, 2, ' ', tabwriter.AlignRight), slices.Sorted(maps.Keys(columns))
+	fmt.Fprintf(table, "\t%s\t\n", strings.Join(heads, "\t"))
+	for _, fault := range slices.Sorted(maps.Keys(rows)) {
+		fmt.Fprintf(table, "%s\t", fault)
+		for _, operation := range heads {
+			fmt.Fprintf(table, "%d\t", counts[meeting{operation, fault}])
+		}
+		fmt.Fprintln(table)
+	}
+	must(table.Flush())
+	return text.String()
+}

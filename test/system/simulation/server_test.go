@@ -1,0 +1,222 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/auth-drivers/userpass"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/transformdrivers/rule"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/tiered"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// server is a machine with a service manager, which starts the daemon whenever no fault holds it down.
+type server struct {
+	w    *world
+	name string
+	dir  string
+
+	mu      sync.Mutex
+	process *process // nil while none runs
+	holds   int
+	excuses int // faults in effect under which the daemon may refuse to run
+
+	wrongBucket atomic.Bool  // for the next start
+	space       atomic.Int32 // roomy, nearlyFull or full
+}
+
+// process is one run of the daemon. Goroutines cannot be killed, so a killed process is cut off from the network and
+// the object service and told to stop. What it writes from then on is discarded.
+type process struct {
+	server  *server
+	host    *vnet.Host
+	signals chan os.Signal
+	cancel  context.CancelFunc
+	disks   *disks
+
+	wrongBucket bool
+
+	killed   atomic.Bool
+	mayExit  atomic.Bool
+	stopping atomic.Bool
+	lastLine atomic.Value
+}
+
+func (s *server) String() string { return s.name }
+
+func (s *server) supervise() {
+	for ; ; time.Sleep(poll) {
+		ctx, p := s.newProcess()
+		if p == nil {
+			continue
+		}
+		s.w.logf("%s starts", s)
+		code := daemon.Run(node.WithHooks(ctx, node.Hooks{Network: p.host}), daemon.Process{
+			Args: []string{"-c", s.writeConfig()}, Stdout: p, Stderr: p, Signals: p.signals,
+			Environment: func(string) (string, bool) { return "", false },
+		}, p.drivers())
+		s.reap(p, code)
+		if !p.stopping.Load() {
+			time.Sleep(time.Second)
+		}
+	}
+}
+
+// newProcess returns nil while the server is held down.
+func (s *server) newProcess() (context.Context, *process) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.holds > 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	s.process = &process{
+		server: s, host: s.w.network.Host(s.name), signals: make(chan os.Signal, 8), cancel: cancel, disks: newDisks(s),
+		wrongBucket: s.wrongBucket.Load(),
+	}
+	s.process.mayExit.Store(s.excuses > 0)
+	return ctx, s.process
+}
+
+func (s *server) reap(p *process, code int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !p.killed.Load() && !p.mayExit.Load() && (code != 0 || !p.stopping.Load()) {
+		s.w.violate(exited, "%s, with code %d: %v", s, code, p.lastLine.Load())
+	}
+	s.w.tracef("%s has exited", s)
+	p.kill(faulty.LoseNothing())
+	p.disks.remains.writeTo(s.dir)
+	s.process = nil
+}
+
+func (p *process) drivers() daemon.Drivers {
+	stores := []storage.Driver{fileDriver{disks: p.disks}, memory.Driver{}}
+	return daemon.Drivers{
+		Auth:      []auth.Driver{userpass.Driver{}},
+		Storage:   append(stores, tiered.New(stores, objectClient{p.server.w.objects, p})),
+		Transform: []transform.Driver{rule.Driver{}, splitter{}},
+	}
+}
+
+// logKind finds the level and the first words of a log line.
+var logKind = regexp.MustCompile(`\[[A-Z]{3}\][A-Za-z ]{0,30}`)
+
+// Write takes the daemon's log.
+func (p *process) Write(text []byte) (int, error) {
+	if s := p.server; !p.killed.Load() {
+		s.w.tracef("%s %s", s, text)
+		s.w.moments.note(s, string(logKind.Find(text)))
+		if !bytes.Contains(text, []byte("[INF]")) {
+			p.lastLine.Store(string(text))
+		}
+	}
+	return len(text), nil
+}
+
+func (p *process) kill(loss faulty.Loss) {
+	if p.killed.Swap(true) {
+		return
+	}
+	if loss == faulty.LoseNothing() {
+		p.host.Kill()
+	} else {
+		p.host.Unplug()
+	}
+	p.disks.crash(loss)
+	p.server.w.loseMemory(p.server)
+	p.cancel()
+}
+
+// hold keeps the server from starting until release, and calls end with its process, if it has one.
+func (s *server) hold(end func(*process)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holds++
+	if s.process != nil {
+		s.process.stopping.Store(true)
+		end(s.process)
+	}
+}
+
+// kill ends the process at once, and holds the server down.
+func (s *server) kill(loss faulty.Loss) { s.hold(func(p *process) { p.kill(loss) }) }
+
+func (s *server) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.holds--
+}
+
+func (s *server) running() *process {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.process
+}
+
+func (p *process) signal(signal os.Signal) {
+	select {
+	case p.signals <- signal:
+	default:
+	}
+}
+
+// awaitExit waits until the files of a server that is held down may be changed.
+func (s *server) awaitExit() {
+	s.w.await(s.name+" to exit", func() error {
+		if s.running() != nil {
+			return errors.New("it still runs")
+		}
+		return nil
+	})
+}
+
+// excuse allows the daemon to exit, or to refuse its start, until end is called.
+func (s *server) excuse() (end func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.excuses++
+	if s.process != nil {
+		s.process.mayExit.Store(true)
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.excuses--
+	}
+}
+
+// healthy asks /healthz.
+func (s *server) healthy() error {
+	client := s.w.network.Host(clientHost).HTTPClient()
+	defer client.CloseIdleConnections()
+	client.Timeout = requestTimeout
+	response, err := client.Get("http://" + s.name + ":8222/healthz")
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", s, body)
+	}
+	return err
+}

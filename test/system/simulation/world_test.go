@@ -1,0 +1,195 @@
+//go:build simulation
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+const (
+	faultPeriod = 30 * time.Second
+	// patience is how long anything may take once the faults have ended. Some retries back off to a minute.
+	patience       = 150 * time.Second
+	requestTimeout = 3 * time.Second
+	poll           = 100 * time.Millisecond
+	// faultsAtOnce is how many faults can overlap.
+	faultsAtOnce = 3
+)
+
+// world is one run: the servers, their surroundings, and what the clients have seen.
+type world struct {
+	history
+	t       *testing.T
+	seed    uint64
+	network *vnet.Network
+	objects *objectService
+	servers []*server
+	moments moments
+	copies  copies
+	ledgers sync.Map // by name
+	admin   jetstream.JetStream
+
+	// Features add to these while they start. Operations may add checks.
+	streams []*stream
+	checks  []check
+
+	workers  sync.WaitGroup
+	stopping atomic.Bool // no further publish, operation or fault begins
+
+	activeFaults atomic.Int32
+	paused       atomic.Bool // no further fault begins
+}
+
+// check is a condition that must come true once the faults have ended.
+type check struct {
+	what  string
+	holds func() error
+}
+
+func (w *world) finally(what string, holds func() error) {
+	w.checks = append(w.checks, check{what, holds})
+}
+
+func (w *world) clustered() bool { return len(w.servers) > 1 }
+
+// simulate runs a seed. The first violation ends the process.
+func simulate(t *testing.T, network *vnet.Network, seed uint64) {
+	w := &world{t: t, seed: seed, network: network}
+	w.began = time.Now()
+	w.objects = newObjectService(w.dice("objects"))
+	w.startServers()
+	w.admin = w.connect(w.dice("admin"))
+	for _, f := range features {
+		if !w.uses(f.name) {
+			continue
+		}
+		w.logf("feature %s", f.name)
+		if f.start != nil {
+			f.start(w, w.dice(f.name))
+		}
+	}
+	w.disturb()
+	w.judge()
+}
+
+func (w *world) startServers() {
+	d := w.dice("servers")
+	for i := range pick(d, 1, 3, 3, 3, 3, 3, 5) {
+		w.servers = append(w.servers, &server{w: w, name: fmt.Sprint("n", i+1), dir: w.t.TempDir()})
+	}
+	for i, s := range w.servers {
+		for _, other := range w.servers[:i] {
+			w.network.Link(s.name, other.name).SetLatency(between(d, 200*time.Microsecond, 5*time.Millisecond))
+		}
+		go s.supervise()
+	}
+	w.logf("%d servers", len(w.servers))
+	w.await("the first start", w.healthy)
+}
+
+// disturb runs the operations and the faults, and waits for their end.
+func (w *world) disturb() {
+	chosenOperations, chosenFaults := w.choose(operations), w.choose(faults)
+	w.repeat("operator", time.Second, 4*time.Second, func(d dice) {
+		if len(chosenOperations) > 0 {
+			pick(d, chosenOperations...).run(w, d)
+		}
+	})
+	for i := range 1 + w.dice("overlap").IntN(faultsAtOnce) {
+		w.repeat(fmt.Sprint("faults ", i), 200*time.Millisecond, 5*time.Second, func(d dice) {
+			w.activeFaults.Add(1)
+			defer w.activeFaults.Add(-1)
+			if len(chosenFaults) > 0 && !w.paused.Load() {
+				pick(d, chosenFaults...).run(w, d)
+			}
+		})
+	}
+	if chosen, d := w.choose(finales), w.dice("finale"); len(chosen) > 0 {
+		d.sleep(faultPeriod/6, faultPeriod/2)
+		pick(d, chosen...).run(w, d)
+	} else {
+		time.Sleep(faultPeriod)
+	}
+	w.stopping.Store(true)
+	w.logf("no further faults")
+	w.workers.Wait()
+}
+
+// judge runs the checks twice, the second time after a power loss everywhere, so that no cache hides a loss.
+func (w *world) judge() {
+	w.runChecks()
+	w.logf("all servers lose power")
+	for _, s := range w.servers {
+		s.kill(faulty.LoseUnsynced())
+	}
+	for _, s := range w.servers {
+		s.awaitExit()
+	}
+	for _, s := range w.servers {
+		s.release()
+	}
+	w.runChecks()
+}
+
+func (w *world) runChecks() {
+	w.await("all servers to be healthy", w.healthy)
+	for _, c := range w.checks {
+		w.await(c.what, c.holds)
+	}
+}
+
+// repeat calls step after random pauses, until the run is stopping.
+func (w *world) repeat(purpose string, least, most time.Duration, step func(dice)) {
+	d := w.dice(purpose)
+	w.workers.Go(func() {
+		for d.sleep(least, most); !w.stopping.Load(); d.sleep(least, most) {
+			step(d)
+		}
+	})
+}
+
+// alone waits until the calling fault is the only one, and keeps it so until resume is called. The caller must have
+// called copies.risk, so that no two wait for each other.
+func (w *world) alone() (resume func()) {
+	w.paused.Store(true)
+	for w.activeFaults.Load() > 1 {
+		time.Sleep(poll)
+	}
+	return func() { w.paused.Store(false) }
+}
+
+// retry calls attempt until it succeeds or the time is up, and returns its last error.
+func retry(limit time.Duration, attempt func() error) error {
+	began := time.Now()
+	for {
+		err := attempt()
+		if err == nil || time.Since(began) >= limit {
+			return err
+		}
+		time.Sleep(poll + time.Since(began)/10)
+	}
+}
+
+// await calls attempt until it succeeds. It is a violation if that outlasts the faults by more than patience.
+func (w *world) await(what string, attempt func() error) {
+	if err := retry(faultPeriod+patience, attempt); err != nil {
+		w.violate(stuck, "waiting for %s: %v; health: %v", what, err, w.healthy())
+	}
+}
+
+func (w *world) healthy() (err error) {
+	for _, s := range w.servers {
+		err = errors.Join(err, s.healthy())
+	}
+	return err
+}
