@@ -61,6 +61,7 @@ type Consumer struct {
 	deliveredAt int64              // last delivery; 0 if none
 	pausedUntil int64              // 0 unless paused
 	unserved    uint64             // connection of the latest pull request, until messages are next looked for; else 0
+	retryAt     int64              // earliest time to repeat a failed deletion for inactivity
 	stopped     bool               // deleted, being deleted or shut down
 	timer       clock.Timer
 	timerAt     int64 // when timer fires; nanotime.Never if it is not armed

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -45,6 +46,9 @@ func (c *Consumer) delete(ctx context.Context) error {
 	return nil
 }
 
+// deleteRetryDelay is the pause after a failure to delete an inactive consumer, as on a full disk.
+const deleteRetryDelay = time.Second
+
 // deleteInactive starts deleting a consumer that has reached its inactive threshold. It runs on the consumer's
 // goroutine, which deletion needs and which therefore must not wait for it.
 func (s *Set) deleteInactive(c *Consumer) {
@@ -55,8 +59,12 @@ func (s *Set) deleteInactive(c *Consumer) {
 			return // already deleted
 		}
 		if err := c.delete(context.Background()); err != nil {
+			retryAt := s.env.Now() + int64(deleteRetryDelay)
 			s.env.Log.Warn("Failed to delete an inactive consumer", "consumer", c.name, "error", err)
-			c.post(func() { c.stopped = false })
+			c.post(func() {
+				c.stopped = false
+				c.retryAt = retryAt
+			})
 		}
 	}()
 }

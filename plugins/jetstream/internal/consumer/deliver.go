@@ -33,7 +33,7 @@ func (c *Consumer) step() (starved bool) {
 	if c.pausedUntil != 0 {
 		next = min(next, c.pausedUntil)
 	}
-	if inactiveAt := c.inactiveAt(now); inactiveAt <= now {
+	if inactiveAt := max(c.inactiveAt(now), c.retryAt); inactiveAt <= now {
 		c.set.deleteInactive(c)
 	} else {
 		next = min(next, inactiveAt)
