@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"strings"
 	"time"
 
@@ -21,15 +22,41 @@ import (
 // clientHost runs all clients. No fault cuts its links, so it reaches both sides of a partition.
 const clientHost = "clients"
 
+// balancer sends a client to a server that has just greeted a probe. nats.go holds a mutex during its handshake, so a
+// server that accepts and stays silent, as during its start, would stop virtual time.
+type balancer struct {
+	w      *world
+	dice   dice
+	target *server
+}
+
+// choose is called without that mutex, and returns the delay before Dial.
+func (b *balancer) choose(int) time.Duration {
+	for ; ; time.Sleep(poll) {
+		b.target = pick(b.dice, b.w.servers...)
+		probe, err := b.Dial("tcp", "")
+		if err != nil {
+			continue
+		}
+		_ = probe.SetDeadline(time.Now().Add(poll)) // if it is closed, the read fails
+		_, err = probe.Read(make([]byte, 1))
+		if errors.Join(err, probe.Close()) == nil {
+			return between(b.dice, time.Millisecond, poll/2)
+		}
+	}
+}
+
+func (b *balancer) Dial(network, _ string) (net.Conn, error) {
+	return b.w.network.Host(clientHost).DialContext(context.Background(), network, b.target.name+":4222")
+}
+
 // connect returns a client that begins at a random server, and reconnects for ever.
 func (w *world) connect(d dice) jetstream.JetStream {
-	var addresses []string
-	for _, s := range shuffled(d, w.servers) {
-		addresses = append(addresses, s.name+":4222")
-	}
-	conn, err := nats.Connect(strings.Join(addresses, ","), w.network.Host(clientHost).NATS(),
-		nats.UserInfo("app", "app"), nats.DontRandomize(), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
-		nats.ReconnectWait(3*poll), nats.ReconnectBufSize(-1), nats.PingInterval(time.Second),
+	b := &balancer{w: w, dice: d}
+	b.choose(0)
+	conn, err := nats.Connect("balancer", nats.SetCustomDialer(b), nats.CustomReconnectDelay(b.choose),
+		nats.UserInfo("app", "app"), nats.SkipHostLookup(), nats.IgnoreDiscoveredServers(), nats.MaxReconnects(-1),
+		nats.ReconnectBufSize(-1), nats.PingInterval(time.Second),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	must(err)
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(requestTimeout))

@@ -27,10 +27,12 @@ type disks struct {
 	mu        sync.Mutex              // is held during each write, so that a crash hits all stores at one instant
 	mounted   map[string]*faulty.Disk // by directory
 	remains   image                   // the server's directory as the crash has left it
-	catalogue int64                   // its size at the last write
+	catalogue int64                   // its size at the last write; -1 before the first
 }
 
-func newDisks(s *server) *disks { return &disks{server: s, mounted: make(map[string]*faulty.Disk)} }
+func newDisks(s *server) *disks {
+	return &disks{server: s, mounted: make(map[string]*faulty.Disk), catalogue: -1}
+}
 
 // fileDriver is the file driver on the disks of a process.
 type fileDriver struct {
@@ -122,8 +124,10 @@ func (d *disks) watchCatalogue(store string) {
 	defer d.mu.Unlock()
 	info, err := os.Stat(filepath.Join(d.server.dir, "state", "trellis.catalogue"))
 	if err == nil && info.Size() != d.catalogue && d.remains == nil {
+		if d.catalogue >= 0 {
+			d.server.w.moments.note(d.server, catalogueChange, store)
+		}
 		d.catalogue = info.Size()
-		d.server.w.moments.note(d.server, "catalogue "+store)
 	}
 }
 

@@ -77,8 +77,8 @@ func (s *server) locate(m message) (flip func()) {
 	return flip
 }
 
-// damageStore kills a server, and damages both checkpoints of a store, which may hold the only copy of a stream. If the
-// server does not recover by itself, the operator puts the repaired files back.
+// damageStore kills one server or all, and damages both checkpoints of a store, which may hold the only copy of a
+// stream. If the cluster does not recover by itself, the operator puts the repaired files back.
 func damageStore(w *world, d dice) {
 	if !w.copies.risk() {
 		return
@@ -88,16 +88,38 @@ func damageStore(w *world, d dice) {
 		return
 	}
 	var end func()
-	store := cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
-	s := w.atMoment(d, momentLimit, func(s *server) {
-		end = w.fault("damaged store", "%s on %s", store, s)
-		s.kill(faulty.LoseNothing())
+	victims, store := w.servers, cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
+	w.atMoment(d, momentLimit, func(s *server) {
+		w.repairing.Store(true)
+		// Putting the files back would destroy a stream that has entered the new stores.
+		if d.chance(0.7) || w.inProgress("move store") || w.inProgress("create, delete") {
+			victims = []*server{s}
+		}
+		end = w.fault("damaged store", "%s on %s", store, victims)
+		killAll(victims, faulty.LoseNothing())
 	})
 	defer end()
-	defer s.excuse()()
-	s.awaitExit()
-	dir := filepath.Join(s.dir, store)
-	intact := readImage(dir)
+	defer w.repairing.Store(false)
+	intact := make(map[*server]image)
+	for _, s := range victims {
+		defer s.excuse()()
+	}
+	changeAndStart(victims, func(s *server) { intact[s] = damageCheckpoints(filepath.Join(s.dir, store)) })
+	if retry(5*time.Second, w.healthy) == nil {
+		return
+	}
+	defer w.alone()()
+	if retry(20*time.Second, w.healthy) == nil {
+		return
+	}
+	w.logf("the repaired store %s is put back on %s", store, victims)
+	killAll(victims, faulty.LoseNothing())
+	changeAndStart(victims, func(s *server) { intact[s].writeTo(filepath.Join(s.dir, store)) })
+	w.await("the recovery from a damaged store", w.healthy)
+}
+
+func damageCheckpoints(dir string) (intact image) {
+	intact = readImage(dir)
 	for _, name := range []string{"checkpoint.1", "checkpoint.2"} {
 		if data := bytes.Clone(intact[name]); len(data) > 0 {
 			for i := 20; i < len(data); i += 64 {
@@ -106,18 +128,5 @@ func damageStore(w *world, d dice) {
 			image{name: data}.addTo(dir)
 		}
 	}
-	s.release()
-	if retry(3*time.Second, s.healthy) == nil {
-		return
-	}
-	defer w.alone()()
-	if retry(20*time.Second, s.healthy) == nil {
-		return
-	}
-	w.logf("the repaired store %s is put back on %s", store, s)
-	s.kill(faulty.LoseNothing())
-	s.awaitExit()
-	intact.writeTo(dir)
-	s.release()
-	w.await(s.name+" to recover", s.healthy)
+	return intact
 }

@@ -23,20 +23,19 @@ func loseMajority(w *world, d dice) {
 	var files image
 	survivor := w.atMoment(d, faultPeriod/2, func(s *server) {
 		p := s.running()
-		if p == nil || p.killed.Load() || w.copies.isDamaged() || !w.copies.risk() {
+		if p == nil || p.killed.Load() || w.copies.isDamaged() || !w.wiping.Load() && !w.copies.risk() {
 			return
 		}
 		end = w.fault("lost majority", "all but %s", s)
 		w.stopping.Store(true)
-		for _, other := range w.without(s) {
-			other.kill(faulty.LoseNothing())
-		}
+		killAll(w.without(s), faulty.LoseNothing())
 		files = p.disks.snapshot()
 		for _, l := range w.ledgers.Range {
 			l.(*ledger).forfeit("the majority is lost")
 		}
 	})
 	if end == nil {
+		time.Sleep(faultPeriod / 2)
 		return
 	}
 	defer end()
@@ -51,7 +50,7 @@ func loseMajority(w *world, d dice) {
 		_, err := w.command(survivor, "cluster", "rescue", "--yes")
 		return err
 	}
-	if d.chance(0.7) {
+	if d.chance(0.5) {
 		_ = rescue() // it fails for streams that the survivor does not hold
 	}
 	for _, s := range w.without(survivor) {

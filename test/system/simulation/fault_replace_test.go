@@ -21,6 +21,8 @@ func wipe(w *world, d dice) {
 	defer w.copies.recovered()
 	if s := pick(d, w.servers...); w.copies.dispensable(s) {
 		defer w.fault("wipe", "%s", s)()
+		w.wiping.Store(true)
+		defer w.wiping.Store(false)
 		s.replaceFiles(image{})
 	}
 }

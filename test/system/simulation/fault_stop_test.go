@@ -16,7 +16,7 @@ var _ = register(&faults,
 )
 
 // momentLimit is how long a fault waits for something unusual to happen.
-const momentLimit = 4 * time.Second
+const momentLimit = 6 * time.Second
 
 func kill(w *world, d dice) {
 	var end func()
@@ -55,7 +55,7 @@ func restart(w *world, d dice) {
 // stayDown releases servers after a while.
 func stayDown(d dice, servers ...*server) {
 	for _, s := range servers {
-		d.sleep(poll, 8*time.Second/time.Duration(len(servers)))
+		d.sleep(poll, 6*time.Second/time.Duration(len(servers)))
 		s.awaitExit()
 		s.release()
 	}

@@ -111,3 +111,9 @@ func (h *history) open(list *[]string, name string) (end func()) {
 		*list = slices.Delete(*list, i, i+1)
 	}
 }
+
+func (h *history) inProgress(operation string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Contains(h.openOperations, operation)
+}

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"testing"
@@ -13,38 +14,45 @@ import (
 // maxSeeds is how many runs may be needed to find a mistake.
 const maxSeeds = 300
 
-// plantedMistakes lists each mistake with a pattern for the failure that it must cause. The search begins with the
-// seeds that have found it before, which only saves time.
+// plantedMistakes lists each mistake with a pattern for the failure that it must cause. To save time, the search
+// skips the seeds that lack an operation or fault without which the mistake has no effect.
 var plantedMistakes = []struct {
 	mistake mistake.Mistake
 	finding string
-	first   []uint64
+	needs   []string
 }{
-	{mistake.MissingIsLost, "^lost|^misdelivered", nil},
-	{mistake.SilenceIsDamage, "^lost|^misdelivered", nil},
-	{mistake.ShrinksUnverified, "^lost", nil},
-	{mistake.ForgetsSetAside, "^lost|^sequence reused", nil},
-	{mistake.IgnoresPartialCopy, "^lost", nil},
-	{mistake.TrustsUpload, "^lost|^stuck|^exited.*owner object", nil},
-	{mistake.RaftLogIsForeign, "^exited.*lacks . of the logs", nil},
+	{mistake.MissingIsLost, "^lost|^misdelivered", []string{"objects absent"}},
+	{mistake.SilenceIsDamage, "^lost|^misdelivered", []string{"flipped bit"}},
+	{mistake.ShrinksUnverified, "^lost", []string{"flipped bit", "scale"}},
+	{mistake.ForgetsSetAside, "^lost|^sequence reused", []string{"damaged store"}},
+	{mistake.IgnoresPartialCopy, "^lost", []string{"lost majority", "scale"}},
+	{mistake.TrustsUpload, "^lost|^stuck|^exited.*owner object", []string{"uploads dropped"}},
+	{mistake.RaftLogIsForeign, "^exited.*lacks . of the logs", []string{"kill"}},
 }
 
 func TestFindsPlantedMistakes(t *testing.T) {
 	for _, test := range plantedMistakes {
 		t.Run(string(test.mistake), func(t *testing.T) {
 			t.Parallel()
-			seeds, finding := slices.Clone(test.first), regexp.MustCompile(test.finding)
+			finding := regexp.MustCompile(test.finding)
 			for seed := range uint64(maxSeeds) {
-				seeds = append(seeds, seed)
-			}
-			for _, seed := range seeds {
+				if !newWorld(seed).has(test.needs) {
+					continue
+				}
 				failure := runSeed(t, seed, test.mistake).failure
 				if finding.MatchString(failure) && runSeed(t, seed).failure == "" {
 					t.Logf("found with seed %d: %.200s", seed, failure)
 					return
 				}
+				t.Logf("seed %d: %.200s", seed, cmp.Or(failure, "passed"))
 			}
 			t.Errorf("not found with %d seeds", maxSeeds)
 		})
 	}
+}
+
+// has reports whether the seed has all of some operations and faults.
+func (w *world) has(names []string) bool {
+	isOther := func(a action) bool { return !slices.Contains(names, a.name) }
+	return len(slices.DeleteFunc(w.choose(slices.Concat(operations, faults, finales)), isOther)) == len(names)
 }

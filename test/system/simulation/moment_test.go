@@ -15,9 +15,19 @@ type moments struct {
 	waiting []*ambush
 }
 
+// cue is a class of moments.
+type cue int
+
+const (
+	anyWrite cue = iota
+	logLine
+	catalogueChange
+)
+
 // ambush is a fault that waits for a moment, and then for some writes of the same server.
 type ambush struct {
 	dice   dice
+	cue    cue
 	server *server // nil until the moment
 	writes int
 	strike func(*server)
@@ -27,8 +37,9 @@ type ambush struct {
 // atMoment calls strike with a server that is about to write, or with any server after a time limit. That write waits
 // for strike, which must not block.
 func (w *world) atMoment(d dice, limit time.Duration, strike func(*server)) (victim *server) {
-	a := &ambush{dice: d, writes: between(d, 1, 24), strike: strike, done: make(chan struct{})}
-	if d.chance(0.2) {
+	a := &ambush{dice: d, writes: between(d, 1, pick(d, 2, 8, 32)), strike: strike, done: make(chan struct{})}
+	a.cue = pick(d, anyWrite, logLine, logLine, logLine, catalogueChange, catalogueChange)
+	if a.cue == anyWrite {
 		a.server = pick(d, w.servers...)
 	}
 	m := &w.moments
@@ -44,7 +55,7 @@ func (w *world) atMoment(d dice, limit time.Duration, strike func(*server)) (vic
 }
 
 // note reports an event on a server.
-func (m *moments) note(s *server, kind string) {
+func (m *moments) note(s *server, c cue, kind string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.seen == nil {
@@ -52,7 +63,7 @@ func (m *moments) note(s *server, kind string) {
 	}
 	m.seen[kind]++
 	for _, a := range m.waiting {
-		if a.server == nil && a.dice.chance(1/float64(1+m.seen[kind])) {
+		if a.server == nil && a.cue == c && a.dice.chance(2/float64(2+m.seen[kind])) {
 			a.server = s
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 var _ = register(&operations,
-	action{name: "scale", share: 0.6, applies: (*world).clustered, run: scale},
+	action{name: "scale", share: 0.75, applies: (*world).clustered, run: scale},
 	action{name: "move store", share: 0.4, run: moveStore},
 	action{name: "step down", share: 0.3, applies: (*world).clustered, run: stepDown},
 )

@@ -9,9 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
-	"runtime/metrics"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -40,29 +40,28 @@ func runChild(t *testing.T, seed uint64) {
 	for m := range strings.Lines(os.Getenv(mistakesVariable)) {
 		mistake.Plant(mistake.Mistake(strings.TrimSpace(m)))
 	}
-	go watchForDeadlock()
+	var advanced atomic.Bool
+	go watchClock(&advanced)
 	vnet.Test(t, func(t *testing.T) {
+		go func() {
+			for range time.Tick(poll / 10) {
+				advanced.Store(true)
+			}
+		}()
 		simulate(t, vnet.Current(), seed)
 		fmt.Println(passedLine)
 		os.Exit(0)
 	})
 }
 
-// watchForDeadlock ends the process if no goroutine has anything to do, which on virtual time means that one waits for
-// a mutex. Unlike a timeout, that does not depend on the machine's load.
-func watchForDeadlock() {
-	samples := []metrics.Sample{
-		{Name: "/sched/goroutines/runnable:goroutines"}, {Name: "/sched/goroutines/not-in-go:goroutines"},
-		{Name: "/sched/goroutines-created:goroutines"},
-	}
-	var created uint64
-	for idle := 0; idle < 20; idle++ {
+// watchClock ends the process if virtual time stands still, because a goroutine spins or waits for a mutex. It counts
+// its own turns on the process's only thread, so a stalled machine does not trigger it.
+func watchClock(advanced *atomic.Bool) {
+	for turns := 0; turns < 100; turns++ {
 		time.Sleep(poll)
-		metrics.Read(samples)
-		if samples[0].Value.Uint64()+samples[1].Value.Uint64() > 0 || samples[2].Value.Uint64() != created {
-			idle = 0
+		if advanced.Swap(false) {
+			turns = 0
 		}
-		created = samples[2].Value.Uint64()
 	}
 	debug.SetTraceback("all")
 	panic(`virtual time stands still; look for a goroutine of the bubble that is not "durable"`)

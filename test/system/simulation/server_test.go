@@ -117,14 +117,16 @@ func (p *process) drivers() daemon.Drivers {
 	}
 }
 
-// logKind finds the level and the first words of a log line.
-var logKind = regexp.MustCompile(`\[[A-Z]{3}\][A-Za-z ]{0,30}`)
+// logKind finds the first words of a log line about stored data.
+var logKind = regexp.MustCompile(`\] ([A-Za-z ]{1,24}).* (?:stream|group|store|transform)=`)
 
 // Write takes the daemon's log.
 func (p *process) Write(text []byte) (int, error) {
 	if s := p.server; !p.killed.Load() {
 		s.w.tracef("%s %s", s, text)
-		s.w.moments.note(s, string(logKind.Find(text)))
+		if kind := logKind.FindSubmatch(text); kind != nil {
+			s.w.moments.note(s, logLine, string(kind[1]))
+		}
 		if !bytes.Contains(text, []byte("[INF]")) {
 			p.lastLine.Store(string(text))
 		}
@@ -187,6 +189,23 @@ func (s *server) awaitExit() {
 		}
 		return nil
 	})
+}
+
+func killAll(servers []*server, loss faulty.Loss) {
+	for _, s := range servers {
+		s.kill(loss)
+	}
+}
+
+// changeAndStart changes the files of servers that are held down, and releases them together.
+func changeAndStart(servers []*server, change func(*server)) {
+	for _, s := range servers {
+		s.awaitExit()
+		change(s)
+	}
+	for _, s := range servers {
+		s.release()
+	}
 }
 
 // excuse allows the daemon to exit, or to refuse its start, until end is called.

@@ -22,8 +22,6 @@ const (
 	patience       = 150 * time.Second
 	requestTimeout = 3 * time.Second
 	poll           = 100 * time.Millisecond
-	// faultsAtOnce is how many faults can overlap.
-	faultsAtOnce = 3
 )
 
 // world is one run: the servers, their surroundings, and what the clients have seen.
@@ -47,6 +45,8 @@ type world struct {
 	stopping atomic.Bool // no further publish, operation or fault begins
 
 	activeFaults atomic.Int32
+	wiping       atomic.Bool // a wiped server is catching up
+	repairing    atomic.Bool // the operator is busy with a damaged store, and begins no operation
 	paused       atomic.Bool // no further fault begins
 }
 
@@ -62,9 +62,19 @@ func (w *world) finally(what string, holds func() error) {
 
 func (w *world) clustered() bool { return len(w.servers) > 1 }
 
+func newWorld(seed uint64) *world {
+	w := &world{seed: seed}
+	for i := range pick(w.dice("servers"), 1, 3, 3, 3, 3, 3, 5) {
+		w.servers = append(w.servers, &server{w: w, name: fmt.Sprint("n", i+1)})
+	}
+	return w
+}
+
 // simulate runs a seed. The first violation ends the process.
 func simulate(t *testing.T, network *vnet.Network, seed uint64) {
-	w := &world{t: t, seed: seed, network: network}
+	w := newWorld(seed)
+	w.t = t
+	w.network = network
 	w.began = time.Now()
 	w.objects = newObjectService(w.dice("objects"))
 	w.startServers()
@@ -83,14 +93,12 @@ func simulate(t *testing.T, network *vnet.Network, seed uint64) {
 }
 
 func (w *world) startServers() {
-	d := w.dice("servers")
-	for i := range pick(d, 1, 3, 3, 3, 3, 3, 5) {
-		w.servers = append(w.servers, &server{w: w, name: fmt.Sprint("n", i+1), dir: w.t.TempDir()})
-	}
+	d := w.dice("links")
 	for i, s := range w.servers {
 		for _, other := range w.servers[:i] {
 			w.network.Link(s.name, other.name).SetLatency(between(d, 200*time.Microsecond, 5*time.Millisecond))
 		}
+		s.dir = w.t.TempDir()
 		go s.supervise()
 	}
 	w.logf("%d servers", len(w.servers))
@@ -100,12 +108,12 @@ func (w *world) startServers() {
 // disturb runs the operations and the faults, and waits for their end.
 func (w *world) disturb() {
 	chosenOperations, chosenFaults := w.choose(operations), w.choose(faults)
-	w.repeat("operator", time.Second, 4*time.Second, func(d dice) {
-		if len(chosenOperations) > 0 {
+	w.repeat("operator", 3*poll, 3*time.Second, func(d dice) {
+		if len(chosenOperations) > 0 && !w.repairing.Load() {
 			pick(d, chosenOperations...).run(w, d)
 		}
 	})
-	for i := range 1 + w.dice("overlap").IntN(faultsAtOnce) {
+	for i := range pick(w.dice("overlap"), 1, 2, 2, 3, 3) {
 		w.repeat(fmt.Sprint("faults ", i), 200*time.Millisecond, 5*time.Second, func(d dice) {
 			w.activeFaults.Add(1)
 			defer w.activeFaults.Add(-1)
@@ -115,7 +123,7 @@ func (w *world) disturb() {
 		})
 	}
 	if chosen, d := w.choose(finales), w.dice("finale"); len(chosen) > 0 {
-		d.sleep(faultPeriod/6, faultPeriod/2)
+		d.sleep(faultPeriod/15, faultPeriod/3)
 		pick(d, chosen...).run(w, d)
 	} else {
 		time.Sleep(faultPeriod)
@@ -129,15 +137,8 @@ func (w *world) disturb() {
 func (w *world) judge() {
 	w.runChecks()
 	w.logf("all servers lose power")
-	for _, s := range w.servers {
-		s.kill(faulty.LoseUnsynced())
-	}
-	for _, s := range w.servers {
-		s.awaitExit()
-	}
-	for _, s := range w.servers {
-		s.release()
-	}
+	killAll(w.servers, faulty.LoseUnsynced())
+	changeAndStart(w.servers, func(*server) {})
 	w.runChecks()
 }
 

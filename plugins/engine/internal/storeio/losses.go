@@ -161,8 +161,8 @@ func (l *Losses) Classify(f Failure) error {
 
 func (l *Losses) classifyLocked(f Failure) (isNew bool, err error) {
 	damage, ok := errors.AsType[*storage.DamageError](f.Err)
-	corrupt := ok && (!damage.Missing || mistake.MissingIsLost.Planted())
-	if corrupt && f.Exact && (f.EveryCopy || l.damaged.Covers(f.Range)) {
+	guessed := mistake.MissingIsLost.Planted() && ok && f.Exact && damage.Missing
+	if guessed || ok && f.Exact && !damage.Missing && (f.EveryCopy || l.damaged.Covers(f.Range)) {
 		isNew = !l.damaged.Covers(f.Range)
 		l.damaged.Add(f.Range)
 		l.damageWhy = damage.Why
