@@ -65,8 +65,8 @@ func (w *world) connect(d dice) jetstream.JetStream {
 }
 
 // request calls the JetStream API where nats.go has no method, or drops a field of the response.
-func (w *world) request(subject string, response any) error {
-	reply, err := w.admin.Conn().Request("$JS.API."+subject, nil, requestTimeout)
+func (w *world) request(subject, body string, response any) error {
+	reply, err := w.admin.Conn().Request("$JS.API."+subject, []byte(body), requestTimeout)
 	if err != nil {
 		return err
 	}

@@ -60,7 +60,7 @@ func (d *disks) mount(dir string) *mount {
 		must(os.RemoveAll(filepath.Join(dir, name)))
 	}
 	d.mounted[dir] = files.toDisk()
-	d.server.limit(d.mounted[dir])
+	d.server.applyDiskState(d.mounted[dir])
 	return &mount{Disk: d.mounted[dir], disks: d, dir: dir}
 }
 

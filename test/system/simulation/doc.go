@@ -10,7 +10,7 @@
 // # A run
 //
 // A seed picks one, three or five servers, and a subset of the features, operations and faults. For 30 seconds the
-// features' clients work and an operator changes streams, while up to three faults are in effect. Faults prefer the
+// features' clients work and an operator changes streams, while up to four faults are in effect. Faults prefer the
 // writes that follow an unusual event on a server (see moments). Then they end, and the checks run: once at once, and
 // again after all servers have lost power.
 //
@@ -21,7 +21,7 @@
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
 //   - The updates of a key-value bucket are linearizable.
-//   - A server exits or refuses to start only with a full disk, a store that cannot be opened, or the wrong bucket.
+//   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory
@@ -53,7 +53,7 @@
 //
 // # Not covered
 //
-// Disks take no time. The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
+// The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
 // The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
 // gateways, leaf nodes, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions.
 package simulation

@@ -47,7 +47,7 @@ func startBucket(w *world, d dice) {
 	}
 	clients := []jetstream.KeyValue{open(), open(), open()}
 	var info jetstream.StreamInfo
-	w.await("the bucket's info", func() error { return w.request("STREAM.INFO.KV_B", &info) })
+	w.await("the bucket's info", func() error { return w.request("STREAM.INFO.KV_B", "", &info) })
 	b := &bucket{
 		stream: w.adopt(info.Config), unanswered: make(map[string]porcupine.Operation), revisions: make(map[uint64]string),
 	}

@@ -54,7 +54,7 @@ func startMemory(w *world, d dice) {
 
 func (st *stream) empty() error {
 	var info jetstream.StreamInfo
-	if err := st.w.request("STREAM.INFO."+st.name, &info); err != nil || info.State.Msgs == 0 {
+	if err := st.w.request("STREAM.INFO."+st.name, "", &info); err != nil || info.State.Msgs == 0 {
 		return err
 	}
 	return fmt.Errorf("it has %d messages, from %d", info.State.Msgs, info.State.FirstSeq)

@@ -4,11 +4,13 @@ package simulation
 
 import (
 	"slices"
+	"time"
 )
 
 var _ = register(&operations,
 	action{name: "scale", share: 0.75, applies: (*world).clustered, run: scale},
 	action{name: "move store", share: 0.4, run: moveStore},
+	action{name: "replace peer", share: 0.6, applies: hasSpareServers, run: replacePeer},
 	action{name: "step down", share: 0.3, applies: (*world).clustered, run: stepDown},
 )
 
@@ -38,5 +40,23 @@ func moveStore(w *world, d dice) {
 func stepDown(w *world, d dice) {
 	st := pick(d, w.streams...)
 	defer w.operation("step down", "%s", st.name)()
-	_ = w.request("STREAM.LEADER.STEPDOWN."+st.name, new(any)) // it may fail during faults
+	_ = w.request("STREAM.LEADER.STEPDOWN."+st.name, "", new(any)) // it may fail during faults
+}
+
+func hasSpareServers(w *world) bool { return len(w.servers) > 3 }
+
+func replacePeer(w *world, d dice) {
+	st := pick(d, w.streams...)
+	servers := w.copies.of(st).servers
+	if len(servers) != 3 {
+		return
+	}
+	peer := pick(d, servers...)
+	defer w.operation("replace peer", "%s of %s", peer, st.name)()
+	w.copies.place(st, placement{redundant: true})
+	if w.request("STREAM.PEER.REMOVE."+st.name, `{"peer": "`+peer+`"}`, new(any)) != nil {
+		return // it may still take effect, so the servers stay unknown
+	}
+	time.Sleep(time.Second)
+	w.await(st.name+" to settle", st.unlessForfeited(st.settled))
 }

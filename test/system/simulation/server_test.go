@@ -39,8 +39,8 @@ type server struct {
 	holds   int
 	excuses int // faults in effect under which the daemon may refuse to run
 
-	wrongBucket atomic.Bool  // for the next start
-	space       atomic.Int32 // roomy, nearlyFull or full
+	wrongBucket atomic.Bool // for the next start
+	diskState   atomic.Int32
 }
 
 // process is one run of the daemon. Goroutines cannot be killed, so a killed process is cut off from the network and
@@ -69,7 +69,7 @@ func (s *server) supervise() {
 			continue
 		}
 		s.w.logf("%s starts", s)
-		code := daemon.Run(node.WithHooks(ctx, node.Hooks{Network: p.host}), daemon.Process{
+		code := daemon.Run(node.WithHooks(ctx, p.hooks()), daemon.Process{
 			Args: []string{"-c", s.writeConfig()}, Stdout: p, Stderr: p, Signals: p.signals,
 			Environment: func(string) (string, bool) { return "", false },
 		}, p.drivers())

@@ -79,7 +79,7 @@ func (st *stream) settled() error {
 			Desired  json.RawMessage
 		}
 	}
-	if err := st.w.request("STREAM.INFO."+st.name, &info); err != nil || !st.w.clustered() {
+	if err := st.w.request("STREAM.INFO."+st.name, "", &info); err != nil || !st.w.clustered() {
 		return err
 	}
 	servers, want := []string{info.Cluster.Leader}, st.config.Load()

@@ -113,7 +113,7 @@ func (w *world) disturb() {
 			pick(d, chosenOperations...).run(w, d)
 		}
 	})
-	for i := range pick(w.dice("overlap"), 1, 2, 2, 3, 3) {
+	for i := range pick(w.dice("overlap"), 1, 2, 3, 3, 4, 4) {
 		w.repeat(fmt.Sprint("faults ", i), 200*time.Millisecond, 5*time.Second, func(d dice) {
 			w.activeFaults.Add(1)
 			defer w.activeFaults.Add(-1)
