@@ -168,6 +168,9 @@ func (f *fetch) planRedeliveriesLocked() bool {
 	c, p := f.consumer, f.page
 	p.seqs, f.epoch, c.cursor.caughtUp = p.seqs[:0], c.cursor.epoch, false
 	now := c.stream.engine.clock.Now()
+	if c.unavailable != nil {
+		c.cursor.stopWaitingLocked() // or a redelivery that cannot be read makes each fetch ask for the next
+	}
 	c.expireLocked(now.UnixNano())
 	c.cursor.startWaitingLocked() // before the committed state is read, so that no later commit goes unannounced
 	if c.pausedLocked(now) {

@@ -164,6 +164,36 @@ func TestConsumerWaitsForAnUnavailableMessage(t *testing.T) {
 	}
 }
 
+func TestUnavailableRedeliveryDoesNotWakeItsConsumerInALoop(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"explicit", "keyed"} {
+		withLossFixture(t, kind, interestStream, func(h lossFixture) {
+			c := h.consumer("c", consumerKinds[kind])
+			if c.Settings().Selective {
+				c.SetSelector(ownKeys{})
+			}
+			h.publish("a")
+			h.expect(c, 1, 1)
+			h.ack(c, engine.Nak, 1)
+			h.spoil(1, outage)
+			before := len(h.frontend.ready)
+			for range 3 {
+				if err := c.Fetch(h.Context(), 10, new(engine.Page)); !errors.Is(err, engine.ErrUnavailable) {
+					h.Fatalf("fetching: %v", err)
+				}
+			}
+			if woken := len(h.frontend.ready) - before; woken > 0 {
+				h.Errorf("the failed fetches asked for %d more", woken)
+			}
+			h.heal()
+			if len(h.frontend.ready) == before {
+				h.Error("the consumer was not woken when its message came back")
+			}
+			h.drain(c, 1)
+		})
+	}
+}
+
 func TestLostMessageIsKeptAndDeliveredAfterItsRepair(t *testing.T) {
 	t.Parallel()
 	for kind, settings := range consumerKinds {
