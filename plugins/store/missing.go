@@ -86,7 +86,7 @@ func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, erro
 		foreign = len(held) > 0
 	}
 	for _, l := range held {
-		if _, known := entries[l.id]; known || c.former[l.id] {
+		if _, known := entries[l.id]; known || c.former[l.id] && !mistake.RaftLogIsForeign.Planted() {
 			foreign = false
 		}
 		delete(entries, l.id)

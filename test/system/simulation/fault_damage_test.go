@@ -89,7 +89,7 @@ func damageStore(w *world, d dice) {
 	}
 	var end func()
 	victims, store := w.servers, cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
-	w.atMoment(d, momentLimit, func(s *server) {
+	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
 		// Putting the files back would destroy a stream that has entered the new stores.
 		if d.chance(0.7) || w.inProgress("move store") || w.inProgress("create, delete") {

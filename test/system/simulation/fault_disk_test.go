@@ -26,7 +26,7 @@ var diskStates = [...]string{"working", "nearly full", "full", "failing reads", 
 
 func diskAction(name string, states ...int32) action {
 	return action{name: name, share: 0.25, run: func(w *world, d dice) {
-		s, state := w.atMoment(d, momentLimit, func(*server) {}), pick(d, states...)
+		s, state := w.atMoment(d, func(*server) {}), pick(d, states...)
 		defer s.excuse()()
 		if !s.changeDisk(working, state) {
 			return

@@ -21,7 +21,7 @@ var _ = register(&finales, action{name: "lost majority", share: 0.25, applies: (
 func loseMajority(w *world, d dice) {
 	var end func()
 	var files image
-	survivor := w.atMoment(d, faultPeriod/2, func(s *server) {
+	strike := func(s *server) {
 		p := s.running()
 		if p == nil || p.killed.Load() || w.copies.isDamaged() || !w.wiping.Load() && !w.copies.risk() {
 			return
@@ -33,9 +33,13 @@ func loseMajority(w *world, d dice) {
 		for _, l := range w.ledgers.Range {
 			l.(*ledger).forfeit("the majority is lost")
 		}
-	})
+	}
+	var survivor *server
+	c, deadline := pick(d, logLine, catchUp, catchUp), time.Now().Add(faultPeriod)
+	for end == nil && time.Now().Before(deadline) {
+		survivor = w.atCue(d, c, time.Until(deadline), strike)
+	}
 	if end == nil {
-		time.Sleep(faultPeriod / 2)
 		return
 	}
 	defer end()

@@ -11,7 +11,7 @@ var _ = register(&faults, action{name: "partition", share: 0.5, applies: (*world
 
 // partition separates a minority from the other servers, or from one of them. The links close or fall silent.
 func partition(w *world, d dice) {
-	first := w.atMoment(d, momentLimit, func(*server) {})
+	first := w.atMoment(d, func(*server) {})
 	others := shuffled(d, w.without(first))
 	size := d.IntN(len(others) / 2)
 	near, far := append([]*server{first}, others[:size]...), others[size:]

@@ -15,12 +15,9 @@ var _ = register(&faults,
 	action{name: "restart", share: 0.3, run: restart},
 )
 
-// momentLimit is how long a fault waits for something unusual to happen.
-const momentLimit = 6 * time.Second
-
 func kill(w *world, d dice) {
 	var end func()
-	s := w.atMoment(d, momentLimit, func(s *server) {
+	s := w.atMoment(d, func(s *server) {
 		end = w.fault("kill", "%s", s)
 		s.kill(faulty.LoseNothing())
 	})
@@ -31,7 +28,7 @@ func kill(w *world, d dice) {
 func losePower(w *world, d dice) {
 	var end func()
 	victims := w.servers
-	w.atMoment(d, momentLimit, func(s *server) {
+	w.atMoment(d, func(s *server) {
 		if d.chance(0.8) {
 			victims = []*server{s}
 		}
@@ -45,7 +42,7 @@ func losePower(w *world, d dice) {
 }
 
 func restart(w *world, d dice) {
-	s := w.atMoment(d, momentLimit, func(*server) {})
+	s := w.atMoment(d, func(*server) {})
 	defer w.fault("restart", "%s", s)()
 	w.loseMemory(s)
 	s.hold(func(p *process) { p.signal(syscall.SIGTERM) })

@@ -8,7 +8,7 @@ import (
 )
 
 // moments aims faults at the times when a server does something unusual, which a random time would rarely hit. It
-// knows no operation: a moment is a log line or a change of the catalogue, the more likely the rarer its kind has been.
+// knows no operation: a moment is a log line or a change of the catalogue. Rare kinds are preferred.
 type moments struct {
 	mu      sync.Mutex
 	seen    map[string]int
@@ -22,6 +22,7 @@ const (
 	anyWrite cue = iota
 	logLine
 	catalogueChange
+	catchUp // a replica begins to copy another
 )
 
 // ambush is a fault that waits for a moment, and then for some writes of the same server.
@@ -36,11 +37,19 @@ type ambush struct {
 
 // atMoment calls strike with a server that is about to write, or with any server after a time limit. That write waits
 // for strike, which must not block.
-func (w *world) atMoment(d dice, limit time.Duration, strike func(*server)) (victim *server) {
-	a := &ambush{dice: d, writes: between(d, 1, pick(d, 2, 8, 32)), strike: strike, done: make(chan struct{})}
-	a.cue = pick(d, anyWrite, logLine, logLine, logLine, catalogueChange, catalogueChange)
-	if a.cue == anyWrite {
+func (w *world) atMoment(d dice, strike func(*server)) (victim *server) {
+	c := pick(d, anyWrite, logLine, logLine, logLine, catalogueChange, catalogueChange, catalogueChange, catchUp)
+	return w.atCue(d, c, 6*time.Second, strike)
+}
+
+// atCue is atMoment for one class of moments.
+func (w *world) atCue(d dice, c cue, limit time.Duration, strike func(*server)) (victim *server) {
+	a := &ambush{dice: d, cue: c, writes: between(d, 1, pick(d, 2, 8, 32)), strike: strike, done: make(chan struct{})}
+	switch c {
+	case anyWrite:
 		a.server = pick(d, w.servers...)
+	case catchUp:
+		a.writes = 1 + d.IntN(12)
 	}
 	m := &w.moments
 	m.mu.Lock()

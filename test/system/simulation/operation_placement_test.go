@@ -9,7 +9,7 @@ import (
 
 var _ = register(&operations,
 	action{name: "scale", share: 0.75, applies: (*world).clustered, run: scale},
-	action{name: "move store", share: 0.4, run: moveStore},
+	action{name: "move store", share: 0.55, applies: hasFastDisks, run: moveStore},
 	action{name: "replace peer", share: 0.6, applies: hasSpareServers, run: replacePeer},
 	action{name: "step down", share: 0.3, applies: (*world).clustered, run: stepDown},
 )
@@ -22,6 +22,9 @@ func scale(w *world, d dice) {
 	defer w.operation("scale", "%s to %d", st.name, config.Replicas)()
 	st.update(config)
 }
+
+// hasFastDisks is needed because a move ends with writes under the stream's mutex, which must take no virtual time.
+func hasFastDisks(w *world) bool { return !w.uses("slow disks") }
 
 func moveStore(w *world, d dice) {
 	st := pick(d, w.streams...)

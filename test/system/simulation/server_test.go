@@ -127,6 +127,9 @@ func (p *process) Write(text []byte) (int, error) {
 		if kind := logKind.FindSubmatch(text); kind != nil {
 			s.w.moments.note(s, logLine, string(kind[1]))
 		}
+		if bytes.Contains(text, []byte("is catching up group=APP/")) {
+			s.w.moments.note(s, catchUp, s.name)
+		}
 		if !bytes.Contains(text, []byte("[INF]")) {
 			p.lastLine.Store(string(text))
 		}

@@ -123,7 +123,7 @@ func (w *world) disturb() {
 		})
 	}
 	if chosen, d := w.choose(finales), w.dice("finale"); len(chosen) > 0 {
-		d.sleep(faultPeriod/15, faultPeriod/3)
+		d.sleep(time.Second, faultPeriod/6)
 		pick(d, chosen...).run(w, d)
 	} else {
 		time.Sleep(faultPeriod)
