@@ -329,6 +329,7 @@ func (e *Engine) unlistReplica(id layout.StreamID) {
 }
 
 // Localize is Detach, but turns the replica into a stream that is not replicated. The result must be adopted.
+// After a failure, Engine.Replicas still lists the data, and it can be attached again.
 func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 	s, e := r.stream, r.stream.engine
 	if err := r.Incomplete(); err != nil {
@@ -349,7 +350,6 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 	if err != nil {
 		return nil, fmt.Errorf("ending the replication of stream %q: %w", s.name.Stream, err)
 	}
-	e.unlistReplica(s.id)
 	if err := e.stores.Forget(s.id.Log(layout.Raft)); err != nil {
 		s.logger().Warn("Failed to remove the stream's Raft log from the catalogue", "error", err)
 	}
@@ -359,6 +359,7 @@ func (r *Replica) Localize(ctx context.Context) (*Stream, error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	delete(e.storedReplicas, s.id)
 	e.streams[s.id] = local
 	return local, nil
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -40,6 +41,7 @@ type host struct {
 	dir    string
 	disks  map[string]*faulty.Disk
 	stores *store.Stores
+	broken atomic.Bool // no further session can be opened
 
 	mu     sync.Mutex
 	now    killed // without catalogue and disks; nothing is recorded while during is empty
@@ -163,6 +165,9 @@ func (s recordedStore) Submit(b *storage.Batch, done func(error)) error {
 func (h *host) Names() []string { return []string{"x", "y"} }
 
 func (h *host) Open(_ context.Context, name string) (engine.Session, error) {
+	if h.broken.Load() {
+		return engine.Session{}, storage.ErrClosed
+	}
 	session, opening := h.stores.Store(name).Session()
 	return engine.Session{Store: session, Opening: opening, Description: h.stores.Store(name).Description()}, nil
 }
@@ -297,6 +302,31 @@ func TestOutdatedCatalogueDoesNotDeleteTheNewerCopyOfAMovedStream(t *testing.T) 
 			text, err := os.ReadFile(again.cataloguePath())
 			c.check(err)
 			old.catalogue = string(text)
+		}
+	})
+}
+
+func TestStreamThatFailsToLoadAfterAScaleDownIsNotForgotten(t *testing.T) {
+	inCluster(t, "a", func(t *testing.T, c *cluster) {
+		h := c.newHost()
+		defer h.stop()
+		h.node = consensus.NewNode(consensus.Options{Server: "a", Network: c.net.Join("a")})
+		defer h.node.Close()
+		h.lead("x", 0)
+		h.fill(10, 1)
+		h.broken.Store(true)
+		if _, err := h.replica.Localize(t.Context()); err == nil {
+			t.Fatal("the stream was loaded")
+		}
+		h.broken.Store(false)
+		if listed := h.engine.Replicas(); len(listed) != 1 {
+			t.Fatalf("the engine lists %v, so an empty stream would be created", listed)
+		}
+		h.lead("x", 1)
+		plain, err := h.replica.Localize(t.Context())
+		c.check(err)
+		if got := plain.State().Messages; got != 10 || len(h.engine.Replicas()) != 0 {
+			t.Errorf("%d messages, and the replicas %v", got, h.engine.Replicas())
 		}
 	})
 }
