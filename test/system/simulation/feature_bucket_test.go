@@ -49,7 +49,8 @@ func startBucket(w *world, d dice) {
 	var info jetstream.StreamInfo
 	w.await("the bucket's info", func() error { return w.request("STREAM.INFO.KV_B", "", &info) })
 	b := &bucket{
-		stream: w.adopt(info.Config), unanswered: make(map[string]porcupine.Operation), revisions: make(map[uint64]string),
+		stream: w.adopt(info.Config), unanswered: make(map[string]porcupine.Operation),
+		revisions: make(map[uint64]string),
 	}
 	for i, kv := range clients {
 		w.repeat(fmt.Sprint("bucket ", i), poll, 2*time.Second, func(d dice) {

@@ -21,7 +21,9 @@ func (p *process) hooks() node.Hooks {
 	}
 	d := w.dice("disk " + p.server.name)
 	longest := between(d, 2*time.Millisecond, 200*time.Millisecond)
-	hooks.OpenEngine = func(ctx context.Context, o engine.Options) (*engine.Engine, func(context.Context) error, error) {
+	hooks.OpenEngine = func(
+		ctx context.Context, o engine.Options,
+	) (*engine.Engine, func(context.Context) error, error) {
 		o.Stores = simkit.SlowStores{Stores: o.Stores, Delay: func() { d.sleep(time.Millisecond, longest) }}
 		e, err := engine.Open(ctx, o)
 		return e, e.Close, err

@@ -35,7 +35,8 @@ func startInterest(w *world, d dice) {
 
 func startWorkQueue(w *world, d dice) {
 	st := w.addStream(d, jetstream.StreamConfig{
-		Name: "QUEUE", Retention: jetstream.WorkQueuePolicy, MaxMsgs: pick[int64](d, 0, 20), Discard: jetstream.DiscardNew,
+		Name: "QUEUE", Retention: jetstream.WorkQueuePolicy,
+		MaxMsgs: pick[int64](d, 0, 20), Discard: jetstream.DiscardNew,
 	})
 	st.startPublisher(d)
 	st.startConsumer(d, "workers")

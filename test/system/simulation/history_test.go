@@ -73,7 +73,7 @@ func must(err error) {
 // activity notes that a client does something, until end is called.
 func (h *history) activity(name string) (end func()) { return h.open(&h.openOperations, name) }
 
-// operation is an activity that appears in the history, and that faults aim at.
+// operation is an activity that appears in the history.
 func (w *world) operation(name, format string, args ...any) (end func()) {
 	return w.logged(&w.openOperations, name, fmt.Sprintf(format, args...))
 }

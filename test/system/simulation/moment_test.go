@@ -12,7 +12,7 @@ import (
 type moments struct {
 	mu      sync.Mutex
 	seen    map[string]int
-	waiting []*ambush
+	waiting []*trigger
 }
 
 // cue is a class of moments.
@@ -25,8 +25,8 @@ const (
 	catchUp // a replica begins to copy another
 )
 
-// ambush is a fault that waits for a moment, and then for some writes of the same server.
-type ambush struct {
+// trigger is a fault that waits for a moment, and then for some writes of the same server.
+type trigger struct {
 	dice   dice
 	cue    cue
 	server *server // nil until the moment
@@ -44,7 +44,7 @@ func (w *world) atMoment(d dice, strike func(*server)) (victim *server) {
 
 // atCue is atMoment for one class of moments.
 func (w *world) atCue(d dice, c cue, limit time.Duration, strike func(*server)) (victim *server) {
-	a := &ambush{dice: d, cue: c, writes: between(d, 1, pick(d, 2, 8, 32)), strike: strike, done: make(chan struct{})}
+	a := &trigger{dice: d, cue: c, writes: between(d, 1, pick(d, 2, 8, 32)), strike: strike, done: make(chan struct{})}
 	switch c {
 	case anyWrite:
 		a.server = pick(d, w.servers...)
@@ -56,7 +56,7 @@ func (w *world) atCue(d dice, c cue, limit time.Duration, strike func(*server)) 
 	m.waiting = append(m.waiting, a)
 	m.mu.Unlock()
 	timer := time.AfterFunc(limit, func() {
-		m.fire(pick(d, w.servers...), func(other *ambush) bool { return other == a })
+		m.fire(pick(d, w.servers...), func(other *trigger) bool { return other == a })
 	})
 	defer timer.Stop()
 	<-a.done
@@ -80,7 +80,7 @@ func (m *moments) note(s *server, c cue, kind string) {
 
 // beforeWrite runs the faults that are due before a server's next change of its disk.
 func (m *moments) beforeWrite(s *server) {
-	m.fire(s, func(a *ambush) bool {
+	m.fire(s, func(a *trigger) bool {
 		if a.server == s {
 			a.writes--
 		}
@@ -88,8 +88,8 @@ func (m *moments) beforeWrite(s *server) {
 	})
 }
 
-func (m *moments) fire(s *server, isDue func(*ambush) bool) {
-	var due, rest []*ambush
+func (m *moments) fire(s *server, isDue func(*trigger) bool) {
+	var due, rest []*trigger
 	m.mu.Lock()
 	for _, a := range m.waiting {
 		if isDue(a) {

@@ -63,7 +63,8 @@ func (st *stream) replay(js jetstream.JetStream) error {
 	})
 	missing := slices.Sorted(maps.Keys(owed))
 	if len(missing) > 0 && (err == nil || missing[0] < last) && forfeited == st.isForfeited() {
-		st.w.violate(lost, "a replay of %s up to %d lacks %d messages, from %d", st.name, last, len(missing), missing[0])
+		st.w.violate(lost, "a replay of %s up to %d lacks %d messages, from %d",
+			st.name, last, len(missing), missing[0])
 	}
 	return err
 }

@@ -18,8 +18,8 @@ import (
 
 const (
 	faultPeriod = 30 * time.Second
-	// patience is how long anything may take once the faults have ended. Some retries back off to a minute.
-	patience       = 150 * time.Second
+	// recoveryLimit is how long anything may take once the faults have ended. Some retries back off to a minute.
+	recoveryLimit  = 150 * time.Second
 	requestTimeout = 3 * time.Second
 	poll           = 100 * time.Millisecond
 )
@@ -181,9 +181,9 @@ func retry(limit time.Duration, attempt func() error) error {
 	}
 }
 
-// await calls attempt until it succeeds. It is a violation if that outlasts the faults by more than patience.
+// await calls attempt until it succeeds. It is a violation if that outlasts the faults by more than recoveryLimit.
 func (w *world) await(what string, attempt func() error) {
-	if err := retry(faultPeriod+patience, attempt); err != nil {
+	if err := retry(faultPeriod+recoveryLimit, attempt); err != nil {
 		w.violate(stuck, "waiting for %s: %v; health: %v", what, err, w.healthy())
 	}
 }
