@@ -24,14 +24,13 @@ import (
 type disks struct {
 	server *server
 
-	mu        sync.Mutex              // is held during each write, so that a crash hits all stores at one instant
-	mounted   map[string]*faulty.Disk // by directory
-	remains   image                   // the server's directory as the crash has left it
-	catalogue int64                   // its size at the last write; -1 before the first
+	mu      sync.Mutex              // is held during each write, so that a crash hits all stores at one instant
+	mounted map[string]*faulty.Disk // by directory
+	remains image                   // the server's directory as the crash has left it
 }
 
 func newDisks(s *server) *disks {
-	return &disks{server: s, mounted: make(map[string]*faulty.Disk), catalogue: -1}
+	return &disks{server: s, mounted: make(map[string]*faulty.Disk)}
 }
 
 // fileDriver is the file driver on the disks of a process.
@@ -118,19 +117,6 @@ func (d *disks) write(change func() error) error {
 	return change()
 }
 
-// watchCatalogue reports a change of the catalogue as a moment.
-func (d *disks) watchCatalogue(store string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	info, err := os.Stat(filepath.Join(d.server.dir, "state", "trellis.catalogue"))
-	if err == nil && info.Size() != d.catalogue && d.remains == nil {
-		if d.catalogue >= 0 {
-			d.server.w.moments.note(d.server, catalogueChange, store)
-		}
-		d.catalogue = info.Size()
-	}
-}
-
 // mount is the disk of one open store.
 type mount struct {
 	*faulty.Disk
@@ -172,7 +158,6 @@ type mountedFile struct {
 }
 
 func (f mountedFile) WriteAt(p []byte, offset int64) (n int, err error) {
-	f.mount.disks.watchCatalogue(f.mount.dir)
 	err = f.mount.disks.write(func() error {
 		n, err = f.File.WriteAt(p, offset)
 		return err

@@ -5,12 +5,15 @@ package simulation
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"maps"
 	"path"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/cmd/commands"
+	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -114,7 +117,10 @@ func damageStore(w *world, d dice) {
 	}
 	w.logf("the repaired store %s is put back on %s", store, victims)
 	killAll(victims, faulty.LoseNothing())
-	changeAndStart(victims, func(s *server) { intact[s].writeTo(filepath.Join(s.dir, store)) })
+	changeAndStart(victims, func(s *server) {
+		intact[s].writeTo(filepath.Join(s.dir, store))
+		s.repair(store)
+	})
 	w.await("the recovery from a damaged store", w.healthy)
 }
 
@@ -129,4 +135,14 @@ func damageCheckpoints(dir string) (intact image) {
 		}
 	}
 	return intact
+}
+
+// repair makes a stopped server accept an older copy of a store, which lacks the logs that were created since.
+func (s *server) repair(store string) {
+	var out bytes.Buffer
+	tool := &process{server: s, disks: newDisks(s)}
+	code := commands.Run(context.Background(), daemon.Process{
+		Args: []string{"store", "repair", "-c", s.writeConfig(), "--store", store, "--yes"}, Stdout: &out, Stderr: &out,
+	}, tool.drivers())
+	s.w.logf("store repair on %s exits with %d: %s", s, code, &out)
 }

@@ -49,7 +49,7 @@ func (w *world) atCue(d dice, c cue, limit time.Duration, strike func(*server)) 
 	case anyWrite:
 		a.server = pick(d, w.servers...)
 	case catchUp:
-		a.writes = 1 + d.IntN(12)
+		a.writes = 2 + d.IntN(6)
 	}
 	m := &w.moments
 	m.mu.Lock()

@@ -39,7 +39,8 @@ type server struct {
 	holds   int
 	excuses int // faults in effect under which the daemon may refuse to run
 
-	wrongBucket atomic.Bool // for the next start
+	lastProblem atomic.Value // the latest warning or error in its log
+	wrongBucket atomic.Bool  // for the next start
 	diskState   atomic.Int32
 }
 
@@ -57,7 +58,6 @@ type process struct {
 	killed   atomic.Bool
 	mayExit  atomic.Bool
 	stopping atomic.Bool
-	lastLine atomic.Value
 }
 
 func (s *server) String() string { return s.name }
@@ -100,7 +100,7 @@ func (s *server) reap(p *process, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !p.killed.Load() && !p.mayExit.Load() && (code != 0 || !p.stopping.Load()) {
-		s.w.violate(exited, "%s, with code %d: %v", s, code, p.lastLine.Load())
+		s.w.violate(exited, "%s, with code %d: %v", s, code, s.lastProblem.Load())
 	}
 	s.w.tracef("%s has exited", s)
 	p.kill(faulty.LoseNothing())
@@ -131,7 +131,7 @@ func (p *process) Write(text []byte) (int, error) {
 			s.w.moments.note(s, catchUp, s.name)
 		}
 		if !bytes.Contains(text, []byte("[INF]")) {
-			p.lastLine.Store(string(text))
+			s.lastProblem.Store(string(text))
 		}
 	}
 	return len(text), nil
@@ -233,7 +233,7 @@ func (s *server) healthy() error {
 	client.Timeout = requestTimeout
 	response, err := client.Get("http://" + s.name + ":8222/healthz")
 	if err != nil {
-		return err
+		return fmt.Errorf("%w, after %v", err, s.lastProblem.Load())
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
