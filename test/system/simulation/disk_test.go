@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -22,7 +24,8 @@ import (
 // disks holds the file stores of one process. While a store is open, its files are on a simulated disk. Otherwise
 // they are in the server's real directory, beside the catalogue, because the store layer moves them by itself.
 type disks struct {
-	server *server
+	server  *server
+	copying atomic.Pointer[[]byte] // text in the messages of a catch-up, until the first of them is written
 
 	mu      sync.Mutex              // is held during each write, so that a crash hits all stores at one instant
 	mounted map[string]*faulty.Disk // by directory
@@ -117,6 +120,14 @@ func (d *disks) write(change func() error) error {
 	return change()
 }
 
+// watchCatchUp reports the first write of copied messages as a moment.
+func (d *disks) watchCatchUp(written []byte) {
+	if text := d.copying.Load(); text != nil && bytes.Contains(written, *text) {
+		d.copying.Store(nil)
+		d.server.w.moments.note(d.server, catchUp, d.server.name)
+	}
+}
+
 // mount is the disk of one open store.
 type mount struct {
 	*faulty.Disk
@@ -162,6 +173,7 @@ func (f mountedFile) WriteAt(p []byte, offset int64) (n int, err error) {
 		n, err = f.File.WriteAt(p, offset)
 		return err
 	})
+	f.mount.disks.watchCatchUp(p)
 	return n, err
 }
 

@@ -50,10 +50,12 @@
 //   - fault_partition_test.go: a fault calls world.fault, and undoes itself. One that destroys data asks copies first.
 //
 // To prove that a kind of fault is found, plant it with internal/base/mistake, and list it in mistakes_test.go.
+// That search takes minutes, and depends on chance.
 //
 // # Not covered
 //
 // The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
 // The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
-// gateways, leaf nodes, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions.
+// gateways, leaf nodes, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions. Streams do not
+// move between slow disks, and no server reaches max_file.
 package simulation

@@ -56,7 +56,7 @@ func flipBits(w *world, d dice) {
 
 // locate returns a function that damages a message in the server's segments, or nil if none has it.
 func (s *server) locate(m message) (flip func()) {
-	p, text := s.running(), []byte(`"id":"`+m.ID)
+	p, text := s.running(), idField(m.ID)
 	if p == nil || p.killed.Load() {
 		return nil
 	}

@@ -21,6 +21,9 @@ type message struct {
 	Part int    `json:"part,omitempty"` // of a split message
 }
 
+// idField returns the text by which payloads are found on a disk, for the start of an ID.
+func idField(prefix string) []byte { return []byte(`"id":"` + prefix) }
+
 // part identifies a stored message.
 type part struct {
 	id     string

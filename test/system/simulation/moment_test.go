@@ -22,7 +22,7 @@ const (
 	anyWrite cue = iota
 	logLine
 	catalogueChange
-	catchUp // a replica begins to copy another
+	catchUp // a replica has written the first messages that it copies from another
 )
 
 // trigger is a fault that waits for a moment, and then for some writes of the same server.
@@ -49,7 +49,7 @@ func (w *world) atCue(d dice, c cue, limit time.Duration, strike func(*server)) 
 	case anyWrite:
 		a.server = pick(d, w.servers...)
 	case catchUp:
-		a.writes = 2 + d.IntN(6)
+		a.writes = 1 + d.IntN(3)
 	}
 	m := &w.moments
 	m.mu.Lock()

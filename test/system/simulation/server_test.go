@@ -120,6 +120,8 @@ func (p *process) drivers() daemon.Drivers {
 // logKind finds the first words of a log line about stored data.
 var logKind = regexp.MustCompile(`\] ([A-Za-z ]{1,24}).* (?:stream|group|store|transform)=`)
 
+var catchUpLine = regexp.MustCompile(`is catching up group=APP/(\w+)`)
+
 // Write takes the daemon's log.
 func (p *process) Write(text []byte) (int, error) {
 	if s := p.server; !p.killed.Load() {
@@ -127,8 +129,8 @@ func (p *process) Write(text []byte) (int, error) {
 		if kind := logKind.FindSubmatch(text); kind != nil {
 			s.w.moments.note(s, logLine, string(kind[1]))
 		}
-		if bytes.Contains(text, []byte("is catching up group=APP/")) {
-			s.w.moments.note(s, catchUp, s.name)
+		if stream := catchUpLine.FindSubmatch(text); stream != nil {
+			p.disks.copying.Store(new(idField(string(stream[1]))))
 		}
 		if !bytes.Contains(text, []byte("[INF]")) {
 			s.lastProblem.Store(string(text))
