@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/registry"
@@ -42,7 +43,7 @@ type service struct {
 	window    window
 	orphans   []*registry.Group // stored for channels that do not exist
 
-	mu       sync.Mutex
+	mu       wait.Mutex // in a cluster, the creation of a channel holds it until the other nodes have answered
 	serving  bool
 	clients  map[string]*client
 	connIDs  map[string]*client

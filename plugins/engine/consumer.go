@@ -2,10 +2,10 @@ package engine
 
 import (
 	"math"
-	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 )
@@ -14,7 +14,7 @@ import (
 type Consumer struct {
 	stream  *Stream
 	name    string
-	fetchMu sync.Mutex // serializes Fetch; locked before Stream.mu
+	fetchMu wait.Mutex // serializes Fetch; locked before Stream.mu
 
 	// Guarded by Stream.mu.
 	created   time.Time

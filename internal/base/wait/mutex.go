@@ -3,39 +3,59 @@ package wait
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // Mutex serializes operations that wait for a peer, a disk or a timer. Unlike with a sync.Mutex, a waiter can give up,
 // and does not stop virtual time. The zero value is unlocked.
 type Mutex struct {
-	once sync.Once
-	held chan struct{}
+	users atomic.Int32 // the holder and the waiters
+	once  sync.Once
+	turn  chan struct{} // passes the lock to a waiter; made at the first contention
 }
 
-func (m *Mutex) slot() chan struct{} {
-	m.once.Do(func() { m.held = make(chan struct{}, 1) })
-	return m.held
+func (m *Mutex) turns() chan struct{} {
+	m.once.Do(func() { m.turn = make(chan struct{}, 1) })
+	return m.turn
 }
 
 // Lock waits for the operations that came earlier.
-func (m *Mutex) Lock() { m.slot() <- struct{}{} }
+func (m *Mutex) Lock() {
+	users := m.users.Add(1)
+	if users > 1 {
+		<-m.turns()
+	}
+}
 
-// LockContext is Lock, but reports false if ctx ends first.
+// TryLock takes the lock if it is free, and reports whether it was.
+func (m *Mutex) TryLock() bool { return m.users.CompareAndSwap(0, 1) }
+
+// LockContext is Lock, but reports false if ctx ends while it waits.
 func (m *Mutex) LockContext(ctx context.Context) bool {
+	users := m.users.Add(1)
+	if users == 1 {
+		return true
+	}
 	select {
-	case m.slot() <- struct{}{}:
+	case <-m.turns():
 		return true
 	case <-ctx.Done():
+		go func() { // it is counted, so its turn will come
+			<-m.turns()
+			m.Unlock()
+		}()
 		return false
 	}
 }
 
 // Unlock lets the next operation begin.
 func (m *Mutex) Unlock() {
-	select {
-	case <-m.held:
-	default:
+	waiters := m.users.Add(-1)
+	if waiters < 0 {
 		panic("wait: unlock of an unlocked Mutex")
+	}
+	if waiters > 0 {
+		m.turns() <- struct{}{}
 	}
 }
 

@@ -33,8 +33,8 @@ func (a applier) Apply(e *raft.Log) any { return a.ApplyBatch([]*raft.Log{e})[0]
 // at the position.
 func (a applier) ApplyBatch(entries []*raft.Log) []any {
 	in, g := a.instance, a.group
-	g.applying.lock()
-	defer g.applying.unlock()
+	g.applying.Lock()
+	defer g.applying.Unlock()
 	for rest := entries; len(rest) > 0 && !in.skipping; {
 		filled, err := in.disk.log.fill(in.ctx, rest, applyBytes)
 		for i := 0; err == nil && i < len(filled); i++ {
@@ -233,8 +233,8 @@ func (g *Group) follow(in *instance, e *raft.Log) error {
 }
 
 func (g *Group) resign(ctx context.Context) {
-	g.applying.lock()
-	defer g.applying.unlock()
+	g.applying.Lock()
+	defer g.applying.Unlock()
 	g.resignLocked(ctx)
 }
 

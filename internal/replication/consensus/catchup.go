@@ -167,9 +167,9 @@ func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) er
 			return ErrNoPeer
 		}
 	}
-	g.applying.lock() // for a Follow that still runs
+	g.applying.Lock() // for a Follow that still runs
 	g.changePosition(func(at *position) { at.partial = true })
-	g.applying.unlock()
+	g.applying.Unlock()
 	if err := src.disk.writer.writeAndWait(); err != nil {
 		return err
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // Group is this server's replica of a Raft group. Its methods are safe for concurrent use.
@@ -51,7 +53,7 @@ type Group struct {
 	progress  signal // stored has advanced
 
 	// applying is held while the machine is called, except for Serve and CatchUp. It is taken before mu.
-	applying slowMutex
+	applying wait.Mutex
 
 	mu          sync.Mutex
 	position    position
@@ -89,7 +91,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		node: n, id: o.ID, hash: uint64(crc32.ChecksumIEEE(o.ID[:])), options: o, machine: o.Machine,
 		logger: n.logger.With("group", o.Name), logBytes: cmp.Or(o.LogBytes, defaultLogBytes),
 		wake: make(chan struct{}, 1), commands: make(chan func(*supervisor)), closed: make(chan struct{}),
-		applying: make(slowMutex, 1), leaderLost: time.Now(),
+		leaderLost: time.Now(),
 	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if err := n.register(g); err != nil {

@@ -99,8 +99,8 @@ func (s *supervisor) reopen() error {
 		d.log.reset(&position{})
 		return err
 	}
-	s.applying.lock()
-	defer s.applying.unlock()
+	s.applying.Lock()
+	defer s.applying.Unlock()
 	old.log.reset(&position{members: old.log.latest()})
 	s.mu.Lock()
 	before := s.position

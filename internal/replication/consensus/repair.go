@@ -86,9 +86,9 @@ func (g *Group) canRestore(at *position) bool {
 
 // restore tries to make the machine usable in place.
 func (g *Group) restore(ctx context.Context, d *disk) error {
-	g.applying.lock() // for a Follow that still runs
+	g.applying.Lock() // for a Follow that still runs
 	err := d.writer.writeAndWait()
-	g.applying.unlock()
+	g.applying.Unlock()
 	if err != nil {
 		return err
 	}

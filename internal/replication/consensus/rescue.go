@@ -37,8 +37,8 @@ func (s *supervisor) rescue() error {
 	}
 	s.cancelCatchUp()
 	s.halt()
-	s.applying.lock()
-	defer s.applying.unlock()
+	s.applying.Lock()
+	defer s.applying.Unlock()
 	s.mu.Lock()
 	at, stale := s.position, s.stale
 	s.mu.Unlock()

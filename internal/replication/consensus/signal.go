@@ -26,10 +26,3 @@ func (s *signal) notify() {
 		s.ch = nil
 	}
 }
-
-// slowMutex is a mutex that may be held while waiting for a disk or a timer. It is a channel because virtual time
-// stands still while a goroutine waits for a sync.Mutex.
-type slowMutex chan struct{}
-
-func (m slowMutex) lock()   { m <- struct{}{} }
-func (m slowMutex) unlock() { <-m }

@@ -86,8 +86,8 @@ func (g *Group) serve(request *frame) *frame {
 	ctx, cancel := context.WithTimeout(g.ctx, fetchTicks*tickInterval)
 	defer cancel()
 	if request.kind == kindCut {
-		g.applying.lock()
-		defer g.applying.unlock()
+		g.applying.Lock()
+		defer g.applying.Unlock()
 	}
 	d := g.disk.Load()
 	usable := func() (position, bool) {

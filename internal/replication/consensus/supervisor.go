@@ -100,11 +100,11 @@ func (s *supervisor) inspect() (needsTick bool) {
 	p := s.proposer
 	s.mu.Unlock()
 	if p != nil && !in.leads(p.term) {
-		s.applying.lock()
+		s.applying.Lock()
 		if s.currentProposer() == p {
 			s.resignLocked(s.ctx)
 		}
-		s.applying.unlock()
+		s.applying.Unlock()
 	}
 	s.maintainLog(in)
 	s.superviseScrub(in)
