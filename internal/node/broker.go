@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 const (
@@ -21,7 +22,7 @@ func brokerComponent(n *Node) Component {
 		Name: "broker",
 		Start: func(_ context.Context, o *config.Options) (err error) {
 			n.broker, err = broker.New(n.brokerOptions(o))
-			if err == nil && n.config.Network != nil {
+			if err == nil && !hostnet.IsSystem(n.host) {
 				n.broker.Sessions().Network().SetHost(n.host)
 			}
 			return err

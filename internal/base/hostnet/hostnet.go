@@ -37,11 +37,9 @@ func (System) LookupHost(ctx context.Context, host string) ([]string, error) {
 // InterfaceAddrs implements [Network].
 func (System) InterfaceAddrs() ([]net.Addr, error) { return net.InterfaceAddrs() }
 
-func (System) system() {}
-
-// IsSystem reports whether n is or embeds [System].
+// IsSystem reports whether n is the operating system's network.
 func IsSystem(n Network) bool {
-	_, is := n.(interface{ system() })
+	_, is := n.(System)
 	return is
 }
 

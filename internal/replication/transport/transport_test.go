@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const accounts = `
@@ -72,7 +73,10 @@ func await(tb testing.TB, what string, holds func() bool) {
 }
 
 func TestFramesOfAnySizeArriveInOrder(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFramesOfAnySizeArriveInOrder)
+}
+
+func testFramesOfAnySizeArriveInOrder(t *testing.T) {
 	_, a, b := pair(t)
 	sizes, total := []int{9, 100, 200_000, 12 << 20, 9, 5000}, 0
 	for i := range 3 * len(sizes) {
@@ -85,8 +89,9 @@ func TestFramesOfAnySizeArriveInOrder(t *testing.T) {
 	}
 }
 
-func TestStalledRouteGetsOneWindow(t *testing.T) {
-	t.Parallel()
+func TestStalledRouteGetsOneWindow(t *testing.T) { vnet.Test(t, testStalledRouteGetsOneWindow) }
+
+func testStalledRouteGetsOneWindow(t *testing.T) {
 	c, a, b := pair(t)
 	link := c.Link(c.Servers[0], c.Servers[1])
 	link.Stall()
@@ -105,8 +110,9 @@ func TestStalledRouteGetsOneWindow(t *testing.T) {
 	}
 }
 
-func TestLossIsReportedOnBothSides(t *testing.T) {
-	t.Parallel()
+func TestLossIsReportedOnBothSides(t *testing.T) { vnet.Test(t, testLossIsReportedOnBothSides) }
+
+func testLossIsReportedOnBothSides(t *testing.T) {
 	c, a, b := pair(t)
 	link := c.Link(c.Servers[0], c.Servers[1])
 	link.Cut()
@@ -124,7 +130,10 @@ func TestLossIsReportedOnBothSides(t *testing.T) {
 }
 
 func TestRestartedServerReplacesItsSession(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRestartedServerReplacesItsSession)
+}
+
+func testRestartedServerReplacesItsSession(t *testing.T) {
 	c, a, b := pair(t)
 	b.Close()
 	b = open(t, c.Servers[1], "")
@@ -136,8 +145,9 @@ func TestRestartedServerReplacesItsSession(t *testing.T) {
 	}
 }
 
-func TestCalls(t *testing.T) {
-	t.Parallel()
+func TestCalls(t *testing.T) { vnet.Test(t, testCalls) }
+
+func testCalls(t *testing.T) {
 	_, a, b := pair(t)
 	entered := make(chan struct{})
 	b.Handle("echo", func(_ context.Context, from string, q []byte) ([]byte, error) { return append(q, from...), nil })
@@ -172,7 +182,10 @@ func TestCalls(t *testing.T) {
 }
 
 func TestOtherAccountsAndDomainsAreNotReached(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOtherAccountsAndDomainsAreNotReached)
+}
+
+func testOtherAccountsAndDomainsAreNotReached(t *testing.T) {
 	c := testcluster.Start(t, testcluster.Options{Servers: 3, Settings: testcluster.Settings{Config: accounts}})
 	app, sys := c.Servers[0].Connect(nats.UserInfo("app", "x")), c.Servers[0].Connect(nats.UserInfo("sys", "x"))
 	seen, _ := app.SubscribeSync(">")

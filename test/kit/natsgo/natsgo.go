@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/record"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Patience is how long a step waits for what is bound to happen.
@@ -15,7 +16,7 @@ const Patience = 30 * time.Second
 // Connect logs in; the connection is closed with the test. What JetStream says to it goes into the record, if one is kept.
 func Connect(tb testing.TB, url string, options ...nats.Option) *nats.Conn {
 	tb.Helper()
-	nc, err := nats.Connect(url, append([]nats.Option{nats.Timeout(Patience), record.Option(tb)}, options...)...)
+	nc, err := vnet.Connect(url, append([]nats.Option{nats.Timeout(Patience), record.Option(tb)}, options...)...)
 	if err != nil {
 		tb.Fatal(err)
 	}

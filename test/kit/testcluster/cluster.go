@@ -1,17 +1,17 @@
 package testcluster
 
 import (
+	"crypto/rand"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Name is the cluster name unless [Options] say otherwise.
@@ -28,7 +28,7 @@ type Options struct {
 	Settings
 	// Seed gives each server a route to the first one only. Such a mesh does not heal after a cut, as in production.
 	Seed bool
-	// Clock is the servers' clock. See [Fast].
+	// Clock replaces the servers' clock.
 	Clock clock.Clock
 }
 
@@ -51,24 +51,16 @@ type Settings struct {
 type Cluster struct {
 	Servers []*Server
 
-	tb    testing.TB
-	clock clock.Clock
-	relay net.Listener // accepts the near end of each relayed connection
-	pumps sync.WaitGroup
-
-	mu     sync.Mutex
-	byPort map[string]*Server
-	links  map[[2]string]*Link
+	tb         testing.TB
+	clock      clock.Clock
+	network    *vnet.Network // nil in real time
+	hostSuffix string        // tells its hosts from those of the test's other clusters
 }
 
 // Start returns a cluster whose servers are fully connected. With no servers, it is a cluster to [Cluster.Add] to.
 func Start(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
-	relay, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
-	c := &Cluster{tb: tb, clock: o.Clock, relay: relay, byPort: map[string]*Server{}, links: map[[2]string]*Link{}}
+	c := &Cluster{tb: tb, clock: o.Clock, network: vnet.Current(), hostSuffix: "." + rand.Text()}
 	tb.TempDir() // registers the removal of all the test's folders first, so that it runs after the servers have stopped
 	tb.Cleanup(c.close)
 	for range o.Servers {
@@ -95,9 +87,6 @@ func (c *Cluster) Reserve() *Server {
 		Log: &Log{tb: c.tb}, cluster: c,
 	}
 	c.Servers = append(c.Servers, s)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byPort[port(s.RouteAddr)] = s
 	return s
 }
 
@@ -128,15 +117,19 @@ func (c *Cluster) AwaitMesh() {
 	})
 }
 
+// Link returns the link between two servers. It exists only inside vnet.Test.
+func (c *Cluster) Link(a, b *Server) *vnet.Link {
+	c.tb.Helper()
+	if c.network == nil {
+		c.tb.Fatal("only a cluster inside vnet.Test has links")
+	}
+	return c.network.Link(a.Name+c.hostSuffix, b.Name+c.hostSuffix)
+}
+
 func (c *Cluster) close() {
 	for _, s := range c.Servers {
 		s.Stop()
 	}
-	c.relay.Close()
-	for _, l := range c.links {
-		l.Cut()
-	}
-	c.pumps.Wait()
 	for _, s := range c.Servers {
 		if c.tb.Failed() {
 			lines := s.Log.Lines()
@@ -160,5 +153,3 @@ func Await(tb testing.TB, check func() error) {
 		time.Sleep(pause)
 	}
 }
-
-func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }

@@ -5,6 +5,6 @@
 //	c.Servers[1].AwaitInterest("$G", "orders", 1)
 //	c.Link(c.Servers[0], c.Servers[1]).Cut()
 //
-// Routes use real TCP through a relay, so a test can cut, stall and heal the [Link] between any two servers. A stopped
-// server keeps its ports and can be started again.
+// Inside vnet.Test, each server is a host of the in-memory network, and a test can cut, stall and heal the link between
+// any two. Elsewhere they use real sockets. A stopped server keeps its ports and can be started again.
 package testcluster

@@ -7,15 +7,10 @@ import (
 	"github.com/trellismq/trellis/test/kit/freeport"
 )
 
-// ReserveLeafAddr returns an address for the server's leaf node listener. Connections to it cross the [Link].
+// ReserveLeafAddr returns an address for the server's leaf node listener.
 func (s *Server) ReserveLeafAddr() string {
-	c := s.cluster
-	c.tb.Helper()
-	addr := freeport.Addr(c.tb)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.byPort[port(addr)] = s
-	return addr
+	s.cluster.tb.Helper()
+	return freeport.Addr(s.cluster.tb)
 }
 
 // AwaitLeafs waits until the server has exactly n leaf node connections, and returns them with their interest.

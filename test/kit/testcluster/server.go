@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Server is one member of a [Cluster]. Its methods belong to the test's goroutine.
@@ -25,8 +25,8 @@ type Server struct {
 	GatewayName, GatewayAddr string
 	// Settings take effect at the next Start or Reload.
 	Settings Settings
-	// Drivers replaces server.BuiltinDrivers at the next Start.
-	Drivers *server.Drivers
+	// Drivers replaces the result of [Drivers] at the next Start.
+	Drivers *host.Drivers
 	Log     *Log
 
 	cluster *Cluster
@@ -43,7 +43,7 @@ func (s *Server) Start() {
 
 // TryStart is Start for a configuration that may be refused.
 func (s *Server) TryStart() error {
-	drivers := server.BuiltinDrivers()
+	drivers := Drivers()
 	if s.Drivers != nil {
 		drivers = *s.Drivers
 	}
@@ -59,9 +59,13 @@ func (s *Server) TryStart() error {
 		return err
 	}
 	s.Log.apply(o)
+	hooks := node.Hooks{Clock: s.cluster.clock}
+	if s.cluster.network != nil {
+		hooks.Network = s.cluster.network.Host(s.Name + s.cluster.hostSuffix)
+	}
 	s.node = node.New(context.Background(), node.Config{
 		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
-		Hooks: node.Hooks{Clock: s.cluster.clock, Network: relayed{server: s}},
+		Hooks: hooks,
 	})
 	if err = s.node.Start(); err != nil {
 		s.Stop()
@@ -132,11 +136,7 @@ func (s *Server) RouteURL() string { return "nats://" + s.RouteAddr }
 // Connect returns a client that does not reconnect and is closed with the test.
 func (s *Server) Connect(options ...nats.Option) *nats.Conn {
 	s.cluster.tb.Helper()
-	if fast, ok := s.cluster.clock.(*fastClock); ok { // nats.go fails if the server's first PING precedes its PONG
-		fast.setPaused(true)
-		defer fast.setPaused(false)
-	}
-	nc, err := nats.Connect(s.URL(), append([]nats.Option{nats.NoReconnect(), nats.Timeout(Patience)}, options...)...)
+	nc, err := vnet.Connect(s.URL(), append([]nats.Option{nats.NoReconnect(), nats.Timeout(Patience)}, options...)...)
 	if err != nil {
 		s.cluster.tb.Fatalf("connecting to %s: %v", s.Name, err)
 	}

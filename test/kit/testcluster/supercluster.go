@@ -17,9 +17,6 @@ func (c *Cluster) ReserveCluster(name string, n int, settings Settings) []*Serve
 		s := c.Reserve()
 		s.Settings, s.GatewayName, s.GatewayAddr, servers[i] = settings, name, freeport.Addr(c.tb), s
 		s.Settings.DynamicName = true // the gateway block names the cluster
-		c.mu.Lock()
-		c.byPort[port(s.GatewayAddr)] = s
-		c.mu.Unlock()
 	}
 	for _, s := range servers {
 		for _, other := range servers {

@@ -23,12 +23,14 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // NewClock returns a clock at the current second, because JWT libraries and clients stamp real time.
 func NewClock() *clocktest.Manual { return clocktest.NewAt(time.Now().Truncate(time.Second)) }
 
-// Start is server.Start for a server in this process that takes its time from clock.
+// Start is server.Start for a server in this process that takes its time from clock. Inside vnet.Test it is on the
+// in-memory network, and a nil clock stands for the time of the bubble.
 func Start(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
 	tb.Helper()
 	return server.Start(tb, inProcess(clock, o))
@@ -48,8 +50,15 @@ func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 		},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
 	}
+	hooks := node.Hooks{OpenEngine: enginetest.Opener}
+	if clock != nil {
+		hooks.Clock = clock
+	}
+	if network := vnet.Current(); network != nil {
+		hooks.Network = network.Host("daemon")
+	}
 	o.InProcess = func(args []string, stdout, stderr io.Writer, signals <-chan os.Signal) int {
-		ctx := node.WithHooks(context.Background(), node.Hooks{Clock: clock, OpenEngine: enginetest.Opener})
+		ctx := node.WithHooks(context.Background(), hooks)
 		return daemon.Run(ctx, daemon.Process{
 			Args: args, Environment: os.LookupEnv, Stdout: stdout, Stderr: stderr, Signals: signals,
 		}, drivers)

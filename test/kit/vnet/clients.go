@@ -1,7 +1,11 @@
 package vnet
 
 import (
+	"net"
 	"net/http"
+	"slices"
+	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -25,6 +29,36 @@ func NATS() nats.Option {
 		return n.Host(localName).NATS()
 	}
 	return func(*nats.Options) error { return nil }
+}
+
+// Connect is nats.Connect from [Local].
+func Connect(url string, options ...nats.Option) (*nats.Conn, error) {
+	defer EndHandshakes()
+	return nats.Connect(url, append(slices.Clip(options), NATS())...)
+}
+
+// EndHandshakes makes the latency apply to all further writes of new connections. In real time it does nothing.
+func EndHandshakes() {
+	if Current() != nil {
+		time.Sleep(Latency)
+	}
+}
+
+// Listener is a listener whose Accept can time out.
+type Listener interface {
+	net.Listener
+	SetDeadline(time.Time) error
+}
+
+// Listen opens a free loopback port of [Local] until the test ends.
+func Listen(tb testing.TB) Listener {
+	tb.Helper()
+	l, err := Local().Listen(tb.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { l.Close() })
+	return l.(Listener)
 }
 
 // HTTPClient returns a client that dials from [Local].

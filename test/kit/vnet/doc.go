@@ -3,7 +3,7 @@
 //	func TestFailover(t *testing.T) { vnet.Test(t, testFailover) }
 //
 // Inside [Test], the other packages of the kit use that network by themselves. A test that opens a connection or a
-// listener directly does so through [Local], [NATS] or [HTTPClient], which also work in real time.
+// listener directly does so through [Local], [Connect], [Listen] or [HTTPClient], which also work in real time.
 //
 // Each [Host] has a name that resolves to its own IP address. Loopback addresses and Unix sockets are shared by all
 // hosts. A connection crosses the [Link] between the host that dials and the host that listens, whatever its address.

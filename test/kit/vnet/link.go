@@ -31,7 +31,7 @@ func (n *Network) Link(a, b string) *Link {
 func (n *Network) link(a, b string) *Link {
 	key := [2]string{min(a, b), max(a, b)}
 	if n.links[key] == nil {
-		n.links[key] = &Link{network: n, latency: Latency}
+		n.links[key] = &Link{network: n, latency: n.latency}
 	}
 	return n.links[key]
 }

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"time"
 )
 
 // firstFreePort is where the ports that the network chooses begin.
@@ -21,11 +22,14 @@ type Network struct {
 	conns     map[*conn]struct{} // the ends that are not closed
 	ports     int                // chosen for listeners so far
 	dials     int
+	latency   time.Duration // of new links
 }
 
 // New returns a network without hosts.
 func New() *Network {
-	return &Network{hosts: map[string]*Host{}, links: map[[2]string]*Link{}, conns: map[*conn]struct{}{}}
+	return &Network{
+		latency: Latency, hosts: map[string]*Host{}, links: map[[2]string]*Link{}, conns: map[*conn]struct{}{},
+	}
 }
 
 // Host returns the running host of a name. If there is none it starts one, with the address of its predecessor.
@@ -45,6 +49,13 @@ func (n *Network) Host(name string) *Host {
 	}
 	n.hosts[name] = h
 	return h
+}
+
+// SetLatency replaces [Latency] for the links that have not been used yet.
+func (n *Network) SetLatency(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.latency = d
 }
 
 // FreePort returns a port that the network will not choose again.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // AnyPort are flags that switch monitoring on.
@@ -42,7 +43,9 @@ func Of(s *server.Server, tb testing.TB) *Site {
 	if found == nil {
 		tb.Fatalf("no address in %q", line)
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	transport := &http.Transport{
+		DialContext: vnet.Local().DialContext, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+	}
 	tb.Cleanup(transport.CloseIdleConnections)
 	return &Site{tb: tb, url: found[1] + "://" + strings.Replace(found[2], "0.0.0.0", "127.0.0.1", 1), client: &http.Client{
 		Transport: transport, Timeout: server.Patience,

@@ -3,6 +3,7 @@ package wire
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Patience is how long an expectation waits for bytes that are bound to come.
@@ -27,11 +30,17 @@ const (
 // Conn is one client connection. It belongs to the goroutine of its test, except for Write.
 type Conn struct {
 	tb    testing.TB
-	tcp   *net.TCPConn
+	tcp   socket
 	rw    net.Conn // tcp, or TLS over it
 	in    *bufio.Reader
 	info  Info
 	pings bool
+}
+
+// socket is a TCP connection of the system or of package vnet.
+type socket interface {
+	net.Conn
+	CloseWrite() error
 }
 
 // Info is a decoded INFO document.
@@ -58,26 +67,28 @@ func Ready(tb testing.TB, addr string, members ...string) *Conn {
 // Dial connects and reads nothing.
 func Dial(tb testing.TB, addr string) *Conn {
 	tb.Helper()
-	conn, err := net.DialTimeout("tcp", addr, Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), Patience)
+	defer cancel()
+	conn, err := vnet.Local().DialContext(ctx, "tcp", addr)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { conn.Close() })
-	return &Conn{tb: tb, tcp: conn.(*net.TCPConn), rw: conn, in: bufio.NewReader(conn)}
+	return &Conn{tb: tb, tcp: conn.(socket), rw: conn, in: bufio.NewReader(conn)}
 }
 
 // Accept waits for a server to connect to the listener.
-func Accept(tb testing.TB, l *net.TCPListener) *Conn {
+func Accept(tb testing.TB, l vnet.Listener) *Conn {
 	tb.Helper()
 	if err := l.SetDeadline(time.Now().Add(Patience)); err != nil {
 		tb.Fatal(err)
 	}
-	conn, err := l.AcceptTCP()
+	conn, err := l.Accept()
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { conn.Close() })
-	return &Conn{tb: tb, tcp: conn, rw: conn, in: bufio.NewReader(conn)}
+	return &Conn{tb: tb, tcp: conn.(socket), rw: conn, in: bufio.NewReader(conn)}
 }
 
 // Filter passes all further bytes through a layer, such as compression.
@@ -95,8 +106,11 @@ func (f filtered) Write(p []byte) (int, error) { return f.out.Write(p) }
 // Info returns the INFO document that Open read.
 func (c *Conn) Info() Info { return c.info }
 
-// TCP returns the socket below, for tests that stop reading or shrink its buffers.
-func (c *Conn) TCP() *net.TCPConn { return c.tcp }
+// TCP returns the system's socket below, for tests that stop reading or shrink its buffers.
+func (c *Conn) TCP() *net.TCPConn { return c.tcp.(*net.TCPConn) }
+
+// Raw returns the connection below TLS and filters.
+func (c *Conn) Raw() net.Conn { return c.tcp }
 
 // ShowPings has the broker's PINGs delivered to the test instead of answered.
 func (c *Conn) ShowPings() { c.pings = true }

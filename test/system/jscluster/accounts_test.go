@@ -11,11 +11,13 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Only the first server has a client, so the others have to load the account by themselves.
-func TestTiersOfAnAccountJWT(t *testing.T) {
-	t.Parallel()
+func TestTiersOfAnAccountJWT(t *testing.T) { vnet.Test(t, testTiersOfAnAccountJWT) }
+
+func testTiersOfAnAccountJWT(t *testing.T) {
 	r := realm.New(t)
 	account := r.Account("APP")
 	account.Claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{
@@ -56,8 +58,9 @@ func TestTiersOfAnAccountJWT(t *testing.T) {
 	app.publish("ONE", 1, 1)
 }
 
-func TestImportedAPI(t *testing.T) {
-	t.Parallel()
+func TestImportedAPI(t *testing.T) { vnet.Test(t, testImportedAPI) }
+
+func testImportedAPI(t *testing.T) {
 	c := reserveCluster(t, 3)
 	for _, s := range c.Servers {
 		s.Settings.Config = strings.NewReplacer(

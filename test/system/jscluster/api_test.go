@@ -15,12 +15,13 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // run runs a parallel subtest with a client of the first server.
 func (c *cluster) run(name string, test func(t *testing.T, app *client)) {
 	c.t.Run(name, func(t *testing.T) {
-		t.Parallel()
 		app := connect(t, c.Servers[0], "app")
 		app.cluster = c
 		test(t, app)
@@ -40,8 +41,9 @@ func (c *cluster) awaitInterest(t *testing.T, account, subject string) {
 	})
 }
 
-func TestAPI(t *testing.T) {
-	t.Parallel()
+func TestAPI(t *testing.T) { vnet.Test(t, testAPI) }
+
+func testAPI(t *testing.T) {
 	c := startCluster(t, 3)
 
 	c.run("spec 07 #110 one reply per request", func(t *testing.T, app *client) {
@@ -245,11 +247,15 @@ func TestAPI(t *testing.T) {
 
 func startSingle(t *testing.T) *server.Server {
 	t.Helper()
-	return server.Start(t, server.Options{Config: "server_name: alone\njetstream { store_dir: js }\n" + accounts})
+	config := fmt.Sprintf("server_name: alone\njetstream { store_dir: %q }\n", t.TempDir())
+	return virtual.Start(t, nil, server.Options{Config: config + accounts})
 }
 
 func TestServerWithoutJetStreamUsesTheOthers(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testServerWithoutJetStreamUsesTheOthers)
+}
+
+func testServerWithoutJetStreamUsesTheOthers(t *testing.T) {
 	c := startCluster(t, 2)
 	plain := c.Add(testcluster.Settings{Config: accounts, Routes: c.Servers[0].Settings.Routes})
 	plain.AwaitInterest("APP", "$JS.API.>", 2)

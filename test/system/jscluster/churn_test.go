@@ -15,11 +15,15 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Publishers and consumers keep working while the stream is scaled and its leader and peers change.
 func TestTrafficDuringRandomAdministration(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testTrafficDuringRandomAdministration)
+}
+
+func testTrafficDuringRandomAdministration(t *testing.T) {
 	c := startCluster(t, 4)
 	admin, publisher := connect(t, c.Servers[0], "app"), connect(t, c.Servers[1], "app")
 	reader := connect(t, c.Servers[2], "app")

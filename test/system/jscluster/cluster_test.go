@@ -19,9 +19,11 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
+	trellis "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // maxClusters limits the tests that run at a time. Their servers share this process's scheduler, and with too many of
@@ -66,6 +68,7 @@ func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 		routes = append(routes, c.Reserve().RouteURL())
 	}
 	for _, s := range c.Servers {
+		s.Drivers = new(trellis.BuiltinDrivers())
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
 			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s",
 			dir+"/"+s.Name, "at:"+s.Name, accounts, strings.Join(extra, "\n"))}
@@ -172,7 +175,7 @@ func connect(t *testing.T, s *testcluster.Server, user string) *client {
 
 func dial(t *testing.T, url, user string) *client {
 	t.Helper()
-	nc, err := nats.Connect(url, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
+	nc, err := vnet.Connect(url, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
 	check(t, err)
 	t.Cleanup(nc.Close)
 	return newClient(t, nc)

@@ -8,10 +8,14 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestFollowerThatItsLeaderHasLeftBehindAnswersNoDirectGets(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFollowerThatItsLeaderHasLeftBehindAnswersNoDirectGets)
+}
+
+func testFollowerThatItsLeaderHasLeftBehindAnswersNoDirectGets(t *testing.T) {
 	c := startCluster(t, 3)
 	leader := c.named(connect(t, c.Servers[0], "app").create("S", 3, `,"allow_direct":true`).Cluster.Leader)
 	follower := c.except(leader.Name)[0]
@@ -54,7 +58,10 @@ func errorUnless(ok bool, text string) error {
 }
 
 func TestUpdateThatWaitsForAStreamLeaderBlocksNoOtherChange(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testUpdateThatWaitsForAStreamLeaderBlocksNoOtherChange)
+}
+
+func testUpdateThatWaitsForAStreamLeaderBlocksNoOtherChange(t *testing.T) {
 	c := startCluster(t, 3)
 	metaLeader := c.named(c.Servers[0].Node().Replication().Meta.Leader())
 	silent := c.except(metaLeader.Name)[0]

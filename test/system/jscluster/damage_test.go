@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // damageCheckpoints flips a bit in both checkpoints of a file store.
@@ -36,7 +37,10 @@ func storeOf(t *testing.T, s *testcluster.Server) string {
 }
 
 func TestStoreThatCannotBeOpenedIsSetAsideAndRejoins(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStoreThatCannotBeOpenedIsSetAsideAndRejoins)
+}
+
+func testStoreThatCannotBeOpenedIsSetAsideAndRejoins(t *testing.T) {
 	c := startCluster(t, 3)
 	app, victim := connect(t, c.Servers[0], "app"), c.named("n3")
 	app.create("S", 3, "")
@@ -60,7 +64,10 @@ func TestStoreThatCannotBeOpenedIsSetAsideAndRejoins(t *testing.T) {
 }
 
 func TestDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace)
+}
+
+func testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.create("SINGLE", 3, "")
@@ -86,7 +93,10 @@ func TestDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
 }
 
 func TestStreamWithDamageOnEveryServerHealsByItself(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStreamWithDamageOnEveryServerHealsByItself)
+}
+
+func testStreamWithDamageOnEveryServerHealsByItself(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.create("S", 3, "")

@@ -4,10 +4,15 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestStepDownsOfConsumersDoNotReturnToADrainedServer(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStepDownsOfConsumersDoNotReturnToADrainedServer)
+}
+
+func testStepDownsOfConsumersDoNotReturnToADrainedServer(t *testing.T) {
 	app := connect(t, reserveCluster(t, 3).start().named("n1"), "app")
 	app.create("S", 3, "")
 	_, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})

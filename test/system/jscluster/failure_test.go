@@ -17,14 +17,17 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func storeDir(s *testcluster.Server) string {
 	return regexp.MustCompile(`store_dir: "(.*?)"`).FindStringSubmatch(s.Settings.Config)[1]
 }
 
-func TestPartitionedLeader(t *testing.T) {
-	t.Parallel()
+func TestPartitionedLeader(t *testing.T) { vnet.Test(t, testPartitionedLeader) }
+
+func testPartitionedLeader(t *testing.T) {
 	c := startCluster(t, 3)
 	old := c.named(connect(t, c.Servers[0], "app").create("S", 3, `,"allow_direct":true`).Cluster.Leader)
 	inside, outside := connect(t, old, "app"), connect(t, c.except(old.Name)[0], "app")
@@ -108,8 +111,9 @@ func TestPartitionedLeader(t *testing.T) {
 	inside.expectMessages("S", 6)
 }
 
-func TestStoppedServers(t *testing.T) {
-	t.Parallel()
+func TestStoppedServers(t *testing.T) { vnet.Test(t, testStoppedServers) }
+
+func testStoppedServers(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.create("S", 3, "")
@@ -152,10 +156,13 @@ func TestStoppedServers(t *testing.T) {
 }
 
 func TestSingleServerJoinsWithItsStreams(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSingleServerJoinsWithItsStreams)
+}
+
+func testSingleServerJoinsWithItsStreams(t *testing.T) {
 	c := reserveCluster(t, 3)
 	for i, names := range [][]string{{"OWN", "BOTH"}, {"BOTH"}} {
-		single := server.Start(t, server.Options{Config: c.Servers[i].Settings.Config})
+		single := virtual.Start(t, nil, server.Options{Config: c.Servers[i].Settings.Config})
 		app := dial(t, single.URL(""), "app")
 		for _, name := range names {
 			app.must("STREAM.CREATE."+name, streamConfig(name, 1, ""), nil)
@@ -180,7 +187,10 @@ func TestSingleServerJoinsWithItsStreams(t *testing.T) {
 }
 
 func TestDisabledAccountKeepsItsReplicas(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testDisabledAccountKeepsItsReplicas)
+}
+
+func testDisabledAccountKeepsItsReplicas(t *testing.T) {
 	c := startCluster(t, 3)
 	leader := c.named(connect(t, c.Servers[0], "app").create("S", 3, "").Cluster.Leader)
 	app, enabled := connect(t, c.except(leader.Name)[0], "app"), leader.Settings.Config
@@ -193,8 +203,9 @@ func TestDisabledAccountKeepsItsReplicas(t *testing.T) {
 	connect(t, leader, "sys").awaitStored(leader, 1, 6)
 }
 
-func TestMetaRescue(t *testing.T) {
-	t.Parallel()
+func TestMetaRescue(t *testing.T) { vnet.Test(t, testMetaRescue) }
+
+func testMetaRescue(t *testing.T) {
 	t.Run("spec 07 #120 rescue only without a leader", func(t *testing.T) {
 		c := startCluster(t, 3)
 		app, sys := connect(t, c.Servers[0], "app"), connect(t, c.Servers[0], "sys")

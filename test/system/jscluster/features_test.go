@@ -23,6 +23,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // request publishes with headers, given as name and value in turn, and returns the response.
@@ -45,7 +46,10 @@ func (c *client) request(subject, body string, headers ...string) string {
 
 // Each feature is used before and after a change of leader.
 func TestFeaturesSurviveAChangeOfLeader(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFeaturesSurviveAChangeOfLeader)
+}
+
+func testFeaturesSurviveAChangeOfLeader(t *testing.T) {
 	c := startCluster(t, 3)
 
 	c.run("key-value bucket and its watcher", func(t *testing.T, app *client) {

@@ -8,16 +8,18 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // freezingDriver opens stores that complete no write while the lock is held.
 type freezingDriver struct {
 	storage.Driver
-	frozen *sync.RWMutex
+	frozen *wait.RWMutex
 }
 
 func (d freezingDriver) Open(
@@ -29,7 +31,7 @@ func (d freezingDriver) Open(
 
 type freezingStore struct {
 	storage.Store
-	frozen *sync.RWMutex
+	frozen *wait.RWMutex
 }
 
 func (s freezingStore) Submit(b *storage.Batch, done func(error)) error {
@@ -41,12 +43,15 @@ func (s freezingStore) Submit(b *storage.Batch, done func(error)) error {
 }
 
 func TestPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection)
+}
+
+func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
 	c := reserveCluster(t, 3)
-	locks := make(map[string]*sync.RWMutex)
+	locks := make(map[string]*wait.RWMutex)
 	for _, s := range c.Servers {
 		drivers := server.BuiltinDrivers()
-		locks[s.Name] = new(sync.RWMutex)
+		locks[s.Name] = new(wait.RWMutex)
 		for i, d := range drivers.Storage {
 			drivers.Storage[i] = freezingDriver{d, locks[s.Name]}
 		}

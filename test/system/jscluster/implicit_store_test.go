@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // migrateStore runs the command for a stopped server.
@@ -29,7 +30,10 @@ func addSQLite(s *testcluster.Server, dir string) {
 }
 
 func TestReplicasLeaveTheImplicitStoreOneServerAtATime(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testReplicasLeaveTheImplicitStoreOneServerAtATime)
+}
+
+func testReplicasLeaveTheImplicitStoreOneServerAtATime(t *testing.T) {
 	dir := t.TempDir()
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
@@ -69,7 +73,10 @@ func TestReplicasLeaveTheImplicitStoreOneServerAtATime(t *testing.T) {
 }
 
 func TestStoppedClusterMigratesToSQLiteAndBack(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStoppedClusterMigratesToSQLiteAndBack)
+}
+
+func testStoppedClusterMigratesToSQLiteAndBack(t *testing.T) {
 	dir := t.TempDir()
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
@@ -95,7 +102,10 @@ func TestStoppedClusterMigratesToSQLiteAndBack(t *testing.T) {
 }
 
 func TestStoppedClusterCopiesBetweenConfiguredStoresAndBack(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStoppedClusterCopiesBetweenConfiguredStoresAndBack)
+}
+
+func testStoppedClusterCopiesBetweenConfiguredStoresAndBack(t *testing.T) {
 	dir := t.TempDir()
 	c := startCluster(t, 3)
 	plain := make(map[string]string)

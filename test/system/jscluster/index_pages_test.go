@@ -3,7 +3,6 @@ package jscluster
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,11 +10,12 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func indexCacheOf(t *testing.T, s *testcluster.Server) monitor.IndexCache {
 	t.Helper()
-	response, err := http.Get("http://" + s.Node().Addresses().Monitoring.String() + "/storez")
+	response, err := vnet.HTTPClient().Get("http://" + s.Node().Addresses().Monitoring.String() + "/storez")
 	check(t, err)
 	defer response.Body.Close()
 	var storez struct {
@@ -27,7 +27,10 @@ func indexCacheOf(t *testing.T, s *testcluster.Server) monitor.IndexCache {
 
 // A restart moves most of the index to pages, of which each server keeps one in memory.
 func TestReplicasServeOldMessagesWithinTheIndexBudget(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testReplicasServeOldMessagesWithinTheIndexBudget)
+}
+
+func testReplicasServeOldMessagesWithinTheIndexBudget(t *testing.T) {
 	const messages = 36_000
 	c := reserveCluster(t, 3, `http: "127.0.0.1:-1"`)
 	for _, s := range c.Servers {
@@ -76,7 +79,10 @@ func TestReplicasServeOldMessagesWithinTheIndexBudget(t *testing.T) {
 }
 
 func TestIndexPagesFollowReplicasThatCatchUpAndMove(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testIndexPagesFollowReplicasThatCatchUpAndMove)
+}
+
+func testIndexPagesFollowReplicasThatCatchUpAndMove(t *testing.T) {
 	dir := t.TempDir()
 	c := reserveCluster(t, 3, `http: "127.0.0.1:-1"`)
 	for _, s := range c.Servers {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // stopWithStream stops a cluster whose stream S has grown from one replica on n1 to three, and has five messages.
@@ -45,7 +46,10 @@ func (c *cluster) awaitRefusedRescue() {
 var storeFiles = []string{"checkpoint.1", "checkpoint.2", "journal", "segments"}
 
 func TestStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside)
+}
+
+func testStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
 	c := stopWithStream(t)
 	for _, s := range c.Servers[1:] { // as if they had copied nothing yet
 		dir := storeOf(t, s)
@@ -75,7 +79,10 @@ func TestStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
 }
 
 func TestOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside)
+}
+
+func testOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
 	c := stopWithStream(t)
 	for _, s := range c.Servers {
 		damageCheckpoints(t, storeOf(t, s))
@@ -90,7 +97,10 @@ func TestOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
 }
 
 func TestDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue)
+}
+
+func testDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {
 	c := stopWithStream(t)
 	check(t, os.Remove(filepath.Join(storeOf(t, c.Servers[0]), "trellis.catalogue")))
 	check(t, os.WriteFile(filepath.Join(storeOf(t, c.Servers[1]), "trellis.catalogue"), []byte("damage\n"), 0o600))
@@ -105,7 +115,10 @@ func TestDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {
 }
 
 func TestServersThatSetTheirMetadataAsideFoundNoNewCluster(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testServersThatSetTheirMetadataAsideFoundNoNewCluster)
+}
+
+func testServersThatSetTheirMetadataAsideFoundNoNewCluster(t *testing.T) {
 	c := stopWithStream(t)
 	for _, s := range c.Servers {
 		damageCheckpoints(t, filepath.Join(storeOf(t, s), "cluster-meta"))
@@ -120,7 +133,10 @@ func TestServersThatSetTheirMetadataAsideFoundNoNewCluster(t *testing.T) {
 }
 
 func TestScaleDownKeepsAMessageThatIsDamagedOnTheLeader(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testScaleDownKeepsAMessageThatIsDamagedOnTheLeader)
+}
+
+func testScaleDownKeepsAMessageThatIsDamagedOnTheLeader(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.create("S", 3, "")

@@ -8,10 +8,14 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestStreamWithOneReplicaAndADamagedMessageCanBeScaled(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStreamWithOneReplicaAndADamagedMessageCanBeScaled)
+}
+
+func testStreamWithOneReplicaAndADamagedMessageCanBeScaled(t *testing.T) {
 	c := startCluster(t, 3)
 	app, holder := connect(t, c.Servers[0], "app"), c.named("n3")
 	app.create("S", 1, on("n3"))

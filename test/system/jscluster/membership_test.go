@@ -12,10 +12,12 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-func TestReconfiguration(t *testing.T) {
-	t.Parallel()
+func TestReconfiguration(t *testing.T) { vnet.Test(t, testReconfiguration) }
+
+func testReconfiguration(t *testing.T) {
 	c := startCluster(t, 3)
 
 	c.run("spec 07 #116 scaling keeps the data", func(t *testing.T, app *client) {
@@ -86,8 +88,9 @@ func TestReconfiguration(t *testing.T) {
 	})
 }
 
-func TestChangeInProgress(t *testing.T) {
-	t.Parallel()
+func TestChangeInProgress(t *testing.T) { vnet.Test(t, testChangeInProgress) }
+
+func testChangeInProgress(t *testing.T) {
 	c := startCluster(t, 5)
 	app := connect(t, c.Servers[0], "app")
 	const pair = `,"placement":{"tags":["!at:n3","!at:n4","!at:n5"]}`
@@ -131,8 +134,9 @@ func TestChangeInProgress(t *testing.T) {
 	app.expectMessages("MOVE", 3)
 }
 
-func TestServerRemoval(t *testing.T) {
-	t.Parallel()
+func TestServerRemoval(t *testing.T) { vnet.Test(t, testServerRemoval) }
+
+func testServerRemoval(t *testing.T) {
 	t.Run("spec 07 #119 server remove", func(t *testing.T) {
 		c := startCluster(t, 4)
 		app, sys := connect(t, c.Servers[0], "app"), connect(t, c.Servers[0], "sys")
@@ -162,8 +166,9 @@ func TestServerRemoval(t *testing.T) {
 	})
 }
 
-func TestEvacuationMovesAllStreams(t *testing.T) {
-	t.Parallel()
+func TestEvacuationMovesAllStreams(t *testing.T) { vnet.Test(t, testEvacuationMovesAllStreams) }
+
+func testEvacuationMovesAllStreams(t *testing.T) {
 	c := startCluster(t, 3)
 	app, sys := connect(t, c.Servers[0], "app"), connect(t, c.Servers[0], "sys")
 	for name, replicas := range map[string]int{"ONE": 1, "TWO": 2} {

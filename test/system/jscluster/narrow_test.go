@@ -6,10 +6,14 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestLargeMessageOverNarrowLinksKeepsItsLeader(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLargeMessageOverNarrowLinksKeepsItsLeader)
+}
+
+func testLargeMessageOverNarrowLinksKeepsItsLeader(t *testing.T) {
 	size := testsize.Pick(1_000_000, 8_000_000)
 	c := reserveCluster(t, 3, "max_payload: 8MB").start()
 	created := connect(t, c.Servers[0], "app").create("S", 3, "")

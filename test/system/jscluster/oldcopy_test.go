@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 var storeDirOption = regexp.MustCompile(`store_dir: "([^"]+)"`)
@@ -75,7 +76,10 @@ func (c *client) update(name string, replicas int, more string) {
 }
 
 func TestCopyFromBeforeAScaleUpFoundsNoSecondGroup(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testCopyFromBeforeAScaleUpFoundsNoSecondGroup)
+}
+
+func testCopyFromBeforeAScaleUpFoundsNoSecondGroup(t *testing.T) {
 	c := startCluster(t, 3)
 	app, restored := connect(t, c.Servers[0], "app"), c.named("n3")
 	app.create("S", 1, on("n3"))
@@ -93,8 +97,9 @@ func TestCopyFromBeforeAScaleUpFoundsNoSecondGroup(t *testing.T) {
 	app.expectMessages("S", 112)
 }
 
-func TestOldCopyFollowsLaterChanges(t *testing.T) {
-	t.Parallel()
+func TestOldCopyFollowsLaterChanges(t *testing.T) { vnet.Test(t, testOldCopyFollowsLaterChanges) }
+
+func testOldCopyFollowsLaterChanges(t *testing.T) {
 	c := startCluster(t, 3)
 	app, restored := connect(t, c.Servers[0], "app"), c.named("n3")
 	app.create("GONE1", 1, on("n3"))
@@ -141,8 +146,9 @@ func TestOldCopyFollowsLaterChanges(t *testing.T) {
 	}
 }
 
-func TestAdoptedStreamStaysDeleted(t *testing.T) {
-	t.Parallel()
+func TestAdoptedStreamStaysDeleted(t *testing.T) { vnet.Test(t, testAdoptedStreamStaysDeleted) }
+
+func testAdoptedStreamStaysDeleted(t *testing.T) {
 	c := reserveCluster(t, 3)
 	restored := c.named("n3")
 	restored.Settings.Standalone = true
@@ -161,7 +167,10 @@ func TestAdoptedStreamStaysDeleted(t *testing.T) {
 }
 
 func TestWipedServerIsHealthyOnlyWhenItVotesEverywhere(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testWipedServerIsHealthyOnlyWhenItVotesEverywhere)
+}
+
+func testWipedServerIsHealthyOnlyWhenItVotesEverywhere(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	for i := range 6 {
@@ -192,7 +201,10 @@ func TestWipedServerIsHealthyOnlyWhenItVotesEverywhere(t *testing.T) {
 }
 
 func TestPairRecoversWhenItsDeadServerIsRemoved(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testPairRecoversWhenItsDeadServerIsRemoved)
+}
+
+func testPairRecoversWhenItsDeadServerIsRemoved(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	for _, name := range []string{"PEER", "SERVER"} {

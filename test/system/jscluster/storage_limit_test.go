@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // startLimited starts three servers, of which the named ones have a max_file of 100 kB, and a stream S that n1 leads.
@@ -40,7 +41,10 @@ func publishLarge(t *testing.T, nc *nats.Conn) string {
 }
 
 func TestFollowerAtItsStorageLimitStopsUntilTheStreamShrinks(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFollowerAtItsStorageLimitStopsUntilTheStreamShrinks)
+}
+
+func testFollowerAtItsStorageLimitStopsUntilTheStreamShrinks(t *testing.T) {
 	c, app := startLimited(t, "n3")
 	for range 30 {
 		if response := publishLarge(t, app.nc); strings.Contains(response, "error") {
@@ -61,7 +65,10 @@ func TestFollowerAtItsStorageLimitStopsUntilTheStreamShrinks(t *testing.T) {
 }
 
 func TestLeaderRefusesMessagesWhileItsMajorityIsAtItsStorageLimit(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLeaderRefusesMessagesWhileItsMajorityIsAtItsStorageLimit)
+}
+
+func testLeaderRefusesMessagesWhileItsMajorityIsAtItsStorageLimit(t *testing.T) {
 	_, app := startLimited(t, "n2", "n3")
 	for stored := 0; ; stored++ {
 		if response := publishLarge(t, app.nc); strings.Contains(response, "insufficient resources") && stored >= 9 {
@@ -77,7 +84,10 @@ func TestLeaderRefusesMessagesWhileItsMajorityIsAtItsStorageLimit(t *testing.T) 
 }
 
 func TestLeaderAtItsStorageLimitHandsOverToFollowersWithRoom(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLeaderAtItsStorageLimitHandsOverToFollowersWithRoom)
+}
+
+func testLeaderAtItsStorageLimitHandsOverToFollowersWithRoom(t *testing.T) {
 	_, app := startLimited(t, "n1")
 	for range 10 {
 		publishLarge(t, app.nc)

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const movedLine = "Stream was moved to another store"
@@ -92,7 +93,10 @@ func (c *client) moveTo(stream string, replicas int, more string) {
 }
 
 func TestStreamMovesToAnotherStoreWhileItServes(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStreamMovesToAnotherStoreWhileItServes)
+}
+
+func testStreamMovesToAnotherStoreWhileItServes(t *testing.T) {
 	c := startWithStores(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	for replicas := 1; replicas <= 3; replicas++ {
@@ -123,7 +127,10 @@ func TestStreamMovesToAnotherStoreWhileItServes(t *testing.T) {
 }
 
 func TestBucketMovesToTheDefaultStoreWhileItsKeysChange(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testBucketMovesToTheDefaultStoreWhileItsKeysChange)
+}
+
+func testBucketMovesToTheDefaultStoreWhileItsKeysChange(t *testing.T) {
 	c := startWithStores(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	config := jetstream.KeyValueConfig{Bucket: "B", Replicas: 3, Metadata: map[string]string{"trellis.store": "lite"}}
@@ -162,7 +169,10 @@ func TestBucketMovesToTheDefaultStoreWhileItsKeysChange(t *testing.T) {
 }
 
 func TestPlacementChoosesServersThatHaveTheStore(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testPlacementChoosesServersThatHaveTheStore)
+}
+
+func testPlacementChoosesServersThatHaveTheStore(t *testing.T) {
 	c := startWithStores(t, 4)
 	app, lite := connect(t, c.named("n4"), "app"), inStore("lite")
 	const none = "no suitable peers for placement, "
@@ -204,7 +214,10 @@ func TestPlacementChoosesServersThatHaveTheStore(t *testing.T) {
 }
 
 func TestMoveWaitsForAnOfflineReplica(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testMoveWaitsForAnOfflineReplica)
+}
+
+func testMoveWaitsForAnOfflineReplica(t *testing.T) {
 	c := startWithStores(t, 3)
 	app, offline := connect(t, c.Servers[0], "app"), c.named("n3")
 	streams := []string{"MOVED", "EDITED", "CANCELLED", "DELETED", "SHRUNK"}
@@ -257,7 +270,10 @@ func TestMoveWaitsForAnOfflineReplica(t *testing.T) {
 }
 
 func TestMoveStopsAtAStoreThatCannotTakeTheStream(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testMoveStopsAtAStoreThatCannotTakeTheStream)
+}
+
+func testMoveStopsAtAStoreThatCannotTakeTheStream(t *testing.T) {
 	c := startWithStores(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	const memory = `,"storage":"memory"`

@@ -8,11 +8,15 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // EAST has three JetStream servers, WEST two, SOLO one without routes, and EDGE a server without JetStream.
 func TestSuperClusterHasOneSetOfStreams(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSuperClusterHasOneSetOfStreams)
+}
+
+func testSuperClusterHasOneSetOfStreams(t *testing.T) {
 	dir := t.TempDir()
 	c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
 	reserve := func(name string, n int) []*testcluster.Server {

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func startTiered(t *testing.T, tiers jwt.JetStreamTieredLimits) *client {
@@ -24,7 +25,10 @@ func startTiered(t *testing.T, tiers jwt.JetStreamTieredLimits) *client {
 }
 
 func TestScalingAStreamNeedsRoomInItsNewTier(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testScalingAStreamNeedsRoomInItsNewTier)
+}
+
+func testScalingAStreamNeedsRoomInItsNewTier(t *testing.T) {
 	app := startTiered(t, jwt.JetStreamTieredLimits{
 		"R1": {DiskStorage: -1, Streams: 1, Consumer: -1}, "R3": {DiskStorage: -1, Streams: 1, Consumer: -1},
 	})
@@ -38,7 +42,10 @@ func TestScalingAStreamNeedsRoomInItsNewTier(t *testing.T) {
 }
 
 func TestConsumersCountInTheTierOfTheirOwnReplicas(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testConsumersCountInTheTierOfTheirOwnReplicas)
+}
+
+func testConsumersCountInTheTierOfTheirOwnReplicas(t *testing.T) {
 	app := startTiered(t, jwt.JetStreamTieredLimits{
 		"R1": {DiskStorage: -1, Streams: -1, Consumer: 2, MaxAckPending: 10},
 		"R3": {DiskStorage: -1, Streams: -1, Consumer: 3},

@@ -6,10 +6,14 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit)
+}
+
+func testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
 	c := startCluster(t, 3)
 	first := c.Servers[0]
 	attempt := 0

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // group returns a server's replica of a stream.
@@ -54,7 +55,10 @@ func (c *client) sendCreate(stream, name, more string) *nats.Subscription {
 }
 
 func TestRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRequestsToASilentServerHoldUpNoOthers)
+}
+
+func testRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
 	c := startCluster(t, 3)
 	near := c.named(c.Servers[0].Node().Replication().Meta.Leader())
 	silent := c.except(near.Name)[0]
@@ -85,7 +89,10 @@ func TestRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
 }
 
 func TestStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStreamWhoseServerIsDownIsAnsweredAtOnce)
+}
+
+func testStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
 	c := startCluster(t, 3)
 	near, down := c.Servers[0], c.Servers[1]
 	app := connect(t, near, "app")
@@ -105,7 +112,10 @@ func TestStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
 }
 
 func TestPipelinedRequestsForOneNameKeepTheirOrder(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testPipelinedRequestsForOneNameKeepTheirOrder)
+}
+
+func testPipelinedRequestsForOneNameKeepTheirOrder(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	type step struct {
@@ -133,8 +143,9 @@ func TestPipelinedRequestsForOneNameKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestConcurrentConsumerCreations(t *testing.T) {
-	t.Parallel()
+func TestConcurrentConsumerCreations(t *testing.T) { vnet.Test(t, testConcurrentConsumerCreations) }
+
+func testConcurrentConsumerCreations(t *testing.T) {
 	c := reserveCluster(t, 3, `accounts {
 		APP { jetstream: enabled, users: [{user: app, password: app}] }
 		FEW { jetstream { max_consumers: 4 }, users: [{user: few, password: few}] }
@@ -196,7 +207,10 @@ func TestConcurrentConsumerCreations(t *testing.T) {
 }
 
 func TestRequestsThatChangeNothingWriteNothing(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRequestsThatChangeNothingWriteNothing)
+}
+
+func testRequestsThatChangeNothingWriteNothing(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	kv, err := app.CreateKeyValue(app.ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3})
@@ -220,7 +234,10 @@ func TestRequestsThatChangeNothingWriteNothing(t *testing.T) {
 }
 
 func TestLeaderThatIsCutOffConfirmsNothingFromItsOwnState(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLeaderThatIsCutOffConfirmsNothingFromItsOwnState)
+}
+
+func testLeaderThatIsCutOffConfirmsNothingFromItsOwnState(t *testing.T) {
 	c := startCluster(t, 3)
 	leader := c.named(connect(t, c.Servers[0], "app").create("S", 3, "").Cluster.Leader)
 	app := connect(t, leader, "app")

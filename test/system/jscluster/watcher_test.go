@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // orderedConfig is the configuration of an ordered consumer. more begins with a comma.
@@ -52,10 +53,12 @@ func (c *cluster) loseLeader(app *client, stream string, leader *testcluster.Ser
 }
 
 func TestWatchersGoOnWithoutAGapAfterAChangeOfLeader(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testWatchersGoOnWithoutAGapAfterAChangeOfLeader)
+}
+
+func testWatchersGoOnWithoutAGapAfterAChangeOfLeader(t *testing.T) {
 	for _, graceful := range []bool{false, true} {
 		t.Run(fmt.Sprint("graceful ", graceful), func(t *testing.T) {
-			t.Parallel()
 			c := startCluster(t, 3)
 			app := connect(t, c.Servers[0], "app")
 			_, err := app.CreateKeyValue(app.ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: 3})
@@ -103,7 +106,10 @@ func TestWatchersGoOnWithoutAGapAfterAChangeOfLeader(t *testing.T) {
 }
 
 func TestOrderedConsumerKeepsItsPositionAndSelectionAtAStepDown(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOrderedConsumerKeepsItsPositionAndSelectionAtAStepDown)
+}
+
+func testOrderedConsumerKeepsItsPositionAndSelectionAtAStepDown(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.cluster = c
@@ -125,7 +131,10 @@ func TestOrderedConsumerKeepsItsPositionAndSelectionAtAStepDown(t *testing.T) {
 }
 
 func TestOrderedPullConsumerGivesNoOtherMessageTheExpectedSequence(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOrderedPullConsumerGivesNoOtherMessageTheExpectedSequence)
+}
+
+func testOrderedPullConsumerGivesNoOtherMessageTheExpectedSequence(t *testing.T) {
 	c := startCluster(t, 3)
 	leader := c.named(connect(t, c.Servers[0], "app").create("S", 3, `,"max_msgs_per_subject":1`).Cluster.Leader)
 	app := connect(t, c.except(leader.Name)[0], "app")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // Client is one connection. Its methods fail the test, and belong to the test's goroutine.
@@ -36,10 +37,11 @@ func NewClient(tb testing.TB, conn net.Conn, level byte) *Client {
 // Dial returns a client that has sent nothing yet.
 func Dial(tb testing.TB, addr string, level byte) *Client {
 	tb.Helper()
-	conn, err := net.Dial("tcp", addr)
+	conn, err := vnet.Local().Dial("tcp", addr)
 	if err != nil {
 		tb.Fatal(err)
 	}
+	vnet.EndHandshakes()
 	return NewClient(tb, conn, level)
 }
 

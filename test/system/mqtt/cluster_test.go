@@ -2,12 +2,12 @@ package mqtt
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // startCluster returns three servers and their MQTT addresses, once each accepts MQTT clients.
@@ -32,8 +32,9 @@ func startCluster(t *testing.T) (*testcluster.Cluster, []string) {
 	return c, addrs
 }
 
-func TestCluster(t *testing.T) {
-	t.Parallel()
+func TestCluster(t *testing.T) { vnet.Test(t, testCluster) }
+
+func testCluster(t *testing.T) {
 	c, addrs := startCluster(t)
 	pub := Open(t, addrs[2], 4, Connect{})
 	t.Run("spec 09 #122 sessions move between servers", func(t *testing.T) {
@@ -111,7 +112,7 @@ func TestCluster(t *testing.T) {
 		old.Subscribe("gone", 1)
 		leaving.Node().LameDuck()
 		old.ExpectDisconnect(0x9c)
-		if conn, err := net.Dial("tcp", addr); err == nil {
+		if conn, err := vnet.Local().Dial("tcp", addr); err == nil {
 			conn.Close()
 			t.Error("the MQTT listener is still open")
 		}
@@ -122,11 +123,12 @@ func TestCluster(t *testing.T) {
 	})
 }
 
-func TestMessagesSurviveFailovers(t *testing.T) {
-	t.Parallel()
+func TestMessagesSurviveFailovers(t *testing.T) { vnet.Test(t, testMessagesSurviveFailovers) }
+
+func testMessagesSurviveFailovers(t *testing.T) {
 	c, addrs := startCluster(t)
 	var down *testcluster.Server
-	links := func(do func(*testcluster.Link)) {
+	links := func(do func(*vnet.Link)) {
 		for _, other := range c.Servers {
 			if other != down {
 				do(c.Link(down, other))
@@ -142,7 +144,7 @@ func TestMessagesSurviveFailovers(t *testing.T) {
 	}
 	runWorkload(t, testsize.Pick(1, 10), addr, func(round int) {
 		if down != nil {
-			links((*testcluster.Link).Heal)
+			links((*vnet.Link).Heal)
 			down.Start()
 			c.AwaitMesh()
 		}
@@ -160,7 +162,7 @@ func TestMessagesSurviveFailovers(t *testing.T) {
 			return nil
 		})
 		down = c.Servers[i]
-		links((*testcluster.Link).Cut) // so that it cannot hand over
+		links((*vnet.Link).Cut) // so that it cannot hand over
 		down.Stop()
 	})
 }
@@ -182,9 +184,10 @@ func startLeaf(t *testing.T, jetstream, mqttOptions, options string) (hubAddr, l
 	return hubAddr, leafAddr
 }
 
-func TestDomains(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #123 each domain has its own sessions", func(t *testing.T) {
+func TestDomains(t *testing.T) { vnet.Test(t, testDomains) }
+
+func testDomains(t *testing.T) {
+	t.Run("spec 09 #123 each domain has its own sessions", func(t *testing.T) {
 		hub, leaf := startLeaf(t, "domain: LEAF", "", "")
 		first, second := device(t, hub, 4, false), device(t, leaf, 4, false)
 		first.Subscribe("a", 1)
@@ -206,7 +209,7 @@ func TestDomains(t *testing.T) {
 			second.Acknowledge(second.Receive("q", p.Payload))
 		}
 	})
-	run(t, "a leaf node reaches the JetStream of its hub through mappings", func(t *testing.T) {
+	t.Run("a leaf node reaches the JetStream of its hub through mappings", func(t *testing.T) {
 		hub, leaf := startLeaf(t, "domain: LEAF", "", `mappings {
 			"$JS.API.>": "$JS.HUB.API.>", "$MQTT.sess.LEAF.>": "$MQTT.sess.HUB.>" }`)
 		c, _ := openWhenReady(t, func() string { return leaf }, 4, persistent("dev1"))
@@ -216,7 +219,7 @@ func TestDomains(t *testing.T) {
 		c = device(t, hub, 4, true)
 		c.Acknowledge(c.Receive("a", "queued"))
 	})
-	run(t, "spec 09 #124 a leaf node uses the JetStream of its hub", func(t *testing.T) {
+	t.Run("spec 09 #124 a leaf node uses the JetStream of its hub", func(t *testing.T) {
 		hub, leaf := startLeaf(t, "none", "js_domain: HUB", "")
 		c, pub := device(t, leaf, 4, false), Open(t, hub, 4, Connect{})
 		pub.Publish(retainedAt(1, "a", "kept"))

@@ -3,10 +3,15 @@ package mqtt
 import (
 	"slices"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestTopicsWithSpacesReachEverySubscriber(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testTopicsWithSpacesReachEverySubscriber)
+}
+
+func testTopicsWithSpacesReachEverySubscriber(t *testing.T) {
 	const topic = "zigbee2mqtt/Living room/lamp"
 	b := start(t, "", "")
 	nc := b.nats(t, "")
@@ -36,7 +41,10 @@ func TestTopicsWithSpacesReachEverySubscriber(t *testing.T) {
 }
 
 func TestContentTypeAndResponseTopicKeepOuterBlanks(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testContentTypeAndResponseTopicKeepOuterBlanks)
+}
+
+func testContentTypeAndResponseTopicKeepOuterBlanks(t *testing.T) {
 	b := start(t, "", "")
 	c, pub := b.open(t, 5), b.open(t, 5)
 	c.Subscribe("a", 2)
@@ -57,7 +65,10 @@ func TestContentTypeAndResponseTopicKeepOuterBlanks(t *testing.T) {
 }
 
 func TestDUPWithQoS0ClosesTheConnection(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testDUPWithQoS0ClosesTheConnection)
+}
+
+func testDUPWithQoS0ClosesTheConnection(t *testing.T) {
 	b := start(t, "", "")
 	bothLevels(t, func(t *testing.T, level byte) {
 		c := b.open(t, level)
@@ -67,7 +78,10 @@ func TestDUPWithQoS0ClosesTheConnection(t *testing.T) {
 }
 
 func TestResponsesKeepToTheMaximumPacketSize(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testResponsesKeepToTheMaximumPacketSize)
+}
+
+func testResponsesKeepToTheMaximumPacketSize(t *testing.T) {
 	b := start(t, "", "")
 	limited := func(id string, size uint32) Connect {
 		return Connect{ID: id, Props: Properties{MaximumPacketSize: &size, RequestResponseInfo: new(byte(1))}}
@@ -96,7 +110,10 @@ func TestResponsesKeepToTheMaximumPacketSize(t *testing.T) {
 }
 
 func TestOnlyALimitOfTheStoreIsAQuota(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOnlyALimitOfTheStoreIsAQuota)
+}
+
+func testOnlyALimitOfTheStoreIsAQuota(t *testing.T) {
 	s, addr := startWithTransforms(t, `{ name: refuse, driver: scripted, on: ingest, subjects: "$MQTT.msgs.>" }`, "")
 	c := Open(t, addr, 5, Connect{})
 	equal(t, "code", c.Publish(at(1, "a", "reject")), 0x80)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // answer sends a first packet, and returns the server's response, which is empty if it closes without one.
@@ -42,8 +43,9 @@ func connectFrame(name string, level, flags byte, payload string) []byte {
 	return Frame(0x10, Field(name)+string([]byte{level, flags, 0, 0})+payload)
 }
 
-func TestConnect(t *testing.T) {
-	t.Parallel()
+func TestConnect(t *testing.T) { vnet.Test(t, testConnect) }
+
+func testConnect(t *testing.T) {
 	b := start(t, "", "")
 	t.Run("spec 09 #55 other protocol names and levels", func(t *testing.T) {
 		for _, level := range []byte{0, 3, 0x84} {
@@ -122,8 +124,9 @@ func TestConnect(t *testing.T) {
 	})
 }
 
-func TestServerLimitsInConnack(t *testing.T) {
-	t.Parallel()
+func TestServerLimitsInConnack(t *testing.T) { vnet.Test(t, testServerLimitsInConnack) }
+
+func testServerLimitsInConnack(t *testing.T) {
 	b := start(t, "max_keep_alive: 10, max_session_expiry: 60, reject_qos2_publish: true, downgrade_qos2_subscribe: true",
 		"")
 	t.Run("spec 09 #102 QoS 2 can be refused and downgraded", func(t *testing.T) {
@@ -160,9 +163,10 @@ func (b *broker) beginAuth(t *testing.T, method, identity string) *Client {
 	return c
 }
 
-func TestAuthentication(t *testing.T) {
-	t.Parallel()
-	run(t, "users", func(t *testing.T) {
+func TestAuthentication(t *testing.T) { vnet.Test(t, testAuthentication) }
+
+func testAuthentication(t *testing.T) {
+	t.Run("users", func(t *testing.T) {
 		key, other := realm.NewKey(t, nkeys.CreateUser), realm.NewKey(t, nkeys.CreateUser)
 		b := start(t, "", `accounts {
 			A { jetstream: enabled, users: [{user: ann, password: pw}, {nkey: `+key.Public+`},
@@ -203,7 +207,7 @@ func TestAuthentication(t *testing.T) {
 			c.ExpectDisconnect(0x82)
 		})
 	})
-	run(t, "operator", func(t *testing.T) {
+	t.Run("operator", func(t *testing.T) {
 		r := realm.New(t)
 		a, other := r.Account("A"), r.Account("B")
 		a.Claims.Limits.DiskStorage, other.Claims.Limits.DiskStorage = -1, -1
@@ -246,13 +250,13 @@ func TestAuthentication(t *testing.T) {
 			renewed.Receive("kept", "")
 		})
 	})
-	run(t, "spec 09 #63 the token of the mqtt block is a password", func(t *testing.T) {
+	t.Run("spec 09 #63 the token of the mqtt block is a password", func(t *testing.T) {
 		b := start(t, "authorization { token: device }", "authorization { token: app }")
 		equal(t, "code", b.returnCode(t, 4, Connect{User: "any", Password: "device"}), 0)
 		equal(t, "code", b.returnCode(t, 4, Connect{User: "any", Password: "app"}), 5)
 		b.nats(t, "app")
 	})
-	run(t, "spec 09 #64 certificate mapping of the MQTT listener", func(t *testing.T) {
+	t.Run("spec 09 #64 certificate mapping of the MQTT listener", func(t *testing.T) {
 		const users = `authorization { users: [{user: "CN=alice"}, {user: app, password: pw}] }`
 		ca := certstest.NewAuthority(t, "ca")
 		block := func(p *certstest.Pair) string {
@@ -260,13 +264,13 @@ func TestAuthentication(t *testing.T) {
 		}
 		b := start(t, block(ca.Issue(t, certstest.Localhost())), users)
 		for name, code := range map[string]byte{"CN=alice": 0, "CN=bob": 5} {
-			conn, err := tls.Dial("tcp", b.addr, ca.Client(ca.Issue(t, certstest.Named(name))))
+			conn, err := dialTLS(b.addr, ca.Client(ca.Issue(t, certstest.Named(name))))
 			must(t, err)
 			equal(t, name, NewClient(t, conn, 4).Connect(Connect{}).Code, code)
 		}
 		b.nats(t, "app:pw")
 		serial := func() string {
-			conn, err := tls.Dial("tcp", b.addr, ca.Client(ca.Issue(t, certstest.Named("CN=alice"))))
+			conn, err := dialTLS(b.addr, ca.Client(ca.Issue(t, certstest.Named("CN=alice"))))
 			must(t, err)
 			defer conn.Close()
 			return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
@@ -278,18 +282,31 @@ func TestAuthentication(t *testing.T) {
 }
 
 func TestReloadOfPinnedCertificatesClosesOtherClients(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testReloadOfPinnedCertificatesClosesOtherClients)
+}
+
+func testReloadOfPinnedCertificatesClosesOtherClients(t *testing.T) {
 	ca := certstest.NewAuthority(t, "ca")
 	own, a, other := ca.Issue(t, certstest.Localhost()), ca.Issue(t, certstest.Named("CN=a")), ca.Pair()
 	block := func(pinned *certstest.Pair) string {
 		return fmt.Sprintf("tls { %s\nverify: true, ca_file: %q, pinned_certs: [%q] }", own.Fields(), ca.File, pinned.Pin())
 	}
 	b := start(t, block(a), "")
-	conn, err := tls.Dial("tcp", b.addr, ca.Client(a))
+	conn, err := dialTLS(b.addr, ca.Client(a))
 	must(t, err)
 	c := NewClient(t, conn, 4)
 	equal(t, "CONNACK", c.Connect(Connect{}).Code, byte(0))
 	contains(t, b.Reload(b.config(block(other), "")).Text, "Reloaded server configuration")
 	b.WaitFor("Disconnect 1 clients due to pinned certs reload")
 	c.ExpectClosed()
+}
+
+func dialTLS(addr string, config *tls.Config) (*tls.Conn, error) {
+	raw, err := vnet.Local().Dial("tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	config.ServerName = "127.0.0.1"
+	conn := tls.Client(raw, config)
+	return conn, conn.Handshake()
 }

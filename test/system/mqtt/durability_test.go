@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // workload is a publisher and a subscriber that keep their side of the protocol across connections. The number of a
@@ -175,9 +176,10 @@ func mqttConfig(t *testing.T, jetstream, mqttOptions string) (config, addr strin
 	return config, addr
 }
 
-func TestMessagesSurviveFaults(t *testing.T) {
-	t.Parallel()
-	run(t, "lost connections and restarts on a SQLite store", func(t *testing.T) {
+func TestMessagesSurviveFaults(t *testing.T) { vnet.Test(t, testMessagesSurviveFaults) }
+
+func testMessagesSurviveFaults(t *testing.T) {
+	t.Run("lost connections and restarts on a SQLite store", func(t *testing.T) {
 		config, addr := mqttConfig(t, "", "")
 		config += fmt.Sprintf("storage { db { driver: sqlite, file: %q } }", filepath.Join(t.TempDir(), "mqtt.db"))
 		s := testcluster.Start(t, testcluster.Options{}).Reserve()
@@ -194,17 +196,7 @@ func TestMessagesSurviveFaults(t *testing.T) {
 		c.Subscribe("kept", 0)
 		c.Receive("kept", "x")
 	})
-	run(t, "kill -9", func(t *testing.T) {
-		config, addr := mqttConfig(t, "", "")
-		options := server.Options{Config: "server_name: mq1\n" + config}
-		s := server.Start(t, options)
-		runWorkload(t, testsize.Pick(3, 30), func() string { return Addr(s) }, func(int) {
-			s.Kill()
-			s = server.Start(t, options)
-		})
-		equal(t, "address", Addr(s), addr)
-	})
-	run(t, "power loss", func(t *testing.T) {
+	t.Run("power loss", func(t *testing.T) {
 		config, addr := mqttConfig(t, "none", "")
 		dir := t.TempDir()
 		config += fmt.Sprintf("jetstream { store_dir: %q }", dir)
@@ -228,4 +220,16 @@ func TestMessagesSurviveFaults(t *testing.T) {
 			boot()
 		})
 	})
+}
+
+func TestMessagesSurviveKills(t *testing.T) {
+	t.Parallel()
+	config, addr := mqttConfig(t, "", "")
+	options := server.Options{Config: "server_name: mq1\n" + config}
+	s := server.Start(t, options)
+	runWorkload(t, testsize.Pick(3, 30), func() string { return Addr(s) }, func(int) {
+		s.Kill()
+		s = server.Start(t, options)
+	})
+	equal(t, "address", Addr(s), addr)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // refuseStores makes the message stream refuse every payload above 100 bytes.
@@ -19,9 +20,10 @@ func refuseStores(t *testing.T, b *broker) {
 	must(t, err)
 }
 
-func TestExchanges(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #93 PUBACK follows the store", func(t *testing.T) {
+func TestExchanges(t *testing.T) { vnet.Test(t, testExchanges) }
+
+func testExchanges(t *testing.T) {
+	t.Run("spec 09 #93 PUBACK follows the store", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := device(t, b.addr, 4, false), b.open(t, 4)
 		pub.Publish(at(1, "a", "unwanted"))
@@ -30,7 +32,7 @@ func TestExchanges(t *testing.T) {
 		pub.Publish(at(1, "a", "wanted"))
 		equal(t, "stored", string(b.streams(t).last("$MQTT_msgs", "$MQTT.msgs.a").Data), "wanted")
 	})
-	run(t, "spec 09 #94 pipelined publishes are acknowledged in order", func(t *testing.T) {
+	t.Run("spec 09 #94 pipelined publishes are acknowledged in order", func(t *testing.T) {
 		b := start(t, "", "")
 		var packets []Packet
 		for i := range 2500 { // more than the window
@@ -42,7 +44,7 @@ func TestExchanges(t *testing.T) {
 			equal(t, "identifier", c.Expect(PUBACK+p.QoS-1).ID, p.ID)
 		}
 	})
-	run(t, "spec 09 #95 a QoS 2 message is delivered once at PUBREL", func(t *testing.T) {
+	t.Run("spec 09 #95 a QoS 2 message is delivered once at PUBREL", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		c.Subscribe("a", 1)
@@ -56,7 +58,7 @@ func TestExchanges(t *testing.T) {
 			c.Receive("a", want)
 		}
 	})
-	run(t, "held messages beyond the cache are read back", func(t *testing.T) {
+	t.Run("held messages beyond the cache are read back", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		c.Subscribe("a", 1)
@@ -66,7 +68,7 @@ func TestExchanges(t *testing.T) {
 		release(pub, 6)
 		c.Receive("a", fmt.Sprintf("%900000d", 5))
 	})
-	run(t, "spec 09 #97 unexpected acknowledgements", func(t *testing.T) {
+	t.Run("spec 09 #97 unexpected acknowledgements", func(t *testing.T) {
 		b := start(t, "", "")
 		c := b.open(t, 5)
 		c.Send(Packet{Type: PUBACK, ID: 1}, Packet{Type: PUBCOMP, ID: 1},
@@ -77,7 +79,7 @@ func TestExchanges(t *testing.T) {
 		c.ExpectClosed()
 		b.WaitFor("QoS2 PUBREL (pi=1) received before its PUBREC was sent")
 	})
-	run(t, "spec 09 #98 packets repeat after ack_wait", func(t *testing.T) {
+	t.Run("spec 09 #98 packets repeat after ack_wait", func(t *testing.T) {
 		b := start(t, "ack_wait: 3s", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		c.Subscribe("a", 2)
@@ -96,7 +98,7 @@ func TestExchanges(t *testing.T) {
 		}
 		equal(t, "identifier", c.Expect(PUBREL).ID, 3)
 	})
-	run(t, "spec 09 #146 no retransmission at level 5", func(t *testing.T) {
+	t.Run("spec 09 #146 no retransmission at level 5", func(t *testing.T) {
 		b := start(t, "ack_wait: 1s", "")
 		c, pub := b.open(t, 5), b.open(t, 4)
 		c.Subscribe("a", 2)
@@ -108,7 +110,7 @@ func TestExchanges(t *testing.T) {
 		pub.Publish(at(1, "a", "next"))
 		c.Receive("a", "next")
 	})
-	run(t, "spec 09 #99 the lower QoS applies", func(t *testing.T) {
+	t.Run("spec 09 #99 the lower QoS applies", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		for granted := range byte(3) {
@@ -121,7 +123,7 @@ func TestExchanges(t *testing.T) {
 			}
 		}
 	})
-	run(t, "spec 09 #100 the window of a session", func(t *testing.T) {
+	t.Run("spec 09 #100 the window of a session", func(t *testing.T) {
 		b := start(t, "max_ack_pending: 2", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		c.Subscribe("a", 1)
@@ -137,7 +139,7 @@ func TestExchanges(t *testing.T) {
 		c.Send(Packet{Type: PUBACK, ID: 1})
 		equal(t, "DUP", c.Receive("b", "waits").Dup, false)
 	})
-	run(t, "spec 09 #101 the sum of max_ack_pending does not limit the filters", func(t *testing.T) {
+	t.Run("spec 09 #101 the sum of max_ack_pending does not limit the filters", func(t *testing.T) {
 		c := start(t, "max_ack_pending: 20000", "").open(t, 4)
 		codes := c.SubscribeAll(Filter{Topic: "a/#", QoS: 1}, Filter{Topic: "b/#", QoS: 1}, Filter{Topic: "c", QoS: 1},
 			Filter{Topic: "d", QoS: 1}, Filter{Topic: "e"})
@@ -145,7 +147,7 @@ func TestExchanges(t *testing.T) {
 		c.Unsubscribe("c")
 		c.Subscribe("d", 1)
 	})
-	run(t, "spec 09 #103 a failed store", func(t *testing.T) {
+	t.Run("spec 09 #103 a failed store", func(t *testing.T) {
 		b := start(t, "", "")
 		device(t, b.addr, 4, false).Subscribe("a", 1)
 		refuseStores(t, b)
@@ -156,7 +158,7 @@ func TestExchanges(t *testing.T) {
 		c.ExpectClosed()
 		b.WaitFor("JetStream failed a pipelined QoS1/2 operation (pi=7)")
 	})
-	run(t, "spec 09 #120 a service import reaches QoS 1 filters", func(t *testing.T) {
+	t.Run("spec 09 #120 a service import reaches QoS 1 filters", func(t *testing.T) {
 		b := start(t, "", `accounts {
 			A { jetstream: true, users: [{user: a, password: pw}], exports: [{service: "svc.*"}] }
 			B { jetstream: true, users: [{user: b, password: pw}]
@@ -169,7 +171,7 @@ func TestExchanges(t *testing.T) {
 		pub.Publish(at(2, "in", "y"))
 		equal(t, "QoS", []byte{c.Receive("svc/b", "x").QoS, c.Receive("svc/b", "y").QoS}, []byte{1, 1})
 	})
-	run(t, "transforms apply once to stored messages", func(t *testing.T) {
+	t.Run("transforms apply once to stored messages", func(t *testing.T) {
 		config, addr := mqttConfig(t, "", "")
 		config += `mappings { "m.>": "p.>" }
 		transforms: [
@@ -191,7 +193,7 @@ func TestExchanges(t *testing.T) {
 		c.Subscribe("p/#", 0)
 		equal(t, "RETAIN", c.Receive("p/out/in/a", "x").Retain, true)
 	})
-	run(t, "overlapping filters give one QoS 2 copy at level 5", func(t *testing.T) {
+	t.Run("overlapping filters give one QoS 2 copy at level 5", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := device(t, b.addr, 5, false), b.open(t, 4)
 		c.Subscribe("a/+", 1)
@@ -205,7 +207,7 @@ func TestExchanges(t *testing.T) {
 		b.streams(t).awaitMessages("$MQTT_msgs", 0)
 		c.Ping()
 	})
-	run(t, "a shared subscription passes on the messages of a member that leaves", func(t *testing.T) {
+	t.Run("a shared subscription passes on the messages of a member that leaves", func(t *testing.T) {
 		b := start(t, "", "")
 		one, two, pub := device(t, b.addr, 5, false), b.open(t, 5), b.open(t, 4)
 		one.Subscribe("$share/g/a/#", 2)
@@ -226,9 +228,10 @@ func TestExchanges(t *testing.T) {
 	})
 }
 
-func TestRetained(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #105 a repeated SUBSCRIBE changes the QoS and repeats retained messages", func(t *testing.T) {
+func TestRetained(t *testing.T) { vnet.Test(t, testRetained) }
+
+func testRetained(t *testing.T) {
+	t.Run("spec 09 #105 a repeated SUBSCRIBE changes the QoS and repeats retained messages", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		pub.Publish(retainedAt(2, "a", "kept"))
@@ -241,7 +244,7 @@ func TestRetained(t *testing.T) {
 			c.Acknowledge(p)
 		}
 	})
-	run(t, "spec 09 #107 storing and clearing", func(t *testing.T) {
+	t.Run("spec 09 #107 storing and clearing", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := b.open(t, 4), b.open(t, 4)
 		c.Subscribe("a/#", 0)
@@ -261,7 +264,7 @@ func TestRetained(t *testing.T) {
 			return js.info("$MQTT_rmsgs").State.Msgs == 0
 		})
 	})
-	run(t, "spec 09 #108 resume sends no retained message", func(t *testing.T) {
+	t.Run("spec 09 #108 resume sends no retained message", func(t *testing.T) {
 		b := start(t, "", "")
 		b.open(t, 4).Publish(retainedAt(1, "a", "x"))
 		c := device(t, b.addr, 4, false)
@@ -270,7 +273,7 @@ func TestRetained(t *testing.T) {
 		c.Disconnect()
 		device(t, b.addr, 4, true).Ping()
 	})
-	run(t, "spec 09 #110 resume repeats unacknowledged retained messages", func(t *testing.T) {
+	t.Run("spec 09 #110 resume repeats unacknowledged retained messages", func(t *testing.T) {
 		b := start(t, "", "")
 		pub := b.open(t, 4)
 		pub.Publish(retainedAt(1, "a/1", "x"))
@@ -285,7 +288,7 @@ func TestRetained(t *testing.T) {
 			equal(t, "identifier and RETAIN and DUP", []any{p.ID, p.Retain, p.Dup}, []any{first.ID, true, true})
 		}
 	})
-	run(t, "spec 09 #111 a reload clears the messages of removed or restricted users", func(t *testing.T) {
+	t.Run("spec 09 #111 a reload clears the messages of removed or restricted users", func(t *testing.T) {
 		const users = "authorization { users: [{user: kept, password: pw}, {user: limited, password: pw%s}%s] }"
 		b := start(t, "", fmt.Sprintf(users, "", ", {user: removed, password: pw}"))
 		for _, user := range []string{"removed", "limited", "kept"} {
@@ -302,7 +305,7 @@ func TestRetained(t *testing.T) {
 		c.Receive("kept", "x")
 		c.Ping()
 	})
-	run(t, "a record that a NATS client deletes is no longer sent", func(t *testing.T) {
+	t.Run("a record that a NATS client deletes is no longer sent", func(t *testing.T) {
 		b := start(t, "", "")
 		c := b.open(t, 4)
 		c.Publish(retainedAt(1, "a", "x"))
@@ -313,7 +316,7 @@ func TestRetained(t *testing.T) {
 		c.Subscribe("a", 0)
 		c.Ping()
 	})
-	run(t, "spec 09 #138 message expiry", func(t *testing.T) {
+	t.Run("spec 09 #138 message expiry", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := device(t, b.addr, 5, false), b.open(t, 5)
 		c.Subscribe("a/+", 1)

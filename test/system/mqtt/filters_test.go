@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func numbered(format string, n int, qos byte) (filters []Filter) {
@@ -28,10 +29,11 @@ func subscribeMany(t *testing.T, c *Client, filters []Filter, perPacket int) {
 
 const deviceTopic = "homeassistant/sensor/0x00158d000%07d/Living room/state"
 
-func TestTenThousandFiltersWithQoS1(t *testing.T) {
-	t.Parallel()
+func TestTenThousandFiltersWithQoS1(t *testing.T) { vnet.Test(t, testTenThousandFiltersWithQoS1) }
+
+func testTenThousandFiltersWithQoS1(t *testing.T) {
 	for _, level := range []byte{4, 5} {
-		run(t, fmt.Sprint("level ", level), func(t *testing.T) {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			b := start(t, "", "")
 			n := testsize.ForRace(10000, 600)
 			c, filters := device(t, b.addr, level, false), numbered(deviceTopic, n, 1)
@@ -72,14 +74,17 @@ func TestTenThousandFiltersWithQoS1(t *testing.T) {
 
 // With this window, only the first filter has a consumer of its own.
 func TestFiltersThatShareConsumersFollowAModel(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFiltersThatShareConsumersFollowAModel)
+}
+
+func testFiltersThatShareConsumersFollowAModel(t *testing.T) {
 	matches := map[string][]string{
 		"a": {"a"}, "a/#": {"a", "a/b", "a/c"}, "a/+": {"a/b", "a/c"}, "+/b": {"a/b", "c/b"}, "a/b": {"a/b"},
 		"c/#": {"c/b"}, "+": {"a"},
 	}
 	names, topics := []string{"a", "a/#", "a/+", "+/b", "a/b", "c/#", "+"}, []string{"a", "a/b", "a/c", "c/b"}
 	for _, level := range []byte{4, 5} {
-		run(t, fmt.Sprint("level ", level), func(t *testing.T) {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			b := start(t, "max_ack_pending: 65535", "")
 			c, pub, js := device(t, b.addr, level, false), b.open(t, 4), b.streams(t)
 			random, granted := rand.New(rand.NewPCG(16, uint64(level))), map[string]byte{}
@@ -124,7 +129,10 @@ func TestFiltersThatShareConsumersFollowAModel(t *testing.T) {
 }
 
 func TestFilterThatFindsNoConsumerLeavesNothingBehind(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testFilterThatFindsNoConsumerLeavesNothingBehind)
+}
+
+func testFilterThatFindsNoConsumerLeavesNothingBehind(t *testing.T) {
 	b := start(t, "max_ack_pending: 65535", "")
 	c, js := device(t, b.addr, 5, false), b.streams(t)
 	config := js.info("$MQTT_msgs").Config
@@ -143,7 +151,10 @@ func TestFilterThatFindsNoConsumerLeavesNothingBehind(t *testing.T) {
 }
 
 func TestRepeatedFiltersDoNotMultiplyRetainedMessages(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRepeatedFiltersDoNotMultiplyRetainedMessages)
+}
+
+func testRepeatedFiltersDoNotMultiplyRetainedMessages(t *testing.T) {
 	const retained = 1000
 	b := start(t, "", "")
 	pub := b.open(t, 4)
@@ -174,7 +185,10 @@ func TestRepeatedFiltersDoNotMultiplyRetainedMessages(t *testing.T) {
 
 // Searching all filters for each message would take half a minute of CPU time.
 func TestDeliveryDoesNotSearchEveryFilter(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testDeliveryDoesNotSearchEveryFilter)
+}
+
+func testDeliveryDoesNotSearchEveryFilter(t *testing.T) {
 	b := start(t, "", "")
 	c, pub := b.open(t, 5), b.open(t, 4)
 	subscribeMany(t, c, numbered("w/%d/+", testsize.ForRace(40000, 2000), 0), 20000)

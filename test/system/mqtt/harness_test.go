@@ -1,7 +1,6 @@
 package mqtt
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"reflect"
@@ -13,16 +12,12 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400) // many short-lived servers on a small heap would spend a sixth of their time collecting
-	// Under the race detector, more servers at a time would outlast the 4 seconds that a CONNECT waits for JetStream.
-	if err := flag.Set("test.parallel", testsize.ForRace("16", "3")); err != nil {
-		panic(err)
-	}
 	os.Exit(server.Main(m))
 }
 
@@ -69,7 +64,7 @@ func (b *broker) as(t *testing.T, level byte, user string) *Client {
 // nats connects a NATS client. credentials may be empty.
 func (b *broker) nats(t *testing.T, credentials string) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect(b.URL(credentials), nats.NoReconnect())
+	nc, err := vnet.Connect(b.URL(credentials), nats.NoReconnect())
 	must(t, err)
 	t.Cleanup(nc.Close)
 	return nc
@@ -89,14 +84,6 @@ func nextMessage(t *testing.T, sub *nats.Subscription) *nats.Msg {
 	m, err := sub.NextMsg(server.Patience)
 	must(t, err)
 	return m
-}
-
-// run starts a parallel subtest.
-func run(t *testing.T, name string, test func(t *testing.T)) {
-	t.Run(name, func(t *testing.T) {
-		t.Parallel()
-		test(t)
-	})
 }
 
 // bothLevels runs a test at protocol level 4 and then at level 5.

@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-func TestNATSInterop(t *testing.T) {
-	t.Parallel()
+func TestNATSInterop(t *testing.T) { vnet.Test(t, testNATSInterop) }
+
+func testNATSInterop(t *testing.T) {
 	b := start(t, "", `no_auth_user: a
 		accounts {
 			A { jetstream: enabled, users: [{user: a, password: pw}], exports: [{stream: "shared.>"}]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // site is a server with MQTT among leaf node connections.
@@ -86,7 +87,10 @@ func awaitInterest(t *testing.T, sites ...site) {
 }
 
 func TestLeafPermissionsCoverEveryQoS(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLeafPermissionsCoverEveryQoS)
+}
+
+func testLeafPermissionsCoverEveryQoS(t *testing.T) {
 	const users = "no_auth_user: admin\nauthorization { users: [{user: admin, password: pw}, " +
 		"{user: leaf, password: pw, permissions: {%s}}] }"
 	const others = `"t.open", "$MQTT.>", "$JS.>", "_INBOX.>", "sync_INBOX.*"`
@@ -96,7 +100,7 @@ func TestLeafPermissionsCoverEveryQoS(t *testing.T) {
 		"deny lists of the remote": {"", `deny_exports: ["t.up"], deny_imports: ["t.down"]`},
 	} {
 		for _, domain := range []string{"LEAF", ""} {
-			run(t, fmt.Sprintf("%s with the domain %q", name, domain), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s with the domain %q", name, domain), func(t *testing.T) {
 				hub := startHub(t, fmt.Sprintf(users, c.permissions))
 				leaf := hub.addLeaf(domain, "leaf:pw@", c.remote)
 				for topic, way := range map[string][2]site{"t/up": {leaf, hub.site}, "t/down": {hub.site, leaf}} {
@@ -125,9 +129,12 @@ func TestLeafPermissionsCoverEveryQoS(t *testing.T) {
 }
 
 func TestPublishTransformsCoverCopiesFromALeafNode(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testPublishTransformsCoverCopiesFromALeafNode)
+}
+
+func testPublishTransformsCoverCopiesFromALeafNode(t *testing.T) {
 	for _, domain := range []string{"LEAF", ""} {
-		run(t, fmt.Sprintf("domain %q", domain), func(t *testing.T) {
+		t.Run(fmt.Sprintf("domain %q", domain), func(t *testing.T) {
 			hub := startHub(t, `transforms: [{ name: in, driver: scripted, on: publish, subjects: "in.>" }]`)
 			leaf := hub.addLeaf(domain, "", "")
 			sub, pub := hub.open(4), leaf.open(5)
@@ -151,7 +158,10 @@ func TestPublishTransformsCoverCopiesFromALeafNode(t *testing.T) {
 }
 
 func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testMessageThatIsPassedOnReachesQoS1Filters)
+}
+
+func testMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 	arrivesOnce := func(t *testing.T, pub, sub *Client, from, to string) {
 		t.Helper()
 		for qos := range byte(3) {
@@ -160,7 +170,7 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 		}
 		sub.Ping()
 	}
-	run(t, "by a stream's republish", func(t *testing.T) {
+	t.Run("by a stream's republish", func(t *testing.T) {
 		b := start(t, "", "")
 		_, err := b.streams(t).AddStream(&nats.StreamConfig{
 			Name: "S", Subjects: []string{"in"}, RePublish: &nats.RePublish{Source: "in", Destination: "out"},
@@ -170,7 +180,7 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 		sub.Subscribe("out", 1)
 		arrivesOnce(t, b.open(t, 4), sub, "in", "out")
 	})
-	run(t, "by a NATS client", func(t *testing.T) {
+	t.Run("by a NATS client", func(t *testing.T) {
 		b := start(t, "", "")
 		nc, sub := b.nats(t, ""), b.open(t, 5)
 		_, err := nc.Subscribe("in", func(m *nats.Msg) {
@@ -184,7 +194,7 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 		verbatim.Write([]byte("CONNECT {\"headers\":true}\r\nHPUB out 25 26\r\nNATS/1.0\r\nNmqtt-Pub:1\r\n\r\nx\r\n"))
 		sub.Receive("out", "x")
 	})
-	run(t, "across a leaf node connection", func(t *testing.T) {
+	t.Run("across a leaf node connection", func(t *testing.T) {
 		hub := startHub(t, `no_auth_user: b
 			accounts {
 				A { jetstream: true, users: [{user: a, password: pw}], exports: [{stream: "news"}, {service: "svc"}] }
@@ -201,7 +211,7 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 		arrivesOnce(t, onLeaf, exporter, "svc", "svc")
 		arrivesOnce(t, onLeaf, onHub, "old", "new")
 	})
-	run(t, "without its stored copy", func(t *testing.T) {
+	t.Run("without its stored copy", func(t *testing.T) {
 		hub := startHub(t, "")
 		leaf := hub.addLeaf("LEAF", "", `deny_exports: ["$MQTT.>"], deny_imports: ["$MQTT.>"]`)
 		onHub, onLeaf := hub.open(4), leaf.open(4)
@@ -214,7 +224,10 @@ func TestMessageThatIsPassedOnReachesQoS1Filters(t *testing.T) {
 }
 
 func TestSharedSubscriptionSpansDomains(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSharedSubscriptionSpansDomains)
+}
+
+func testSharedSubscriptionSpansDomains(t *testing.T) {
 	hub := startHub(t, "")
 	sites := []site{hub.site, hub.addLeaf("A", "", ""), hub.addLeaf("Z", "", ""), hub.addLeaf("", "", "")}
 	var publishers []*Client
@@ -248,7 +261,10 @@ func TestSharedSubscriptionSpansDomains(t *testing.T) {
 }
 
 func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testLongTextsAndLargeWillsKeepTheLinks)
+}
+
+func testLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
 	if testsize.ForRace(false, true) {
 		t.Skip("its sizes are the limits themselves, at which the race detector outlasts the server's timeouts")
 	}
@@ -311,14 +327,17 @@ func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
 
 // The hub's streams cannot hold a QoS 2 exchange on a subject that the leaf node may not send.
 func TestQoS2OnASubjectThatALeafNodeMayOnlyReceive(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testQoS2OnASubjectThatALeafNodeMayOnlyReceive)
+}
+
+func testQoS2OnASubjectThatALeafNodeMayOnlyReceive(t *testing.T) {
 	const users = "no_auth_user: admin\nauthorization { users: [{user: admin, password: pw}, " +
 		"{user: leaf, password: pw, permissions: {%s}}] }"
 	for name, c := range map[string]struct{ permissions, remote string }{
 		"by its user":   {`publish: {deny: "commands"}`, ""},
 		"by its remote": {"", `deny_exports: ["commands"]`},
 	} {
-		run(t, name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			hub := startHub(t, fmt.Sprintf(users, c.permissions))
 			leaf := hub.addLeaf("", "leaf:pw@", c.remote)
 			sub := leaf.open(5)

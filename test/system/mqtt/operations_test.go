@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -24,8 +25,9 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func TestOperations(t *testing.T) {
-	t.Parallel()
+func TestOperations(t *testing.T) { vnet.Test(t, testOperations) }
+
+func testOperations(t *testing.T) {
 	portsDir := t.TempDir()
 	options := fmt.Sprintf("ports_file_dir: %q\n", portsDir) + `http: "127.0.0.1:-1"
 		no_auth_user: a
@@ -92,8 +94,9 @@ func TestOperations(t *testing.T) {
 	})
 }
 
-func TestAuthCallout(t *testing.T) {
-	t.Parallel()
+func TestAuthCallout(t *testing.T) { vnet.Test(t, testAuthCallout) }
+
+func testAuthCallout(t *testing.T) {
 	t.Run("spec 09 #126 the callout gets the client ID", func(t *testing.T) {
 		issuer := realm.NewKey(t, nkeys.CreateAccount)
 		b := start(t, "", `authorization { users: [{user: auth, password: pw}]

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // timeUntilClosed advances the clock until the server closes the connection, and returns how far.
@@ -31,8 +32,9 @@ func (b *broker) timeUntilClosed(t *testing.T, c *Client) (elapsed time.Duration
 	return elapsed
 }
 
-func TestPackets(t *testing.T) {
-	t.Parallel()
+func TestPackets(t *testing.T) { vnet.Test(t, testPackets) }
+
+func testPackets(t *testing.T) {
 	b := start(t, "", "max_payload: 4096")
 	t.Run("spec 09 #49 malformed packets close the connection", func(t *testing.T) {
 		c := Dial(t, b.addr, 4)
@@ -139,8 +141,9 @@ func TestPackets(t *testing.T) {
 	})
 }
 
-func TestInvalidOptions(t *testing.T) {
-	t.Parallel()
+func TestInvalidOptions(t *testing.T) { vnet.Test(t, testInvalidOptions) }
+
+func testInvalidOptions(t *testing.T) {
 	refused := func(t *testing.T, config, text string) {
 		t.Helper()
 		s := virtual.Launch(t, virtual.NewClock(), server.Options{Config: config})

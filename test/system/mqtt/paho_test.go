@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const pahoUsers = `no_auth_user: paho
@@ -26,12 +28,13 @@ type suiteCase struct {
 	run  func(suite)
 }
 
-func TestPahoCases(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #128 the cases of the Paho suite for 3.1.1", func(t *testing.T) {
+func TestPahoCases(t *testing.T) { vnet.Test(t, testPahoCases) }
+
+func testPahoCases(t *testing.T) {
+	t.Run("spec 09 #128 the cases of the Paho suite for 3.1.1", func(t *testing.T) {
 		runSuite(t, 4, "", commonCases)
 	})
-	run(t, "spec 09 #150 the cases of the Paho suite for MQTT 5", func(t *testing.T) {
+	t.Run("spec 09 #150 the cases of the Paho suite for MQTT 5", func(t *testing.T) {
 		runSuite(t, 5, "max_keep_alive: 60, suback_generic_failure: true", slices.Concat(commonCases, level5Cases))
 	})
 }

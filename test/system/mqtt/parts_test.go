@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // words is a transform that makes a message of each word, and so drops an empty message.
@@ -36,7 +37,10 @@ func (words) Transform(_ context.Context, batch *transform.Batch, answer *transf
 }
 
 func TestAcknowledgementCoversAllParts(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testAcknowledgementCoversAllParts)
+}
+
+func testAcknowledgementCoversAllParts(t *testing.T) {
 	_, addr := startWithTransforms(t, `
 		{ name: early, driver: words, on: publish, subjects: early }
 		{ name: judge, driver: scripted, on: publish, subjects: early }
@@ -55,7 +59,10 @@ func TestAcknowledgementCoversAllParts(t *testing.T) {
 }
 
 func TestClearingARetainedMessagePassesTransformsOfPayloads(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testClearingARetainedMessagePassesTransformsOfPayloads)
+}
+
+func testClearingARetainedMessagePassesTransformsOfPayloads(t *testing.T) {
 	_, addr := startWithTransforms(t, `
 		{ name: words, driver: words, on: [publish, ingest], subjects: [a, "$MQTT.rmsgs.>", "$MQTT.msgs.>"] }`, "")
 	c := Open(t, addr, 5, Connect{})

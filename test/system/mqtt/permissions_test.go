@@ -3,6 +3,8 @@ package mqtt
 import (
 	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const restrictedUsers = `authorization { users: [
@@ -11,8 +13,9 @@ const restrictedUsers = `authorization { users: [
 		publish: { allow: ["open.>", "$MQTT.>"] }
 		subscribe: { allow: ["open.>", "wide", "wide.>"], deny: ["wide.secret"] } }}] }`
 
-func TestPermissions(t *testing.T) {
-	t.Parallel()
+func TestPermissions(t *testing.T) { vnet.Test(t, testPermissions) }
+
+func testPermissions(t *testing.T) {
 	b := start(t, "", restrictedUsers)
 	t.Run("spec 09 #113 a denied message is acknowledged and dropped", func(t *testing.T) {
 		watcher, c := b.as(t, 4, "admin"), b.as(t, 4, "device")

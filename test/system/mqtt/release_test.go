@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // awaitReceipts waits until the message stream has n receipts.
@@ -18,7 +20,10 @@ func (s streams) awaitReceipts(n int) {
 }
 
 func TestRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing)
+}
+
+func testRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
 	b := start(t, "", "")
 	sub, pub, js := device(t, b.addr, 5, false), Open(t, b.addr, 4, persistent("publisher")), b.streams(t)
 	sub.Subscribe("a", 2)
@@ -61,7 +66,10 @@ func TestRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
 }
 
 func TestOnlyTheMessageStreamStoresReceipts(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testOnlyTheMessageStreamStoresReceipts)
+}
+
+func testOnlyTheMessageStreamStoresReceipts(t *testing.T) {
 	js := start(t, "", "").streams(t)
 	for _, c := range []struct{ stream, receipt string }{{"other", "$MQTT.receipt.a"}, {"$MQTT_msgs", "secret"}} {
 		_, err := js.AddStream(&nats.StreamConfig{Name: c.stream, Storage: nats.MemoryStorage})

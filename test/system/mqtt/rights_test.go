@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const rightsUsers = `no_auth_user: admin
@@ -28,7 +30,10 @@ func sessionOf(user, id string) Connect {
 }
 
 func TestResumedSessionKeepsToTheRightsOfItsNewUser(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testResumedSessionKeepsToTheRightsOfItsNewUser)
+}
+
+func testResumedSessionKeepsToTheRightsOfItsNewUser(t *testing.T) {
 	b := start(t, "", rightsUsers)
 	admin := b.as(t, 4, "admin")
 	bothLevels(t, func(t *testing.T, level byte) {
@@ -54,7 +59,10 @@ func TestResumedSessionKeepsToTheRightsOfItsNewUser(t *testing.T) {
 }
 
 func TestQoS2MessageThatWasTransformedForOneUserDoesNotReachAnother(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testQoS2MessageThatWasTransformedForOneUserDoesNotReachAnother)
+}
+
+func testQoS2MessageThatWasTransformedForOneUserDoesNotReachAnother(t *testing.T) {
 	_, addr := startWithTransforms(t, `{ name: mask, driver: scripted, on: deliver, subjects: a }`, rightsUsers)
 	pub, c := Open(t, addr, 4, Connect{}), Open(t, addr, 4, sessionOf("admin", "reader"))
 	c.Subscribe("a", 2)
@@ -70,7 +78,10 @@ func TestQoS2MessageThatWasTransformedForOneUserDoesNotReachAnother(t *testing.T
 }
 
 func TestHeldMessageKeepsTheRightsOfItsPublisher(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testHeldMessageKeepsTheRightsOfItsPublisher)
+}
+
+func testHeldMessageKeepsTheRightsOfItsPublisher(t *testing.T) {
 	b := start(t, "", rightsUsers)
 	watcher := b.as(t, 4, "admin")
 	watcher.Subscribe("+/door", 0)
@@ -111,8 +122,9 @@ func TestHeldMessageKeepsTheRightsOfItsPublisher(t *testing.T) {
 	})
 }
 
-func TestDenyListsCoverCopies(t *testing.T) {
-	t.Parallel()
+func TestDenyListsCoverCopies(t *testing.T) { vnet.Test(t, testDenyListsCoverCopies) }
+
+func testDenyListsCoverCopies(t *testing.T) {
 	b := start(t, "", rightsUsers)
 	admin := b.as(t, 4, "admin")
 	t.Run("publishing", func(t *testing.T) {
@@ -156,8 +168,9 @@ func TestDenyListsCoverCopies(t *testing.T) {
 	})
 }
 
-func TestTransformsCoverCopies(t *testing.T) {
-	t.Parallel()
+func TestTransformsCoverCopies(t *testing.T) { vnet.Test(t, testTransformsCoverCopies) }
+
+func testTransformsCoverCopies(t *testing.T) {
 	s, addr := startWithTransforms(t, `
 		{ name: in, driver: scripted, on: publish, subjects: ["in.>", "spBv1//0.in.>"] }
 		{ name: out, driver: scripted, on: deliver, subjects: ["out.>", "spBv1//0.out.>"] }`, "")
@@ -214,7 +227,10 @@ func TestTransformsCoverCopies(t *testing.T) {
 }
 
 func TestSharedMessageWaitsForAPermittedMember(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSharedMessageWaitsForAPermittedMember)
+}
+
+func testSharedMessageWaitsForAPermittedMember(t *testing.T) {
 	b := start(t, "max_ack_pending: 4", rightsUsers)
 	pub, js := b.as(t, 4, "admin"), b.streams(t)
 	permitted, limited := Open(t, b.addr, 5, sessionOf("admin", "dev1")), b.as(t, 5, "limited")
@@ -253,7 +269,10 @@ func TestSharedMessageWaitsForAPermittedMember(t *testing.T) {
 }
 
 func TestWaitingMessageObeysANewDenyList(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testWaitingMessageObeysANewDenyList)
+}
+
+func testWaitingMessageObeysANewDenyList(t *testing.T) {
 	b := start(t, "max_ack_pending: 1", rightsUsers)
 	pub, c := b.as(t, 4, "admin"), b.as(t, 4, "limited")
 	c.SubscribeAll(Filter{Topic: "first", QoS: 1}, Filter{Topic: "news/+", QoS: 1})
@@ -269,7 +288,10 @@ func TestWaitingMessageObeysANewDenyList(t *testing.T) {
 }
 
 func TestWillKeepsToThePayloadLimitOfItsAccount(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testWillKeepsToThePayloadLimitOfItsAccount)
+}
+
+func testWillKeepsToThePayloadLimitOfItsAccount(t *testing.T) {
 	b := start(t, "", `no_auth_user: a
 		accounts { A { jetstream: true, users: [{user: a, password: pw}], limits { max_payload: 100 } } }`)
 	watcher := b.open(t, 4)
@@ -284,7 +306,10 @@ func TestWillKeepsToThePayloadLimitOfItsAccount(t *testing.T) {
 }
 
 func TestImportOfEverythingCarriesNoCopyPastItsTransforms(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testImportOfEverythingCarriesNoCopyPastItsTransforms)
+}
+
+func testImportOfEverythingCarriesNoCopyPastItsTransforms(t *testing.T) {
 	_, addr := startWithTransforms(t, `{ name: out, driver: scripted, on: export, subjects: "news" }`, `accounts {
 		A { jetstream: true, users: [{user: a, password: pw}], exports: [{stream: ">"}] }
 		B { jetstream: true, users: [{user: b, password: pw}], imports: [{stream: {account: A, subject: ">"}}] } }`)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // group reads the members of a shared subscription, which acknowledge nothing.
@@ -57,7 +58,10 @@ func (g *group) getsEachOnce(pub *Client, topic string) (byQoS [3]int) {
 }
 
 func TestSharedSubscriptionWithMixedQoSGetsOneCopy(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSharedSubscriptionWithMixedQoSGetsOneCopy)
+}
+
+func testSharedSubscriptionWithMixedQoSGetsOneCopy(t *testing.T) {
 	b := start(t, "", "")
 	g, pub := newGroup(t), b.open(t, 4)
 	low := Open(t, b.addr, 5, persistent("low"))
@@ -86,8 +90,11 @@ func TestSharedSubscriptionWithMixedQoSGetsOneCopy(t *testing.T) {
 
 // The consumers of a group have the same name in all domains, whose streams number their messages independently.
 func TestSharedMessageOfAnotherDomainIsNotTakenForALocalOne(t *testing.T) {
-	t.Parallel()
-	run(t, "if an open delivery has the same sequence", func(t *testing.T) {
+	vnet.Test(t, testSharedMessageOfAnotherDomainIsNotTakenForALocalOne)
+}
+
+func testSharedMessageOfAnotherDomainIsNotTakenForALocalOne(t *testing.T) {
+	t.Run("if an open delivery has the same sequence", func(t *testing.T) {
 		hub := startHub(t, "")
 		leaf := hub.addLeaf("LEAF", "", "")
 		hubPublisher, leafPublisher := hub.open(4), leaf.open(4)
@@ -107,7 +114,7 @@ func TestSharedMessageOfAnotherDomainIsNotTakenForALocalOne(t *testing.T) {
 		onHub.Disconnect()
 		onLeaf.Receive("jobs", "from the hub")
 	})
-	run(t, "if a resumed session has it open with QoS 2", func(t *testing.T) {
+	t.Run("if a resumed session has it open with QoS 2", func(t *testing.T) {
 		hub := startHub(t, "")
 		publisher, away := hub.open(4), device(t, hub.addr, 5, false)
 		away.Subscribe("$share/g/jobs", 2)

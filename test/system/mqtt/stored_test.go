@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // streams reads and changes the streams of MQTT through the JetStream API.
@@ -127,9 +128,10 @@ func release(c *Client, id uint16) {
 	c.Expect(PUBCOMP)
 }
 
-func TestStoredForms(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #74 five streams after the first CONNECT", func(t *testing.T) {
+func TestStoredForms(t *testing.T) { vnet.Test(t, testStoredForms) }
+
+func testStoredForms(t *testing.T) {
+	t.Run("spec 09 #74 five streams after the first CONNECT", func(t *testing.T) {
 		b := start(t, "", "jetstream { domain: DOM }")
 		b.open(t, 4)
 		js := b.streams(t)
@@ -145,7 +147,7 @@ func TestStoredForms(t *testing.T) {
 			equal(t, name, fmt.Sprint(c.Storage, c.Replicas), "File 1")
 		}
 	})
-	run(t, "spec 09 #75 session record", func(t *testing.T) {
+	t.Run("spec 09 #75 session record", func(t *testing.T) {
 		b := start(t, "", "")
 		device(t, b.addr, 4, false).Subscribe("foo/#", 2)
 		var r struct {
@@ -158,7 +160,7 @@ func TestStoredForms(t *testing.T) {
 		equal(t, "record", fmt.Sprintln(r.Origin, r.ID, r.Subs, slices.Sorted(maps.Keys(r.Cons)), r.PubRel.Durable),
 			"8OAKP91B dev1 map[foo.>:2] [foo fwc foo.>] $MQTT_PUBREL_LDWVWtTn\n")
 	})
-	run(t, "spec 09 #76 consumers", func(t *testing.T) {
+	t.Run("spec 09 #76 consumers", func(t *testing.T) {
 		b := start(t, "ack_wait: 7s\nmax_ack_pending: 50", "")
 		device(t, b.addr, 4, false).Subscribe("foo/#", 2)
 		js := b.streams(t)
@@ -178,20 +180,20 @@ func TestStoredForms(t *testing.T) {
 			"$MQTT_PUB $MQTT.out.pubrel.LDWVWtTn $MQTT.deli AckExplicit", "$MQTT_rms $MQTT.rmsgs.> $MQTT.sub. AckNone",
 		})
 	})
-	run(t, "spec 09 #78 held QoS 2 message", func(t *testing.T) {
+	t.Run("spec 09 #78 held QoS 2 message", func(t *testing.T) {
 		b := start(t, "", "")
 		hold(device(t, b.addr, 4, false), 9, "a/b", "held")
 		m := b.streams(t).last("$MQTT_qos2in", "$MQTT.qos2.in.dev1.9")
 		equal(t, "header", m.Header, nats.Header{"Nmqtt-Pub": {"24"}, "Nmqtt-Subject": {"a.b"}})
 		equal(t, "payload", string(m.Data), "held")
 	})
-	run(t, "spec 09 #79 released message has an ID", func(t *testing.T) {
+	t.Run("spec 09 #79 released message has an ID", func(t *testing.T) {
 		b := start(t, "", "")
 		stored := subscribe(t, b.nats(t, ""), "$MQTT.msgs.a")
 		b.open(t, 4).Publish(at(2, "a", "x"))
 		equal(t, "header", nextMessage(t, stored).Header, nats.Header{"Nmqtt-Pub": {"2"}, "Nats-Msg-Id": {"q2-1"}})
 	})
-	run(t, "spec 09 #80 PUBREL record", func(t *testing.T) {
+	t.Run("spec 09 #80 PUBREL record", func(t *testing.T) {
 		b := start(t, "", "")
 		c, js := device(t, b.addr, 4, false), b.streams(t)
 		c.Subscribe("a", 2)
@@ -203,7 +205,7 @@ func TestStoredForms(t *testing.T) {
 		js.awaitMessages("$MQTT_out", 0)
 		js.awaitMessages("$MQTT_msgs", 0)
 	})
-	run(t, "spec 09 #81 retained record", func(t *testing.T) {
+	t.Run("spec 09 #81 retained record", func(t *testing.T) {
 		b := start(t, "", "authorization { users: [{user: ann, password: pw}] }")
 		b.as(t, 4, "ann").Publish(retainedAt(1, "a/b.c", "x"))
 		js := streamsOf(t, b.nats(t, "ann:pw"))
@@ -211,7 +213,7 @@ func TestStoredForms(t *testing.T) {
 			"Nmqtt-RTopic": {"a/b.c"}, "Nmqtt-RFlags": {"3"}, "Nmqtt-ROrigin": {"8OAKP91B"}, "Nmqtt-RSource": {"ann"},
 		})
 	})
-	run(t, "spec 09 #82 legacy streams", func(t *testing.T) {
+	t.Run("spec 09 #82 legacy streams", func(t *testing.T) {
 		b := start(t, "", "")
 		js := b.streams(t)
 		for name, record := range map[string][2]string{
@@ -231,7 +233,7 @@ func TestStoredForms(t *testing.T) {
 		_, err := js.StreamInfo("$MQTT_sess_LDWVWtTn")
 		equal(t, "the old stream", err, error(nats.ErrStreamNotFound))
 	})
-	run(t, "spec 09 #83 restart keeps the state", func(t *testing.T) {
+	t.Run("spec 09 #83 restart keeps the state", func(t *testing.T) {
 		b := start(t, "", "")
 		c := device(t, b.addr, 4, false)
 		c.Subscribe("a", 1)
@@ -254,7 +256,7 @@ func TestStoredForms(t *testing.T) {
 		c.Receive("r/kept", "x")
 		c.Ping()
 	})
-	run(t, "a deleted stream is created again", func(t *testing.T) {
+	t.Run("a deleted stream is created again", func(t *testing.T) {
 		b := start(t, "", "")
 		b.open(t, 4)
 		must(t, b.streams(t).DeleteStream("$MQTT_sess"))
@@ -262,9 +264,10 @@ func TestStoredForms(t *testing.T) {
 	})
 }
 
-func TestSessions(t *testing.T) {
-	t.Parallel()
-	run(t, "spec 09 #62 client IDs with the same hash", func(t *testing.T) {
+func TestSessions(t *testing.T) { vnet.Test(t, testSessions) }
+
+func testSessions(t *testing.T) {
+	t.Run("spec 09 #62 client IDs with the same hash", func(t *testing.T) {
 		b := start(t, "", "")
 		first := Open(t, b.addr, 4, persistent(twin))
 		equal(t, "code while connected", Dial(t, b.addr, 4).Connect(Connect{ID: otherTwin}).Code, 2)
@@ -272,7 +275,7 @@ func TestSessions(t *testing.T) {
 		equal(t, "code while stored", Dial(t, b.addr, 4).Connect(Connect{ID: otherTwin}).Code, 2)
 		equal(t, "present", Dial(t, b.addr, 4).Connect(persistent(twin)).Present, true)
 	})
-	run(t, "spec 09 #84 resume delivers the queued messages", func(t *testing.T) {
+	t.Run("spec 09 #84 resume delivers the queued messages", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub := device(t, b.addr, 4, false), b.open(t, 4)
 		c.Subscribe("a", 2)
@@ -283,7 +286,7 @@ func TestSessions(t *testing.T) {
 		c = device(t, b.addr, 5, true)
 		equal(t, "DUP", []bool{c.Receive("a", "1").Dup, c.Receive("a", "2").Dup}, []bool{false, false})
 	})
-	run(t, "spec 09 #85 clean start discards the session", func(t *testing.T) {
+	t.Run("spec 09 #85 clean start discards the session", func(t *testing.T) {
 		b := start(t, "", "")
 		c := device(t, b.addr, 4, false)
 		c.Subscribe("a/#", 2)
@@ -300,7 +303,7 @@ func TestSessions(t *testing.T) {
 		c.Disconnect()
 		device(t, b.addr, 4, false).Ping()
 	})
-	run(t, "spec 09 #86 a clean session leaves nothing", func(t *testing.T) {
+	t.Run("spec 09 #86 a clean session leaves nothing", func(t *testing.T) {
 		b := start(t, "", "")
 		c := b.open(t, 5)
 		c.Subscribe("a/#", 2)
@@ -309,7 +312,7 @@ func TestSessions(t *testing.T) {
 		c.Disconnect()
 		b.streams(t).awaitEmpty()
 	})
-	run(t, "spec 09 #87 takeover", func(t *testing.T) {
+	t.Run("spec 09 #87 takeover", func(t *testing.T) {
 		b := start(t, "", "debug: true")
 		watcher := b.open(t, 4)
 		watcher.Subscribe("will", 1)
@@ -320,7 +323,7 @@ func TestSessions(t *testing.T) {
 		next.Publish(at(1, "will", "none before this"))
 		watcher.Receive("will", "none before this")
 	})
-	run(t, "spec 09 #88 a second takeover within a second is refused", func(t *testing.T) {
+	t.Run("spec 09 #88 a second takeover within a second is refused", func(t *testing.T) {
 		b := start(t, "", "debug: true")
 		device(t, b.addr, 4, false)
 		holder, third := device(t, b.addr, 4, true), Dial(t, b.addr, 5)
@@ -340,7 +343,7 @@ func TestSessions(t *testing.T) {
 		holder.Ping()
 		device(t, b.addr, 4, true)
 	})
-	run(t, "spec 09 #89 resume repeats unacknowledged messages at once", func(t *testing.T) {
+	t.Run("spec 09 #89 resume repeats unacknowledged messages at once", func(t *testing.T) {
 		bothLevels(t, func(t *testing.T, level byte) {
 			b := start(t, "", "")
 			c, pub := device(t, b.addr, level, false), b.open(t, 4)
@@ -365,7 +368,7 @@ func TestSessions(t *testing.T) {
 			equal(t, "DUP", c.Receive("a", "new").Dup, false)
 		})
 	})
-	run(t, "spec 09 #90 resume repeats PUBREL", func(t *testing.T) {
+	t.Run("spec 09 #90 resume repeats PUBREL", func(t *testing.T) {
 		b := start(t, "", "")
 		c := device(t, b.addr, 4, false)
 		c.Subscribe("a", 2)
@@ -378,7 +381,7 @@ func TestSessions(t *testing.T) {
 		equal(t, "identifier", c.Expect(PUBREL).ID, id)
 		c.Ping()
 	})
-	run(t, "spec 09 #91 deleted consumers are created again", func(t *testing.T) {
+	t.Run("spec 09 #91 deleted consumers are created again", func(t *testing.T) {
 		b := start(t, "", "")
 		c, js := device(t, b.addr, 4, false), b.streams(t)
 		c.Subscribe("a", 2)
@@ -390,7 +393,7 @@ func TestSessions(t *testing.T) {
 		b.open(t, 4).Publish(at(2, "a", "x"))
 		c.Acknowledge(c.Receive("a", "x"))
 	})
-	run(t, "spec 09 #92 packet identifiers", func(t *testing.T) {
+	t.Run("spec 09 #92 packet identifiers", func(t *testing.T) {
 		b := start(t, "", "")
 		c, pub, js := device(t, b.addr, 4, false), b.open(t, 4), b.streams(t)
 		c.Subscribe("a", 1)
@@ -412,7 +415,7 @@ func TestSessions(t *testing.T) {
 		c = device(t, b.addr, 4, true)
 		equal(t, "identifiers", []uint16{c.Receive("a", "x").ID, next().ID, next().ID}, []uint16{1, 65535, 2})
 	})
-	run(t, "spec 09 #131 session expiry", func(t *testing.T) {
+	t.Run("spec 09 #131 session expiry", func(t *testing.T) {
 		b := start(t, "", "")
 		js := b.streams(t)
 		connect := func(expiry uint32, present bool) *Client {
@@ -443,7 +446,7 @@ func TestSessions(t *testing.T) {
 		js.awaitEmpty()
 		connect(0, false)
 	})
-	run(t, "spec 09 #132 will delay", func(t *testing.T) {
+	t.Run("spec 09 #132 will delay", func(t *testing.T) {
 		b := start(t, "", "")
 		watcher, js := b.open(t, 5), b.streams(t)
 		watcher.Subscribe("will", 1)

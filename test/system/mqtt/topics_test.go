@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // received returns the sorted topics and QoS of the next n messages, as "topic@qos".
@@ -23,8 +25,9 @@ func publishAll(c *Client, topics ...string) {
 	}
 }
 
-func TestTopics(t *testing.T) {
-	t.Parallel()
+func TestTopics(t *testing.T) { vnet.Test(t, testTopics) }
+
+func testTopics(t *testing.T) {
 	b := start(t, "", "")
 	nc := b.nats(t, "")
 	t.Run("spec 09 #66 topics and subjects convert both ways", func(t *testing.T) {

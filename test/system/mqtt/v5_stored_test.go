@@ -5,10 +5,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestStoredDeliveriesFollowFilters(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStoredDeliveriesFollowFilters)
+}
+
+func testStoredDeliveriesFollowFilters(t *testing.T) {
 	b := start(t, "receive_maximum: 2", "no_auth_user: admin\n"+restrictedUsers)
 	publisher := b.open(t, 5)
 	publish := func(payload string, topics ...string) {
@@ -105,7 +110,10 @@ func TestStoredDeliveriesFollowFilters(t *testing.T) {
 }
 
 func TestStandaloneServerEndsTheSessionsOfItsEarlierName(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStandaloneServerEndsTheSessionsOfItsEarlierName)
+}
+
+func testStandaloneServerEndsTheSessionsOfItsEarlierName(t *testing.T) {
 	b := start(t, "", "")
 	b.open(t, 4).Disconnect()
 	js := b.streams(t)

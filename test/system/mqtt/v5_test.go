@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func pairs(texts ...string) (list []User) {
@@ -18,8 +19,9 @@ func pairs(texts ...string) (list []User) {
 	return list
 }
 
-func TestProperties(t *testing.T) {
-	t.Parallel()
+func TestProperties(t *testing.T) { vnet.Test(t, testProperties) }
+
+func testProperties(t *testing.T) {
 	b := start(t, "", "")
 	nc := b.nats(t, "")
 	// passesThrough checks that live, stored and retained messages and wills keep their properties.
@@ -91,8 +93,9 @@ func TestProperties(t *testing.T) {
 	})
 }
 
-func TestSubscriptionsAtLevel5(t *testing.T) {
-	t.Parallel()
+func TestSubscriptionsAtLevel5(t *testing.T) { vnet.Test(t, testSubscriptionsAtLevel5) }
+
+func testSubscriptionsAtLevel5(t *testing.T) {
 	b := start(t, "server_topic_alias_maximum: 2", "")
 	alias := func(n uint16) Properties { return Properties{TopicAlias: &n} }
 	t.Run("spec 09 #139 topic aliases from the client", func(t *testing.T) {
@@ -197,7 +200,10 @@ func TestSubscriptionsAtLevel5(t *testing.T) {
 }
 
 func TestResponseBridgeAndTopicAliasesCanBeTurnedOff(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testResponseBridgeAndTopicAliasesCanBeTurnedOff)
+}
+
+func testResponseBridgeAndTopicAliasesCanBeTurnedOff(t *testing.T) {
 	b := start(t, "response_bridge: false, topic_alias_maximum: 0, server_topic_alias_maximum: 0", "")
 	service, c := subscribe(t, b.nats(t, ""), "time"), Dial(t, b.addr, 5)
 	ack := c.Connect(Connect{Props: Properties{TopicAliasMaximum: new(uint16(5))}})

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 	trellis "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // recovering is scripted, but unavailable for the payload "late" until it is repaired.
@@ -32,7 +33,10 @@ func (d recovering) Transform(ctx context.Context, batch *transform.Batch, answe
 }
 
 func TestSubscriberPassesDroppedMessagesAndGetsFailedOnesLater(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testSubscriberPassesDroppedMessagesAndGetsFailedOnesLater)
+}
+
+func testSubscriberPassesDroppedMessagesAndGetsFailedOnesLater(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		config, addr := mqttConfig(t, "", "ack_wait: 1s, max_ack_pending: 2")
 		s, driver := testcluster.Start(t, testcluster.Options{}).Reserve(), recovering{repaired: new(atomic.Bool)}

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nuid"
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const (
@@ -48,7 +50,7 @@ type raw struct {
 }
 
 func (f *fixture) nats() *raw {
-	nc, err := nats.Connect(f.broker.URL(), nats.Timeout(patience))
+	nc, err := vnet.Connect(f.broker.URL(), nats.Timeout(patience))
 	must(f, err)
 	f.Cleanup(nc.Close)
 	return &raw{TB: f.TB, nc: nc}
@@ -232,7 +234,7 @@ func (s *rawSub) leave(subject string) {
 // connect returns a stan.go connection.
 func connect(t testing.TB, url, id string, options ...stan.Option) stan.Conn {
 	t.Helper()
-	nc, err := nats.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1), nats.ReconnectWait(patience/1000))
+	nc, err := vnet.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1), nats.ReconnectWait(patience/1000))
 	must(t, err)
 	t.Cleanup(nc.Close)
 	sc, err := stan.Connect(clusterID, id, slices.Concat(

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 // cuttable is a network whose connections lose all messages while cut is set.
@@ -124,7 +125,7 @@ type publisher struct {
 }
 
 func newPublisher(t testing.TB, url string) publisher {
-	nc, err := nats.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
+	nc, err := vnet.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
 	must(t, err)
 	p, attempt := publisher{TB: t}, 0
 	persist(t, func() (err error) {
@@ -180,7 +181,7 @@ func (r *receiver) await(seen map[uint64]string, payloads ...string) uint64 {
 }
 
 func TestClustering(t *testing.T) {
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"spec 08 #88 three peers elect a leader": func(t *testing.T) {
 			all := startNodes(t, nil)
 			eventually(t, "one node leads and two follow", func() bool {
@@ -221,7 +222,7 @@ func TestClustering(t *testing.T) {
 		},
 		"spec 08 #91 followers have the same channels": func(t *testing.T) {
 			all := startNodes(t, func(f *fixture) { // over TCP, as with an external server
-				f.options.Network = natsconn.External(f.broker.URL(), nats.Timeout(patience))
+				f.options.Network = natsconn.External(f.broker.URL(), nats.Timeout(patience), vnet.NATS())
 				f.options.Limits.PerChannel = map[string]limits.Channel{"brief": {MaxInactivity: time.Second}}
 			})
 			p, seen := newPublisher(t, all[0].broker.URL()), map[uint64]string{}

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const ready = "Streaming Server is ready"
@@ -118,7 +119,7 @@ func TestKill(t *testing.T) {
 }
 
 func jetStream(t *testing.T, s *server.Server) jetstream.JetStream {
-	nc, err := nats.Connect(s.URL(""), nats.Timeout(patience), nats.MaxReconnects(-1))
+	nc, err := vnet.Connect(s.URL(""), nats.Timeout(patience), nats.MaxReconnects(-1))
 	must(t, err)
 	t.Cleanup(nc.Close)
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
@@ -131,9 +132,9 @@ func TestBridge(t *testing.T) {
 		return fmt.Sprintf("jetstream { store_dir: %q }\nstreaming { store: file, dir: %q\n%s }",
 			dir+"/js", dir+"/stan", bridge)
 	}
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"both kinds of clients share messages and sequences": func(t *testing.T) {
-			s, ctx := server.Start(t, server.Options{Config: config(t.TempDir(), "bridge { orders: ORDERS }")}), t.Context()
+			s, ctx := startDaemon(t, server.Options{Config: config(t.TempDir(), "bridge { orders: ORDERS }")}), t.Context()
 			sc, js := connect(t, s.URL(""), "me"), jetStream(t, s)
 			must(t, sc.Publish("orders", []byte("stan")))
 			live := subscribe(t, sc, "orders", "", stan.DurableName("d"), stan.SetManualAckMode(), stan.DeliverAllAvailable())
@@ -171,9 +172,9 @@ func TestBridge(t *testing.T) {
 			subscribe(t, sc, "orders", "", stan.StartAtTimeDelta(time.Hour)).expect(1, 2)
 		},
 		"a bridged channel of a cluster outlives the leader": func(t *testing.T) {
-			hub := server.Start(t, server.Options{Config: fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())})
+			hub := startDaemon(t, server.Options{Config: fmt.Sprintf("jetstream { store_dir: %q }", t.TempDir())})
 			all := startNodes(t, func(f *fixture) {
-				f.options.Network = natsconn.External(hub.URL(""), nats.Timeout(patience))
+				f.options.Network = natsconn.External(hub.URL(""), nats.Timeout(patience), vnet.NATS())
 				f.options.Bridge = map[string]string{"orders": "ORDERS"}
 			})
 			p, js, seen := newPublisher(t, hub.URL("")), jetStream(t, hub), map[uint64]string{}
@@ -192,7 +193,7 @@ func TestBridge(t *testing.T) {
 		"an existing channel moves to its stream": func(t *testing.T) {
 			dir := t.TempDir()
 			const limit = "limits { max_msgs: 1500 }\n"
-			s := server.Start(t, server.Options{Config: config(dir, limit)})
+			s := startDaemon(t, server.Options{Config: config(dir, limit)})
 			sc := connect(t, s.URL(""), "me")
 			for i := 1; i < 1600; i++ {
 				_, err := sc.PublishAsync("orders", []byte(strconv.Itoa(i)), nil)
@@ -204,7 +205,7 @@ func TestBridge(t *testing.T) {
 			must(t, sc.Close())
 			for next := uint64(1601); next < 1603; next++ { // the second start finds the move complete
 				s.Stop()
-				s = server.Start(t, server.Options{Config: config(dir, limit+"bridge { orders: ORDERS }")})
+				s = startDaemon(t, server.Options{Config: config(dir, limit+"bridge { orders: ORDERS }")})
 				sc = connect(t, s.URL(""), "me")
 				must(t, sc.Publish("orders", nil))
 				resumed := subscribe(t, sc, "orders", "", stan.DurableName("d"), stan.SetManualAckMode())
@@ -219,7 +220,7 @@ func TestBridge(t *testing.T) {
 			}
 		},
 		"without JetStream the channel is refused and others work": func(t *testing.T) {
-			s := server.Start(t, server.Options{Config: "streaming { bridge { orders: ORDERS } }"})
+			s := startDaemon(t, server.Options{Config: "streaming { bridge { orders: ORDERS } }"})
 			sc := connect(t, s.URL(""), "me")
 			_, err := sc.Subscribe("orders", func(*stan.Msg) {})
 			wantError(t, err, `stan: stream "ORDERS" of channel "orders" is not available: `+

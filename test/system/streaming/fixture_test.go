@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,7 +17,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/broker"
-	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
@@ -32,6 +33,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const (
@@ -45,8 +48,7 @@ var (
 		database, err = dbserver.Postgres.Shared()
 		return err
 	})
-	databaseSlots = make(chan struct{}, 4)  // bounds the connections
-	checkSlots    = make(chan struct{}, 12) // bounds the load
+	databaseSlots = make(chan struct{}, 4) // bounds the connections
 	tables        atomic.Int64
 )
 
@@ -107,7 +109,7 @@ type fixture struct {
 // newFixture returns a server that is not started. A nil broker stands for a new one.
 func newFixture(t testing.TB, driver string, b *broker.Broker) *fixture {
 	if b == nil {
-		b = brokertest.Start(t, broker.Options{})
+		b = startBroker(t)
 	}
 	f := &fixture{TB: t, broker: b, driver: driver, settings: "{}", stopped: make(chan error, 1)}
 	f.options = streaming.Options{
@@ -201,43 +203,73 @@ type check struct {
 	persistent bool // it needs a store that survives a restart
 }
 
-// runChecks runs each check on a new server for each driver. Many run at once, since most of their time is waiting.
+// runChecks runs each check on a new server for each driver. PostgreSQL needs real time, so its checks run at once.
 func runChecks(t *testing.T, checks []check) {
-	t.Parallel()
-	var running sync.WaitGroup
-	defer running.Wait()
+	local, remote := map[string]func(*testing.T){}, map[string]func(*testing.T){}
 	for _, c := range checks {
-		running.Go(func() {
-			t.Run(c.name, func(t *testing.T) {
-				onDrivers(t, c, "memory", "file", "external", "sqlite", "postgres")
-			})
+		local[c.name] = func(t *testing.T) { onDrivers(t, c, "memory", "file", "external", "sqlite") }
+		if c.runsOn("postgres") {
+			remote[c.name] = func(t *testing.T) { onDrivers(t, c, "postgres") }
+		}
+	}
+	t.Run("local", func(t *testing.T) { runVirtual(t, local) })
+	concurrently(t, remote)
+}
+
+func (c check) runsOn(driver string) bool {
+	if driver == "memory" {
+		return !c.persistent
+	}
+	return driver == "file" || c.core || testsize.Full()
+}
+
+func onDrivers(t *testing.T, c check, drivers ...string) {
+	for _, driver := range drivers {
+		if !c.runsOn(driver) {
+			continue
+		}
+		t.Run(driver, func(t *testing.T) {
+			var f *fixture
+			if driver == "external" { // the file driver, and NATS over TCP
+				f = newFixture(t, "file", nil)
+				f.options.Network = natsconn.External(f.broker.URL(), nats.Timeout(patience), vnet.NATS())
+			} else {
+				f = newFixture(t, driver, nil)
+			}
+			if c.configure != nil {
+				c.configure(&f.options)
+			}
+			c.run(f.start())
 		})
 	}
 }
 
-func onDrivers(t *testing.T, c check, drivers ...string) {
-	var running sync.WaitGroup
-	defer running.Wait()
-	for _, driver := range drivers {
-		if driver != "memory" && driver != "file" && !c.core && !testsize.Full() || driver == "memory" && c.persistent {
-			continue
+// runVirtual runs subtests on virtual time.
+func runVirtual(t *testing.T, tests map[string]func(*testing.T)) {
+	onVirtualTime(t, func(t *testing.T) {
+		for _, name := range slices.Sorted(maps.Keys(tests)) {
+			t.Run(name, tests[name])
 		}
-		running.Go(func() {
-			t.Run(driver, func(t *testing.T) {
-				checkSlots <- struct{}{}
-				t.Cleanup(func() { <-checkSlots })
-				var f *fixture
-				if driver == "external" { // the file driver, and NATS over TCP
-					f = newFixture(t, "file", nil)
-					f.options.Network = natsconn.External(f.broker.URL(), nats.Timeout(patience))
-				} else {
-					f = newFixture(t, driver, nil)
-				}
-				if c.configure != nil {
-					c.configure(&f.options)
-				}
-				c.run(f.start())
-			})
-		})
-	}
+	})
 }
+
+// onVirtualTime is vnet.Test without latency. stan.go holds mutexes while it waits for responses, so those must take
+// no time.
+func onVirtualTime(t *testing.T, test func(*testing.T)) {
+	vnet.Test(t, func(t *testing.T) {
+		vnet.Current().SetLatency(0)
+		test(t)
+	})
+}
+
+func startBroker(t testing.TB) *broker.Broker {
+	b, err := broker.New(broker.Options{Host: "127.0.0.1", Port: -1})
+	must(t, err)
+	t.Cleanup(b.Shutdown)
+	b.Sessions().Network().SetHost(vnet.Local().Network)
+	must(t, b.Start())
+	return b
+}
+
+// startDaemon runs the daemon in this process.
+func startDaemon(t *testing.T, o server.Options) *server.Server { return virtual.Start(t, nil, o) }

@@ -9,7 +9,10 @@ import (
 )
 
 func TestALostMessageIsPassedOverAndDeliveredOnceItIsRepaired(t *testing.T) {
-	t.Parallel()
+	onVirtualTime(t, testALostMessageIsPassedOverAndDeliveredOnceItIsRepaired)
+}
+
+func testALostMessageIsPassedOverAndDeliveredOnceItIsRepaired(t *testing.T) {
 	f := newFixture(t, "sqlite", nil).start()
 	r := f.raw("me")
 	for _, data := range []string{"one", "two", "three"} {

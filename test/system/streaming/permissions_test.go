@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/virtual"
 )
 
 const ownSubjects = `["_STAN.>", "_INBOX.>"]`
@@ -32,7 +33,7 @@ func TestInboxesReachNoService(t *testing.T) {
 	tests := map[string]func(*testing.T){}
 	for name, login := range map[string]string{"with a user": "user: stan", "without a user": ""} {
 		tests[name] = func(t *testing.T) {
-			s := server.Start(t, server.Options{Config: withUsers(t.TempDir(), "publish: "+ownSubjects, login)})
+			s := startDaemon(t, server.Options{Config: withUsers(t.TempDir(), "publish: "+ownSubjects, login)})
 			r, ctx := rawOn(t, s), t.Context()
 			stream, err := jetStream(t, s).CreateStream(ctx, jetstream.StreamConfig{
 				Name: "ORDERS", Subjects: []string{"orders"}, Storage: jetstream.MemoryStorage,
@@ -63,11 +64,11 @@ func TestInboxesReachNoService(t *testing.T) {
 			equal(t, "the first sequence of "+stream.CachedInfo().Config.Name, ack.Sequence, 1)
 		}
 	}
-	concurrently(t, tests)
+	runVirtual(t, tests)
 }
 
 func TestStreamingUser(t *testing.T) {
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"credentials that the server would refuse stop the start": func(t *testing.T) {
 			for config, want := range map[string]string{
 				withUsers(t.TempDir(), "", "user: stan, password: wrong"):                "Authorization Violation",
@@ -76,7 +77,7 @@ func TestStreamingUser(t *testing.T) {
 				"authorization { token: right }\nstreaming { token: wrong }":             "Authorization Violation",
 				withUsers(t.TempDir(), `subscribe: "_INBOX.>"`, "user: stan"):            `"stan" may not subscribe to`,
 			} {
-				s := server.Launch(t, server.Options{Config: config})
+				s := virtual.Launch(t, nil, server.Options{Config: config})
 				if code := s.Wait(); code == 0 || !strings.Contains(s.Stderr(), want) {
 					t.Errorf("%s\nexit code %d, want %q in:\n%s", config, code, want, s.Stderr())
 				}
@@ -84,7 +85,7 @@ func TestStreamingUser(t *testing.T) {
 		},
 		"its permissions limit deliveries and publishes, and follow a reload": func(t *testing.T) {
 			dir, login := t.TempDir(), "user: stan, password: secret"
-			s := server.Start(t, server.Options{Config: withUsers(dir,
+			s := startDaemon(t, server.Options{Config: withUsers(dir,
 				`publish: "_INBOX.>", subscribe { deny: "_STAN.pub.*.closed" }`, login)})
 			r := rawOn(t, s)
 			equal(t, "connect", r.connect("me", nats.NewInbox()), "")
@@ -108,14 +109,14 @@ func TestStreamingUser(t *testing.T) {
 			}
 		},
 		"allow_responses lets it answer requests": func(t *testing.T) {
-			s := server.Start(t, server.Options{Config: withUsers(t.TempDir(),
+			s := startDaemon(t, server.Options{Config: withUsers(t.TempDir(),
 				`allow_responses: true`, "user: stan")})
 			must(t, connect(t, s.URL(""), "me").Publish("foo", nil))
 		},
 		"a bridge has only its permissions": func(t *testing.T) {
 			dir, login := t.TempDir(), "user: stan, bridge { orders: ORDERS }"
 			const needed = `"_STAN.>", "_INBOX.>", "$JS.API.*.*.ORDERS"`
-			s := server.Start(t, server.Options{Config: withUsers(dir, "publish: ["+needed+"]", login)})
+			s := startDaemon(t, server.Options{Config: withUsers(dir, "publish: ["+needed+"]", login)})
 			sc := connect(t, s.URL(""), "me")
 			wantError(t, sc.Publish("orders", nil), `stan: the streaming user "stan" may not publish to "orders"`)
 			s.Reload(withUsers(dir, "publish: [orders, "+needed+`, "$JS.API.STREAM.MSG.GET.ORDERS"]`, login))
@@ -127,8 +128,11 @@ func TestStreamingUser(t *testing.T) {
 }
 
 func TestPublishCannotPassPermissionsByNamingAnotherChannel(t *testing.T) {
-	t.Parallel()
-	r := rawOn(t, server.Start(t, server.Options{Config: withUsers(t.TempDir(), "", "")}))
+	onVirtualTime(t, testPublishCannotPassPermissionsByNamingAnotherChannel)
+}
+
+func testPublishCannotPassPermissionsByNamingAnotherChannel(t *testing.T) {
+	r := rawOn(t, startDaemon(t, server.Options{Config: withUsers(t.TempDir(), "", "")}))
 	equal(t, "connect", r.connect("me", nats.NewInbox()), "")
 	equal(t, "publish", r.errorOf(pubPrefix+"open", r.pubMsg("secret", "data")),
 		invalidPublish+": its subject names another channel")

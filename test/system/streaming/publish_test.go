@@ -101,6 +101,7 @@ func TestPublishing(t *testing.T) {
 		{name: "spec 08 #28 timestamps", run: func(f *fixture) {
 			r, previous := f.raw("me"), time.Now().UnixNano()
 			r.publish("foo", 10)
+			time.Sleep(time.Microsecond) // the timestamps of one virtual instant are a nanosecond apart
 			s := r.subscribe(fromFirst)
 			for range 10 {
 				m := s.next()

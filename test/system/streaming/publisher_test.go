@@ -11,7 +11,10 @@ import (
 )
 
 func TestTransformsKnowThePublisherOfAChannel(t *testing.T) {
-	t.Parallel()
+	onVirtualTime(t, testTransformsKnowThePublisherOfAChannel)
+}
+
+func testTransformsKnowThePublisherOfAChannel(t *testing.T) {
 	for _, hook := range []string{"publish", "ingest"} {
 		s, drivers := testcluster.Start(t, testcluster.Options{}).Reserve(), embedded.BuiltinDrivers()
 		drivers.Transform = append(drivers.Transform, probe.Driver{})

@@ -39,7 +39,7 @@ func (f *fixture) rescue(groups int) {
 }
 
 func TestRescue(t *testing.T) {
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"a survivor continues and the others rejoin": func(t *testing.T) {
 			all := startNodes(t, nil)
 			p, seen := newPublisher(t, all[0].broker.URL()), map[uint64]string{}
@@ -68,41 +68,6 @@ func TestRescue(t *testing.T) {
 			}
 		},
 		"a rescued channel continues after the position of its subscriptions": testRescueSkipsLostSequences,
-		"the command plans and rescues": func(t *testing.T) {
-			url := server.Start(t, server.Options{}).URL("")
-			socket := filepath.Join(t.TempDir(), "s")
-			node := func(id, more string) *server.Server {
-				return server.Start(t, server.Options{Config: more + fmt.Sprintf(
-					"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }", t.TempDir(), url, id)})
-			}
-			admin := fmt.Sprintf("admin_socket: %q\n", socket)
-			node("a", admin)
-			lost, p := node("b", ""), newPublisher(t, url)
-			p.publish("foo", "1")
-			lost.Kill()
-			config := filepath.Join(t.TempDir(), "admin.conf")
-			must(t, os.WriteFile(config, []byte(admin), 0o600))
-			rescue := func(flags ...string) (string, error) {
-				flags = append([]string{"cluster", "rescue", "-c", config}, flags...)
-				out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()
-				return strings.Join(strings.Fields(string(out)), " "), err
-			}
-			persist(t, func() error {
-				out, err := rescue("--streaming")
-				if err == nil || !strings.Contains(out, `"foo" a b planned registry a b planned`) {
-					return fmt.Errorf("without --yes: %v: %s", err, out)
-				}
-				return nil
-			})
-			if out, err := rescue(); err == nil || !strings.Contains(out, "add --streaming") {
-				t.Errorf("%v: %s", err, out)
-			}
-			if out, err := rescue("--streaming", "--yes"); err != nil || strings.Count(out, "rescued") != 2 {
-				t.Fatalf("%v: %s", err, out)
-			}
-			p.publish("foo", "2")
-			p.subscribe("foo").await(map[uint64]string{}, "1", "2")
-		},
 	})
 }
 
@@ -143,4 +108,41 @@ func testRescueSkipsLostSequences(t *testing.T) {
 		channels, err := all[0].Channels(ctx)
 		return err == nil && channels["foo"] != nil && channels["foo"].State().Last == 10
 	})
+}
+
+func TestRescueCommandPlansAndRescues(t *testing.T) {
+	t.Parallel()
+	url := server.Start(t, server.Options{}).URL("")
+	socket := filepath.Join(t.TempDir(), "s")
+	node := func(id, more string) *server.Server {
+		return server.Start(t, server.Options{Config: more + fmt.Sprintf(
+			"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }", t.TempDir(), url, id)})
+	}
+	admin := fmt.Sprintf("admin_socket: %q\n", socket)
+	node("a", admin)
+	lost, p := node("b", ""), newPublisher(t, url)
+	p.publish("foo", "1")
+	lost.Kill()
+	config := filepath.Join(t.TempDir(), "admin.conf")
+	must(t, os.WriteFile(config, []byte(admin), 0o600))
+	rescue := func(flags ...string) (string, error) {
+		flags = append([]string{"cluster", "rescue", "-c", config}, flags...)
+		out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()
+		return strings.Join(strings.Fields(string(out)), " "), err
+	}
+	persist(t, func() error {
+		out, err := rescue("--streaming")
+		if err == nil || !strings.Contains(out, `"foo" a b planned registry a b planned`) {
+			return fmt.Errorf("without --yes: %v: %s", err, out)
+		}
+		return nil
+	})
+	if out, err := rescue(); err == nil || !strings.Contains(out, "add --streaming") {
+		t.Errorf("%v: %s", err, out)
+	}
+	if out, err := rescue("--streaming", "--yes"); err != nil || strings.Count(out, "rescued") != 2 {
+		t.Fatalf("%v: %s", err, out)
+	}
+	p.publish("foo", "2")
+	p.subscribe("foo").await(map[uint64]string{}, "1", "2")
 }

@@ -63,8 +63,9 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-func TestMemoryStore(t *testing.T) {
-	t.Parallel()
+func TestMemoryStore(t *testing.T) { onVirtualTime(t, testMemoryStore) }
+
+func testMemoryStore(t *testing.T) {
 	t.Run("spec 08 #74 a restart forgets everything", func(t *testing.T) {
 		f := newFixture(t, "memory", nil).start()
 		r := f.raw("me")
@@ -76,8 +77,9 @@ func TestMemoryStore(t *testing.T) {
 	})
 }
 
-func TestImport(t *testing.T) {
-	t.Parallel()
+func TestImport(t *testing.T) { onVirtualTime(t, testImport) }
+
+func testImport(t *testing.T) {
 	f, ctx := newFixture(t, "file", nil), t.Context()
 	r := f.nats()
 	r.id, r.connID = "me", "conn"

@@ -41,7 +41,7 @@ func concurrently(t *testing.T, tests map[string]func(*testing.T)) {
 }
 
 func TestFaultTolerance(t *testing.T) {
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"spec 08 #96 one server is active until it stops": func(t *testing.T) {
 			first := startStandby(t, "file", nil, "g")
 			first.awaitActive()
@@ -64,32 +64,6 @@ func TestFaultTolerance(t *testing.T) {
 			equal(t, "state", second.server.Status().State, streaming.FTStandby)
 			first.raw("me").publish("foo", 1)
 		},
-		"a server that has lost its database acknowledges nothing more": func(t *testing.T) {
-			first := startStandby(t, "postgres", nil, "g")
-			first.awaitActive()
-			r := first.raw("me")
-			r.publish("foo", 1)
-			second := newFixture(t, "memory", nil) // on another network, as after a split
-			second.driver, second.settings, second.options.StoreType = "postgres", first.settings, streaming.StoreSQL
-			second.options.FTGroup = "g"
-			second.start().awaitActive()
-			replies := r.listen()
-			r.send(pubPrefix+"foo", replies.Subject, r.pubMsg("foo", "lost"))
-			select {
-			case err := <-first.stopped:
-				equal(t, err.Error(), strings.HasPrefix(err.Error(), "lost store lock, aborting"), true)
-			case <-time.After(patience):
-				t.Fatal("the first server has not stopped")
-			}
-			must(t, r.nc.Flush())
-			if waiting(replies) > 0 {
-				m, err := replies.NextMsg(patience)
-				must(t, err)
-				equal(t, "refused", strings.Contains(string(m.Data), "store"), true)
-			}
-			_ = first.server.Shutdown(t.Context()) // it cannot write any more
-			equal(t, "messages", second.channel("foo").Messages, 1)
-		},
 		"spec 08 #98 the memory store is refused": func(t *testing.T) {
 			f := newFixture(t, "memory", nil)
 			f.options.FTGroup = "g"
@@ -108,7 +82,7 @@ func partition(t testing.TB, beside *fixture, patterns ...string) *fixture {
 }
 
 func TestPartitioning(t *testing.T) {
-	concurrently(t, map[string]func(*testing.T){
+	runVirtual(t, map[string]func(*testing.T){
 		"spec 08 #99 one connection uses the channels of two servers": func(t *testing.T) {
 			a := partition(t, new(fixture), "a.>", "a.x").start()
 			b := partition(t, a, "b").start()
@@ -141,4 +115,32 @@ func TestPartitioning(t *testing.T) {
 			equal(t, "replies", waiting(replies), 0)
 		},
 	})
+}
+
+func TestServerThatHasLostItsDatabaseAcknowledgesNothingMore(t *testing.T) {
+	t.Parallel()
+	first := startStandby(t, "postgres", nil, "g")
+	first.awaitActive()
+	r := first.raw("me")
+	r.publish("foo", 1)
+	second := newFixture(t, "memory", nil) // on another network, as after a split
+	second.driver, second.settings, second.options.StoreType = "postgres", first.settings, streaming.StoreSQL
+	second.options.FTGroup = "g"
+	second.start().awaitActive()
+	replies := r.listen()
+	r.send(pubPrefix+"foo", replies.Subject, r.pubMsg("foo", "lost"))
+	select {
+	case err := <-first.stopped:
+		equal(t, err.Error(), strings.HasPrefix(err.Error(), "lost store lock, aborting"), true)
+	case <-time.After(patience):
+		t.Fatal("the first server has not stopped")
+	}
+	must(t, r.nc.Flush())
+	if waiting(replies) > 0 {
+		m, err := replies.NextMsg(patience)
+		must(t, err)
+		equal(t, "refused", strings.Contains(string(m.Data), "store"), true)
+	}
+	_ = first.server.Shutdown(t.Context()) // it cannot write any more
+	equal(t, "messages", second.channel("foo").Messages, 1)
 }

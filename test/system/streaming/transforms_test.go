@@ -142,7 +142,7 @@ func TestTransformsOfPublishes(t *testing.T) {
 			subscribe(t, sc, "t.a", "", stan.DeliverAllAvailable()).expectData("1 first", "2 second")
 		}
 	}
-	concurrently(t, tests)
+	runVirtual(t, tests)
 }
 
 func TestTransformsOfDeliveries(t *testing.T) {
@@ -176,11 +176,14 @@ func TestTransformsOfDeliveries(t *testing.T) {
 			live.expectData("7 THREE")
 		}
 	}
-	concurrently(t, tests)
+	runVirtual(t, tests)
 }
 
 func TestRejectedChannelMessagesAreCopied(t *testing.T) {
-	t.Parallel()
+	onVirtualTime(t, testRejectedChannelMessagesAreCopied)
+}
+
+func testRejectedChannelMessagesAreCopied(t *testing.T) {
 	for _, hook := range []string{"publish", "ingest"} {
 		sc := withTransform(t, hook+", rejects_to: dead", "")
 		dead := natsgo.Subscribe(t, sc.NatsConn(), "dead")

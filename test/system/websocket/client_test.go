@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const (
@@ -115,7 +116,7 @@ func request(path string, headers ...string) string {
 
 func dial(t *testing.T, s *testcluster.Server, text string) *client {
 	t.Helper()
-	conn := must(net.Dial("tcp", address(s)))(t)
+	conn := must(vnet.Local().Dial("tcp", address(s)))(t)
 	t.Cleanup(func() { conn.Close() })
 	equal(t, conn.SetDeadline(time.Now().Add(patience)), nil)
 	c := &client{t: t, conn: conn, in: bufio.NewReader(conn)}

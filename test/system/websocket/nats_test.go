@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 const (
@@ -111,9 +112,6 @@ func TestConnections(t *testing.T) {
 			c.expectClose(1001, "Stale Connection")
 			equal(t, s.Node().Broker().Overview().StaleConnections, int64(1))
 		},
-		"spec 09 #35 lame duck mode sends INFO and later 1001": func(t *testing.T) {
-			t.Run("spec 02 #119 lame duck mode closes the WebSocket listener", lameDuck)
-		},
 		"spec 09 #42 X-Forwarded-For is only logged": func(t *testing.T) {
 			s := start(t, noTLS, monitoring)
 			c := ready(t, s, "X-Forwarded-For: 192.0.2.7")
@@ -195,8 +193,16 @@ func TestLogin(t *testing.T) {
 	}.run(t)
 }
 
+func TestLameDuck(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		t.Run("spec 09 #35 lame duck mode sends INFO and later 1001", func(t *testing.T) {
+			t.Run("spec 02 #119 lame duck mode closes the WebSocket listener", lameDuck)
+		})
+	})
+}
+
 func lameDuck(t *testing.T) {
-	cluster := testcluster.Start(t, testcluster.Options{Clock: testcluster.Fast(20)})
+	cluster := testcluster.Start(t, testcluster.Options{})
 	s := cluster.Add(settings(noTLS, "lame_duck_grace_period: 1s\nping_max: 1000"))
 	c := open(t, s)
 	c.login(`,"protocol":1`)
@@ -205,7 +211,7 @@ func lameDuck(t *testing.T) {
 	equal(t, c.readInfo()["ldm"], true)
 	c.expectClose(1001, "Server Shutdown")
 	equal(t, s.Node().Broker().Accepting(), false)
-	_, err := nats.Connect("ws://" + address(s))
+	_, err := vnet.Connect("ws://" + address(s))
 	equal(t, err != nil, true)
 }
 

@@ -1,0 +1,43 @@
+package testcluster
+
+import (
+	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/jwt"
+	"github.com/trellismq/trellis/auth-drivers/nkey"
+	"github.com/trellismq/trellis/auth-drivers/oidc"
+	"github.com/trellismq/trellis/auth-drivers/tlsmap"
+	"github.com/trellismq/trellis/auth-drivers/token"
+	"github.com/trellismq/trellis/auth-drivers/userpass"
+	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/script"
+	"github.com/trellismq/trellis/internal/transformdrivers/identity"
+	"github.com/trellismq/trellis/internal/transformdrivers/ratelimit"
+	"github.com/trellismq/trellis/internal/transformdrivers/rule"
+	"github.com/trellismq/trellis/internal/transformdrivers/schema"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/process"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/objects/dir"
+	"github.com/trellismq/trellis/storage-drivers/tiered"
+	"github.com/trellismq/trellis/wasm"
+)
+
+// Drivers returns the built-in drivers except those of SQL, S3 and LDAP, which few tests need and are slow to link.
+func Drivers() host.Drivers {
+	stores := []storage.Driver{file.Driver{}, memory.Driver{}}
+	return host.Drivers{
+		Auth: []auth.Driver{
+			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
+			oidc.Driver{},
+		},
+		Storage: append(stores, tiered.New(stores, dir.Driver{})),
+		Transform: []transform.Driver{
+			mapping.Driver{}, identity.Driver{}, ratelimit.Driver{}, schema.Driver{}, rule.Driver{},
+		},
+		Runtimes: []host.Runtime{process.NewPrograms(), process.NewAddresses(), wasm.Runtime{}, script.Runtime{}},
+	}
+}

@@ -1,0 +1,4 @@
+// Package mesh tests routes, gateways and leaf nodes on virtual time: each protocol against hand-driven peers, and
+// whole topologies under faults. The files named cluster test the services that span servers: system events and
+// requests, account limits, JWT resolvers, auth callout and monitoring.
+package mesh
