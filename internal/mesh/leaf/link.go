@@ -48,11 +48,12 @@ type link struct {
 	expiry         clock.Timer
 
 	// These belong to the goroutine that reads, until state is set.
-	nonce        string
-	negotiation  *negotiation // of a solicited connection
-	compression  peerproto.Mode
-	limitLogged  bool
-	deniedLogged bool
+	nonce           string
+	negotiation     *negotiation // of a solicited connection
+	compression     peerproto.Mode
+	limitLogged     bool
+	deniedLogged    bool
+	secondHubLogged bool
 
 	tls     atomic.Pointer[tlsSession]
 	state   atomic.Pointer[binding] // nil during the handshake
@@ -139,7 +140,7 @@ func (l *link) establish(b *binding, accepted func()) {
 		b.EntryGroup = entryGroup(l.ownCluster, b)
 	}
 	m.mu.Lock()
-	b.loopSubject = m.loopSubjectLocked(name)
+	b.loopSubject = m.loopSubjectLocked(l.ownCluster, name)
 	l.state.Store(b)
 	admitted := !l.conn.Closed() && m.sessions.AddLeaf(l, b.Account.Account)
 	if admitted {
@@ -163,6 +164,7 @@ func (l *link) establish(b *binding, accepted func()) {
 	}
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)
 	l.announceDomains(b, o)
+	l.warnOfGateways(b, o)
 	l.Review()
 }
 
@@ -264,6 +266,7 @@ func (l *link) Accepts(name, queue string, entries int) bool {
 			l.conn.Send(peerproto.ErrLine(session.ErrMaxSubscriptions.Text))
 		}
 	default:
+		l.warnOfSecondHub(b, name)
 		return isControlSubject(name) || b.gate.maySendSome(name, queue)
 	}
 	return false

@@ -11,18 +11,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/nats-io/nuid"
-
-	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
-
-// loopPrefix begins the subjects with which servers detect that their own interest has come back to them.
-const loopPrefix = delivery.LoopPrefix
 
 // Manager maintains one server's leaf node connections. It is safe for concurrent use.
 type Manager struct {
@@ -50,7 +44,7 @@ type Manager struct {
 	otherWSURLs  []string        // of those of the other servers
 	links        map[*link]struct{}
 	dialers      map[*dialer]struct{}
-	loopSubjects map[string]string // by account
+	loopSubjects map[[2]string]string // by cluster name and account
 }
 
 // New returns a manager that neither listens nor dials yet.
@@ -61,7 +55,8 @@ func New(c Config, o Options) (*Manager, error) {
 	d, log := c.Sessions.Dispatcher(), c.Sessions.Log()
 	m := &Manager{
 		config: c, sessions: c.Sessions, log: log, clock: d.Clock(), host: peer.NewHost(d, log),
-		links: make(map[*link]struct{}), dialers: make(map[*dialer]struct{}), loopSubjects: make(map[string]string),
+		links: make(map[*link]struct{}), dialers: make(map[*dialer]struct{}),
+		loopSubjects: make(map[[2]string]string),
 	}
 	m.options.Store(&o)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -176,13 +171,6 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 		info.WebSocketURLs = slices.Concat(m.ownWSURLs, m.otherWSURLs)
 	}
 	return info
-}
-
-func (m *Manager) loopSubjectLocked(account string) string {
-	if m.loopSubjects[account] == "" {
-		m.loopSubjects[account] = loopPrefix + nuid.Next()
-	}
-	return m.loopSubjects[account]
 }
 
 // Prepare validates new options, and returns the function that applies them. A remote whose settings have changed is
