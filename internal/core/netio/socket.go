@@ -39,8 +39,13 @@ type tcpConn interface {
 	SetLinger(seconds int) error
 }
 
+// tryWriter is a connection of an injected network that can write without blocking.
+type tryWriter interface {
+	TryWrite(bufs [][]byte) (int, error)
+}
+
 func newPortableSocket(conn net.Conn) *portableSocket {
-	if injected, ok := conn.(interface{ TryWrite([][]byte) (int, error) }); ok {
+	if injected, ok := conn.(tryWriter); ok {
 		return &portableSocket{conn: conn, tryWrite: injected.TryWrite}
 	}
 	return &portableSocket{conn: conn, tryWrite: nonBlockingWriter(conn)}

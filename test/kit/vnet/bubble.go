@@ -17,6 +17,8 @@ const (
 	heartbeat   = 100 * time.Millisecond
 	// maxDuration ends a test that waits for ever, in virtual time.
 	maxDuration = 48 * time.Hour
+	// gcPercent is high because many short-lived servers on a small heap would spend much of their time collecting.
+	gcPercent = 400
 )
 
 var current atomic.Pointer[Network]
@@ -32,6 +34,7 @@ func Current() *Network { return current.Load() }
 func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
 	t.Setenv("TRELLIS_TEST_VIRTUAL", "1") // makes package testing refuse t.Parallel, here and in every parent
+	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
 	EmptyPools()
 	defer EmptyPools()
 	defer current.Store(nil)
@@ -45,6 +48,16 @@ func Test(t *testing.T, f func(*testing.T)) {
 		current.Store(New())
 		t.Run("virtual", f) // the bubble's own T allows no subtests
 	})
+}
+
+// Elapse moves a manual clock inside [Test], and lets all goroutines catch up after each second. In one leap, a timeout
+// could overtake the work that an earlier timer has started.
+func Elapse(clock interface{ Elapse(time.Duration) }, d time.Duration) {
+	synctest.Wait()
+	for ; d > 0; d -= time.Second {
+		clock.Elapse(min(d, time.Second))
+		synctest.Wait()
+	}
 }
 
 // EmptyPools empties every sync.Pool of the process.

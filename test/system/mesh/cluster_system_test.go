@@ -62,7 +62,8 @@ func awaitActive(t *testing.T, s *member, n int) {
 	nc := s.Connect(as("sys"))
 	defer nc.Close()
 	testcluster.Await(t, func() error {
-		if r := decode[systemResponse](t, request(t, nc, "$SYS.REQ.SERVER."+s.ID()+".STATSZ", "")); r.Statsz.Active != n {
+		r := decode[systemResponse](t, request(t, nc, "$SYS.REQ.SERVER."+s.ID()+".STATSZ", ""))
+		if r.Statsz.Active != n {
 			return fmt.Errorf("%s knows %d active servers, want %d", s.Name, r.Statsz.Active, n)
 		}
 		return nil
@@ -211,7 +212,7 @@ func testActiveServers(t *testing.T) {
 		natsgo.Publish(t, sys, "$SYS.SERVER.FAR.STATSZ", `{"server":{"id":"FAR"},"statsz":{}}`)
 		awaitActive(t, s, 2)
 		testcluster.Await(t, func() error {
-			clock.Elapse(10 * time.Second)
+			vnet.Elapse(clock, 10*time.Second)
 			if r := decode[systemResponse](t, request(t, sys, "$SYS.REQ.SERVER.PING", "")); r.Statsz.Active != 1 {
 				return fmt.Errorf("%d active servers", r.Statsz.Active)
 			}

@@ -65,7 +65,7 @@ func testGatewayHandshake(t *testing.T) {
 		r := newRig(t, settings{})
 		c := wire.Open(t, r.GatewayAddr)
 		eventually(t, "the connection is closed", func() bool {
-			r.clock.Elapse(time.Second)
+			vnet.Elapse(r.clock, time.Second)
 			return r.Log.Count("Authentication Timeout") > 0
 		})
 		c.ExpectFatal("Authentication Timeout")
@@ -111,11 +111,13 @@ func testBadInputClosesOnlyItsConnection(t *testing.T) {
 		refused(t, open+"-ERR 'go away'\r\n", "Gateway Error 'go away'")
 	})
 	for name, test := range map[string][2]string{
-		"garbage":                 {"\x00\xff\r\n", "Authorization Violation"},
-		"a malformed CONNECT":     {"CONNECT {\r\n", "invalid CONNECT"},
-		"a malformed INFO":        {gatewayConnect("B") + "INFO {\"gateway_urls\":1}\r\n", "invalid INFO"},
-		"a message before INFO":   {gatewayConnect("B") + "RMSG X a 0\r\n\r\n", "received before INFO"},
-		"two names":               {gatewayConnect("B") + gatewayInfo("C"), `INFO names gateway "C", but CONNECT named "B"`},
+		"garbage":               {"\x00\xff\r\n", "Authorization Violation"},
+		"a malformed CONNECT":   {"CONNECT {\r\n", "invalid CONNECT"},
+		"a malformed INFO":      {gatewayConnect("B") + "INFO {\"gateway_urls\":1}\r\n", "invalid INFO"},
+		"a message before INFO": {gatewayConnect("B") + "RMSG X a 0\r\n\r\n", "received before INFO"},
+		"two names": {
+			gatewayConnect("B") + gatewayInfo("C"), `INFO names gateway "C", but CONNECT named "B"`,
+		},
 		"the name of the cluster": {gatewayConnect("A"), "from its own cluster"},
 		"an oversized payload":    {open + "RMSG X a 999999999\r\n", "maximum payload exceeded"},
 	} {
@@ -130,14 +132,14 @@ func testPings(t *testing.T) {
 		r := newRig(t, settings{Config: patient}, "B")
 		b := r.outbound("B")
 		b.ShowPings()
-		r.clock.Elapse(1300*time.Millisecond + 2*15*time.Second + time.Second)
+		vnet.Elapse(r.clock, 1300*time.Millisecond+2*15*time.Second+time.Second)
 		b.Expect("PING\r\n", "PING\r\n", "PING\r\n")
 	})
 	t.Run("spec 07 #5 unanswered pings close a gateway", func(t *testing.T) {
 		r := newRig(t, settings{}, "B")
 		b := r.outbound("B")
 		b.ShowPings()
-		r.clock.Elapse(33 * time.Second)
+		vnet.Elapse(r.clock, 33*time.Second)
 		b.Expect("PING\r\n", "PING\r\n")
 		b.ExpectFatal("Stale Connection")
 	})

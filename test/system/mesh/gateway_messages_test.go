@@ -91,7 +91,7 @@ func testForwarding(t *testing.T) {
 		far.Send(gatewayInfo("B"), "RS+ X a q 1\r\nRS+ X a only 1\r\n")
 		for far.Next() != "PING\r\n" {
 		}
-		r.clock.Elapse(100 * time.Millisecond)
+		vnet.Elapse(r.clock, 100*time.Millisecond)
 		do(far, "PONG\r\n")
 		near, c := r.outbound("C", "RS+ X a q 1\r\n"), r.client()
 		do(c, wire.Pub("a", "1"))
@@ -140,7 +140,7 @@ func testReplyMapping(t *testing.T) {
 		c, out := r.client(), r.outbound("B", "RS+ X a\r\n")
 		do(c, "SUB inbox.* 1\r\nSUB service 2\r\n", wire.PubReply("a", "inbox.1", ""), wire.PubReply("a", "other", ""))
 		expectMessages(t, out, "RMSG X a "+prefix("A", r.ID())+"inbox.1 0\r\n\r\n", "RMSG X a other 0\r\n\r\n")
-		r.clock.Elapse(2 * time.Second)
+		vnet.Elapse(r.clock, 2*time.Second)
 		do(c, wire.PubReply("a", "inbox.1", ""))
 		expectMessages(t, out, "RMSG X a inbox.1 0\r\n\r\n")
 
@@ -171,9 +171,9 @@ func testReplyMapping(t *testing.T) {
 		expectMessages(t, third)
 		expectMessages(t, observer)
 
-		r.clock.Elapse(2500 * time.Millisecond)
+		vnet.Elapse(r.clock, 2500*time.Millisecond)
 		eventually(t, "the prefix has expired", func() bool {
-			r.clock.Elapse(10 * time.Millisecond)
+			vnet.Elapse(r.clock, 10*time.Millisecond)
 			do(c, wire.Pub("r", "2"))
 			return len(pending(b)) == 0
 		})

@@ -160,8 +160,8 @@ func testLeafPermissions(t *testing.T) {
 	t.Run("a reload applies changed users", func(t *testing.T) {
 		c := network(t, nil)
 		hub, address := addHub(c, quiet+users, "")
-		narrowed, removed, kept := joinLeaf(t, address, login("few")), joinLeaf(t, address, login("b")), joinLeaf(t, address,
-			login("a"))
+		narrowed, removed := joinLeaf(t, address, login("few")), joinLeaf(t, address, login("b"))
+		kept := joinLeaf(t, address, login("a"))
 		hub.Settings.Config = strings.NewReplacer(`"up.>"`, "up.x", "user: b,", "user: c,").Replace(hub.Settings.Config)
 		hub.Reload()
 		narrowed.ExpectClosed()

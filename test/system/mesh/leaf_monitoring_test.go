@@ -59,8 +59,8 @@ func testLeafMonitoring(t *testing.T) {
 	id := hub.AwaitLeafs(1)[0].ID
 	spoke.AwaitLeafs(1)
 	t.Run("spec 04 #44 leafz", func(t *testing.T) {
-		has(t, only(t, decodeObject(t, get(t, hub, "/leafz?acc=A&subs=1"))["leafs"]), "name", "n2", "is_spoke", false, "id",
-			id)
+		has(t, only(t, decodeObject(t, get(t, hub, "/leafz?acc=A&subs=1"))["leafs"]),
+			"name", "n2", "is_spoke", false, "id", id)
 		has(t, decodeObject(t, get(t, hub, "/leafz?acc=SYS")), "leafnodes", 0)
 		z := decodeObject(t, get(t, spoke, "/leafz"))
 		has(t, only(t, z["leafs"]), "is_spoke", true, "account", "A")

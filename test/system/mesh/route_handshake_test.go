@@ -57,9 +57,9 @@ func testCommonRules(t *testing.T) {
 			Add(settings{Config: quiet + patient, Cluster: `ping_interval: "10s", ping_max: 2`})
 		p := joinRoute(t, s, "P")
 		p.ShowPings()
-		clock.Elapse(15 * time.Second)
+		vnet.Elapse(clock, 15*time.Second)
 		p.Expect("PING\r\n", "PING\r\n")
-		clock.Elapse(6500 * time.Millisecond)
+		vnet.Elapse(clock, 6500*time.Millisecond)
 		p.ExpectFatal("Stale Connection")
 	})
 	t.Run("spec 07 #6 pings are at most 30 s apart under traffic", func(t *testing.T) {
@@ -69,7 +69,7 @@ func testCommonRules(t *testing.T) {
 		p.ShowPings()
 		for range 3 {
 			do(p, "RMSG $G a 0\r\n\r\n")
-			clock.Elapse(30*time.Second + 100*time.Millisecond)
+			vnet.Elapse(clock, 30*time.Second+100*time.Millisecond)
 			p.Expect("PING\r\n")
 			p.Send("PONG\r\nPING\r\n")
 			for p.Next() != "PONG\r\n" { // the first interval holds the early PING too

@@ -69,7 +69,8 @@ func testPool(t *testing.T) {
 	t.Run("spec 07 #52 unusable dedicated routes", func(t *testing.T) {
 		s := inA(t, "accounts: [A]")
 		offerRoute(t, s, "P", pooled, `"route_account":"B"`).ExpectFatal(`No route for account "B"`)
-		offerRoute(t, s, "P", pooled, `"route_account":"X"`).ExpectFatal(`Unable to lookup account "X": account missing`)
+		offerRoute(t, s, "P", pooled, `"route_account":"X"`).
+			ExpectFatal(`Unable to lookup account "X": account missing`)
 		offerRoute(t, s, "P", `"route_account":"A"`).
 			ExpectFatal(`Not possible to have a dedicated route for account "A" between those servers`)
 	})
@@ -241,7 +242,7 @@ func testMesh(t *testing.T) {
 			eventually(t, fmt.Sprint("attempt ", n, " has failed"), func() bool {
 				failed := srv.Log.Count("Error trying to connect to route") >= n
 				if !failed {
-					clock.Elapse(500 * time.Millisecond)
+					vnet.Elapse(clock, 500*time.Millisecond)
 				}
 				return failed
 			})
@@ -252,7 +253,8 @@ func testMesh(t *testing.T) {
 			s, clock, attempt := failing(t, settings{Cluster: fmt.Sprint("connect_retries: ", retries)})
 			do(joinRoute(t, s, "P"), gossip(t, "N", freeport.Addr(t)))
 			attempt(retries + 1)
-			if clock.Elapse(time.Minute); s.Log.Count("Trying to connect") != retries+1 {
+			vnet.Elapse(clock, time.Minute)
+			if s.Log.Count("Trying to connect") != retries+1 {
 				t.Errorf("%d attempts with %d retries", s.Log.Count("Trying to connect"), retries)
 			}
 		}
@@ -270,7 +272,8 @@ func testMesh(t *testing.T) {
 			s.Settings.Routes = nil
 			s.Reload()
 			before := s.Log.Count("Trying to connect")
-			if clock.Elapse(time.Minute); s.Log.Count("Trying to connect") > before+1 || s.Log.Count("secret") > 0 {
+			vnet.Elapse(clock, time.Minute)
+			if s.Log.Count("Trying to connect") > before+1 || s.Log.Count("secret") > 0 {
 				t.Error("the removed route is still dialled, or its password was logged")
 			}
 		}

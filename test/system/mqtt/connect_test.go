@@ -114,10 +114,10 @@ func testConnect(t *testing.T) {
 		bothLevels(t, func(t *testing.T, level byte) {
 			c := Open(t, b.addr, level, Connect{KeepAlive: 2, Will: &Packet{Topic: "gone", Payload: "silent"}})
 			for range 3 {
-				b.clock.Elapse(2900 * time.Millisecond)
+				vnet.Elapse(b.clock, 2900*time.Millisecond)
 				c.Ping()
 			}
-			b.clock.Elapse(3200 * time.Millisecond)
+			vnet.Elapse(b.clock, 3200*time.Millisecond)
 			c.ExpectDisconnect(0x8d)
 			watcher.Receive("gone", "silent")
 		})
@@ -144,7 +144,7 @@ func testServerLimitsInConnack(t *testing.T) {
 	p := c.Connect(Connect{Props: Properties{SessionExpiryInterval: new(uint32(3600))}}).Props
 	equal(t, "limits", []int{int(*p.ServerKeepAlive), int(*p.SessionExpiryInterval), int(*p.MaximumQOS)}, []int{10, 60, 1})
 	c.Ping() // the server has then finished with the CONNECT, so the silence starts before the clock moves
-	b.clock.Elapse(16 * time.Second)
+	vnet.Elapse(b.clock, 16*time.Second)
 	c.ExpectDisconnect(0x8d)
 }
 
@@ -244,7 +244,7 @@ func testAuthentication(t *testing.T) {
 			renewed.Subscribe("kept", 0)
 			p = again(renewed, lasting(time.Hour))
 			equal(t, "response", []byte{p.Type, p.Code}, []byte{AUTH, 0})
-			b.clock.Elapse(11 * time.Minute)
+			vnet.Elapse(b.clock, 11*time.Minute)
 			expiring.ExpectDisconnect(0x87)
 			renewed.Publish(Packet{Topic: "kept"})
 			renewed.Receive("kept", "")

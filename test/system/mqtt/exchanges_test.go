@@ -89,9 +89,9 @@ func testExchanges(t *testing.T) {
 		}
 		c.Send(Packet{Type: PUBREC, ID: 3})
 		c.Expect(PUBREL)
-		b.clock.Elapse(2900 * time.Millisecond)
+		vnet.Elapse(b.clock, 2900*time.Millisecond)
 		c.Ping()
-		b.clock.Elapse(1200 * time.Millisecond)
+		vnet.Elapse(b.clock, 1200*time.Millisecond)
 		for i := range 2 {
 			p := c.Receive("a", fmt.Sprint(i))
 			equal(t, "identifier and DUP", []any{p.ID, p.Dup}, []any{uint16(i + 1), true})
@@ -106,7 +106,7 @@ func testExchanges(t *testing.T) {
 			pub.Publish(at(qos, "a", "x"))
 			c.Receive("a", "x")
 		}
-		b.clock.Elapse(4 * time.Second)
+		vnet.Elapse(b.clock, 4*time.Second)
 		pub.Publish(at(1, "a", "next"))
 		c.Receive("a", "next")
 	})
@@ -260,7 +260,7 @@ func testRetained(t *testing.T) {
 		c.Ping()
 		js := b.streams(t)
 		eventually(t, "the record is deleted", func() bool {
-			b.clock.Elapse(10 * time.Second)
+			vnet.Elapse(b.clock, 10*time.Second)
 			return js.info("$MQTT_rmsgs").State.Msgs == 0
 		})
 	})
@@ -312,7 +312,7 @@ func testRetained(t *testing.T) {
 		c.Subscribe("a", 0)
 		c.Receive("a", "x")
 		must(t, b.streams(t).PurgeStream("$MQTT_rmsgs"))
-		b.clock.Elapse(6 * time.Second)
+		vnet.Elapse(b.clock, 6*time.Second)
 		c.Subscribe("a", 0)
 		c.Ping()
 	})
@@ -327,7 +327,7 @@ func testRetained(t *testing.T) {
 			pub.Publish(p)
 		}
 		b.streams(t).awaitAway()
-		b.clock.Elapse(4 * time.Second)
+		vnet.Elapse(b.clock, 4*time.Second)
 		c = device(t, b.addr, 5, true)
 		equal(t, "remaining when queued", *c.Receive("a/100", "x").Props.MessageExpiry, 96)
 		c.Subscribe("a/+", 1)

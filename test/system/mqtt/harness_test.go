@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"runtime/debug"
 	"testing"
 	"time"
 
@@ -16,10 +15,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // many short-lived servers on a small heap would spend a sixth of their time collecting
-	os.Exit(server.Main(m))
-}
+func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 
 // broker is a server in this process with JetStream, MQTT and a virtual clock.
 type broker struct {

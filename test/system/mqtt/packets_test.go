@@ -22,7 +22,7 @@ func (b *broker) timeUntilClosed(t *testing.T, c *Client) (elapsed time.Duration
 		if len(closed) > 0 {
 			return true
 		}
-		b.clock.Elapse(250 * time.Millisecond)
+		vnet.Elapse(b.clock, 250*time.Millisecond)
 		elapsed += 250 * time.Millisecond
 		return false
 	})

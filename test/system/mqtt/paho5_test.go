@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func expiresAfter(seconds uint32) Properties { return Properties{SessionExpiryInterval: &seconds} }
@@ -39,7 +41,7 @@ func (s suite) leave(p *peer, props Properties, away time.Duration) {
 	p.Send(Packet{Type: DISCONNECT, Props: props})
 	p.ExpectClosed()
 	s.js.awaitAway()
-	s.clock.Elapse(away)
+	vnet.Elapse(s.clock, away)
 }
 
 var level5Cases = []suiteCase{
@@ -81,7 +83,7 @@ var level5Cases = []suiteCase{
 		publisher := s.subscriber("dev2")
 		publisher.post(messages...)
 		publisher.take(0)
-		s.clock.Elapse(3 * time.Second)
+		vnet.Elapse(s.clock, 3*time.Second)
 		p = s.connect(Connect{ID: "dev1", Resume: true}, true)
 		for _, m := range p.expect(messages[2:]...) {
 			if left := m.Props.MessageExpiry; left == nil || *left < 3 || *left > 4 {
@@ -205,7 +207,7 @@ var level5Cases = []suiteCase{
 		messages := []Packet{at(1, "TopicA", "1"), at(1, "TopicA", "2"), at(1, "TopicA", "3")}
 		p.post(messages...)
 		window := p.expect(messages[:2]...)
-		s.clock.Elapse(time.Second)
+		vnet.Elapse(s.clock, time.Second)
 		p.Ping()
 		p.Acknowledge(window[0])
 		third := p.expect(messages[2])[0]
@@ -230,14 +232,14 @@ var level5Cases = []suiteCase{
 		for _, c := range []struct{ delay, expiry uint32 }{{3, 5}, {5, 0}, {5, 2}} {
 			will := Packet{Topic: "TopicA", Payload: "delayed", QoS: 2, Props: Properties{WillDelayInterval: &c.delay}}
 			p := s.connect(Connect{ID: twin, Will: &will, Props: expiresAfter(c.expiry)}, false)
-			s.clock.Elapse(700 * time.Millisecond) // a time that is rounded down would make the will early
+			vnet.Elapse(s.clock, 700*time.Millisecond) // a time that is rounded down would make the will early
 			p.Conn.Close()
 			if wait := time.Duration(min(c.delay, c.expiry)) * time.Second; wait > 0 {
 				s.awaitTimerOfTwin(s.js)
-				s.clock.Elapse(wait - time.Millisecond)
+				vnet.Elapse(s.clock, wait-time.Millisecond)
 				s.js.awaitMessages("$MQTT_msgs", 0)
 				watcher.Ping()
-				s.clock.Elapse(2 * time.Second)
+				vnet.Elapse(s.clock, 2*time.Second)
 			}
 			watcher.expect(will)
 		}

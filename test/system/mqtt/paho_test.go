@@ -272,7 +272,7 @@ var commonCases = []suiteCase{
 		will := at(2, "/TopicA", "silent")
 		p := s.connect(Connect{ID: "dev1", KeepAlive: 5, Will: &will}, false)
 		watcher := s.subscriber("dev2", will.Topic)
-		s.clock.Elapse(8 * time.Second)
+		vnet.Elapse(s.clock, 8*time.Second)
 		p.ExpectDisconnect(0x8d)
 		watcher.expect(will)
 		watcher.finish()

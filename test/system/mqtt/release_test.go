@@ -50,7 +50,7 @@ func testRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
 	js.awaitMessages("$MQTT_out", 0)
 
 	b.Stop()
-	b.clock.Elapse(10 * time.Minute)
+	vnet.Elapse(b.clock, 10*time.Minute)
 	b.run(t, "", "")
 	sub, pub, js = device(t, b.addr, 5, true), Open(t, b.addr, 4, persistent("publisher")), b.streams(t)
 	interruptedRelease()
@@ -60,7 +60,7 @@ func testRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
 
 	must(t, js.PurgeStream("$MQTT_qos2in"))
 	eventually(t, "a sweep has deleted the receipt", func() bool {
-		b.clock.Elapse(4 * time.Second)
+		vnet.Elapse(b.clock, 4*time.Second)
 		return js.info("$MQTT_msgs").State.Msgs == 0
 	})
 }

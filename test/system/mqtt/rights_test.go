@@ -242,7 +242,7 @@ func testSharedMessageWaitsForAPermittedMember(t *testing.T) {
 	pub.Publish(at(1, "jobs/open", ""))
 	limited.Acknowledge(limited.Receive("jobs/open", ""))
 	redelivered := func() bool {
-		b.clock.Elapse(100 * time.Millisecond)
+		vnet.Elapse(b.clock, 100*time.Millisecond)
 		return js.consumers("$MQTT_msgs")[0].NumRedelivered > 0
 	}
 	eventually(t, "the message is offered again", redelivered)
@@ -251,7 +251,7 @@ func testSharedMessageWaitsForAPermittedMember(t *testing.T) {
 	g := newGroup(t)
 	g.watch(permitted)
 	eventually(t, "the message arrives", func() bool {
-		b.clock.Elapse(100 * time.Millisecond)
+		vnet.Elapse(b.clock, 100*time.Millisecond)
 		return len(g.received) > 0
 	})
 	p := g.next()

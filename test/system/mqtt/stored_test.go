@@ -335,7 +335,7 @@ func testSessions(t *testing.T) {
 		}()
 		b.WaitFor("is held back")
 		eventually(t, "the client is refused", func() bool {
-			b.clock.Elapse(10 * time.Millisecond)
+			vnet.Elapse(b.clock, 10*time.Millisecond)
 			return len(refused) > 0
 		})
 		equal(t, "code", (<-refused).Code, 0x9F)
@@ -428,7 +428,7 @@ func testSessions(t *testing.T) {
 		away := func(c *Client, d time.Duration) {
 			c.Disconnect()
 			js.awaitAway()
-			b.clock.Elapse(d)
+			vnet.Elapse(b.clock, d)
 		}
 		connect(0, false).Disconnect()
 		away(connect(0xFFFFFFFF, false), 20*time.Second)
@@ -438,9 +438,9 @@ func testSessions(t *testing.T) {
 		hold(c, 1, "a", "x")
 		c.Send(Packet{Type: DISCONNECT, Props: Properties{SessionExpiryInterval: new(uint32(2))}})
 		js.awaitAway()
-		b.clock.Elapse(2 * time.Second)
+		vnet.Elapse(b.clock, 2*time.Second)
 		eventually(t, "the session has expired", func() bool {
-			b.clock.Elapse(10 * time.Millisecond)
+			vnet.Elapse(b.clock, 10*time.Millisecond)
 			return js.info("$MQTT_sess").State.Msgs == 0
 		})
 		js.awaitEmpty()
@@ -459,9 +459,9 @@ func testSessions(t *testing.T) {
 			b.awaitTimerOfTwin(js)
 		}
 		expectAfter := func(payload string, d time.Duration) {
-			b.clock.Elapse(d - time.Second)
+			vnet.Elapse(b.clock, d-time.Second)
 			watcher.Ping()
-			b.clock.Elapse(2 * time.Second)
+			vnet.Elapse(b.clock, 2*time.Second)
 			watcher.Acknowledge(watcher.Receive("will", payload))
 		}
 		leave("cancelled", 2, 100, 0x80)

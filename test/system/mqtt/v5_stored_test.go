@@ -120,7 +120,7 @@ func testStandaloneServerEndsTheSessionsOfItsEarlierName(t *testing.T) {
 	_, err := js.Publish("$MQTT.sess.LDWVWtTn", []byte(`{"origin":"crashed0","id":"dev1","clean":true}`))
 	must(t, err)
 	eventually(t, "the session is deleted", func() bool {
-		b.clock.Elapse(4 * time.Second)
+		vnet.Elapse(b.clock, 4*time.Second)
 		return js.info("$MQTT_sess").State.Msgs == 0
 	})
 }

@@ -77,7 +77,7 @@ func testProperties(t *testing.T) {
 			return nextMessage(t, service)
 		}
 		late := request("late")
-		b.clock.Elapse(61 * time.Second)
+		vnet.Elapse(b.clock, 61*time.Second)
 		first, second := request("1"), request("2")
 		for _, m := range []*nats.Msg{late, second, second, first} {
 			must(t, m.Respond([]byte("noon")))

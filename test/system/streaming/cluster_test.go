@@ -125,7 +125,8 @@ type publisher struct {
 }
 
 func newPublisher(t testing.TB, url string) publisher {
-	nc, err := vnet.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1), nats.ReconnectWait(20*time.Millisecond))
+	nc, err := vnet.Connect(url, nats.Timeout(patience), nats.MaxReconnects(-1),
+		nats.ReconnectWait(20*time.Millisecond))
 	must(t, err)
 	p, attempt := publisher{TB: t}, 0
 	persist(t, func() (err error) {

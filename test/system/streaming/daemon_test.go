@@ -134,7 +134,8 @@ func TestBridge(t *testing.T) {
 	}
 	runVirtual(t, map[string]func(*testing.T){
 		"both kinds of clients share messages and sequences": func(t *testing.T) {
-			s, ctx := startDaemon(t, server.Options{Config: config(t.TempDir(), "bridge { orders: ORDERS }")}), t.Context()
+			s := startDaemon(t, server.Options{Config: config(t.TempDir(), "bridge { orders: ORDERS }")})
+			ctx := t.Context()
 			sc, js := connect(t, s.URL(""), "me"), jetStream(t, s)
 			must(t, sc.Publish("orders", []byte("stan")))
 			live := subscribe(t, sc, "orders", "", stan.DurableName("d"), stan.SetManualAckMode(), stan.DeliverAllAvailable())

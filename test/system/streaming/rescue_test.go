@@ -116,7 +116,8 @@ func TestRescueCommandPlansAndRescues(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	node := func(id, more string) *server.Server {
 		return server.Start(t, server.Options{Config: more + fmt.Sprintf(
-			"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }", t.TempDir(), url, id)})
+			"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }",
+			t.TempDir(), url, id)})
 	}
 	admin := fmt.Sprintf("admin_socket: %q\n", socket)
 	node("a", admin)
