@@ -23,6 +23,11 @@ func TestWaiterGivesUpWithoutTheLock(t *testing.T) {
 		if !m.LockContext(t.Context()) {
 			t.Error("it was not released")
 		}
+		m.Unlock()
+		synctest.Wait()
+		if !m.TryLock() {
+			t.Error("the waiter that gave up has kept it")
+		}
 	})
 }
 

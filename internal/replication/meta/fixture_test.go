@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -61,7 +62,7 @@ func metaOf(s *testcluster.Server) *meta.Cluster { return s.Node().Replication()
 // settle waits until the given servers are current voters of one group and see each other, and returns their leader.
 func (c *cluster) settle(servers ...*testcluster.Server) (leader *testcluster.Server) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		i := slices.IndexFunc(servers, func(s *testcluster.Server) bool { return metaOf(s).IsLeader() })
 		if i < 0 {
 			return fmt.Errorf("no leader: %+v", metaOf(servers[0]).Status())
@@ -120,7 +121,7 @@ func (c *cluster) create(on *testcluster.Server, s meta.Spec) *meta.Assignment {
 
 func (c *cluster) await(what string, holds func() bool) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		if !holds() {
 			return fmt.Errorf("gave up waiting until %s", what)
 		}

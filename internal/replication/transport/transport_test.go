@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -64,7 +65,7 @@ func pair(tb testing.TB) (c *testcluster.Cluster, a, b *end) {
 
 func await(tb testing.TB, what string, holds func() bool) {
 	tb.Helper()
-	testcluster.Await(tb, func() error {
+	poll.Until(tb, func() error {
 		if !holds() {
 			return fmt.Errorf("gave up waiting for %s", what)
 		}

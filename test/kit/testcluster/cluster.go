@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -103,7 +104,7 @@ func (c *Cluster) Add(settings Settings) *Server {
 func (c *Cluster) AwaitMesh() {
 	c.tb.Helper()
 	running := slices.DeleteFunc(slices.Clone(c.Servers), func(s *Server) bool { return !s.Running() })
-	Await(c.tb, func() error {
+	poll.Until(c.tb, func() error {
 		for _, s := range running {
 			known := s.Router().Servers()
 			for _, other := range running {
@@ -135,21 +136,5 @@ func (c *Cluster) close() {
 			lines := s.Log.Lines()
 			c.tb.Logf("end of the log of %s:\n%s", s.Name, strings.Join(lines[max(len(lines)-60, 0):], "\n"))
 		}
-	}
-}
-
-// Await polls until check returns nil, and fails the test with its last error after [Patience].
-func Await(tb testing.TB, check func() error) {
-	tb.Helper()
-	deadline := time.Now().Add(Patience)
-	for pause := time.Millisecond; ; pause = min(2*pause, 25*time.Millisecond) {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			tb.Fatal(err)
-		}
-		time.Sleep(pause)
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // ReserveLeafAddr returns an address for the server's leaf node listener.
@@ -16,7 +17,7 @@ func (s *Server) ReserveLeafAddr() string {
 // AwaitLeafs waits until the server has exactly n leaf node connections, and returns them with their interest.
 func (s *Server) AwaitLeafs(n int) (links []leaf.Link) {
 	s.cluster.tb.Helper()
-	Await(s.cluster.tb, func() error {
+	poll.Until(s.cluster.tb, func() error {
 		if links = s.node.Leafs().Links(true); len(links) != n {
 			return fmt.Errorf("%s has %d leaf node connections, want %d", s.Name, len(links), n)
 		}
@@ -29,7 +30,7 @@ func (s *Server) AwaitLeafs(n int) (links []leaf.Link) {
 // connection's plain subscriptions count once, and each queue member counts.
 func (s *Server) AwaitLeafInterest(subject string, n int) {
 	s.cluster.tb.Helper()
-	Await(s.cluster.tb, func() error {
+	poll.Until(s.cluster.tb, func() error {
 		known := 0
 		for _, link := range s.node.Leafs().Links(true) {
 			for _, sub := range link.Interest {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // Log keeps a server's log lines, across restarts, in the form "[ERR] text". The options debug and trace apply.
@@ -37,7 +38,7 @@ func (l *Log) Count(text string) int {
 // Await waits for a line that contains text.
 func (l *Log) Await(text string) {
 	l.tb.Helper()
-	Await(l.tb, func() error {
+	poll.Until(l.tb, func() error {
 		if l.Count(text) == 0 {
 			return fmt.Errorf("no log line contains %q", text)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -148,7 +149,7 @@ func (s *Server) Connect(options ...nats.Option) *nats.Conn {
 // subscriptions count once, and each queue member counts.
 func (s *Server) AwaitInterest(account, subject string, n int) {
 	s.cluster.tb.Helper()
-	Await(s.cluster.tb, func() error {
+	poll.Until(s.cluster.tb, func() error {
 		known := 0
 		for _, route := range s.Router().Routes(true) {
 			for _, sub := range route.Interest {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // ReserveCluster adds the n servers of a cluster with gateways. They have routes to each other, and are not started.
@@ -55,7 +56,7 @@ func (c *Cluster) AwaitSuperCluster() {
 	running := slices.DeleteFunc(slices.Clone(c.Servers), func(s *Server) bool {
 		return !s.Running() || s.GatewayName == ""
 	})
-	Await(c.tb, func() error {
+	poll.Until(c.tb, func() error {
 		for _, s := range running {
 			reached := make(map[string]bool) // server IDs and cluster names
 			for _, known := range s.Router().Servers() {
@@ -79,7 +80,7 @@ func (c *Cluster) AwaitSuperCluster() {
 // cluster has at most one plain subscription, and one per queue group.
 func (s *Server) AwaitGatewayInterest(account, subject string, n int) {
 	s.cluster.tb.Helper()
-	Await(s.cluster.tb, func() error {
+	poll.Until(s.cluster.tb, func() error {
 		known := 0
 		for _, conn := range s.Gateways().Connections(true) {
 			for _, sub := range conn.Interest {

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -47,7 +47,7 @@ func testTiersOfAnAccountJWT(t *testing.T) {
 	if tier := info.Tiers["R3"]; tier.Streams != 2 || tier.Store != 3*app.info("A").State.Bytes {
 		t.Errorf("%+v", info.Tiers)
 	}
-	testcluster.Await(t, func() error { // until the leader of B has the report of the leader of A
+	poll.Until(t, func() error { // until the leader of B has the report of the leader of A
 		app.must("STREAM.PURGE.B", "", nil)
 		_, err := app.Publish(app.ctx, "B.x", make([]byte, 3000))
 		if refusal := new(jetstream.APIError); !errors.As(err, &refusal) || refusal.ErrorCode != 10002 {

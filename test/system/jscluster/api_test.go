@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/virtual"
@@ -31,7 +32,7 @@ func (c *cluster) run(name string, test func(t *testing.T, app *client)) {
 // awaitInterest waits until the other servers know of a subscription on the first one.
 func (c *cluster) awaitInterest(t *testing.T, account, subject string) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for _, s := range c.Servers[1:] {
 			if s.Running() && !s.Node().Broker().Listens(account, subject, "") {
 				return fmt.Errorf("%s knows no subscriber to %s", s.Name, subject)

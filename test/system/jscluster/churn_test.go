@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -72,7 +72,7 @@ func testTrafficDuringRandomAdministration(t *testing.T) {
 	})
 	replicas := admin.settled("S").Config.Replicas
 	admin.expectMessages("S", last)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		var info api.ConsumerInfo
 		if admin.must("CONSUMER.INFO.S.C", "", &info); info.AckFloor.Stream != last {
 			return fmt.Errorf("the consumer is at %+v of %d", info.AckFloor, last)
@@ -85,7 +85,7 @@ func testTrafficDuringRandomAdministration(t *testing.T) {
 		}
 	}
 	sys := connect(t, c.Servers[0], "sys")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		var stored uint64
 		for _, s := range c.Servers {
 			stored += sys.jsz(s).Messages

@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
 	trellis "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -96,7 +97,7 @@ func (c *cluster) awaitHealthy() {
 	c.t.Helper()
 	for _, s := range c.Servers {
 		sys := connect(c.t, s, "sys")
-		testcluster.Await(c.t, func() error {
+		poll.Until(c.t, func() error {
 			if h := sys.healthz(s); h.Status != "ok" {
 				return fmt.Errorf("%s: %s", s.Name, h.Error)
 			}
@@ -113,7 +114,7 @@ func (c *cluster) awaitVoters() {
 	voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool {
 		return s.Node().Replication() == nil
 	})
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		for _, s := range voters {
 			meta := s.Node().Replication().Meta
 			status := meta.Status()
@@ -213,7 +214,7 @@ func (c *client) call(operation, body string, into any) *api.Error {
 // must is call for a request that succeeds. Like any client, it asks again while there is no leader.
 func (c *client) must(operation, body string, into any) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		switch err := c.call(operation, body, into); {
 		case err == nil:
 			return nil
@@ -259,7 +260,7 @@ func (c *client) info(stream string) *api.StreamInfo {
 // awaitInfo waits until a stream's info meets a condition.
 func (c *client) awaitInfo(stream, what string, ok func(*api.StreamInfo) bool) (info *api.StreamInfo) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		info = new(api.StreamInfo)
 		if err := c.call("STREAM.INFO."+stream, "", info); err != nil {
 			return fmt.Errorf("waiting for %s of %s: %w", what, stream, err)
@@ -337,7 +338,7 @@ func (c *client) awaitSubscriptionsOf(s *testcluster.Server) {
 	other := connect(c.t, s, "app")
 	defer other.nc.Close()
 	marker := other.subscribe(nats.NewInbox()).Subject
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		if !c.server.Node().Broker().Listens("APP", marker, "") {
 			return fmt.Errorf("%s has not heard from %s", c.server.Name, s.Name)
 		}
@@ -438,7 +439,7 @@ func (c *client) next(sub *nats.Subscription) *nats.Msg {
 func (c *client) monitor(s *testcluster.Server, endpoint, body string, into any) {
 	c.t.Helper()
 	var m *nats.Msg
-	testcluster.Await(c.t, func() (err error) { // a server that has just started may not be known yet
+	poll.Until(c.t, func() (err error) { // a server that has just started may not be known yet
 		m, err = c.nc.Request("$SYS.REQ.SERVER."+s.ID()+"."+endpoint, []byte(body), testcluster.Patience)
 		return err
 	})
@@ -460,7 +461,7 @@ func (c *client) jsz(s *testcluster.Server) (z monitor.Jsz) {
 // awaitStored waits until a server holds a number of streams and messages.
 func (c *client) awaitStored(s *testcluster.Server, streams int, messages uint64) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		if z := c.jsz(s); z.Streams != streams || z.Messages != messages {
 			return fmt.Errorf("%s has %d streams and %d messages, want %d and %d",
 				s.Name, z.Streams, z.Messages, streams, messages)
@@ -473,7 +474,7 @@ func (c *client) awaitStored(s *testcluster.Server, streams int, messages uint64
 func (c *client) acknowledge(stream, name string, done, last uint64) uint64 {
 	c.t.Helper()
 	var consumer jetstream.Consumer
-	testcluster.Await(c.t, func() (err error) {
+	poll.Until(c.t, func() (err error) {
 		consumer, err = c.Consumer(c.ctx, stream, name)
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -23,7 +24,7 @@ func testFollowerThatItsLeaderHasLeftBehindAnswersNoDirectGets(t *testing.T) {
 	writer.publish("S", 1, 1)
 	answersItself := func(want bool) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			for _, route := range c.except(leader.Name, follower.Name)[0].Router().Routes(true) {
 				for _, sub := range route.Interest {
 					if route.RemoteName == follower.Name && sub.Subject == "$JS.API.DIRECT.GET.S" {
@@ -39,7 +40,7 @@ func testFollowerThatItsLeaderHasLeftBehindAnswersNoDirectGets(t *testing.T) {
 	c.Link(leader, follower).Cut()
 	writer.publish("S", 2, 2)
 	answersItself(false)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		m, err := reader.nc.Request("$JS.API.DIRECT.GET.S.S.x", nil, testcluster.Patience)
 		if err == nil && string(m.Data) != "2" {
 			return fmt.Errorf("the last message is %q", m.Data)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -75,7 +76,7 @@ func testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
 	app.update("SINGLE", 1, "")
 	victim := c.named(app.info("SINGLE").Cluster.Leader)
 	sys := connect(t, victim, "sys")
-	testcluster.Await(t, func() error { // a replica counts until its Raft log is deleted, and the meta group always
+	poll.Until(t, func() error { // a replica counts until its Raft log is deleted, and the meta group always
 		return errorUnless(sys.jsz(victim).HAAssets == 1, "the stream still has a group")
 	})
 	victim.Stop()

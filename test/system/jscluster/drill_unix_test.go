@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -29,7 +29,7 @@ func (p *process) wipe() {
 // awaitMessages waits until the server itself holds a number of messages.
 func (p *process) awaitMessages(n uint64) {
 	p.t.Helper()
-	testcluster.Await(p.t, func() error {
+	poll.Until(p.t, func() error {
 		if got := web.Number(p.t, p.site().Object("/jsz"), "messages"); uint64(got) != n {
 			return fmt.Errorf("%s has %d messages, want %d", p.name, got, n)
 		}
@@ -139,7 +139,7 @@ func TestRescueCommandRestartsGroupsFromTheSurvivor(t *testing.T) {
 		t.Fatalf("%v\n%s", err, output)
 	}
 
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if output, err := rescue(); err == nil || strings.Count(output, "planned") != 2 {
 			return fmt.Errorf("without --yes: %v\n%s", err, output)
 		}

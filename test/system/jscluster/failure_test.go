@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/virtual"
@@ -40,7 +41,7 @@ func testPartitionedLeader(t *testing.T) {
 	heal := c.isolate(old)
 
 	t.Run("spec 07 #122 the leader gives up", func(t *testing.T) {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			m, err := inside.nc.Request("S.x", []byte("never"), 100*time.Millisecond)
 			if err == nil && !strings.Contains(string(m.Data), `"error"`) {
 				t.Fatalf("acknowledged: %s", m.Data)
@@ -56,7 +57,7 @@ func testPartitionedLeader(t *testing.T) {
 	t.Run("spec 07 #121 requests without a quorum", func(t *testing.T) {
 		inside := connect(t, old, "app")
 		inside.refused("STREAM.CREATE.NEW", streamConfig("NEW", 1, ""), 10008, "")
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if inside.call("STREAM.NAMES", "", nil) == nil {
 				return errors.New("the meta leader has not given up")
 			}
@@ -74,7 +75,7 @@ func testPartitionedLeader(t *testing.T) {
 		inside.publish("LONE", 1, 1)
 	})
 	t.Run("an object store without a leader refuses chunks", func(t *testing.T) {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			m, err := inside.nc.Request("$O.B.C.x", nil, 100*time.Millisecond)
 			if errors.Is(err, nats.ErrNoResponders) {
 				t.Fatal("a client would repeat the chunk, and have it stored out of order")
@@ -178,7 +179,7 @@ func testSingleServerJoinsWithItsStreams(t *testing.T) {
 
 	app.awaitMessages("BOTH", 3)
 	loser := c.except("n3", app.info("BOTH").Cluster.Leader)[0]
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if w := sys.healthz(loser).Warnings; len(w) != 1 || !strings.Contains(w[0].Error, "name already in use") {
 			return fmt.Errorf("the warnings of %s: %+v", loser.Name, w)
 		}
@@ -211,7 +212,7 @@ func testMetaRescue(t *testing.T) {
 		app, sys := connect(t, c.Servers[0], "app"), connect(t, c.Servers[0], "sys")
 		sys.refused("META.RESCUE", `{"quorum_needed":1}`, 10224, "")
 		c.isolate(c.Servers[0])
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if meta := sys.jsz(c.Servers[0]).Meta; meta.Leader != "" {
 				return fmt.Errorf("%s still leads", meta.Leader)
 			}

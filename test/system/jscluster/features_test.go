@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -35,7 +36,7 @@ func (c *client) request(subject, body string, headers ...string) string {
 		m.Header.Set(headers[i], headers[i+1])
 	}
 	var response *nats.Msg
-	testcluster.Await(c.t, func() (err error) {
+	poll.Until(c.t, func() (err error) {
 		if response, err = c.nc.RequestMsg(m, testcluster.Patience); !errors.Is(err, nats.ErrNoResponders) {
 			check(c.t, err)
 		}
@@ -128,7 +129,7 @@ func testFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		sys := connect(t, c.Servers[0], "sys")
 		for range 2 {
 			for _, s := range c.except("n1") {
-				testcluster.Await(t, func() error {
+				poll.Until(t, func() error {
 					var local monitor.Subsz
 					sys.monitor(s, "SUBSZ", `{"subscriptions":true,"test":"$JS.API.DIRECT.GET.ORIGIN.ORIGIN.x"}`, &local)
 					if !strings.Contains(fmt.Sprint(local), "GET.ORIGIN.>") {
@@ -154,7 +155,7 @@ func testFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		check(t, err)
 		for n := 1; n <= 4; n++ {
 			var m jetstream.Msg
-			testcluster.Await(t, func() (err error) { m, err = consumer.Next(); return err })
+			poll.Until(t, func() (err error) { m, err = consumer.Next(); return err })
 			if string(m.Data()) != strconv.Itoa(n) {
 				t.Fatalf("got %q, want %d", m.Data(), n)
 			}
@@ -387,7 +388,7 @@ func (*countingTransform) Close(context.Context) error { return nil }
 // awaitWaiting waits until a consumer, given as "stream.name", has a pull request.
 func (c *client) awaitWaiting(consumer string) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		var info api.ConsumerInfo
 		if c.must("CONSUMER.INFO."+consumer, "", &info); info.NumWaiting == 0 {
 			return fmt.Errorf("no request waits at %s", consumer)

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sys/unix"
 
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 func TestServerWithAFullDiskIsAvoided(t *testing.T) {
@@ -45,7 +45,7 @@ func TestServerWithAFullDiskIsAvoided(t *testing.T) {
 			}
 		}
 	}
-	testcluster.Await(t, func() error { // what is being written counts twice, so the first refusal need not last
+	poll.Until(t, func() error { // what is being written counts twice, so the first refusal need not last
 		fill()
 		if leader := app.info("S").Cluster.Leader; leader == full.Name || leader == "" {
 			return fmt.Errorf("the leader is %q", leader)
@@ -59,7 +59,7 @@ func TestServerWithAFullDiskIsAvoided(t *testing.T) {
 		t.Errorf("the advisory is %s", got)
 	}
 
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if fill(); app.create("NEW", 1, "").Cluster.Leader == full.Name {
 			app.must("STREAM.DELETE.NEW", "", nil)
 			return errors.New("a new stream is placed on the full server")

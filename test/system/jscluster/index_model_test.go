@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -120,7 +121,7 @@ func (m *longStream) verifyState(c *client) {
 func (m *longStream) verifyConsumer(c *client, subject string, seqs []uint64) {
 	c.t.Helper()
 	var consumer jetstream.Consumer
-	testcluster.Await(c.t, func() (err error) {
+	poll.Until(c.t, func() (err error) {
 		consumer, err = c.CreateConsumer(c.ctx, "S", jetstream.ConsumerConfig{
 			Name: "check", FilterSubject: subject, AckPolicy: jetstream.AckNonePolicy,
 			DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: seqs[0],
@@ -132,7 +133,7 @@ func (m *longStream) verifyConsumer(c *client, subject string, seqs []uint64) {
 		c.t.Fatalf("%d messages of %s are pending, want %d", got, subject, len(seqs))
 	}
 	seqs = seqs[:min(len(seqs), 1000)]
-	testcluster.Await(c.t, func() error { // a pull may precede the consumer's subscription on another server
+	poll.Until(c.t, func() error { // a pull may precede the consumer's subscription on another server
 		// FetchNoWait would give up after a second, and lose the messages that were still being read.
 		batch, err := consumer.Fetch(len(seqs), jetstream.FetchMaxWait(testcluster.Patience))
 		if err != nil {

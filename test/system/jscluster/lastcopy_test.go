@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -37,7 +38,7 @@ func (c *cluster) awaitRefusedRescue() {
 	}
 	c.Servers[0].Log.Await("The group has lost its majority, and is not restarted")
 	sys := connect(c.t, c.Servers[0], "sys")
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		h := sys.healthz(c.Servers[0])
 		return errorUnless(strings.Contains(h.Error, "set aside"), "the health check does not name the cause")
 	})

@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -152,7 +152,7 @@ func testServerRemoval(t *testing.T) {
 		c.awaitInterest(t, "SYS", advisory.Subject)
 		sys.must("SERVER.REMOVE", `{"peer":"n4"}`, nil)
 		sys.next(advisory)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if meta := sys.jsz(c.Servers[0]).Meta; meta.Size != 3 {
 				return fmt.Errorf("%+v", meta)
 			}

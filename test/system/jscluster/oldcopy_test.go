@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -48,8 +49,8 @@ func awaitReleased(t *testing.T, s *testcluster.Server) {
 	catalog := s.Node().Replication().Meta
 	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Patience)
 	defer cancel()
-	testcluster.Await(t, func() error { return catalog.Barrier(ctx) })
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error { return catalog.Barrier(ctx) })
+	poll.Until(t, func() error {
 		for _, a := range catalog.All() {
 			if a.Role(s.Name) == meta.Obsolete {
 				return fmt.Errorf("%s has not released %s", s.Name, a.Name)
@@ -61,7 +62,7 @@ func awaitReleased(t *testing.T, s *testcluster.Server) {
 
 func awaitOldCopiesDeleted(t *testing.T, s *testcluster.Server, want int) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if got := s.Log.Count("Deleting an old copy of a stream"); got < want {
 			return fmt.Errorf("%s has deleted %d old copies, want %d", s.Name, got, want)
 		}
@@ -182,7 +183,7 @@ func testWipedServerIsHealthyOnlyWhenItVotesEverywhere(t *testing.T) {
 		check(t, os.RemoveAll(directoryOf(s)))
 		s.Start()
 		sys := connect(t, s, "sys")
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if h := sys.healthz(s); h.Status != "ok" {
 				return fmt.Errorf("%s: %s", s.Name, h.Error)
 			}

@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/howto"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -95,7 +96,7 @@ func (p *process) connect(user string) *client { return dial(p.t, p.URL(""), use
 
 func (all processes) awaitHealthy() {
 	for _, p := range all {
-		testcluster.Await(p.t, func() error {
+		poll.Until(p.t, func() error {
 			if page := p.site().Request(http.MethodGet, "/healthz"); page.Status != http.StatusOK {
 				return fmt.Errorf("%s: %s", p.name, page.Body)
 			}
@@ -303,7 +304,7 @@ func TestFiveServers(t *testing.T) {
 		}
 		for _, p := range all {
 			want := map[bool]uint64{true: last + 5, false: 5}[slices.Contains(members, p.name)]
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				if got := web.Number(t, p.site().Object("/jsz"), "messages"); uint64(got) != want {
 					return fmt.Errorf("%s has %d messages, want %d", p.name, got, want)
 				}

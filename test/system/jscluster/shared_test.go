@@ -9,8 +9,8 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -130,7 +130,7 @@ func testOtherDatabase(t *testing.T, block func(prefix string) string) {
 	}
 	owner.Start()
 	app = connect(t, owner, "app")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if err := app.call("STREAM.INFO.S", "", nil); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -22,7 +23,7 @@ func startLimited(t *testing.T, small ...string) (*cluster, *client) {
 	}
 	app := connect(t, c.start().named("n1"), "app")
 	app.create("S", 3, "")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if leader := app.settled("S").Cluster.Leader; leader != "n1" {
 			refusal := app.call("STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n1"}}`, nil)
 			return fmt.Errorf("%s leads: %v", leader, refusal)

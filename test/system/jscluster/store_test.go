@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -154,7 +155,7 @@ func testBucketMovesToTheDefaultStoreWhileItsKeysChange(t *testing.T) {
 		return fromLeader(info) && info.Cluster.Desired == nil
 	})
 	for n := written - keys; n < written; n++ {
-		testcluster.Await(t, func() error { // any replica answers
+		poll.Until(t, func() error { // any replica answers
 			entry, err := bucket.Get(app.ctx, strconv.Itoa(n%keys))
 			if err == nil && string(entry.Value()) != strconv.Itoa(n) {
 				return fmt.Errorf("got %s, want %d", entry.Value(), n)
@@ -284,7 +285,7 @@ func testMoveStopsAtAStoreThatCannotTakeTheStream(t *testing.T) {
 	}
 	app.must("STREAM.UPDATE.S", streamConfig("S", 3, memory+inStore("tiny")), nil)
 	app.awaitProgress("S", "has failed and will retry: the store is full")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for _, s := range c.Servers {
 			sys := connect(t, s, "sys")
 			health := sys.healthz(s)

@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -28,7 +28,7 @@ func (all processes) addLiteStore() {
 		}
 	}
 	app := all[0].connect("app")
-	testcluster.Await(app.t, func() error { // the meta group has heard of the store on all servers
+	poll.Until(app.t, func() error { // the meta group has heard of the store on all servers
 		if err := app.call("STREAM.CREATE.PROBE", streamConfig("PROBE", len(all), inStore("lite")), nil); err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (c *client) fill(stream string, last uint64) {
 // awaitMover returns a server that has begun to move a replica.
 func (all processes) awaitMover() (mover *process) {
 	moving := func(line server.Line) bool { return strings.Contains(line.Text, "Moving the replica") }
-	testcluster.Await(all[0].t, func() error {
+	poll.Until(all[0].t, func() error {
 		for _, mover = range all {
 			if slices.ContainsFunc(mover.Log(), moving) {
 				return nil

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -38,7 +39,7 @@ func testSuperClusterHasOneSetOfStreams(t *testing.T) {
 	c.AwaitSuperCluster()
 	c.awaitHealthy()
 	for _, s := range c.except(edge[0].Name) {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if servers := s.Node().Replication().Meta.Servers(); len(servers) != 6 {
 				return fmt.Errorf("%s knows %d servers", s.Name, len(servers))
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/howto"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -27,7 +28,7 @@ func TestSuperClusterAdministration(t *testing.T) {
 			}
 			app.must("CONSUMER.CREATE."+name+".C", `{"stream_name":"`+name+`","config":{"durable_name":"C"}}`, nil)
 		}
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if m, err := sys.nc.Request("$SYS.REQ.SERVER.PING", nil, testcluster.Patience); err != nil ||
 				!strings.Contains(string(m.Data), `"active_servers":6`) {
 				return fmt.Errorf("not all servers are active: %v, %v", m, err)
@@ -49,7 +50,7 @@ func TestSuperClusterAdministration(t *testing.T) {
 			p.awaitOtherGateway("c2", victimID)
 		}
 		app.must("STREAM.CREATE.AFTER", streamConfig("AFTER", 1, ""), nil)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			leader, _ := meta()["leader"].(string)
 			if leader == "" || leader == victim.name {
 				return fmt.Errorf("the meta leader is %q", leader)
@@ -70,7 +71,7 @@ func TestSuperClusterAdministration(t *testing.T) {
 
 // awaitOtherGateway waits until the server has an outbound gateway to a cluster, to another than the given server.
 func (p *process) awaitOtherGateway(cluster string, serverID any) {
-	testcluster.Await(p.t, func() error {
+	poll.Until(p.t, func() error {
 		gateway, _ := p.site().Object("/gatewayz")["outbound_gateways"].(web.Object)[cluster].(web.Object)
 		connection, _ := gateway["connection"].(web.Object)
 		if remote := connection["name"]; remote == nil || remote == "" || remote == serverID {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/tieredtest"
@@ -26,7 +27,7 @@ func TestReplicasKeepTheirOwnObjectsAndRepairThemFromEachOther(t *testing.T) {
 	app := connect(t, c.start().Servers[0], "app")
 	awaitUploads := func(servers ...*testcluster.Server) {
 		for _, s := range servers {
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				objects := 0
 				for key := range fake.Objects() {
 					if strings.HasPrefix(key, s.Name+"/") {
@@ -68,7 +69,7 @@ func TestReplicasKeepTheirOwnObjectsAndRepairThemFromEachOther(t *testing.T) {
 	}
 	app.expectMessages("S", messages)
 	c.named(leader).Log.Await("Replaced damaged messages with copies from another server")
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for key := range fake.Objects() {
 			if lost[key] {
 				return fmt.Errorf("the corrupt object %s is still there", key)
@@ -135,7 +136,7 @@ func TestFiveReplicasMoveIntoAndOutOfATieredStoreWhileTheyScale(t *testing.T) {
 			`, filepath.Join(dir, s.Name), s3test.Settings(fake.URL))
 	}
 	awaitObjects := func(holds func(n int) bool) {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if n := len(fake.Objects()); !holds(n) {
 				return fmt.Errorf("%d objects", n)
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // releasedVariable names the program of the last release.
@@ -86,7 +86,7 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 // expectSelection checks that the leader of a stream accepts a consumer with order per key.
 func (c *client) expectSelection(stream string) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		_, err := c.CreateConsumer(c.ctx, stream, jetstream.ConsumerConfig{
 			Durable: "keyed", Metadata: map[string]string{"trellis.order_by": "subject"},
 		})
@@ -98,7 +98,7 @@ func (c *client) expectSelection(stream string) {
 // leadership.
 func (c *client) leadWhenReady(stream, server string) {
 	c.t.Helper()
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		if c.settled(stream).Cluster.Leader == server {
 			return nil
 		}

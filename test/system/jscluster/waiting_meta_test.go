@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -18,7 +18,7 @@ func testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
 	first := c.Servers[0]
 	attempt := 0
 	// On a starved machine, the meta leader can give up on its followers first. Then the test tries again.
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		name := first.Node().Replication().Meta.Leader()
 		if name == "" {
 			return errors.New("there is no meta leader")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -98,7 +99,7 @@ func testStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
 	app := connect(t, near, "app")
 	app.create("S", 1, on(down.Name))
 	down.Stop()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		return errorUnless(near.Node().Replication().Node.Down(down.Name), "the server counts as up")
 	})
 	// These run one after the other, so half a second for each would be far beyond the client's timeout.
@@ -219,7 +220,7 @@ func testRequestsThatChangeNothingWriteNothing(t *testing.T) {
 	_, err = kv.Create(app.ctx, "k", nil)
 	check(t, err)
 	// A follower that has only just started confirms nothing, and a state check can come at any time.
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		before := g.Status().Applied
 		for range 10 {
 			if _, err := kv.Create(app.ctx, "k", nil); !errors.Is(err, jetstream.ErrKeyExists) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -32,7 +33,7 @@ func (c *client) store(subject string, seq uint64) {
 func (c *client) pull(stream, consumer string) *nats.MsgMetadata {
 	c.t.Helper()
 	var metadata *nats.MsgMetadata
-	testcluster.Await(c.t, func() error {
+	poll.Until(c.t, func() error {
 		m, err := c.nc.Request("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, nil, testcluster.Patience)
 		if err == nil {
 			metadata, err = m.Metadata()

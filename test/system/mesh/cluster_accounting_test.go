@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -35,7 +36,7 @@ func testServiceOnAnotherServerIsMeasured(t *testing.T) {
 	}
 	near.AwaitInterest("SHOP", "price", 1)
 	desk := near.Connect(as("desk"))
-	testcluster.Await(t, func() error { // a report is lost until the system account's interest has crossed
+	poll.Until(t, func() error { // a report is lost until the system account's interest has crossed
 		expectFields(t, decode[object](t, request(t, desk, "price", "")),
 			map[string]string{"server": "n1", "cluster": "C1"})
 		m, err := metrics.NextMsg(testcluster.Patience)
@@ -73,7 +74,7 @@ func testAccountStatisticsBreakOutRoutes(t *testing.T) {
 		Routes struct{ Msgs, Bytes int }
 	}
 	for s, want := range map[*member]string{from: "[{{2 {1 5}} {2 {0 0}}}]", to: "[{{1 {0 0}} {1 {1 5}}}]"} {
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			z := decode[struct {
 				Accounts []struct{ Sent, Received traffic } `json:"account_statz"`
 			}](t, get(t, s, "/accstatz"))

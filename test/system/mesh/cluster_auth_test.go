@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -43,7 +44,7 @@ func push(t *testing.T, sys *nats.Conn, a *realm.Account) {
 
 func awaitStored(t *testing.T, dir string, a *realm.Account) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if text, err := os.ReadFile(filepath.Join(dir, a.Public+".jwt")); string(text) != a.JWT() {
 			return fmt.Errorf("stored %q, %v", text, err)
 		}

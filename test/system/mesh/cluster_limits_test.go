@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -17,7 +18,7 @@ import (
 // awaitLogin connects as soon as the server admits the client.
 func awaitLogin(t *testing.T, s *member, login nats.Option) (nc *nats.Conn) {
 	t.Helper()
-	testcluster.Await(t, func() (err error) {
+	poll.Until(t, func() (err error) {
 		nc, err = vnet.Connect(s.URL(), login, nats.NoReconnect(), nats.IgnoreDiscoveredServers())
 		return err
 	})
@@ -30,7 +31,7 @@ func awaitFull(t *testing.T, s *member, login nats.Option) {
 	t.Helper()
 	open := func() int { return s.Node().Broker().Overview().Connections }
 	before := open()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if open() > before {
 			return errors.New("an earlier attempt still counts")
 		}
@@ -56,7 +57,7 @@ func bySeniority(c *testcluster.Cluster) (senior, junior *member) {
 
 func awaitClosed(t *testing.T, nc *nats.Conn) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if !nc.IsClosed() {
 			return fmt.Errorf("the connection is %v", nc.Status())
 		}
@@ -76,7 +77,7 @@ func testAccountConnectionLimit(t *testing.T) {
 		awaitFull(t, junior, few)
 		first.Close()
 		var held []*nats.Conn
-		testcluster.Await(t, func() error { // a late report of the senior's third client closes a login as excess
+		poll.Until(t, func() error { // a late report of the senior's third client closes a login as excess
 			nc, err := vnet.Connect(junior.URL(), few, nats.NoReconnect(), nats.IgnoreDiscoveredServers())
 			if err == nil {
 				t.Cleanup(nc.Close)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -41,7 +42,7 @@ func testRouteMonitoring(t *testing.T) {
 	a.AwaitInterest("$G", "hello", 1)
 	natsgo.Publish(t, a.Connect(), "hello", "world")
 	natsgo.Expect(t, sub, "hello", "world")
-	testcluster.Await(t, func() error { // counters follow at the end of a batch
+	poll.Until(t, func() error { // counters follow at the end of a batch
 		for _, s := range c.Servers {
 			if v := decode[object](t, get(t, s, "/varz")); v["in_bytes"] != 5.0 || v["out_bytes"] != 5.0 {
 				return fmt.Errorf("%s counts %v bytes in and %v out, want 5 each", s.Name, v["in_bytes"], v["out_bytes"])
@@ -108,7 +109,7 @@ func testPluginMismatchIsShown(t *testing.T) {
 	}
 	await := func(what string, done func([]version) bool) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			natsgo.Publish(t, sys, "$SYS.REQ.SERVER.PING", "") // triggers the heartbeats
 			var servers []version
 			z := decode[struct{ Mismatches []struct{ Servers []version } }](t, get(t, a, "/pluginz"))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -61,7 +62,7 @@ func awaitActive(t *testing.T, s *member, n int) {
 	t.Helper()
 	nc := s.Connect(as("sys"))
 	defer nc.Close()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		r := decode[systemResponse](t, request(t, nc, "$SYS.REQ.SERVER."+s.ID()+".STATSZ", ""))
 		if r.Statsz.Active != n {
 			return fmt.Errorf("%s knows %d active servers, want %d", s.Name, r.Statsz.Active, n)
@@ -170,7 +171,7 @@ func testSystemRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		for query, want := range map[string]string{"orders.new": "4", "orders.new q": "1", "other": "0"} {
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				if got := string(request(t, first, "$SYS.DEBUG.SUBSCRIBERS", query)); got != want {
 					return fmt.Errorf("%q has %s subscribers, want %s", query, got, want)
 				}
@@ -211,7 +212,7 @@ func testActiveServers(t *testing.T) {
 		sys := s.Connect(as("sys"))
 		natsgo.Publish(t, sys, "$SYS.SERVER.FAR.STATSZ", `{"server":{"id":"FAR"},"statsz":{}}`)
 		awaitActive(t, s, 2)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			vnet.Elapse(clock, 10*time.Second)
 			if r := decode[systemResponse](t, request(t, sys, "$SYS.REQ.SERVER.PING", "")); r.Statsz.Active != 1 {
 				return fmt.Errorf("%d active servers", r.Statsz.Active)

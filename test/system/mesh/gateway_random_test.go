@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -154,7 +155,7 @@ func (w *world) exchange(markers []*nats.Subscription, repeat bool) {
 		}
 	}
 	sent := make(map[int]bool)
-	testcluster.Await(w.t, func() error {
+	poll.Until(w.t, func() error {
 		for way := range missing {
 			if i := way[0]; !sent[i] {
 				sent[i] = true

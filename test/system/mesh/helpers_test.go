@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testrun"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -71,7 +72,7 @@ func has(t *testing.T, document map[string]any, pairs ...any) {
 
 func eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if !holds() {
 			return fmt.Errorf("timed out waiting until %s", what)
 		}

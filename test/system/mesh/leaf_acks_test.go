@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -47,7 +48,7 @@ func (d *sameNames) expectJobs(from *nats.Conn, want ...int) {
 	d.t.Helper()
 	for i, jobs := range want {
 		var ack object
-		testcluster.Await(d.t, func() error { // the stream handles this in order with the acknowledgements
+		poll.Until(d.t, func() error { // the stream handles this in order with the acknowledgements
 			m := nats.NewMsg(fmt.Sprint("jobs.", i))
 			m.Header.Set("Nats-Expected-Last-Sequence", "99")
 			response, err := from.RequestMsg(m, testcluster.Patience)
@@ -57,7 +58,7 @@ func (d *sameNames) expectJobs(from *nats.Conn, want ...int) {
 			return err
 		})
 		has(d.t, ack, "seq", 0)
-		testcluster.Await(d.t, func() error {
+		poll.Until(d.t, func() error {
 			state := call(d.t, d.conns[i], "$JS.API.STREAM.INFO.JOBS", "")["state"].(object)
 			if fmt.Sprint(state["messages"]) != fmt.Sprint(jobs) {
 				return fmt.Errorf("domain %d has %v jobs, want %d", i, state["messages"], jobs)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -111,7 +112,7 @@ func testLeafClusterExecutesJetStreamRequestsOnce(t *testing.T) {
 	e := startEdgeCluster(t, true)
 	ctx, patience := t.Context(), jetstream.WithDefaultTimeout(testcluster.Patience)
 	create := func(js jetstream.JetStream, config jetstream.StreamConfig) (s jetstream.Stream) {
-		testcluster.Await(t, func() (err error) {
+		poll.Until(t, func() (err error) {
 			s, err = js.CreateStream(ctx, config)
 			return err
 		})
@@ -141,7 +142,7 @@ func testLeafClusterExecutesJetStreamRequestsOnce(t *testing.T) {
 	t.Log("A stream behind an import stores each publish once, and in order.")
 	back := must(jetstream.New(e.servers[1].Connect(as("back")), patience))(t)
 	stream = create(back, jetstream.StreamConfig{Name: "B", Subjects: []string{"back.>"}, Replicas: 3})
-	testcluster.Await(t, func() error { // until every server knows the stream's subjects
+	poll.Until(t, func() error { // until every server knows the stream's subjects
 		for _, s := range e.servers {
 			if !s.Node().Broker().Interested("BACK", "back.x") {
 				return fmt.Errorf("%s has no interest", s.Name)

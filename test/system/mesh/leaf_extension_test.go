@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
@@ -76,7 +77,7 @@ func (s *domainServer) awaitAs(user, subject, body string, check func(object) bo
 	s.t.Helper()
 	nc := s.Connect(nats.UserInfo(user, "p"))
 	defer nc.Close()
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		m, err := nc.Request(subject, []byte(body), 5*time.Second)
 		if err != nil {
 			return fmt.Errorf("%s on %s: %w", subject, s.Name, err)
@@ -98,7 +99,7 @@ func (s *domainServer) await(subject, body string) object {
 func (s *domainServer) delete(name string) {
 	s.t.Helper()
 	nc := s.Connect(nats.UserInfo("app", "p"))
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		const notFound = 10059.0 // an earlier attempt has succeeded
 		failure, _ := call(s.t, nc, "$JS.API.STREAM.DELETE."+name, "")["error"].(object)
 		if failure != nil && failure["err_code"] != notFound {
@@ -122,7 +123,7 @@ func (s *domainServer) store(subject string, seq int) {
 	nc := s.Connect(nats.UserInfo("app", "p"))
 	defer nc.Close()
 	m := &nats.Msg{Subject: subject, Data: []byte(`{}`), Header: nats.Header{"Nats-Msg-Id": {fmt.Sprint(seq)}}}
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		ack, err := nc.RequestMsg(m, 2*time.Second)
 		if err == nil && decodeObject(s.t, ack.Data)["seq"] != float64(seq) {
 			return fmt.Errorf("message %d on %s: %s", seq, subject, ack.Data)
@@ -143,7 +144,7 @@ func (s *domainServer) awaitStreams(names ...string) {
 func (s *domainServer) awaitObserver(voters int) {
 	s.t.Helper()
 	m := s.Node().Replication().Meta
-	testcluster.Await(s.t, func() error {
+	poll.Until(s.t, func() error {
 		status, voting := m.Status(), []string{}
 		for _, member := range status.Members {
 			if member.Voter {
@@ -308,7 +309,7 @@ func testLeafClusterExtendsTheDomain(t *testing.T) {
 	})
 	t.Run("three observers do not replace a voter", func(t *testing.T) {
 		hubs[1].Stop()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if name := edges[0].Node().Replication().Meta.Leader(); name != "" {
 				return fmt.Errorf("%s leads the meta group", name)
 			}
@@ -365,7 +366,7 @@ func testLeafClusterKeepsItsOwnMetaGroup(t *testing.T) {
 
 	stopWithoutMeta(edges[1]) // a replaced server prefers its own cluster to the hub's
 	edges[1].Start()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		own, replaced := edges[0].Node().Replication().Meta, edges[1].Node().Replication().Meta
 		if replaced.ID() != own.ID() || replaced.Observer() {
 			return fmt.Errorf("the replaced server is in cluster %v, not in %v", replaced.ID(), own.ID())
@@ -388,7 +389,7 @@ func testMigrationWaitsForItsDelay(t *testing.T) {
 	hub, edge := startHubs(t, c, 1, "")[0], reserveDomain(t, c, "", 1)[0]
 	await := func(accounts ...string) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if got := edge.Node().Leafs().DisconnectedAccounts(); !slices.Equal(got, accounts) {
 				return fmt.Errorf("the leaders of %v migrate, want %v", got, accounts)
 			}

@@ -15,8 +15,8 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -284,7 +284,7 @@ func testDialling(t *testing.T) {
 		staying := addSpoke(c, "", remote(addresses[0], "ignore_discovered_servers: true"))
 		hubs[0].AwaitLeafs(2)
 		hubs[1].Start()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			c := wire.Open(t, addresses[0])
 			defer c.Close()
 			if urls := fmt.Sprint(c.Info()["leafnode_urls"]); urls != fmt.Sprint(addresses) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -108,7 +109,7 @@ func testCopiesResumeAfterAnOutage(t *testing.T) {
 	}
 	await := func(messages int, failure string) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			for _, name := range []string{"M", "C"} {
 				info := call(t, edge, "$JS.API.STREAM.INFO."+name, "")
 				state := fmt.Sprint(info["mirror"], info["sources"])

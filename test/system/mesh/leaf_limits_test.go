@@ -12,8 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -163,7 +163,7 @@ func testMaxLeafnodesCountsTheCluster(t *testing.T) {
 	// awaitAdmission dials the second server until it gives the wanted answer.
 	awaitAdmission := func(want bool) {
 		t.Helper()
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			probe := offerLeaf(t, addresses[1], login("b"))
 			defer second.AwaitLeafs(0)
 			defer probe.Close()

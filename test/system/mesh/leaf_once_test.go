@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -148,7 +149,7 @@ func (w *onceWorld) exchange() {
 			}
 		}
 	}
-	testcluster.Await(w.t, func() (err error) {
+	poll.Until(w.t, func() (err error) {
 		sent := map[*nats.Conn]bool{}
 		for a, from := range missing {
 			if w.copies(a) > 0 {
@@ -231,7 +232,7 @@ func (w *onceWorld) publish() map[arrival]bounds {
 }
 
 func (w *onceWorld) check(want map[arrival]bounds) {
-	testcluster.Await(w.t, func() error {
+	poll.Until(w.t, func() error {
 		for a, copies := range want {
 			if n := w.copies(a); n < copies.least {
 				return fmt.Errorf("%s has %d copies of %q, want %d", a.key, n, a.message, copies.least)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -96,7 +96,7 @@ func testStoredSubjectNeedsPublishPermission(t *testing.T) {
 			presenting("$JS.hub.API.$KV.B.mine", "$KV.B.other", "1"), presenting("up.x", "secret.x", "2"))
 		messages(edge)
 		for stream, want := range map[string]string{"S": "up.x", "KV_B": "$KV.B.mine"} {
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				got := call(t, nc, "$JS.API.STREAM.MSG.GET."+stream, `{"seq":1}`)
 				if m, _ := got["message"].(object); m["subject"] != want {
 					return fmt.Errorf("%s has %v", stream, got)
@@ -127,7 +127,7 @@ func testOnlyADenyEntryForAcknowledgementsStopsThem(t *testing.T) {
 func awaitMirror(t *testing.T, s *member, messages, lag int, failure string) {
 	t.Helper()
 	nc := s.Connect()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		info := call(t, nc, "$JS.API.STREAM.INFO.M", "")
 		mirror := info["mirror"].(object)
 		if info["state"].(object)["messages"] != float64(messages) || mirror["lag"] != float64(lag) ||

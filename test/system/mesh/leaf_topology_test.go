@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -99,7 +100,7 @@ func testRandomTopologiesDeliverExactlyOnce(t *testing.T) {
 						c.Link(s.member, other.member).Heal()
 					}
 				}
-				testcluster.Await(t, func() error { // until the interest has spread
+				poll.Until(t, func() error { // until the interest has spread
 					round++
 					return probe(t, sites, round)
 				})

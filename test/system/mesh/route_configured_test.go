@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -21,14 +22,14 @@ func testConfiguredRouteIsAnsweredOnceItsServerConnectsFromItsSide(t *testing.T)
 	first.Settings.Routes = []string{second.RouteURL(), absent.RouteURL()}
 	second.Settings.Routes = []string{first.RouteURL()}
 	first.Start()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		if n := first.Log.Count("Error trying to connect to route"); n < 2 {
 			return fmt.Errorf("%d of two attempts have failed", n)
 		}
 		return nil
 	})
 	second.Start()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		servers, unanswered := first.Router().Configured()
 		if !slices.Equal(servers, []string{second.Name}) || unanswered != 1 {
 			return fmt.Errorf("the routes lead to %v, and %d are unanswered", servers, unanswered)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -200,7 +201,7 @@ func healAndCheck(t *testing.T, c *testcluster.Cluster, members []*modelMember) 
 		c.Link(m.Server, members[(i+1)%3].Server).Heal()
 	}
 	c.AwaitMesh()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for i, m := range members {
 			for _, other := range []*modelMember{members[(i+1)%3], members[(i+2)%3]} {
 				if err := m.checkInterest(other); err != nil {

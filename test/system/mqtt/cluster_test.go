@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -88,7 +89,7 @@ func testCluster(t *testing.T) {
 		pub.Publish(retainedAt(1, "r/cleared", "x"))
 		pub.Publish(retainedAt(1, "r/cleared", ""))
 		check := func(addr string) {
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				sub, _ := openWhenReady(t, func() string { return addr }, 4, Connect{})
 				sub.Send(Packet{Type: SUBSCRIBE, ID: 1, Filters: []Filter{{Topic: "r/#"}}})
 				if p, err := sub.Read(); err != nil || !slices.Equal(p.Codes, []byte{0}) {
@@ -151,7 +152,7 @@ func testMessagesSurviveFailovers(t *testing.T) {
 		nc := c.Servers[0].Connect()
 		defer nc.Close()
 		name, i := []string{"$MQTT_msgs", "$MQTT_out", "$MQTT_qos2in", "$MQTT_sess"}[round%4], -1
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			if info, err := streamsOf(t, nc).StreamInfo(name); err == nil {
 				leads := func(s *testcluster.Server) bool { return s.Name == info.Cluster.Leader }
 				i = slices.IndexFunc(c.Servers, leads)

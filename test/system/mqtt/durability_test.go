@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -68,7 +69,7 @@ func runWorkload(t *testing.T, rounds int, addr func() string, fault func(round 
 // openWhenReady repeats a CONNECT until the servers accept it.
 func openWhenReady(t *testing.T, addr func() string, level byte, connect Connect) (c *Client, present bool) {
 	t.Helper()
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		c = Dial(t, addr(), level)
 		c.Write(connect.Encode(level))
 		ack, err := c.Read()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -75,7 +76,7 @@ func awaitInterest(t *testing.T, sites ...site) {
 		must(t, err)
 		for _, from := range sites {
 			requester, limit := from.Connect(), 200*time.Millisecond
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				_, err := requester.Request(name, nil, limit)
 				if errors.Is(err, nats.ErrTimeout) { // the response was lost, or the machine is busy
 					limit *= 2

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 func TestSessionsAndRetainedMessagesNeedNoObjectStore(t *testing.T) {
@@ -35,7 +35,7 @@ func TestSessionsAndRetainedMessagesNeedNoObjectStore(t *testing.T) {
 	for n := range 10 {
 		publisher.Publish(Packet{Topic: "queue/offline", Payload: payload(n), QoS: 1})
 	}
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		for _, data := range fake.Objects() {
 			if bytes.Contains(data, []byte("queue.offline")) && len(fake.Objects()) > 8 {
 				return nil

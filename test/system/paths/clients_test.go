@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/wire"
 	"github.com/trellismq/trellis/test/system/mqtt"
@@ -88,7 +89,7 @@ func fromStream(p place, read func(c cell, nc *nats.Conn, s jetstream.Stream) fu
 		}
 		nc := connect(c, p.url(user), user)
 		js := must(jetstream.New(nc))(c)
-		testcluster.Await(c, func() error { // a cluster must elect its leader first
+		poll.Until(c, func() error { // a cluster must elect its leader first
 			s, err := js.CreateStream(c.Context(), config)
 			if err == nil {
 				next = read(c, nc, s)
@@ -115,7 +116,7 @@ func get(direct bool) func(cell, *nats.Conn, jetstream.Stream) func() string {
 	return func(c cell, _ *nats.Conn, s jetstream.Stream) func() string {
 		s.CachedInfo().Config.AllowDirect = direct // the library chooses by this
 		return func() (payload string) {
-			testcluster.Await(c, func() error {
+			poll.Until(c, func() error {
 				m, err := s.GetMsg(c.Context(), 1)
 				if err == nil {
 					payload = string(m.Data)
@@ -238,7 +239,7 @@ func streamingSubscriber(p place) receiver {
 	return func(c cell, user string, names ...string) func() string {
 		sc, received := connectStreaming(c, p, user), make(chan string, 8)
 		for _, name := range names {
-			testcluster.Await(c, func() error { // a bridge must create its stream first
+			poll.Until(c, func() error { // a bridge must create its stream first
 				_, err := sc.Subscribe(c.subject(name), func(m *stan.Msg) { received <- string(m.Data) })
 				return err
 			})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -89,7 +90,7 @@ func (c cell) awaitInterest(s *testcluster.Server, user, name string) {
 	if s.GatewayName == "" && s.Node().Options().LeafNodes.Port == 0 { // a leaf node has no accounts
 		in = account.Default
 	}
-	testcluster.Await(c, func() error {
+	poll.Until(c, func() error {
 		if !s.Node().Broker().Interested(in, c.subject(name)) {
 			return errors.New("the sender's server does not know of the receiver")
 		}

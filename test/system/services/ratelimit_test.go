@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/system/services/kitcheck"
 )
@@ -70,7 +71,7 @@ func TestRateLimitIsSharedByACluster(t *testing.T) {
 		other := kitcheck.Connect(t, s.URL(), "ann")
 		// Each key is spent on the first server, and tried once on the other with a delay that grows.
 		polls := 0
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			polls++
 			if admitted(t, first, fmt.Sprint(n, ".", polls), 2) != 1 {
 				t.Fatal("the first server has not admitted exactly one message")

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -179,7 +180,7 @@ func TestLookupsFollowTheBucket(t *testing.T) {
 	t.Run("when keys expire", func(t *testing.T) {
 		_, ann := start(t, "kv: customers")
 		kv := ann.Bucket(nats.KeyValueConfig{TTL: 200 * time.Millisecond})
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			ann.Put(kv, "a", "soon gone")
 			if got := ann.Call("lookup", "a"); got != "soon gone" {
 				return fmt.Errorf("got %q", got)
@@ -211,7 +212,7 @@ func TestLookupsFollowTheBucket(t *testing.T) {
 		s.Stop()
 		s.Start()
 		ann = kitcheck.Connect(t, s.URL(), "ann")
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			got := ann.Call("lookup", strconv.Itoa(keys-1))
 			if strings.Contains(got, "still being loaded") {
 				return fmt.Errorf("got %q", got)
@@ -238,7 +239,7 @@ func TestLookupsWorkOnEveryServerAndOutliveJetStream(t *testing.T) {
 	owner := connect(t, servers[0].URL(), "ann")
 	js, err := owner.JetStream(nats.MaxWait(5 * time.Second))
 	must(t, err)
-	testcluster.Await(t, func() error {
+	poll.Until(t, func() error {
 		kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "customers", Replicas: 3})
 		if err == nil {
 			_, err = kv.PutString("c1", "gold")
@@ -271,7 +272,7 @@ func TestFirstLookupOfAnAccountFindsABucketOnAnotherServer(t *testing.T) {
 		user := fmt.Sprint("u", i)
 		js, err := connect(t, servers[0].URL(), user).JetStream(nats.MaxWait(5 * time.Second))
 		must(t, err)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			kv, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "customers"})
 			if err == nil {
 				_, err = kv.PutString("c1", "gold")
@@ -301,7 +302,7 @@ func TestBucketsAreCopiedBeforeTheFirstLookup(t *testing.T) {
 		c.Bucket(nats.KeyValueConfig{})
 		js, err := c.JetStream(nats.MaxWait(testcluster.Patience))
 		must(t, err)
-		testcluster.Await(t, func() error {
+		poll.Until(t, func() error {
 			info, err := js.StreamInfo("KV_customers")
 			if err == nil && info.State.Consumers == 0 {
 				err = fmt.Errorf("the bucket of %s is not copied", user)

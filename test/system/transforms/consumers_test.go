@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -23,7 +24,7 @@ func (s *site) consumer(config jetstream.ConsumerConfig) jetstream.Consumer {
 	config.Durable = "C"
 	c, err := s.reader.CreateConsumer(s.ctx, s.name, config)
 	s.must(err)
-	testcluster.Await(s, func() error { // an invalid request gets a status from the consumer
+	poll.Until(s, func() error { // an invalid request gets a status from the consumer
 		_, err := s.reader.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+s.name+".C", []byte("{x"), time.Second)
 		return err
 	})
@@ -49,7 +50,7 @@ func (s *site) awaitPending(want int) {
 	s.Helper()
 	js, err := s.owner.Conn().JetStream()
 	s.must(err)
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		info, err := js.ConsumerInfo(s.name, "C")
 		if err == nil && (info.NumAckPending != want || info.NumPending != 0) {
 			err = fmt.Errorf("%d unacknowledged, want %d; %d undelivered", info.NumAckPending, want, info.NumPending)
@@ -60,7 +61,7 @@ func (s *site) awaitPending(want int) {
 
 func (s *site) awaitMessages(stream jetstream.Stream, want uint64) {
 	s.Helper()
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		info, err := stream.Info(s.ctx)
 		if err == nil && info.State.Msgs != want {
 			err = fmt.Errorf("%d messages are stored, want %d", info.State.Msgs, want)
@@ -210,7 +211,7 @@ func TestHeartbeatsLeaveOutDroppedMessages(t *testing.T) {
 				s.name, sub.Subject, policy), testcluster.Patience)
 			s.must(err)
 			s.expect(sub, "a|seen")
-			testcluster.Await(t, func() error {
+			poll.Until(t, func() error {
 				m, err := sub.NextMsg(testcluster.Patience)
 				if err == nil && m.Header.Get("Nats-Last-Consumer") != want {
 					err = fmt.Errorf("heartbeat %v, want the sequence %s", m.Header, want)

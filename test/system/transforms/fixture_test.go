@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
 	trellis "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -189,11 +190,11 @@ func (s *site) subject(last string) string { return "g." + s.name + "." + last }
 func (s *site) create(config jetstream.StreamConfig) (stream jetstream.Stream) {
 	s.Helper()
 	config.Storage, config.Replicas = jetstream.MemoryStorage, s.replicas
-	testcluster.Await(s, func() (err error) {
+	poll.Until(s, func() (err error) {
 		stream, err = s.owner.CreateStream(s.ctx, config)
 		return err
 	})
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		_, err := s.reader.Stream(s.ctx, config.Name)
 		return err
 	})

@@ -13,7 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/natsgo"
-	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/poll"
 )
 
 // fillForGets stores a, drop, reject, split, fail and a secret on the subjects 1 to 6.
@@ -29,7 +29,7 @@ func (s *site) fillForGets() {
 func (s *site) awaitDirect(suffix, request string, want ...string) {
 	s.Helper()
 	nc := s.reader.Conn()
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		sub := natsgo.Subscribe(s, nc, nats.NewInbox())
 		defer func() { s.must(sub.Unsubscribe()) }()
 		s.must(nc.PublishRequest("$JS.API.DIRECT.GET."+s.name+suffix, sub.Subject, []byte(request)))
@@ -129,7 +129,7 @@ func TestMirrorDirectPassesDeliverTransforms(t *testing.T) {
 	s.awaitMessages(s.create(jetstream.StreamConfig{
 		Name: "M", Mirror: &jetstream.StreamSource{Name: s.name}, MirrorDirect: true, AllowDirect: true,
 	}), 1)
-	testcluster.Await(t, func() error { // the stream and its mirror share the requests
+	poll.Until(t, func() error { // the stream and its mirror share the requests
 		m, err := s.reader.Conn().RequestWithContext(s.ctx, "$JS.API.DIRECT.GET."+s.name, []byte(`{"seq": 1}`))
 		s.must(err)
 		if string(m.Data) != "a|seen" {

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
 	trellis "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -109,7 +110,7 @@ func metadata(pairs ...string) jetstream.ConsumerConfig {
 // awaitReport waits until the consumer's info has a value that contains want.
 func (s *site) awaitReport(name, want string) {
 	s.Helper()
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		c, err := s.owner.Consumer(s.ctx, s.name, "C")
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -70,7 +71,7 @@ func (s *site) capture(last string, config jetstream.StreamConfig) jetstream.Str
 	config.Name = s.name + last
 	config.Subjects = []string{s.subject(last)}
 	stream := s.create(config)
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		_, err := s.reader.Conn().RequestMsg(withHeaders(s.subject(last), "x", "Nats-Expected-Stream", "other"),
 			time.Second)
 		return err
@@ -104,7 +105,7 @@ func (s *site) acks(payload, want string, fields ...string) {
 
 func (s *site) holds(stream jetstream.Stream, want string) {
 	s.Helper()
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		info, err := stream.Info(s.ctx)
 		s.must(err)
 		var got []string
@@ -299,7 +300,7 @@ func TestSplitRequestIsRefusedIfAnotherServerWouldStoreItsPartsSingly(t *testing
 func (s *site) subscribeAt(nc *nats.Conn, last string) {
 	sub, err := nc.SubscribeSync(s.subject(last))
 	s.must(err)
-	testcluster.Await(s, func() error {
+	poll.Until(s, func() error {
 		s.must(s.reader.Conn().Publish(s.subject(last), []byte("x y")))
 		m, err := sub.NextMsg(100 * time.Millisecond)
 		if err == nil && (len(m.Data) != 1 || len(m.Header) > 0) {
@@ -334,7 +335,7 @@ func TestAckCoversAllPartsAcrossRoutesAndGateways(t *testing.T) {
 		s.capture("ab", jetstream.StreamConfig{Placement: &jetstream.Placement{Tags: []string{"n2"}}})
 		s.capture("a", jetstream.StreamConfig{Placement: &jetstream.Placement{Tags: []string{"n0"}}})
 		near[2].Stop()
-		testcluster.Await(s, func() error {
+		poll.Until(s, func() error {
 			ack, err := owner.Request(s.subject("a"), []byte("1 @b"), time.Second)
 			if err == nil {
 				t.Fatalf("got %s", ack.Data)
