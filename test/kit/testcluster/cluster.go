@@ -54,7 +54,7 @@ type Cluster struct {
 
 	tb         testing.TB
 	clock      clock.Clock
-	network    *vnet.Network // nil in real time
+	network    *vnet.Network // nil on real sockets
 	hostSuffix string        // tells its hosts from those of the test's other clusters
 }
 
@@ -118,11 +118,17 @@ func (c *Cluster) AwaitMesh() {
 	})
 }
 
-// Link returns the link between two servers. It exists only inside vnet.Test.
+// UseMemoryNetwork gives links to a cluster in real time. It must precede the start of the servers.
+func (c *Cluster) UseMemoryNetwork() {
+	c.network = vnet.New()
+	c.network.SetLatency(0)
+}
+
+// Link returns the link between two servers. It exists inside vnet.Test, or after [Cluster.UseMemoryNetwork].
 func (c *Cluster) Link(a, b *Server) *vnet.Link {
 	c.tb.Helper()
 	if c.network == nil {
-		c.tb.Fatal("only a cluster inside vnet.Test has links")
+		c.tb.Fatal("only a cluster on an in-memory network has links")
 	}
 	return c.network.Link(a.Name+c.hostSuffix, b.Name+c.hostSuffix)
 }

@@ -134,10 +134,19 @@ func (s *Server) URL() string { return "nats://" + s.Addr }
 // RouteURL returns the URL for other servers.
 func (s *Server) RouteURL() string { return "nats://" + s.RouteAddr }
 
+// Dialer returns the option with which nats.go reaches the server.
+func (s *Server) Dialer() nats.Option {
+	if s.cluster.network == vnet.Current() {
+		return vnet.NATS()
+	}
+	return s.cluster.network.Host("client").NATS()
+}
+
 // Connect returns a client that does not reconnect and is closed with the test.
 func (s *Server) Connect(options ...nats.Option) *nats.Conn {
 	s.cluster.tb.Helper()
-	nc, err := vnet.Connect(s.URL(), append([]nats.Option{nats.NoReconnect(), nats.Timeout(Patience)}, options...)...)
+	defaults := []nats.Option{nats.NoReconnect(), nats.Timeout(Patience), s.Dialer()}
+	nc, err := vnet.Connect(s.URL(), append(defaults, options...)...)
 	if err != nil {
 		s.cluster.tb.Fatalf("connecting to %s: %v", s.Name, err)
 	}

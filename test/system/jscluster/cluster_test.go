@@ -169,14 +169,15 @@ type client struct {
 
 func connect(t *testing.T, s *testcluster.Server, user string) *client {
 	t.Helper()
-	c := dial(t, s.URL(), user)
+	c := dial(t, s.URL(), user, s.Dialer())
 	c.server = s
 	return c
 }
 
-func dial(t *testing.T, url, user string) *client {
+func dial(t *testing.T, url, user string, options ...nats.Option) *client {
 	t.Helper()
-	nc, err := vnet.Connect(url, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
+	options = append(options, nats.UserInfo(user, user), nats.NoReconnect(), nats.Timeout(testcluster.Patience))
+	nc, err := vnet.Connect(url, options...)
 	check(t, err)
 	t.Cleanup(nc.Close)
 	return newClient(t, nc)

@@ -49,6 +49,7 @@ func TestSharedStore(t *testing.T) {
 
 func testFailover(t *testing.T, block string) {
 	c := reserveCluster(t, 3, "storage { db "+block+" }")
+	c.UseMemoryNetwork()
 	t.Log("a single server has used the database before")
 	single := server.Start(t, server.Options{Config: c.Servers[2].Settings.Config})
 	app := dial(t, single.URL(""), "app")
