@@ -115,9 +115,13 @@ func (c *Conn) Raw() net.Conn { return c.tcp }
 // ShowPings has the broker's PINGs delivered to the test instead of answered.
 func (c *Conn) ShowPings() { c.pings = true }
 
-// Send writes the texts as one segment.
+// Send writes the texts as one segment. On virtual time, the servers first finish what they are doing, so that a
+// test's steps on different connections cannot overtake each other.
 func (c *Conn) Send(texts ...string) {
 	c.tb.Helper()
+	if vnet.Current() != nil {
+		time.Sleep(time.Nanosecond)
+	}
 	if err := c.Write(strings.Join(texts, "")); err != nil {
 		c.tb.Fatalf("send: %v", err)
 	}
