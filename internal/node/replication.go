@@ -308,7 +308,7 @@ const rescueTimeout = 55 * time.Second
 
 func (s *replicationService) rescue(request RescueRequest) (any, error) {
 	r := s.Replication()
-	if r == nil && s.streaming.server.Load() != nil {
+	if r == nil && s.streaming.recovered() != nil {
 		return nil, errors.New("the server does not run clustered JetStream; for NATS Streaming, add --streaming")
 	} else if r == nil {
 		return nil, errors.New("the server does not run clustered JetStream")

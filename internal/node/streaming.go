@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
@@ -21,13 +21,20 @@ import (
 
 // streamingState is the part of a node that belongs to NATS Streaming.
 type streamingState struct {
-	server atomic.Pointer[streamingServer] // nil unless it runs
+	server atomic.Pointer[streamingServer] // nil unless it runs; read it with recovered
 	// recovering is held from the end of the import until server is set. The server logs that it is ready in
-	// between, and monitoring must answer once that line is logged.
-	recovering sync.RWMutex
+	// between, and monitoring and commands must find it once that line is logged.
+	recovering wait.RWMutex
 
 	user    natsconn.User // whose permissions its in-process connections have
 	account string        // on this server; set at the start
+}
+
+// recovered returns the server, or nil if none runs. It waits for one that is recovering.
+func (s *streamingState) recovered() *streamingServer {
+	s.recovering.RLock()
+	defer s.recovering.RUnlock()
+	return s.server.Load()
 }
 
 // streamingServer is a running server with its limits.
@@ -89,9 +96,7 @@ func (n *Node) Failure() error {
 }
 
 func (s streamingService) running() monitor.StreamingServer {
-	s.streaming.recovering.RLock()
-	defer s.streaming.recovering.RUnlock()
-	if server := s.streaming.server.Load(); server != nil {
+	if server := s.streaming.recovered(); server != nil {
 		return server
 	}
 	return nil

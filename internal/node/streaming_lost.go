@@ -18,7 +18,7 @@ type StreamingLostRequest struct {
 }
 
 func (s streamingService) declareLost(request StreamingLostRequest) (any, error) {
-	server := s.streaming.server.Load()
+	server := s.streaming.recovered()
 	if server == nil {
 		return nil, errors.New("the server does not run NATS Streaming")
 	}
@@ -26,7 +26,7 @@ func (s streamingService) declareLost(request StreamingLostRequest) (any, error)
 }
 
 func (s streamingService) warnings() (warnings []monitor.HealthError) {
-	if server := s.streaming.server.Load(); server != nil {
+	if server := s.streaming.recovered(); server != nil {
 		for _, text := range server.Warnings() {
 			warnings = append(warnings, monitor.HealthError{Type: monitor.HealthStream, Error: text, Warning: true})
 		}

@@ -10,7 +10,7 @@ import (
 const StreamingRescueVerb = "STREAMING.RESCUE"
 
 func (s streamingService) rescue(request RescueRequest) (any, error) {
-	server := s.streaming.server.Load()
+	server := s.streaming.recovered()
 	if server == nil {
 		return nil, errors.New("the server does not run NATS Streaming")
 	}

@@ -125,7 +125,8 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 			return healthy
 		}
 	}
-	if m.source.StreamingWarnings != nil {
+	// A liveness probe must not wait for the recovery of NATS Streaming.
+	if m.source.StreamingWarnings != nil && !o.JSEnabled && !o.JSEnabledOnly {
 		complaints = append(complaints, m.source.StreamingWarnings()...)
 	}
 	for _, s := range m.source.stores() {
