@@ -16,6 +16,7 @@ var causeLine = regexp.MustCompile(`^(\s+\w+\.go:\d+: |panic: )`)
 // printCauses lists the failed tests in the given go test -json files, each with the first lines of its last messages.
 // In the full output, these are followed by pages of server logs.
 func printCauses(paths []string, w io.Writer) error {
+	var races firstRace
 	for _, path := range paths {
 		causes := make(map[string][]string) // by package and test
 		err := eachEvent(path, func(e event) {
@@ -23,6 +24,8 @@ func printCauses(paths []string, w io.Writer) error {
 			switch {
 			case e.Action == "output" && causeLine.MatchString(e.Output):
 				causes[key] = append(causes[key], strings.TrimSpace(e.Output))
+			case e.Action == "output":
+				races.read(e.Package, e.Output)
 			case e.Action == "fail" && len(causes[key]) > 0:
 				lines := causes[key]
 				fmt.Fprintf(w, "%s (%.0f s)\n", key, e.Elapsed)
@@ -35,5 +38,34 @@ func printCauses(paths []string, w io.Writer) error {
 			return err
 		}
 	}
-	return nil
+	_, err := io.WriteString(w, strings.Join(races.lines, ""))
+	return err
+}
+
+// maxRaceFrames is the number of frames that is printed for each access of a data race.
+const maxRaceFrames = 6
+
+// firstRace collects the two accesses of the first report of the race detector. A rare race is hard to find again.
+type firstRace struct {
+	pkg    string
+	lines  []string
+	frames int // of the current access
+	ended  bool
+}
+
+func (r *firstRace) read(pkg, line string) {
+	if r.pkg == "" && strings.Contains(line, "WARNING: DATA RACE") {
+		r.pkg = pkg
+	}
+	switch {
+	case r.ended || r.pkg == "" || pkg != r.pkg:
+	case strings.Contains(line, "created at:"):
+		r.ended = true
+	case strings.Contains(line, " at 0x"):
+		r.lines = append(r.lines, line)
+		r.frames = 0
+	case strings.Contains(line, ".go:") && r.frames < maxRaceFrames:
+		r.lines = append(r.lines, line)
+		r.frames++
+	}
 }

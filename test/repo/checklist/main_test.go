@@ -22,6 +22,7 @@ func TestReports(t *testing.T) {
 		{"results", []string{"-root", "testdata/repo", "-results", "testdata/first.json,testdata/second.json"}, 1},
 		{"failures", []string{"-failures", "testdata/first.json,testdata/second.json"}, 1},
 		{"causes", []string{"-causes", "testdata/first.json,testdata/logged.json"}, 0},
+		{"race", []string{"-causes", "testdata/raced.json"}, 0},
 		{"slowest", []string{"-slowest", "testdata/timed.json"}, 0},
 		{"no-failures", []string{"-failures", "testdata/second.json"}, 0},
 	} {
