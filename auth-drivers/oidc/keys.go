@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -71,7 +72,7 @@ type keyCache struct {
 
 	ctx     context.Context // ends at close
 	cancel  context.CancelFunc
-	fetches sync.WaitGroup
+	fetches wait.Group
 
 	mu       sync.Mutex    // guards the fields below
 	set      *keySet       // nil before the first successful fetch

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -28,7 +29,7 @@ type bucketSet struct {
 
 	ctx      context.Context // ends with close
 	cancel   context.CancelFunc
-	watchers sync.WaitGroup
+	watchers wait.Group
 
 	mu     sync.Mutex // orders the start of watchers with close
 	copies sync.Map   // of *bucketCopy, by account

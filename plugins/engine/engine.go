@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
@@ -63,7 +64,7 @@ type Engine struct {
 
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
-	tasks  sync.WaitGroup // background goroutines
+	tasks  wait.Group // background goroutines
 
 	completers *commit.Workers // among the tasks
 

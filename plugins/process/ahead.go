@@ -5,13 +5,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // ahead are the pages behind those that were read last. Whoever reads a log from one end to the other does not wait for each
 // page: the one behind the second, and every one after it, is asked for before it is wanted.
 type ahead struct {
-	fetching sync.WaitGroup // pages that are asked for
+	fetching wait.Group // pages that are asked for
 
 	mu    sync.Mutex // guards pages
 	pages map[stretch]*page

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/storelimit"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -38,7 +39,7 @@ type store struct {
 
 	fetchContext  context.Context // of downloads, which may outlive the read that began them
 	cancelFetches context.CancelFunc
-	fetches       sync.WaitGroup
+	fetches       wait.Group
 	fetchSlots    chan struct{} // bounds the concurrent downloads
 
 	wake       chan struct{}

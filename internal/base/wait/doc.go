@@ -1,3 +1,3 @@
-// Package wait has the cancellable sleep and the exponential back-off that every retry loop uses, and the locks
-// for operations that wait.
+// Package wait has the cancellable sleep and the exponential back-off that every retry loop uses, the locks for
+// operations that wait, and a group of goroutines that can be waited for at any time.
 package wait

@@ -64,7 +64,7 @@ type Transport struct {
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	tasks  wait.Group
 
 	// receiving orders the callbacks, so that no frame of a connection follows the report of its end.
 	receiving   sync.Mutex
