@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/grants"
+	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -39,7 +40,8 @@ func ReadOperator(source string) (*Operator, error) {
 	content, err := textfile.Read(source)
 	switch {
 	case err == nil:
-		if text, err = jwt.ParseDecoratedJWT(content); err != nil {
+		text, err = jwt.ParseDecoratedJWT(armor.Trim(content))
+		if err != nil {
 			return nil, fmt.Errorf("operator JWT in %s: %w", source, err)
 		}
 	case !strings.HasPrefix(source, jwtPrefix):

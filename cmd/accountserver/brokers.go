@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/clientfiles"
 )
 
 const (

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -98,6 +99,6 @@ func readJWT(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := jwt.ParseDecoratedJWT(content)
+	text, err := jwt.ParseDecoratedJWT(armor.Trim(content))
 	return strings.TrimSpace(text), err
 }

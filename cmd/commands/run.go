@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -106,5 +107,14 @@ func chosen(ctx context.Context, cmd *cli.Command) error {
 	if near := cli.SuggestCommand(cmd.Commands, word); near != "" {
 		wrong.hint = fmt.Sprintf("Did you mean %q?", near)
 	}
+	if cmd == cmd.Root() && looksLikeFile(word) {
+		wrong.hint = fmt.Sprintf("To start a server with this configuration file, run: %s -c %q", cmd.Name, word)
+	}
 	return wrong
+}
+
+// looksLikeFile reports whether a word has the form of a path, which no command has, or names an existing file.
+func looksLikeFile(word string) bool {
+	info, err := os.Stat(word)
+	return strings.ContainsAny(word, `./\`) || err == nil && info.Mode().IsRegular()
 }

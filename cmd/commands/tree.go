@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/top"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 // tree returns all commands.
@@ -118,7 +119,14 @@ func version(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
 		Usage: "show the program and protocol versions",
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "stored-format", Usage: "show only the number of the format in which data is stored"},
+		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Bool("stored-format") {
+				_, err := fmt.Fprintln(cmd.Root().Writer, buildinfo.StoredFormat)
+				return err
+			}
 			daemon.Run(ctx, daemon.Process{
 				Args:   []string{"--version"},
 				Stdout: cmd.Root().Writer, Stderr: cmd.Root().ErrWriter,

@@ -64,11 +64,11 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 var pluginRows = []option.Binding[*Options]{
 	option.Into(option.Custom("auth", option.TypeBlocks, func(n *option.Node) []*Authenticator {
 		if n.Kind() != option.List {
-			n.Errorf("expected auth to be a list of blocks, got %s", n.TypeName())
+			n.Errorf("expected auth to be a list of blocks: [ { ... } ]")
 			return nil
 		}
 		return authenticatorSchema.List(n, func(item *option.Node) {
-			item.Errorf("expected an authenticator to be a block, got %s", item.TypeName())
+			item.Errorf("expected an authenticator to be a block: { ... }")
 		})
 	}).
 		Fields(authenticatorSchema.Table()).

@@ -136,8 +136,8 @@ var refusals = []struct {
 	{"", "cluster { ping_interval: 1m0s }", []string{`1:10: Cluster 'ping_interval' will reset to 30s which is the max for routes`}},
 	{"", `cluster { routes: [ "nats://a:b:c" ] }`, []string{`1:21: error parsing route url ["nats://a:b:c"]`}},
 	{"", "cluster { compression { mode: 1, rtt: 2 } }", []string{
-		`1:24: wrong type for "mode": expected a string, got int64`,
-		`1:33: wrong type for "rtt": expected a list, got int64`,
+		`1:24: wrong type for "mode": expected a string`,
+		`1:33: wrong type for "rtt": expected a list`,
 	}},
 	{"", `leafnodes { remotes: [ { url: "wss://h", proxy { url: "http://p" } } ] }`, []string{
 		"1:23: proxy is configured but a remote URL begins with wss:// and no TLS configuration is provided",
@@ -186,9 +186,9 @@ var refusals = []struct {
 	{"", "ocsp { mode: sometimes }", []string{`1:7: error parsing ocsp config: unsupported ocsp mode string`}},
 	{"", "ocsp_cache { x: 1 }", []string{`1:13: error parsing OCSP peer cache config, unknown field ["x"]`}},
 
-	{"", "auth: { driver: a }", []string{`1:0: expected auth to be a list of blocks, got map[string]interface {}`}},
-	{"", "transforms: {}", []string{"1:0: expected transforms to be a list of blocks, got map[string]interface {}"}},
-	{"", "transforms: [ a ]", []string{"1:14: expected a transform to be a block, got string"}},
+	{"", "auth: { driver: a }", []string{`1:0: expected auth to be a list of blocks: [ { ... } ]`}},
+	{"", "transforms: {}", []string{"1:0: expected transforms to be a list of blocks: [ { ... } ]"}},
+	{"", "transforms: [ a ]", []string{"1:14: expected a transform to be a block: { ... }"}},
 	{"", "transforms: [ {name: a, driver: b, process: c, on: publish, subjects: a} ]", []string{"1:14: a transform needs exactly one of driver, process, wasm and address, or a script"}},
 	{"", "transforms: [ {name: a, driver: b, on: nowhere, subjects: a} ]", []string{`1:35: unknown hook "nowhere", want one of: publish, import, export, deliver, ingest, consumer`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a..b} ]", []string{`1:48: "a..b" is not a valid subject`}},

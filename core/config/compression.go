@@ -75,12 +75,12 @@ func readCompression(n *option.Node, on CompressionMode) Compression {
 		switch strings.ToLower(field.Key) {
 		case "mode":
 			if field.Kind() != option.String {
-				field.Errorf("wrong type for %q: expected a string, got %s", field.Key, field.TypeName())
+				field.Errorf("wrong type for %q: expected a string", field.Key)
 			}
 			compression.Mode = compressionMode(field.String(), on)
 		case "rtt_thresholds", "thresholds", "rtts", "rtt":
 			if field.Kind() != option.List {
-				field.Errorf("wrong type for %q: expected a list, got %s", field.Key, field.TypeName())
+				field.Errorf("wrong type for %q: expected a list", field.Key)
 			}
 			for _, item := range field.Items() {
 				d, err := time.ParseDuration(item.String())

@@ -73,7 +73,7 @@ func between(lowest, highest int64) func(*option.Node, int64) {
 func ReadTransform(block *option.Value, report *option.Report) *Transform {
 	list := &option.Value{Kind: option.List, Pos: block.Pos, List: []*option.Value{block}}
 	read := transformSchema.List(option.NewNode("transforms", block.Pos, list, report), func(item *option.Node) {
-		item.Errorf("expected a transform to be a block, got %s", item.TypeName())
+		item.Errorf("expected a transform to be a block: { ... }")
 	})
 	if len(read) == 0 {
 		return nil

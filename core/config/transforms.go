@@ -167,11 +167,11 @@ func texts[T ~string](values []T) []string {
 func transformsOption() *option.Of[[]*Transform] {
 	return option.Custom("transforms", option.TypeBlocks, func(n *option.Node) []*Transform {
 		if n.Kind() != option.List {
-			n.Errorf("expected transforms to be a list of blocks, got %s", n.TypeName())
+			n.Errorf("expected transforms to be a list of blocks: [ { ... } ]")
 			return nil
 		}
 		transforms := transformSchema.List(n, func(item *option.Node) {
-			item.Errorf("expected a transform to be a block, got %s", item.TypeName())
+			item.Errorf("expected a transform to be a block: { ... }")
 		})
 		seen := make(map[string]bool)
 		for _, t := range transforms {

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/clientfiles"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 )
 
@@ -96,10 +97,10 @@ func externalURL(text string) (string, error) {
 func streamingCredentials(c *config.Streaming) ([]nats.Option, error) {
 	options := []nats.Option{nats.UserInfo(c.User, c.Password), nats.Token(c.Token)}
 	if c.Credentials != "" {
-		options = append(options, nats.UserCredentials(c.Credentials))
+		options = append(options, clientfiles.Credentials(c.Credentials))
 	}
 	if c.NKeySeedFile != "" {
-		nkey, err := nats.NkeyOptionFromSeed(c.NKeySeedFile)
+		nkey, err := clientfiles.Nkey(c.NKeySeedFile)
 		if err != nil {
 			return nil, err
 		}

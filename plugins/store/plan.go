@@ -292,7 +292,7 @@ func (p *planner) readRole(r Role, entry *option.Node) {
 // readStore reads the block of one store.
 func (p *planner) readStore(entry *option.Node) {
 	if entry.Kind() != option.Map {
-		entry.Errorf("expected store %q to be a block, got %s", entry.Key, entry.TypeName())
+		entry.Errorf("expected store %q to be a block: { ... }", entry.Key)
 		return
 	}
 	p.stores = append(p.stores, entry.Key)

@@ -105,7 +105,7 @@ func TestPlanComplains(t *testing.T) {
 		name, text string
 		want       []string
 	}{
-		{"not a block", `storage { a: 1 }`, []string{`1:10: expected store "a" to be a block, got int64`}},
+		{"not a block", `storage { a: 1 }`, []string{`1:10: expected store "a" to be a block: { ... }`}},
 		{"unknown driver", `storage { a: { driver: nope } }`, []string{`1:15: no driver nope for a`}},
 		{"no driver", `storage { a: { } }`, []string{`1:10: store "a" names no driver`}},
 		{"two drivers", `storage { a: { driver: fake, wasm: far } }`, []string{`1:10: store "a" names several drivers`}},

@@ -13,9 +13,9 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/clientfiles"
 )
 
 // patience is how long a server may take to answer a connection attempt.

@@ -143,6 +143,8 @@ func TestLanguage(t *testing.T) {
 		{name: "spec 02 #16 floats", rules: []rule{
 			{text: "a=1.5\nb=-0.25\nc=1.0", json: `{"a":1.5,"b":-0.25,"c":1}`},
 			{text: "a=.5", failure: onLine1("Floats must start with a digit")},
+			{text: "a=./door", failure: onLine1(`A value that starts with a dot needs quotes, as in "./path"`)},
+			{text: "a=[../door]", failure: onLine1(`A value that starts with a dot needs quotes, as in "./path"`)},
 			{text: "a=1.", failure: onLine1("Floats must have a digit after the '.', but got '\x00' instead.")},
 			{text: "a=1.x", failure: onLine1("Floats must have a digit after the '.', but got 'x' instead.")},
 			{text: "a=1.5s", failure: junkAtRoot("s")},
@@ -161,6 +163,10 @@ func TestLanguage(t *testing.T) {
 		{name: "spec 02 #18 integer overflow", rules: []rule{
 			{text: "a=9223372036854775807\nb=-9223372036854775808", json: `{"a":9223372036854775807,"b":-9223372036854775808}`},
 			{text: "a=9223372036854775808", failure: "integer '9223372036854775808' is out of the range"},
+			{text: "a=18014398509481985kb", failure: "integer '18014398509481985kb' is out of the range"},
+			{text: "a=8eb", failure: "integer '8eb' is out of the range"},
+			{text: "a=-9eb", failure: "integer '-9eb' is out of the range"},
+			{text: "a=-8eb", json: `{"a":-9223372036854775808}`},
 			{text: "a=99999999999999999999k", failure: "integer '99999999999999999999k' is out of the range"},
 		}},
 		{name: "spec 02 #19 arrays", rules: []rule{

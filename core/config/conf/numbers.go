@@ -2,6 +2,7 @@ package conf
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -22,6 +23,9 @@ func (p *parser) parseNumber(pos option.Position, element bool) (*option.Value, 
 	}
 	if p.peek() == '.' {
 		p.next()
+		if !negative && !isDigit(p.peek()) {
+			return nil, p.fail(`A value that starts with a dot needs quotes, as in "./path"`)
+		}
 		return nil, p.fail("Floats must start with a digit")
 	}
 	if !isDigit(p.peek()) {
@@ -92,11 +96,10 @@ func endsNumber(r rune, element bool) bool {
 	return syntax.Invisible(r)
 }
 
-// integer returns digits times factor. The token began at start. A product
-// beyond 64 bits wraps: there are files that mean "no limit" by that.
+// integer returns digits times factor. The token began at start.
 func (p *parser) integer(start int, digits string, factor int64, pos option.Position) (*option.Value, error) {
 	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
+	if err != nil || n > math.MaxInt64/factor || n < math.MinInt64/factor {
 		return nil, p.unrepresentable("integer '%s' is out of the range", start)
 	}
 	return &option.Value{Kind: option.Int, Pos: pos, Int: n * factor}, nil

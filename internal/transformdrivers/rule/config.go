@@ -120,7 +120,7 @@ func checkActions(n *option.Node, s *option.Settings) {
 
 func readRules(n *option.Node) (rules []rule) {
 	if n.Kind() != option.List {
-		n.Errorf("rules: expected a list of blocks, got %s", n.TypeName())
+		n.Errorf("rules: expected a list of blocks: [ { ... } ]")
 		return nil
 	}
 	if countValues(n.Value) > maxExpressions {
@@ -129,7 +129,7 @@ func readRules(n *option.Node) (rules []rule) {
 	}
 	for _, item := range n.Items() {
 		if item.Kind() != option.Map {
-			item.Errorf("expected a rule to be a block, got %s", item.TypeName())
+			item.Errorf("expected a rule to be a block: { ... }")
 			continue
 		}
 		rules = append(rules, newRule(ruleTable.Read(item)))

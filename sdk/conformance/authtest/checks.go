@@ -66,7 +66,10 @@ func (s *Suite) checkCase(t *testing.T, c Case) {
 	before := *given
 	verdict, err := a.Authenticate(context.Background(), given)
 	for _, mismatch := range c.mismatches(verdict, err) {
-		t.Errorf("%s: %+v %+v", mismatch, verdict, verdict.Identity)
+		if verdict.Detail != "" {
+			mismatch += " (" + verdict.Detail + ")"
+		}
+		t.Error(mismatch)
 	}
 	if !reflect.DeepEqual(before, *given) {
 		t.Error("the attempt was changed")

@@ -153,7 +153,7 @@ func (c *Case) mismatches(verdict auth.Verdict, err error) []string {
 		if wanted.Expires.Equal(id.Expires) { // ignore the time zone
 			wanted.Expires = id.Expires
 		}
-		mismatch(!reflect.DeepEqual(*id, wanted), "not the wanted identity")
+		mismatches = append(mismatches, differences("identity", reflect.ValueOf(*id), reflect.ValueOf(wanted))...)
 	}
 	return mismatches
 }

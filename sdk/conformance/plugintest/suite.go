@@ -1,7 +1,6 @@
 package plugintest
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -37,6 +36,8 @@ type Suite struct {
 	Class string `json:"class"`
 	// Histories is the number of random operation sequences to run on a store.
 	Histories int `json:"histories"`
+
+	file source // empty unless Read made the suite
 }
 
 // Read reads a file of cases.
@@ -45,21 +46,15 @@ func Read(path string) (*Suite, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := new(Suite)
-	if err := decodeStrict(text, s); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	s := &Suite{file: source{path: path, line: 1, text: text}}
+	err = s.file.decode(s)
+	if err != nil {
+		return nil, err
 	}
 	if len(s.Settings) == 0 {
 		s.Settings = json.RawMessage("{}")
 	}
 	return s, nil
-}
-
-// decodeStrict decodes JSON and refuses unknown fields.
-func decodeStrict(text []byte, to any) error {
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	return decoder.Decode(to)
 }
 
 // folder is the placeholder in settings for a test's temporary folder.
@@ -100,10 +95,11 @@ func (s *Suite) transform(t *testing.T, p *artefact.Plugin) {
 	if s.Services != nil {
 		suite.Driver = servedDriver{p.Transform, s.Services}
 	}
-	for i, text := range s.Cases {
+	for _, written := range s.caseSources() {
 		var c transformCase
-		if err := decodeStrict(text, &c); err != nil {
-			t.Fatalf("case %d: %v", i+1, err)
+		err := written.decode(&c)
+		if err != nil {
+			t.Fatal(err)
 		}
 		suite.Cases = append(suite.Cases, c.toCase())
 	}
@@ -134,18 +130,19 @@ var outcomes = map[string]auth.Outcome{"accept": auth.Accept, "reject": auth.Rej
 
 func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 	suite := authtest.Suite{Driver: p.Auth, Settings: s.settings(t), Invalid: s.invalid(), Now: s.Now}
-	for i, text := range s.Cases {
+	for _, written := range s.caseSources() {
 		var c authCase
-		if err := decodeStrict(text, &c); err != nil {
-			t.Fatalf("case %d: %v", i+1, err)
+		err := written.decode(&c)
+		if err != nil {
+			t.Fatal(err)
 		}
 		outcome, known := outcomes[c.Outcome]
 		if !known && c.Outcome != "error" {
-			t.Fatalf("case %d: outcome %q, want accept, reject, not mine or error", i+1, c.Outcome)
+			t.Fatal(written.atKey(`"outcome"`).errorf("outcome %q, want accept, reject, not mine or error", c.Outcome))
 		}
 		reason, err := c.reason()
 		if err != nil {
-			t.Fatalf("case %d: %v", i+1, err)
+			t.Fatal(written.atKey(`"reason"`).errorf("%w", err))
 		}
 		suite.Cases = append(suite.Cases, authtest.Case{
 			Name: c.Name, Attempt: c.Attempt, Outcome: outcome, Identity: c.Identity, Reason: reason, Fails: !known,

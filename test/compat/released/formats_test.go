@@ -13,6 +13,15 @@ import (
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
+func TestVersionPrintsTheNewestFormat(t *testing.T) {
+	t.Parallel()
+	newest := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
+	got := trellis(t, "", "version", "--stored-format")
+	if got != fmt.Sprintln(newest) {
+		t.Errorf("the program prints %q, and the newest fixtures have format %d", got, newest)
+	}
+}
+
 func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 	t.Parallel()
 	formats := must(filepath.Glob(filepath.Join("testdata", "format*")))(t)

@@ -56,6 +56,13 @@ func TestUnknownCommand(t *testing.T) {
 	run(t, "pasword").expect(t, fails, "trellis: unrecognized command: \"pasword\"\n", `Did you mean "passwd"?`, `Run "trellis --help" for usage`)
 }
 
+func TestAFileInPlaceOfACommandSuggestsTheFlag(t *testing.T) {
+	t.Parallel()
+	for _, file := range []string{"server.conf", "etc/trellis"} {
+		run(t, file).expect(t, fails, `run: trellis -c "`+file+`"`)
+	}
+}
+
 func TestWrongUse(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {

@@ -36,6 +36,7 @@ var importRules = []importRule{
 	{folder: "internal/transformdrivers", ours: []string{
 		"sdk", "internal/base", "internal/expression", "internal/marker",
 	}},
+	{folder: "internal/clientfiles", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/marker", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/core", ours: []string{"core", "sdk", "internal/base", "internal/marker"}},
 	{folder: "internal/mesh", ours: []string{"core", "sdk", "internal/base", "internal/core"}},

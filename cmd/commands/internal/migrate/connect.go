@@ -10,8 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/cmd/internal/clientfiles"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/clientfiles"
 	"github.com/trellismq/trellis/internal/migrate/online"
 )
 

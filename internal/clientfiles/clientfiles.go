@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"github.com/trellismq/trellis/internal/base/armor"
 	"github.com/trellismq/trellis/sdk/textfile"
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
@@ -21,13 +22,24 @@ import (
 func Credentials(path string) nats.Option {
 	path = expand(path)
 	return nats.UserJWT(func() (string, error) {
-		text, err := textfile.Read(path)
+		text, err := readArmored(path)
 		if err != nil {
 			return "", err
 		}
 		defer clear(text)
-		return nkeys.ParseDecoratedJWT(text)
+		token, err := nkeys.ParseDecoratedJWT(text)
+		return strings.TrimSpace(token), err
 	}, signer(path))
+}
+
+// readArmored reads a file with a JWT or a seed. The caller clears the result.
+func readArmored(path string) ([]byte, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, err
+	}
+	defer clear(text)
+	return armor.Trim(text), nil
 }
 
 func expand(path string) string {
@@ -58,7 +70,7 @@ func Nkey(path string) (nats.Option, error) {
 }
 
 func readSeed(path string) (nkeys.KeyPair, error) {
-	text, err := textfile.Read(path)
+	text, err := readArmored(path)
 	if err != nil {
 		return nil, err
 	}
