@@ -9,5 +9,5 @@
 //
 // An embedded server reads the same configuration as the trellis program, but leaves the process alone: it handles no
 // signals and writes to no standard stream. Options that concern the process, such as pid_file, log_file and
-// prof_port, are ignored with a warning. See docs/embedding.md.
+// prof_port, are ignored with a warning. See docs/guides/daemon/embedding.md.
 package server

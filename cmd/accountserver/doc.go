@@ -1,6 +1,6 @@
 // Package accountserver is the HTTP server that brokers with a URL resolver take
 // account JWTs from, as a library: trellis account-server is this package with flags
-// (docs/account-server.md; accounts, account server over HTTP).
+// (docs/guides/auth/account-server.md; accounts, account server over HTTP).
 //
 // A Server owns a store: the account JWTs of a directory, or of the folder of an
 // operator that nsc keeps, in memory and on disk. It hands them out with headers for

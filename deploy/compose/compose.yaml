@@ -1,4 +1,4 @@
-# Three Trellis servers with replicated JetStream. docs/kubernetes.md says how to run them.
+# Three Trellis servers with replicated JetStream. docs/guides/daemon/kubernetes.md says how to run them.
 name: trellis
 
 x-server: &server

@@ -27,9 +27,9 @@ func TestShippedPagesHaveNoDeadLinks(t *testing.T) {
 		}
 	}
 	for page, want := range map[string]string{
-		"docs/monitoring.md": "[alert rules](../deploy/prometheus/alerts.yml)",
-		"docs/storage.md":    "](../storage-drivers/file/README.md)",
-		"docs/kubernetes.md": "Helm chart (`deploy/helm/trellis` in the source)",
+		"docs/guides/daemon/monitoring.md": "[alert rules](../../../deploy/prometheus/alerts.yml)",
+		"docs/guides/storage/README.md":    "](../../../storage-drivers/file/README.md)",
+		"docs/guides/daemon/kubernetes.md": "Helm chart (`deploy/helm/trellis` in the source)",
 	} {
 		if !strings.Contains(string(files[page].data), want) {
 			t.Errorf("%s lacks %s", page, want)

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Settings are the options of the protocol. docs/mqtt.md describes them.
+// Settings are the options of the protocol. docs/reference/mqtt.md describes them.
 type Settings struct {
 	ConnectTimeout time.Duration // for clients that need no credentials
 	// MaxSubject is the limit in bytes for the subject and the reply subject of a message together.

@@ -113,7 +113,7 @@ func (n *Node) disconnectedAccounts() []string {
 func (n *Node) followExtension(o *config.Options, m *meta.Cluster) (stop func(), err error) {
 	if m.Observer() && hasExtensionHint(o, noExtend) {
 		return nil, errors.New("extension_hint is no_extend, but this server has joined its hub's JetStream cluster: " +
-			"remove the hint, or leave the domain as docs/leafnodes.md describes")
+			"remove the hint, or leave the domain as docs/guides/clusters/leafnodes.md describes")
 	}
 	if !mayExtend(o) || m.ID() != (meta.ID{}) {
 		return func() {}, nil

@@ -1,4 +1,4 @@
-// Package script is the runtime of transforms in JavaScript and TypeScript (docs/plugins/scripts.md).
+// Package script is the runtime of transforms in JavaScript and TypeScript (docs/guides/transforms/scripts.md).
 //
 // It has package bundle turn a script into one file, and package wasm run that with the interpreter of package engine.
 // The limits and grants are those of a WASM module. This package describes the driver, and maps the interpreter's

@@ -20,7 +20,7 @@ var fence = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
 // TestPage parses every example of the page on both languages. The block of JSON
 // that follows each is what it means.
 func TestPage(t *testing.T) {
-	const name = "../../../docs/configuration-language.md"
+	const name = "../../../docs/reference/configuration-language.md"
 	page, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values. Each "config" is text in the NATS configuration language.
+# docs/guides/daemon/kubernetes.md explains these values. Each "config" is text in the NATS configuration language.
 
 # No image is published: build deploy/container/Dockerfile and push it to your registry.
 image:

@@ -16,7 +16,8 @@ for folder in /var/lib/trellis /var/log/trellis; do
 done
 
 if [ -z "$upgrade" ] && command -v nats-server >/dev/null; then
-  echo 'To replace nats-server, see "Taking over from nats-server" in /usr/share/doc/trellis/docs/install.md.'
+  echo 'To replace nats-server, see "Taking over from nats-server" in' \
+    '/usr/share/doc/trellis/docs/guides/daemon/install.md.'
 fi
 
 [ -d /run/systemd/system ] || exit 0

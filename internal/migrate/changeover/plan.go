@@ -151,8 +151,8 @@ func (p *Plan) planCluster() error {
 	}
 	return fmt.Errorf("%s. Stop all of them, and start Trellis on each with %s=%s. If one server imports from copies "+
 		"of all directories in %s instead, start this one with %s, or the importing one with %s if a server is lost. "+
-		"See docs/changeover.md", p.describeCluster(), Variable, cluster, filepath.Join(p.Dir, peersDir),
-		p.setting(keep), p.setting(partial))
+		"See docs/guides/switching/changeover.md", p.describeCluster(), Variable, cluster,
+		filepath.Join(p.Dir, peersDir), p.setting(keep), p.setting(partial))
 }
 
 // survey lists and fingerprints the streams of all directories.
@@ -245,8 +245,8 @@ func (p *Plan) checkDirectories() error {
 	}
 	return fmt.Errorf("%s. This server is not clustered: stop all of them, and copy the jetstream folder of each "+
 		"other server to %s. If a server is lost, start with %s. To import nothing, start with %s. See "+
-		"docs/changeover.md", p.describeCluster(), filepath.Join(p.Dir, peersDir, "NAME"), p.setting(partial),
-		p.setting(keep))
+		"docs/guides/switching/changeover.md", p.describeCluster(), filepath.Join(p.Dir, peersDir, "NAME"),
+		p.setting(partial), p.setting(keep))
 }
 
 // checkKeys reads every stream's configuration, which fails if the key is wrong.

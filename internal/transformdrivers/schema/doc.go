@@ -1,5 +1,5 @@
 // Package schema is the transform driver "schema": it rejects messages whose payload does not match a JSON Schema or a
-// Protobuf message type. See docs/plugins/schemas.md.
+// Protobuf message type. See docs/guides/transforms/schemas.md.
 //
 // A schema comes from a file or stands in the settings. Only the setting "file" makes the driver read the disk, and
 // nothing makes it use the network. [Inline] converts the first form into the second, for deployments.

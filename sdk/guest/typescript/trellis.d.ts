@@ -1,4 +1,4 @@
-// Type declarations for Trellis transforms in TypeScript; see docs/plugins/scripts.md.
+// Type declarations for Trellis transforms in TypeScript; see docs/guides/transforms/scripts.md.
 
 declare module "trellis" {
   /** The default export of a script. It is called once for each message. */

@@ -39,7 +39,7 @@ func readRemote(r *fieldCodec, text string) netip.AddrPort {
 }
 
 // parseRemote is netip.ParseAddrPort with a fast path for IPv4 that makes no calls, because function calls are
-// expensive in a Go guest (docs/rationale.md, "WASM guests").
+// expensive in a Go guest (docs/design/rationale.md, "WASM guests").
 func parseRemote(text string) (netip.AddrPort, error) {
 	var address, number uint32 // the completed octets, and the current number
 	parts, digits := 0, 0

@@ -2,7 +2,7 @@ package mysql
 
 import "github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 
-// migrations make the tables, which docs/storage-sql.md describes. Each of their
+// migrations make the tables, which docs/guides/storage/sql.md describes. Each of their
 // statements is a transaction of its own here, so each finds its work done.
 var migrations = []rowstore.Migration{
 	{Name: "tables of a store", Statements: []string{

@@ -19,7 +19,7 @@ func view(definition string) rowstore.View {
 	return rowstore.View{Create: "CREATE VIEW " + definition, Replace: "CREATE OR REPLACE VIEW " + definition}
 }
 
-// views are described in docs/storage-sql.md.
+// views are described in docs/guides/storage/sql.md.
 var views = []rowstore.View{
 	view(`{log_states} AS
 		SELECT no, CONVERT(label USING utf8mb4) AS log, LOWER(HEX(id)) AS id, first, last, count, bytes,

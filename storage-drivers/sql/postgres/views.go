@@ -27,7 +27,7 @@ func names(label, part string) string {
 		`substring(` + text(label) + ` FROM '^[^ ]+ .*/([^/ ]+) ` + part + `$') AS stream`
 }
 
-// views are described in docs/storage-sql.md. Columns can only be added at the end.
+// views are described in docs/guides/storage/sql.md. Columns can only be added at the end.
 var views = []rowstore.View{
 	{Create: `CREATE OR REPLACE VIEW {log_states} AS
 		SELECT no, ` + text("label") + ` AS log, encode(id, 'hex') AS id, first, last, count, bytes,

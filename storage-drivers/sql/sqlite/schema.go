@@ -2,7 +2,7 @@ package sqlite
 
 import "github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 
-// migrations make the tables, which docs/storage-sql.md describes.
+// migrations make the tables, which docs/guides/storage/sql.md describes.
 var migrations = []rowstore.Migration{
 	{Name: "tables of a store", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {store} (

@@ -16,8 +16,8 @@ func view(name, query string) rowstore.View {
 	return rowstore.View{Create: "DROP VIEW IF EXISTS " + name + "; CREATE VIEW " + name + " AS " + query}
 }
 
-// views are described in docs/storage-sql.md. CROSS JOIN makes SQLite look for the log first, and not go through all
-// records.
+// views are described in docs/guides/storage/sql.md. CROSS JOIN makes SQLite look for the log first, and not go
+// through all records.
 var views = []rowstore.View{
 	view("{log_states}", `
 		SELECT no, CAST(label AS TEXT) AS log, lower(hex(id)) AS id, first, last, count, bytes, `+names("label", "*")+`

@@ -413,7 +413,7 @@ func requireMQTTState(t *testing.T, s *server.Server) {
 
 func TestMigrationPage(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("docs/migration.md")
+	page, err := os.ReadFile("docs/guides/switching/migration.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,5 +15,5 @@
 //
 // The MQTT tests run mosquitto_pub and mosquitto_sub where they are installed, and the Paho client for Python.
 //
-// The LDAP tests run the examples of docs/single-sign-on.md against slapd where it is installed.
+// The LDAP tests run the examples of docs/guides/auth/single-sign-on.md against slapd where it is installed.
 package interop

@@ -7,6 +7,6 @@
 //
 // which adds the names of the program under test to the other lists. It never removes one.
 //
-// testdata/formatN holds the stores of format N; see "Stored formats" in docs/storage.md. Those of NATS Streaming are
+// testdata/formatN holds the stores of format N; see docs/reference/stored-formats.md. Those of NATS Streaming are
 // written and opened by test/process/streamingdaemon. The exported Go API is checked by test/compat/apidiff.
 package released

@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// Example returns the first configuration below a heading of docs/single-sign-on.md, after replacing pairs of old and
-// new text. The test's package must be directly below test/.
+// Example returns the first configuration below a heading of docs/guides/auth/single-sign-on.md, after replacing
+// pairs of old and new text. The test's package must be directly below test/.
 func Example(tb testing.TB, heading string, replacements ...string) string {
 	tb.Helper()
-	page, err := os.ReadFile("../../../docs/single-sign-on.md")
+	page, err := os.ReadFile("../../../docs/guides/auth/single-sign-on.md")
 	check(tb, err)
 	_, section, _ := strings.Cut(string(page), "# "+heading+"\n")
 	_, block, _ := strings.Cut(section, "```nats\n")

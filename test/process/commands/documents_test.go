@@ -67,7 +67,8 @@ func (e example) form() *regexp.Regexp {
 func TestPages(t *testing.T) {
 	t.Parallel()
 	for _, page := range []string{
-		"commands.md", "monitoring.md", "account-server.md", "storage.md", "consumers.md", "plugins/cookbook.md",
+		"reference/commands.md", "guides/daemon/monitoring.md", "guides/auth/account-server.md",
+		"guides/storage/README.md", "reference/consumers.md", "guides/transforms/cookbook.md",
 	} {
 		t.Run(page, func(t *testing.T) {
 			t.Parallel()

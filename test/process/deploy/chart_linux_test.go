@@ -147,7 +147,7 @@ func TestChartClusterSurvivesFailuresAndRestarts(t *testing.T) {
 	need(t, "helm", "mosquitto_pub")
 	t.Parallel()
 	m := bootBare(t)
-	// What docs/kubernetes.md creates beside the chart.
+	// What docs/guides/daemon/kubernetes.md creates beside the chart.
 	execute(t, top, "install", "-D", "-m", "644", documentedFile(t, "users.conf"),
 		m.at(objectFolder("Secret", "trellis-users")+"/trellis.conf"))
 	trust := makeCertificate(t, m.at(objectFolder("Secret", "trellis-tls")), "*.trellis-headless.shop.svc.cluster.local")

@@ -16,8 +16,8 @@ import (
 
 const (
 	chart          = "deploy/helm/trellis"
-	kubernetesPage = "docs/kubernetes.md"
-	changeoverPage = "docs/kubernetes-changeover.md"
+	kubernetesPage = "docs/guides/daemon/kubernetes.md"
+	changeoverPage = "docs/guides/switching/kubernetes.md"
 )
 
 // object is a Kubernetes object, with the fields of all kinds that the tests read.

@@ -1,4 +1,4 @@
-// Package deploy tests what is in the folder deploy, and runs the commands of docs/install.md and docs/operations.md.
+// Package deploy tests what is in the folder deploy, and runs the commands of the pages in docs/guides/daemon.
 //
 // The image's file system is made by the script that the Dockerfile calls, and run without a container engine: alone
 // as the Dockerfile says, and three at a time as the rendered Helm chart and compose file say. Units and packages are

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-const handbook = "docs/operations.md"
+const handbook = "docs/guides/daemon/README.md"
 
 // The handbook is carried out from top to bottom on a machine where Trellis is installed from source.
 func TestHandbook(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	installPage    = "docs/install.md"
+	installPage    = "docs/guides/daemon/install.md"
 	releaseVersion = "1.2.0"
 	hostSuffix     = "_" + releaseVersion + "_" + runtime.GOOS + "_" + runtime.GOARCH
 )

@@ -14,7 +14,7 @@ import (
 
 const (
 	readme      = "README.md"
-	storagePage = "docs/storage.md"
+	storagePage = "docs/guides/storage/README.md"
 	pluginsPage = "docs/plugins/README.md"
 )
 

@@ -95,7 +95,7 @@ func TestServerChecksSignaturesOfFiles(t *testing.T) {
 
 func TestCommandsOfTheRegistriesPage(t *testing.T) {
 	t.Parallel()
-	const page = "docs/plugins/registries.md"
+	const page = "docs/guides/transforms/registries.md"
 	w := newWorkspace(t)
 	local := strings.NewReplacer("registry.example.com", w.startRegistry(""))
 	follow := func(heading string, block int) result {

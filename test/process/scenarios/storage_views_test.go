@@ -18,9 +18,9 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 )
 
-// documentedQueries reads the statements of docs/storage-sql.md, and puts a prefix before the names of views.
+// documentedQueries reads the statements of docs/guides/storage/sql.md, and puts a prefix before the names of views.
 func documentedQueries(t *testing.T, prefix string) (queries []string) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "storage-sql.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "guides", "storage", "sql.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

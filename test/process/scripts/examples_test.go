@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-const page = "docs/plugins/scripts.md"
+const page = "docs/guides/transforms/scripts.md"
 
 func TestReadmeTransformMasksTheCard(t *testing.T) {
 	t.Parallel()

@@ -190,7 +190,8 @@ var publishErrors = []errorOf{
 	{10227, "s.a", "Nats-Stream-Source: x"},
 }
 
-// Every error of the API that one server can answer is provoked; docs/compatibility.md says why the others are not.
+// Every error of the API that one server can answer is provoked; docs/reference/compatibility.md says why the
+// others are not.
 func TestErrorCodes(t *testing.T) {
 	t.Parallel()
 	s, c := start(t, errorsConfig)
@@ -309,7 +310,7 @@ var unprovoked = regexp.MustCompile(`(?m)^\| (\d{5}(?:, \d{5})*) \|`)
 // judgeErrors compares the errors that were provoked with those that are documented as out of reach.
 func judgeErrors(t *testing.T, known map[int]string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "compatibility.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "compatibility.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A chain is one line of arrows in docs/architecture.md: layers of folders, from the top down.
+// A chain is one line of arrows in docs/design/architecture.md: layers of folders, from the top down.
 type chain struct {
 	parent string // the folder that an "in" line orders, or ""
 	layers [][]string
@@ -17,7 +17,7 @@ type chain struct {
 
 func documentedChains(t *testing.T) (chains []chain) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(root(t), "docs", "architecture.md"))
+	page, err := os.ReadFile(filepath.Join(root(t), "docs", "design", "architecture.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func documentedChains(t *testing.T) (chains []chain) {
 		}
 	}
 	if len(chains) == 0 {
-		t.Fatal("docs/architecture.md draws no arrows")
+		t.Fatal("docs/design/architecture.md draws no arrows")
 	}
 	return chains
 }
@@ -109,7 +109,7 @@ func TestArrows(t *testing.T) {
 		}
 		for _, folder := range slices.Concat(c.layers...) {
 			if _, err := os.Stat(filepath.Join(root(t), folder)); err != nil {
-				t.Errorf("docs/architecture.md names a missing folder: %v", err)
+				t.Errorf("docs/design/architecture.md names a missing folder: %v", err)
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func TestOrderedFoldersPlaceEveryPackage(t *testing.T) {
 			}
 		}
 		if ordered && !placed {
-			t.Errorf("docs/architecture.md draws no arrow to or from %s", pkg)
+			t.Errorf("docs/design/architecture.md draws no arrow to or from %s", pkg)
 		}
 	}
 }

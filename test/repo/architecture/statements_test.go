@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 410},
+	{"changes of state inside an if or switch", countHiddenChanges, 409},
 	{"assignments of three or more values", countWideAssignments, 228},
 	{"lines over 120 columns", countLongLines, 699},
 }

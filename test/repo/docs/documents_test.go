@@ -132,7 +132,7 @@ var variable = regexp.MustCompile(`\$([A-Z][A-Z0-9_]*)`)
 
 // excerpts is the page whose blocks are parts of configurations; core/config/conf and core/config/tomlconf compare each with the values that the
 // page shows beside it.
-const excerpts = "docs/configuration-language.md"
+const excerpts = "docs/reference/configuration-language.md"
 
 func TestConfigurations(t *testing.T) {
 	for _, d := range documents(t) {

@@ -374,7 +374,7 @@ func testLeafClusterKeepsItsOwnMetaGroup(t *testing.T) {
 		return nil
 	})
 
-	for _, s := range edges { // the procedure in docs/leafnodes.md
+	for _, s := range edges { // the procedure in docs/guides/clusters/leafnodes.md
 		stopWithoutMeta(s)
 	}
 	restart("domain: d")
