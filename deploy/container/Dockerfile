@@ -5,7 +5,7 @@
 #   docker build -t trellis -f deploy/container/Dockerfile .
 #   docker build -t trellis:shell --target shell -f deploy/container/Dockerfile .
 #
-# docs/guides/daemon/README.md says how to run it.
+# docs/guides/daemon/containers.md says how to run it.
 ARG GO=1.26
 
 FROM --platform=$BUILDPLATFORM golang:${GO}-bookworm AS build

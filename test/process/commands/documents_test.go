@@ -63,25 +63,33 @@ func (e example) form() *regexp.Regexp {
 	return regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(e.shown), `\.\.\.`, `.*?`) + `$`)
 }
 
-// Each page is typed into one shell, from its first example to its last.
+// Each page is typed into one shell, from its first example to its last, together with the pages that continue it.
 func TestPages(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{
-		"reference/commands.md", "guides/daemon/monitoring.md", "guides/auth/account-server.md",
-		"guides/storage/README.md", "reference/consumers.md", "guides/transforms/cookbook.md",
+	for _, pages := range [][]string{
+		{"tutorial.md"},
+		{"guides/auth/account-server.md"},
+		{"guides/daemon/monitoring.md"},
+		{
+			"guides/storage/README.md", "guides/storage/backup.md",
+			"guides/storage/repair.md", "guides/storage/sizing.md",
+		},
+		{"guides/transforms/cookbook.md"},
+		{"reference/commands.md"},
+		{"reference/consumers.md"},
 	} {
-		t.Run(page, func(t *testing.T) {
+		t.Run(pages[0], func(t *testing.T) {
 			t.Parallel()
-			typePage(t, page)
+			typePages(t, pages)
 		})
 	}
 }
 
-func typePage(t *testing.T, page string) {
+func typePages(t *testing.T, pages []string) {
 	t.Helper()
 	bash, err := exec.LookPath("bash")
 	if err != nil {
-		t.Skipf("NOT TESTED: the examples of docs/%s, without bash", page)
+		t.Skipf("NOT TESTED: the examples of docs/%s, without bash", pages[0])
 	}
 	s, monitor := monitored(t)
 	bin := t.TempDir()
@@ -110,9 +118,11 @@ func typePage(t *testing.T, page string) {
 		_ = shell.Wait()                                      // what failed was told
 	})
 	ports := strings.NewReplacer("8222", monitor, "9090", strconv.Itoa(freeport.Port(t)))
-	for _, e := range examples(t, filepath.Join("..", "..", "..", "docs", page)) {
-		e.command = ports.Replace(e.command)
-		e.try(t, page, in, &out)
+	for _, page := range pages {
+		for _, e := range examples(t, filepath.Join("..", "..", "..", "docs", page)) {
+			e.command = ports.Replace(e.command)
+			e.try(t, page, in, &out)
+		}
 	}
 }
 

@@ -11,14 +11,10 @@ import (
 
 const handbook = "docs/guides/daemon/README.md"
 
-// The handbook is carried out from top to bottom on a machine where Trellis is installed from source.
+// The handbook and the pages that continue it are carried out on a machine where Trellis is installed from source.
 func TestHandbook(t *testing.T) {
 	long(t)
 	need(t, "openssl", "curl", "logrotate", "systemd-sysusers")
-	page, err := os.ReadFile(filepath.Join(top, handbook))
-	if err != nil {
-		t.Fatal(err)
-	}
 	m := boot(t)
 	m.withDocker(t)
 	m.withPredecessor(t)
@@ -26,16 +22,21 @@ func TestHandbook(t *testing.T) {
 	m.run("rm /usr/local/bin/trellis")
 	m.follow(t, installPage, "From source")
 	keys := newNSC(t, m)
-	for _, s := range steps(string(page)) {
-		if s.path != "" {
-			m.write(s.path, s.text)
-		}
-		for _, c := range s.commands {
-			if strings.HasPrefix(c.script, "nsc ") {
-				keys.run(t, c.script)
-				continue
+	for _, page := range []string{
+		handbook, "docs/guides/auth/operator-mode.md", "docs/guides/daemon/limits.md",
+		"docs/guides/switching/README.md", "docs/guides/daemon/containers.md",
+	} {
+		for _, s := range steps(readFile(t, page)) {
+			if s.path != "" {
+				m.write(s.path, s.text)
 			}
-			m.carryOut(t, handbook, c)
+			for _, c := range s.commands {
+				if strings.HasPrefix(c.script, "nsc ") {
+					keys.run(t, c.script)
+					continue
+				}
+				m.carryOut(t, page, c)
+			}
 		}
 	}
 }

@@ -274,6 +274,30 @@ func blocks(t *testing.T, page, heading, language string) []string {
 	return found
 }
 
+func TestReadmeRewritesSubjectsAndRollsBack(t *testing.T) {
+	t.Parallel()
+	const heading = "Deploy a WASM transform"
+	const module = "examples/guests/tenant/c/tenant.wasm"
+	w := newWorkspace(t)
+	w.write(module, readSource(t, module))
+	s := server.Start(t, server.Options{Config: blocks(t, "README.md", heading, "nats")[0]})
+	w.env = append(w.env, "NATS_URL="+s.URL(""))
+	nc := natsgo.Connect(t, s.URL("app:secret"))
+	events := natsgo.Subscribe(t, nc, "*.events.>")
+
+	commands := blocks(t, "README.md", heading, "sh")
+	upgrade, rollback, _ := strings.Cut(commands[2], "\n")
+	for _, step := range []struct{ command, subject string }{
+		{commands[1], "ACME.events.login"},
+		{upgrade, "GLOBEX.events.login"},
+		{rollback, "ACME.events.login"},
+	} {
+		w.run(step.command).succeeds()
+		natsgo.Publish(t, nc, "events.login", "ann")
+		natsgo.Expect(t, events, step.subject, "ann")
+	}
+}
+
 func TestReadmeDeploysWithOneCommand(t *testing.T) {
 	t.Parallel()
 	const heading = "Deploy a WASM transform"

@@ -161,3 +161,29 @@ func TestConfigurations(t *testing.T) {
 		}
 	}
 }
+
+// Errors, alerts, the unit and the package of a release name these pages.
+func TestPagesThatReleasesNameExist(t *testing.T) {
+	t.Parallel()
+	for _, page := range []string{"changeover.md", "install.md", "leafnodes.md", "monitoring.md", "operations.md"} {
+		_, err := os.Stat(filepath.Join(top, "docs", page))
+		if err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTheIndexListsEveryPage(t *testing.T) {
+	t.Parallel()
+	index, err := os.ReadFile(filepath.Join(top, "docs", "README.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	indexed := regexp.MustCompile(`^docs/((?:guides|plugins|reference|design)/.*)`)
+	for _, d := range documents(t) {
+		match := indexed.FindStringSubmatch(filepath.ToSlash(d.path))
+		if match != nil && !strings.Contains(string(index), "]("+match[1]+")") {
+			t.Errorf("docs/README.md has no link to %s", d.path)
+		}
+	}
+}
