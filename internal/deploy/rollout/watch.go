@@ -24,8 +24,12 @@ const (
 	sampleMessages = 1000
 	// comparePause is the pause after a comparison, as a multiple of its time.
 	comparePause = 4
+	// maxSampleWaits is how many comparisons may end undecided for lack of samples. A failure is counted before it is
+	// sampled.
+	maxSampleWaits = 10
 
-	coversLess = "the previous version may cover less: "
+	coversLess     = "the previous version may cover less: "
+	samplesPending = "not all failures are sampled yet"
 )
 
 // probation is the state of one fresh version.
@@ -35,6 +39,7 @@ type probation struct {
 
 	compared, comparedBaseline observe.Comparison
 	nextComparison             time.Time
+	sampleWaits                int
 
 	reason          string // set once the version is to be rolled back
 	stays           bool   // it must not be rolled back
@@ -117,10 +122,15 @@ func (m *Manager) examine(e *entry, p *probation) {
 		}
 		failure := fmt.Sprintf("version %d failed on %d of %d messages on server %s",
 			e.Current().Number, failed, total, m.Server)
-		if obstacle := m.compare(e, p, needed, share*float64(total)/float64(failed)); obstacle != "" {
-			m.alert(e, p, failure, obstacle)
-		} else {
+		obstacle := m.compare(e, p, needed, share*float64(total)/float64(failed))
+		switch obstacle {
+		case samplesPending:
+			p.sampleWaits++
+			return
+		case "":
 			p.reason = failure
+		default:
+			m.alert(e, p, failure, obstacle)
 		}
 	}
 	if total >= sampleMessages {
@@ -147,6 +157,8 @@ func (m *Manager) compare(e *entry, p *probation, needed uint64, share float64) 
 	switch {
 	case found.Gap != "":
 		return coversLess + found.Gap
+	case replayed < needed && p.sampleWaits < maxSampleWaits:
+		return samplesPending
 	case regressions < needed || float64(regressions) < share*float64(replayed):
 		return fmt.Sprintf("the previous version transforms only %d of %d such messages", regressions, replayed)
 	case !found.Broken:

@@ -19,7 +19,9 @@ import (
 type counted struct {
 	Runtime
 	Instance
-	verdicts atomic.Pointer[observe.Verdicts]
+	verdicts  atomic.Pointer[observe.Verdicts]
+	unsampled atomic.Uint64 // failures that a comparison lacks
+	alerts    atomic.Int32
 }
 
 func (*counted) Authorize(*Candidate, int) error                      { return nil }
@@ -33,7 +35,14 @@ func (*counted) BeginProbation(Instance)                              {}
 func (*counted) EndProbation()                                        {}
 
 func (c *counted) Compare(context.Context) (observe.Comparison, error) {
-	return observe.Comparison{Replayed: c.Verdicts().Failed, Regressions: c.Verdicts().Failed, Broken: true}, nil
+	sampled := c.Verdicts().Failed - c.unsampled.Load()
+	return observe.Comparison{Replayed: sampled, Regressions: sampled, Broken: true}, nil
+}
+
+func (c *counted) countAlert(e *api.Event) {
+	if e.Action == api.Failing {
+		c.alerts.Add(1)
+	}
 }
 
 func openStore(t *testing.T, name string) *store.Store {
@@ -53,10 +62,10 @@ func openStore(t *testing.T, name string) *store.Store {
 	return s
 }
 
-func openAlone(t *testing.T, runtime Runtime) *Manager {
+func openAlone(t *testing.T, runtime *counted) *Manager {
 	s, log := openStore(t, "s"), slog.New(slog.DiscardHandler)
 	m, err := Open(t.Context(), Options{
-		Server: "n1", Runtime: runtime, Log: log, Announce: func(*api.Event) {},
+		Server: "n1", Runtime: runtime, Log: log, Announce: runtime.countAlert,
 		Stores:         func() []Store { return []Store{{Store: s}} },
 		RollbackPolicy: func() RollbackPolicy { return RollbackPolicy{Window: time.Minute, Share: 0.25} },
 	})
@@ -65,6 +74,41 @@ func openAlone(t *testing.T, runtime Runtime) *Manager {
 	}
 	t.Cleanup(m.Close)
 	return m
+}
+
+func openWithTwoVersions(t *testing.T) (*Manager, *counted) {
+	runtime := new(counted)
+	runtime.verdicts.Store(new(observe.Verdicts))
+	m := openAlone(t, runtime)
+	for range 2 {
+		_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
+			Version: func(*api.Version) (*api.Version, error) {
+				return &api.Version{Kind: api.Driver}, nil
+			},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return m, runtime
+}
+
+func TestFailureThatIsSampledLateRaisesAnAlertOnlyAfterAWait(t *testing.T) {
+	t.Parallel()
+	for delay, alerts := range map[time.Duration]int32{time.Second: 0, 10 * time.Second: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			m, runtime := openWithTwoVersions(t)
+			runtime.unsampled.Store(1)
+			runtime.verdicts.Store(&observe.Verdicts{Failed: minFailures, Unchanged: 1})
+			time.Sleep(delay)
+			runtime.unsampled.Store(0)
+			time.Sleep(time.Second)
+			latest := m.Records()[0].latest()
+			if got := runtime.alerts.Load(); got != alerts || latest.Action != api.AutoRollback {
+				t.Errorf("after %v there are %d alerts, and the latest change is %+v", delay, got, latest)
+			}
+		})
+	}
 }
 
 func TestOnlyAFreshVersionWithManyFailuresIsRolledBack(t *testing.T) {
@@ -85,19 +129,7 @@ func TestOnlyAFreshVersionWithManyFailuresIsRolledBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				runtime := new(counted)
-				runtime.verdicts.Store(new(observe.Verdicts))
-				m := openAlone(t, runtime)
-				for range 2 {
-					_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
-						Version: func(*api.Version) (*api.Version, error) {
-							return &api.Version{Kind: api.Driver}, nil
-						},
-					})
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
+				m, runtime := openWithTwoVersions(t)
 				for i := range test.counts {
 					runtime.verdicts.Store(&test.counts[i])
 					time.Sleep(10 * time.Second)
