@@ -236,6 +236,7 @@ func TestServersLoadDeploymentsBeforeTheyAcceptClients(t *testing.T) {
 	awaitMembers(all...)
 	all[1].Kill()
 	check(t, os.RemoveAll(all[1].Path("js")))
+	awaitMembers(all[0], all[2]) // without a meta leader, it would start before it has joined
 	connectEarly(all[1], "2")
 
 	for _, p := range all {
