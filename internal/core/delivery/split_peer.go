@@ -135,6 +135,11 @@ func (s *Source) receiveEnd(sm *splitMessage, m *Message, mark split.Mark) {
 	if sm.received != mark.Parts {
 		sm.failure = "one of its parts did not reach the stream's server"
 	}
+	if mark.Parts == split.Aborted { // the server that has aborted it responds, and knows why
+		for _, h := range sm.holders {
+			h.answers = false
+		}
+	}
 	s.finishSplit(sm, m.Reply)
 }
 

@@ -98,6 +98,16 @@ func (s *site) responds(m *nats.Msg, want string) {
 	}
 }
 
+// send sends a request as the reader, and returns the subscription for all its responses.
+func (s *site) send(m *nats.Msg) *nats.Subscription {
+	s.Helper()
+	m.Reply = s.reader.Conn().NewRespInbox() // all servers know the interest in these already
+	responses, err := s.reader.Conn().SubscribeSync(m.Reply)
+	s.must(err)
+	s.must(s.reader.Conn().PublishMsg(m))
+	return responses
+}
+
 func (s *site) acks(payload, want string, fields ...string) {
 	s.Helper()
 	s.responds(withHeaders(s.subject("a"), payload, fields...), want)
@@ -187,9 +197,16 @@ func severalStreams(s *site) {
 	s.holds(second, "b")
 	s.must(second.Purge(s.ctx))
 	s.acks("3 @b @b", `"seq":3`, "Nats-Msg-Id", "a")
-	s.acks("4 @b", "an atomic batch cannot be split", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "1")
+	responses := s.send(withHeaders(s.subject("a"), "4 @b", "Nats-Batch-Id", "b", "Nats-Batch-Sequence", "1"))
+	refusal, err := responses.NextMsgWithContext(s.ctx)
+	s.must(err)
 	s.holds(first, "1 2 3")
 	s.holds(second, "b b")
+	more, _, err := responses.Pending()
+	s.must(err)
+	if more > 0 || !strings.Contains(string(refusal.Data), "an atomic batch cannot be split") {
+		s.Errorf("a split batch got %s, and %d more responses", refusal.Data, more)
+	}
 }
 
 func fastBatch(s *site) {
@@ -336,15 +353,16 @@ func TestAckCoversAllPartsAcrossRoutesAndGateways(t *testing.T) {
 		s.capture("a", jetstream.StreamConfig{Placement: &jetstream.Placement{Tags: []string{"n0"}}})
 		near[2].Stop()
 		poll.Until(s, func() error {
-			ack, err := owner.Request(s.subject("a"), []byte("1 @b"), time.Second)
-			if err == nil {
-				t.Fatalf("got %s", ack.Data)
+			_, err := owner.Request(s.subject("ab"), []byte("x"), time.Second)
+			if err != nats.ErrNoResponders {
+				return fmt.Errorf("the stopped server still has interest: %v", err)
 			}
-			if err == nats.ErrNoResponders {
-				return nil
-			}
-			return err
+			return nil
 		})
+		ack, err := owner.RequestWithContext(s.ctx, s.subject("a"), []byte("1 @b"))
+		if err != nats.ErrNoResponders {
+			t.Fatalf("got %v, %v", ack, err)
+		}
 		s.subscribeAt(near[1].Connect(), "ab")
 		s.acks("1 @b", "the stream for one of its parts is not available")
 	})
