@@ -213,9 +213,8 @@ func TestDeploymentsFollowTheDefaultStore(t *testing.T) {
 				p.options.Config += "}\n"
 				return p.options.Config
 			}
-			restart := func(stores ...string) {
+			startWith := func(stores ...string) {
 				t.Helper()
-				p.Kill()
 				configure(stores...)
 				p.start()
 				m := p.as("app").pass("orders.new", "x")
@@ -234,14 +233,19 @@ func TestDeploymentsFollowTheDefaultStore(t *testing.T) {
 				t.Fatal(line.Raw)
 			}
 			p.Reload(configure("b", "a"))
-			restart("b")
+			p.Kill()
+			startWith("b")
 
 			p.Stop()
 			configure("c")
 			p.Server = server.Launch(t, p.options)
 			p.WaitFor(`they are in store "b", which is not configured`)
-			restart("c", "b")
-			restart("c")
+			if code := p.Wait(); code == 0 {
+				t.Error("the start has not failed")
+			}
+			startWith("c", "b")
+			p.Kill()
+			startWith("c")
 		})
 	}
 }
