@@ -9,24 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
-
-// reference builds nats-server, or skips where that cannot be done.
-func reference(t *testing.T) program {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build nats-server")
-	}
-	p, err := buildNats(t.Context(), t.TempDir())
-	if err != nil {
-		t.Skipf("SKIPPED, NOTHING WAS RUN: nats-server could not be built: %v", err)
-	}
-	return p
-}
 
 // A load of each kind runs through, with the same server on either side.
 func TestSmoke(t *testing.T) {
@@ -263,10 +251,7 @@ func TestStorages(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
 	}
-	trellis, err := buildTrellis(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	trellis := builtTrellis(t)
 	for _, storage := range storageNames() {
 		small := scenario{counts: stored, streams: durable, start: func(l *load, g generator) error {
 			if found, err := filepath.Glob(filepath.Join(l.addr.store, "streams*")); len(found) == 0 {
@@ -299,10 +284,14 @@ func TestStreamThatRefuses(t *testing.T) {
 		}
 		return l.storeAhead(g, 1, publication{subjects: []string{streamSubject}, size: 16})
 	}}
+	var running sync.WaitGroup // each measurement waits seconds for a first message
+	defer running.Wait()
 	for _, g := range []generator{rawSockets{}, natsClient{}} {
-		got, err := measure(t.Context(), refusing, g, nats, t.TempDir(), timing{window: time.Millisecond})
-		if err == nil || errors.Is(err, errSilent) {
-			t.Errorf("%s: %v, %v", g.name(), got, err)
-		}
+		running.Go(func() {
+			got, err := measure(t.Context(), refusing, g, nats, t.TempDir(), timing{window: time.Millisecond})
+			if err == nil || errors.Is(err, errSilent) {
+				t.Errorf("%s: %v, %v", g.name(), got, err)
+			}
+		})
 	}
 }

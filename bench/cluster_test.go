@@ -27,10 +27,7 @@ func TestReplicatedScenariosGiveFigures(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
 	}
-	trellis, err := buildTrellis(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	trellis := builtTrellis(t)
 	for _, sc := range []scenario{
 		{name: "publish", start: storing{clients: 1, size: 16, waits: true}.in(durable)},
 		{name: "failover", instead: failover(3)},

@@ -15,6 +15,7 @@ func TestIndexSuiteMeasuresItsRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	o.trellis = builtTrellis(t).path
 	var table strings.Builder
 	if err := bench(t.Context(), o, &table, io.Discard); err != nil {
 		t.Fatal(err)

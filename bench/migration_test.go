@@ -19,6 +19,7 @@ func TestMigrationSuiteMeasuresItsFloors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	o.trellis = builtTrellis(t).path
 	var table strings.Builder
 	if err := bench(t.Context(), o, &table, io.Discard); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ func TestTieredSuiteMeasuresEveryRow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	o.trellis = builtTrellis(t).path
 	var out strings.Builder
 	if err := bench(t.Context(), o, &out, io.Discard); err != nil {
 		t.Fatal(err)

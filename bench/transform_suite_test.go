@@ -24,6 +24,7 @@ func TestTransformSuiteMeasuresEveryRow(t *testing.T) {
 	var out, log strings.Builder
 	o, err := parseOptions([]string{"-transforms", "-rounds", "1", "-time", "20ms", "-warmup", "0"}, &log)
 	if err == nil {
+		o.trellis = builtTrellis(t).path
 		err = bench(t.Context(), o, &out, &log)
 	}
 	if err != nil {

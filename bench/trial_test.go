@@ -13,10 +13,7 @@ func TestClusterSuiteMeasuresEveryRow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIPPED, NOTHING WAS RUN: -short leaves out what has to build trellis")
 	}
-	trellis, err := buildTrellis(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	trellis := builtTrellis(t)
 	o, err := parseOptions([]string{"-cluster", "-size", "0.002", "-tenth=false", "-time", "10ms"}, io.Discard)
 	if err != nil {
 		t.Fatal(err)
