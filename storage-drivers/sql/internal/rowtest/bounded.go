@@ -2,12 +2,14 @@ package rowtest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // patience is how long the background may take.
@@ -74,6 +77,27 @@ func (m *modelled) compare() {
 	}
 }
 
+// compareLarge is like compare, but at the default size it reads the thousands of records in larger pages.
+func (m *modelled) compareLarge() {
+	m.t.Helper()
+	if testsize.Full() {
+		m.compare()
+		return
+	}
+	infos, err := storagetest.Logs(m.t.Context(), m.Store)
+	want := m.model.Logs[logA].Info(logA)
+	if err != nil || !reflect.DeepEqual(infos, []storage.LogInfo{want}) {
+		m.t.Fatalf("the logs are %+v (%v), want %+v", infos, err, want)
+	}
+	q := storage.Query{Log: logA, Fields: storage.AllFields, MaxRecords: 300}
+	records, err := storagetest.Records(m.t.Context(), m.Store, q)
+	found := storagetest.NewModel()
+	found.Logs[logA] = &storagetest.Log{Label: want.Label, Last: want.Last, Records: records}
+	if err := errors.Join(err, m.model.Difference(found)); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
 // restart closes and opens the store, and compares what it says that it holds.
 func (m *modelled) restart() {
 	m.t.Helper()
@@ -122,7 +146,7 @@ func (s Subject) largeHistories(t *testing.T, rounds int) {
 		case 4:
 			m.do(storage.Op{Kind: storage.Drop, Log: logA}, Create(logA))
 		}
-		m.compare()
+		m.compareLarge()
 	}
 	s.awaitRows(t, m.settings, int(m.model.State().Records))
 	m.compare()
