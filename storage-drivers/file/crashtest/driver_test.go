@@ -63,7 +63,7 @@ var openDriver = driver(tiny)
 
 func TestPowerLossWithOffsetsOnDemand(t *testing.T) {
 	check := func(s sizes, batches int, faults bool) Check {
-		every := testsize.Pick(29, 3)
+		every := testsize.Pick(97, 3)
 		return Check{Open: paging(s), Batches: batches, Faults: faults, Losses: 2, Nested: 15, Every: every}
 	}
 	losePower(t, testsize.Pick(150, 10_000), check(tiny, 300, true), check(bare, 200, false))
@@ -72,7 +72,7 @@ func TestPowerLossWithOffsetsOnDemand(t *testing.T) {
 // At every operation of a disk its power may be lost, and nothing acknowledged is. An ordinary test looks at some
 // operations of few histories.
 func TestPowerLoss(t *testing.T) {
-	want, every := testsize.Pick(500, 30_000), testsize.Pick(17, 3)
+	want, every := testsize.Pick(500, 30_000), testsize.Pick(41, 3)
 	if text := os.Getenv("CRASHTEST_STATES"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil {

@@ -98,15 +98,18 @@ func named(part string, what syncing) func(name string) syncing {
 // finds plays histories until the check finds a mistake.
 func finds(t *testing.T, c Check) {
 	t.Helper()
-	const seeds = 60
-	for seed := range uint64(seeds) {
+	seeds := []uint64{265, 965, 1019} // these begin with a failed sync of the journal, which few histories have
+	for seed := range uint64(60) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
 		if err := c.Run(seed); err != nil {
 			first, _, _ := strings.Cut(err.Error(), "\n")
 			t.Logf("found: %s", first)
 			return
 		}
 	}
-	t.Errorf("not found in %d histories", seeds)
+	t.Errorf("not found in %d histories", len(seeds))
 }
 
 // The check must find mistakes that lose what was acknowledged only if power is lost at the wrong moment.
