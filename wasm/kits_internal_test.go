@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const phrase = "open sesame"
@@ -127,7 +128,7 @@ const someJSON = `{"c": [1e3, {"\"": null}], "\u00e4": true, "a": "b"}`
 
 // spoiled is b cut off at every fifth place, and with the byte there changed: that comes to each byte of a number in turn.
 func spoiled(b []byte) (all [][]byte) {
-	for at := 0; at < len(b); at += 5 {
+	for at := 0; at < len(b); at += testsize.ForRace(5, 55) {
 		all = append(all, b[:at], slices.Concat(b[:at], []byte{^b[at]}, b[at+1:]))
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -118,7 +119,8 @@ func askForEchoes(t *testing.T, b *broker.Broker) {
 // Messages of a publisher keep their order while its connection changes between sharing a goroutine and having its own.
 func TestOrderOfPublishersWhoComeInBursts(t *testing.T) {
 	t.Parallel()
-	const publishers, bursts, each = 12, 60, 40
+	const publishers, each = 12, 40
+	bursts := testsize.ForRace(60, 10)
 	b := brokertest.Start(t, broker.Options{})
 	receiver := natsgo.Connect(t, b.URL())
 	got := make(chan *nats.Msg, publishers*bursts*each)

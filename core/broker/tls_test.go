@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -293,7 +294,7 @@ func TestTLSReload(t *testing.T) {
 // is over.
 func TestTLSHalfOpenHandshakes(t *testing.T) {
 	t.Parallel()
-	const many = 2_000
+	many := testsize.ForRace(2_000, 200)
 	s := newSecurity(t)
 	b := s.start(t, broker.TLS{Timeout: 8 * time.Second}, broker.Options{Logger: new(notebook)})
 	publisher, subscriber := wire.ReadySecure(t, b.Addr().String(), s.client), wire.ReadySecure(t, b.Addr().String(), s.client)

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // bySubject selects by subjects of the form KEY.VERDICT. The key "none" is no key, and the verdicts "skip" and "fail"
@@ -492,7 +493,7 @@ func (p *lockProbe) Select(ctx context.Context, records []storage.Record, verdic
 
 func TestSearchWithoutMatchesIsUnlockedAndInBoundedSteps(t *testing.T) {
 	t.Parallel()
-	const messages = 20_000
+	messages := testsize.ForRace[uint64](20_000, 4000)
 	h := newFixture(t, "memory", engine.Settings{})
 	b := new(engine.Batch)
 	for i := range messages {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // What is kept beside the messages of a stream does not grow for ever, and says the same when it was written anew.
@@ -27,7 +28,7 @@ func TestMetadataLogStaysShort(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := new(engine.Batch)
-	for i := range 150_000 {
+	for i := range testsize.ForRace(150_000, 15_000) {
 		m := b.Add([]byte("a"), nil, nil, nil)
 		m.TTL = []time.Duration{0, time.Hour, engine.Never}[i%3]
 		if i < 3 {

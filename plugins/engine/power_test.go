@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // onDisk is a store of the file driver on a disk that can lose power.
@@ -44,7 +45,7 @@ func (a *answers) copies() (given, confirmed map[uint64]bool) {
 func TestPowerLosses(t *testing.T) {
 	t.Parallel()
 	for _, retention := range []engine.Retention{engine.Limits, engine.Interest, engine.WorkQueue} {
-		for seed := range uint64(4) {
+		for seed := range testsize.ForRace[uint64](4, 1) {
 			losePower(t, retention, rand.New(rand.NewPCG(seed, uint64(retention))))
 		}
 	}

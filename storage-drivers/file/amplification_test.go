@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 var rareSyncs = map[string]any{"sync": "interval", "sync_interval": "1h"}
@@ -38,7 +39,8 @@ func bytesSynced(d *faulty.Disk, dir string) (total int) {
 func TestUnsyncedWritesSharePagesAndSurviveAKill(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		const count, size = 5000, 200
+		const size = 200
+		count := testsize.ForRace(5000, 1000)
 		s := startSized(t, 0, map[string]any{"sync": "interval", "sync_interval": "1s"})
 		s.disk.Record()
 		for range count {
@@ -49,7 +51,7 @@ func TestUnsyncedWritesSharePagesAndSurviveAKill(t *testing.T) {
 		if n := bytesSynced(s.disk.Disk, journalDir); n < count*size || n > count*size*3/2 {
 			t.Errorf("%d bytes of journal for %d of payload", n, count*size)
 		}
-		if state := start(t, killed).state(t, orders); state.Count != count {
+		if state := start(t, killed).state(t, orders); state.Count != uint64(count) {
 			t.Errorf("%d of %d records are left after a kill", state.Count, count)
 		}
 	})

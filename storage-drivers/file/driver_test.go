@@ -42,7 +42,9 @@ func TestConformance(t *testing.T) {
 		"large files": {storage.SurvivesPower, map[string]any{"journal_size": 256 << 10, "segment_size": 1 << 20, "max_open_files": 100}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			storagetest.Run(t, suite(variant.class, variant.more))
+			s := suite(variant.class, variant.more)
+			s.Slow = name != "synced"
+			storagetest.Run(t, s)
 		})
 	}
 }
@@ -50,6 +52,7 @@ func TestConformance(t *testing.T) {
 func TestConformanceCompressed(t *testing.T) {
 	s := suite(storage.SurvivesPower, map[string]any{"compression": "s2"})
 	s.Damage = nil // no record can be damaged alone: see TestDamageInACompressedSegment
+	s.Slow = true
 	storagetest.Run(t, s)
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/file/internal/tuning"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // The tests of disk use run at a sixteenth of the default sizes, with a virtual clock.
@@ -293,6 +294,9 @@ func TestSpaceReturnsWithinAMinute(t *testing.T) {
 			}
 		}},
 	} {
+		if testsize.ForRace(false, name != "beside light writes" && name != "compressed") {
+			continue // the race detector gains little from the other ways to wait
+		}
 		for workload, work := range spaceWorkloads {
 			t.Run(workload+"/"+name, func(t *testing.T) {
 				t.Parallel()

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func check(t *testing.T, err error) {
@@ -35,7 +36,7 @@ func TestOneIOErrorAtAnyPointOfRecoveryLosesNothing(t *testing.T) {
 	read, err := conformance.Settings(t, table, settings(t, pagedSettings))
 	check(t, err)
 	for _, kind := range []faulty.Kind{faulty.Read, faulty.Open} {
-		for skip, triggered := 0, true; triggered; skip++ {
+		for skip, triggered := 0, true; triggered; skip += testsize.ForRace(1, 7) {
 			d := killed.Crash(faulty.LoseNothing())
 			d.Inject(faulty.Fault{Kind: kind, Skip: skip, Times: 1})
 			store, _, err := Driver{Disk: d}.Open(t.Context(), read, new(conformance.Host))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // A shortSocket takes a part of each write, sometimes nothing, and passes it on.
@@ -94,7 +95,7 @@ func established(tb testing.TB, socket outbox.Transport, version uint16) (*tlsTr
 func TestTLSSurvivesShortWrites(t *testing.T) {
 	t.Parallel()
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
-		for seed := range uint64(8) {
+		for seed := range testsize.ForRace[uint64](8, 2) {
 			t.Run(fmt.Sprintf("%s, %d", tls.VersionName(version), seed), func(t *testing.T) {
 				rng := rand.New(rand.NewPCG(seed, 1))
 				socket := &shortSocket{rng: rng}

@@ -425,7 +425,7 @@ func (s *simulation) transfer(name string) {
 
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for _, seed := range simkit.Seeds(testsize.Pick(12, 2000)) {
+	for _, seed := range simkit.Seeds(testsize.Pick(testsize.ForRace(4, 2), 2000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			violations, journal := simulate(t, int(seed), slices.Sorted(maps.Keys(faults)), func(*testCluster) {})

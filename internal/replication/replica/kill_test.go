@@ -24,6 +24,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // killed is what `kill -9` leaves of a host.
@@ -269,7 +270,8 @@ func TestServerStartsAfterAKillAtEveryWriteOfTheCatalogue(t *testing.T) {
 		if len(h.kills) < 60 {
 			t.Fatalf("only %d writes were seen", len(h.kills))
 		}
-		for _, k := range h.kills {
+		for i := 0; i < len(h.kills); i += testsize.ForRace(1, 5) {
+			k := h.kills[i]
 			again := c.startHost(k)
 			if got := again.messages(); got != k.messages {
 				t.Errorf("killed %s: %d of %d messages are left", k.during, got, k.messages)

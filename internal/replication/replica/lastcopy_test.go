@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const rescued = "Restarted the group"
@@ -298,7 +299,8 @@ func TestDamagedReplicasElectALeaderWheneverTheirSourceComesBackEmpty(t *testing
 		c.damage("a", mark(0))
 		c.damage("c", mark(1))
 		disks, incarnations, stores := maps.Clone(c.disks), maps.Clone(c.incarnations), maps.Clone(c.stores)
-		for delay := 5 * time.Millisecond; delay < 300*time.Millisecond; delay += 20 * time.Millisecond {
+		step := testsize.ForRace(20*time.Millisecond, 80*time.Millisecond)
+		for delay := 5 * time.Millisecond; delay < 300*time.Millisecond; delay += step {
 			for name, disk := range disks {
 				c.disks[name] = disk.Crash(faulty.LoseNothing())
 			}

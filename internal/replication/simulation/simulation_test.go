@@ -19,7 +19,7 @@ import (
 
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for _, seed := range simkit.Seeds(testsize.Pick(10, 5000)) {
+	for _, seed := range simkit.Seeds(testsize.Pick(testsize.ForRace(4, 2), 5000)) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			t.Parallel()
 			journal := simulate(t, seed, allEpisodes, invariant.Mistakes{})

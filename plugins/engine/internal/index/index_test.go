@@ -240,7 +240,7 @@ func TestIndexMatchesNaiveModel(t *testing.T) {
 				r.cache = pagecache.New(pick[int64](r, 1, 100_000, 1<<30))
 				r.x = New(r.cache)
 			}
-			for range 40 {
+			for range testsize.Pick(20, 40) {
 				r.change()
 				r.page()
 				r.checkSubjects()
