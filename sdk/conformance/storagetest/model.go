@@ -78,7 +78,9 @@ func (m *Model) operate(op *storage.Op) error {
 			return fmt.Errorf("%w: %d was never there", storage.ErrSequence, last)
 		}
 	case storage.Remove:
-		log.remove(op.Ranges)
+		for _, r := range op.Ranges {
+			log.keep(func(seq uint64) bool { return !r.Contains(seq) })
+		}
 	case storage.TruncateBefore:
 		log.keep(func(seq uint64) bool { return seq >= op.Seq })
 		if op.Seq > 0 {
@@ -116,17 +118,6 @@ func (l *Log) append(records []storage.Record) error {
 		l.Last = r.Seq
 	}
 	return nil
-}
-
-func (l *Log) remove(ranges []storage.Range) {
-	removed := make(map[uint64]bool)
-	for _, r := range ranges {
-		i, _ := slices.BinarySearchFunc(l.Records, r.First, bySeq)
-		for ; i < len(l.Records) && r.Contains(l.Records[i].Seq); i++ {
-			removed[l.Records[i].Seq] = true
-		}
-	}
-	l.keep(func(seq uint64) bool { return !removed[seq] })
 }
 
 func (l *Log) keep(wanted func(seq uint64) bool) {

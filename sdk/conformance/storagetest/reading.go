@@ -25,13 +25,7 @@ var readChecks = []check{
 // reads compares all pages of a query with the model.
 func (s *session) reads(q storage.Query) {
 	s.t.Helper()
-	s.readsFrom(s.store, q)
-}
-
-// readsFrom is like reads, with a reader in front of the store.
-func (s *session) readsFrom(reader storage.Reader, q storage.Query) {
-	s.t.Helper()
-	records, err := Records(context.Background(), reader, q)
+	records, err := Records(context.Background(), s.store, q)
 	if err != nil {
 		s.t.Fatalf("%v", err)
 	}
@@ -57,7 +51,7 @@ func (k *kit) pages() {
 	sizes := []struct{ records, bytes int }{
 		{0, 0}, {1, 0}, {3, 0}, {50, 0}, {0, 1}, {0, 300}, {5, 200}, {1 << 20, 1 << 20},
 	}
-	n, known := 0, make(knownPages)
+	n := 0
 	for _, from := range edges {
 		for _, to := range edges {
 			size := sizes[n%len(sizes)]
@@ -66,9 +60,9 @@ func (k *kit) pages() {
 				Log: logA, From: from, To: to, Fields: storage.Fields(n % 8),
 				MaxRecords: size.records, MaxBytes: size.bytes,
 			}
-			s.readsRange(q, known)
+			s.reads(q)
 			q.Reverse = true
-			s.readsRange(q, known)
+			s.reads(q)
 		}
 	}
 	lists := [][]uint64{

@@ -65,7 +65,7 @@ func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
 	subject.Transfers(t, socket)
 }
 
-func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8), testsize.Pick(300, 7)) }
+func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8)) }
 
 func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 

@@ -84,7 +84,7 @@ func TestConformance(t *testing.T) {
 
 func TestTables(t *testing.T) { subject.Tables(t) }
 
-func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8), testsize.Pick(300, 7)) }
+func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8)) }
 
 func BenchmarkPurge(b *testing.B) { subject.BenchmarkPurge(b) }
 

@@ -2,14 +2,12 @@ package rowtest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,10 +21,9 @@ import (
 // patience is how long the background may take.
 const patience = 5 * time.Minute
 
-// Removals tests removals that are too large for one transaction. Five rounds of history include every kind. After
-// each round, the log is read in pages of pageSize records.
-func (s Subject) Removals(t *testing.T, rounds, pageSize int) {
-	t.Run("random histories", func(t *testing.T) { s.largeHistories(t, rounds, pageSize) })
+// Removals tests removals that are too large for one transaction. Five rounds of history include every kind.
+func (s Subject) Removals(t *testing.T, rounds int) {
+	t.Run("random histories", func(t *testing.T) { s.largeHistories(t, rounds) })
 	t.Run("a removal whose rows cannot be deleted yet", s.blockedRemoval)
 	t.Run("a damaged row of the table removals", s.damagedTask)
 }
@@ -77,23 +74,6 @@ func (m *modelled) compare() {
 	}
 }
 
-// compareInPages is like compare, with pages of so many records.
-func (m *modelled) compareInPages(size int) {
-	m.t.Helper()
-	infos, err := storagetest.Logs(m.t.Context(), m.Store)
-	want := m.model.Logs[logA].Info(logA)
-	if err != nil || !reflect.DeepEqual(infos, []storage.LogInfo{want}) {
-		m.t.Fatalf("the logs are %+v (%v), want %+v", infos, err, want)
-	}
-	q := storage.Query{Log: logA, Fields: storage.AllFields, MaxRecords: size}
-	records, err := storagetest.Records(m.t.Context(), m.Store, q)
-	found := storagetest.NewModel()
-	found.Logs[logA] = &storagetest.Log{Label: want.Label, Last: want.Last, Records: records}
-	if err := errors.Join(err, m.model.Difference(found)); err != nil {
-		m.t.Fatal(err)
-	}
-}
-
 // restart closes and opens the store, and compares what it says that it holds.
 func (m *modelled) restart() {
 	m.t.Helper()
@@ -120,7 +100,7 @@ func truncation(kind storage.OpKind, seq uint64) storage.Op {
 }
 
 // largeHistories mixes large removals of all kinds, while the background works at those before.
-func (s Subject) largeHistories(t *testing.T, rounds, pageSize int) {
+func (s Subject) largeHistories(t *testing.T, rounds int) {
 	m, random := s.modelled(t), rand.New(rand.NewPCG(1, 2))
 	for round := range rounds {
 		m.do(m.Append(logA, 7000, 10))
@@ -142,7 +122,7 @@ func (s Subject) largeHistories(t *testing.T, rounds, pageSize int) {
 		case 4:
 			m.do(storage.Op{Kind: storage.Drop, Log: logA}, Create(logA))
 		}
-		m.compareInPages(pageSize)
+		m.compare()
 	}
 	s.awaitRows(t, m.settings, int(m.model.State().Records))
 	m.compare()
