@@ -1,0 +1,94 @@
+package budget
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Limits are the sizes of one account's budget. 0 means no limit.
+type Limits struct {
+	Memory int64 // in bytes
+	CPU    int64 // in percent of one core
+}
+
+// Table holds the budgets of one server's accounts.
+type Table struct {
+	mu       sync.Mutex // guards the fields below
+	limitsOf func(account string) Limits
+	accounts map[string]*Account
+}
+
+// Account is the budget of one account on one server. It is safe for concurrent use.
+type Account struct {
+	name   string
+	origin time.Time // of paidUntil
+
+	maxMemory, maxCPU atomic.Int64
+	memory, refusals  atomic.Int64
+	cpuTime           atomic.Int64 // in nanoseconds
+	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
+}
+
+// Usage is a snapshot of a budget, for monitoring.
+type Usage struct {
+	Limits   Limits
+	Memory   int64
+	CPUTime  time.Duration
+	Refusals int64 // of memory
+}
+
+// Of returns the budget of an account. It stays valid across changes of the limits.
+func (t *Table) Of(name string) *Account {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if account := t.accounts[name]; account != nil {
+		return account
+	}
+	account := &Account{name: name, origin: time.Now()}
+	if t.limitsOf != nil {
+		account.setLimits(t.limitsOf(name))
+	}
+	if t.accounts == nil {
+		t.accounts = make(map[string]*Account)
+	}
+	t.accounts[name] = account
+	return account
+}
+
+// SetLimits replaces the limits of all accounts, present and future. Memory that is already reserved stays reserved.
+func (t *Table) SetLimits(limitsOf func(account string) Limits) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.limitsOf = limitsOf
+	for name, account := range t.accounts {
+		account.setLimits(limitsOf(name))
+	}
+}
+
+// Usage returns the use of every budget, by account.
+func (t *Table) Usage() map[string]Usage {
+	if t == nil {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := make(map[string]Usage, len(t.accounts))
+	for name, account := range t.accounts {
+		all[name] = Usage{
+			Limits:   Limits{Memory: account.maxMemory.Load(), CPU: account.maxCPU.Load()},
+			Memory:   account.memory.Load(),
+			CPUTime:  time.Duration(account.cpuTime.Load()),
+			Refusals: account.refusals.Load(),
+		}
+	}
+	return all
+}
+
+func (a *Account) setLimits(limits Limits) {
+	a.maxMemory.Store(limits.Memory)
+	a.maxCPU.Store(limits.CPU)
+}

@@ -1,0 +1,46 @@
+package budget
+
+import "fmt"
+
+// MemoryError is the refusal of a reservation.
+type MemoryError struct {
+	Account             string
+	Needed, Used, Limit int64
+}
+
+func (e *MemoryError) Error() string {
+	return fmt.Sprintf("account %q exceeds max_memory of its budget: %d bytes are needed, and %d of %d are in use",
+		e.Account, e.Needed, e.Used, e.Limit)
+}
+
+// Reserve takes memory from the budget, or fails with a [MemoryError] and takes nothing.
+func (a *Account) Reserve(bytes int64) error {
+	if a == nil {
+		return nil
+	}
+	for {
+		used, limit := a.memory.Load(), a.maxMemory.Load()
+		if limit > 0 && bytes > 0 && bytes > limit-used {
+			a.refusals.Add(1)
+			return &MemoryError{Account: a.name, Needed: bytes, Used: used, Limit: limit}
+		}
+		reserved := a.memory.CompareAndSwap(used, used+bytes)
+		if reserved {
+			return nil
+		}
+	}
+}
+
+// Force takes memory even past the limit. It is for what cannot be refused, such as stored state at a start.
+func (a *Account) Force(bytes int64) {
+	if a != nil {
+		a.memory.Add(bytes)
+	}
+}
+
+// Release returns memory that Reserve or Force has taken.
+func (a *Account) Release(bytes int64) {
+	if a != nil {
+		a.memory.Add(-bytes)
+	}
+}
