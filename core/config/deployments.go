@@ -18,7 +18,7 @@ type Deployments struct {
 	MaxModules int64
 	// MaxModuleSize is in bytes.
 	MaxModuleSize int64
-	// MaxCPU is one tenant's quota in percent of a core; 0 means half of all cores.
+	// MaxCPU is one tenant's quota in percent of a core; 0 leaves it to [Budgets].
 	MaxCPU int64
 	// A version that fails on RollbackPercent of its messages within RollbackWindow is rolled back.
 	RollbackWindow  time.Duration
@@ -45,7 +45,7 @@ var deploymentsSchema = option.NewSchema([]option.Binding[*Deployments]{
 		Doc("Largest module or script that can be deployed."),
 		func(d *Deployments) *int64 { return &d.MaxModuleSize }),
 	option.Into(option.Number("max_cpu").Unit("percent of a core").Check(between(1, 100_000)).
-		Doc("Time that the transforms of one tenant may take on each server; default: half of all cores."),
+		Doc("The max_cpu of each tenant's budget; default: that of the budgets block."),
 		func(d *Deployments) *int64 { return &d.MaxCPU }),
 	option.Into(option.Duration("rollback_window").Default(10*time.Minute).
 		Doc("How long after its deployment a failing version is rolled back automatically; 0s for never."),

@@ -53,6 +53,8 @@ type Options struct {
 	Transforms []*Transform
 	// Deployments is nil if no transform may be deployed.
 	Deployments *Deployments
+	// Budgets is nil without a budgets block.
+	Budgets *Budgets
 	// Console is nil without a console block.
 	Console *Console
 

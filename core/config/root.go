@@ -27,6 +27,7 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		operatorRows,
 		pluginRows,
 		deploymentRows,
+		budgetsRows,
 		jetStreamRows,
 		serverRows,
 		ocspRows,

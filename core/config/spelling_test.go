@@ -460,6 +460,13 @@ var spelled = []struct {
 		max_cpu = 50
 		rollback_window = "1m"
 		rollback_percent = 50`},
+	{"budgets { %s }", `
+		max_memory = 1GB
+		max_cpu = 50
+		accounts = { A: { max_cpu: -1 } }`},
+	{"budgets { accounts { A { %s } } }", `
+		max_memory = 1GB
+		max_cpu = 50`},
 	{"streaming { %s }", `
 		cluster_id/id/cid = c
 		discover_prefix = d

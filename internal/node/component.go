@@ -65,6 +65,7 @@ func (n *Node) newComponents() []Component {
 		changeoverCheck,
 		storesComponent(n),
 		brokerComponent(n),
+		budgetsComponent(n),
 		transformsComponent(n),
 		pluginsComponent(n),
 		resolverComponent(n),

@@ -45,6 +45,7 @@ type AccountInfo struct {
 	Validation    []ClaimsIssue             `json:"validation_result_jwt,omitempty"`
 	RevokedUsers  map[string]time.Time      `json:"revoked_user,omitempty"`
 	Sublist       *SublistStats             `json:"sublist_stats,omitempty"`
+	Budget        *AccountBudget            `json:"budget,omitempty"`
 }
 
 func answerAccountz(m *Monitor, q *query) (any, error) {
@@ -77,6 +78,7 @@ func (m *Monitor) accountInfo(a *broker.AccountState) *AccountInfo {
 		Name: a.Name, NameTag: a.Label, Tags: a.Tags, UpdateTime: loaded.UTC(), IsSystem: a.IsSystem, Complete: true,
 		Clients: a.Connections, LeafNodes: a.LeafNodes, Subscriptions: stats.NumSubs, Sublist: &stats,
 		Mappings: mappingShares(a), Exports: exportInfos(a.Exports), Imports: importInfos(a.Imports),
+		Budget: m.budgetOf(a.Name),
 	}
 	if d, described := m.source.Described(a.Name); described {
 		i.describe(&d)

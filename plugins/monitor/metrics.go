@@ -78,6 +78,7 @@ type collector struct {
 	logins    []described[*Authenticator]
 	health    []healthCheck
 	accountz  []described[*accountSample]
+	budgets   []described[*AccountBudget]
 	clients   []described[*ConnInfo]
 	outbound  []described[RemoteGateway]
 	inbound   []described[RemoteGateway]
@@ -108,6 +109,7 @@ func newCollector(m *Monitor) *collector {
 		logins:    describe("authenticatorz", authenticatorMetrics, "authenticator", "driver"),
 		health:    newHealthChecks(),
 		accountz:  describe("accountz", accountzMetrics, "account_id", "account_name"),
+		budgets:   describe("budget", budgetMetrics, "account"),
 		clients:   describe("connz", clientMetrics(), clientLabels...),
 		outbound:  describe("gatewayz_outbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
 		inbound:   describe("gatewayz_inbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
@@ -135,6 +137,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	collectText(to, "routez", "server_name", v.ServerName, id)
 	options, _ := c.monitor.source.Options()
 	c.collectAccountz(to, options.Monitoring.MetricsLimit, id)
+	c.collectBudgets(to, options.Monitoring.MetricsLimit, id)
 	c.collectClients(to, options.Monitoring.MetricsConnections, id)
 	c.collectGatewayConns(to)
 	collect(to, c.conns, c.monitor.connSums(), id)

@@ -28,6 +28,8 @@ type Account struct {
 	memory, refusals  atomic.Int64
 	cpuTime           atomic.Int64 // in nanoseconds
 	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
+
+	turns turnQueue
 }
 
 // Usage is a snapshot of a budget, for monitoring.
@@ -35,6 +37,7 @@ type Usage struct {
 	Limits   Limits
 	Memory   int64
 	CPUTime  time.Duration
+	Debt     time.Duration
 	Refusals int64 // of memory
 }
 
@@ -82,6 +85,7 @@ func (t *Table) Usage() map[string]Usage {
 			Limits:   Limits{Memory: account.maxMemory.Load(), CPU: account.maxCPU.Load()},
 			Memory:   account.memory.Load(),
 			CPUTime:  time.Duration(account.cpuTime.Load()),
+			Debt:     account.Debt(),
 			Refusals: account.refusals.Load(),
 		}
 	}
@@ -90,5 +94,8 @@ func (t *Table) Usage() map[string]Usage {
 
 func (a *Account) setLimits(limits Limits) {
 	a.maxMemory.Store(limits.Memory)
-	a.maxCPU.Store(limits.CPU)
+	previous := a.maxCPU.Swap(limits.CPU)
+	if previous != limits.CPU {
+		a.forgiveDebt()
+	}
 }

@@ -1,6 +1,9 @@
 package budget
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // burst is how far an account may run ahead of its share of the CPU, and maxDebt how much more is remembered.
 const burst, maxDebt = time.Second, 10 * time.Second
@@ -33,4 +36,27 @@ func (a *Account) Debt() time.Duration {
 		return 0
 	}
 	return max(time.Duration(a.paidUntil.Load())-time.Since(a.origin)-burst, 0)
+}
+
+// CPUError is the refusal of work that cannot wait for a debt to be paid.
+type CPUError struct {
+	Account string
+	Debt    time.Duration
+}
+
+func (e *CPUError) Error() string {
+	return fmt.Sprintf("account %q exceeds budgets.max_cpu: try again in %v", e.Account, e.Debt.Round(time.Second))
+}
+
+// Run does work that cannot wait for a turn, and charges for it. It fails with a [CPUError] instead if the debt is
+// larger than work in turns usually leaves it.
+func (a *Account) Run(work func() error) error {
+	debt := a.Debt()
+	if debt > burst {
+		return &CPUError{Account: a.name, Debt: debt}
+	}
+	began := time.Now()
+	err := work()
+	a.Charge(time.Since(began))
+	return err
 }

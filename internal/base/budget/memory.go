@@ -1,6 +1,9 @@
 package budget
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // MemoryError is the refusal of a reservation.
 type MemoryError struct {
@@ -9,7 +12,7 @@ type MemoryError struct {
 }
 
 func (e *MemoryError) Error() string {
-	return fmt.Sprintf("account %q exceeds max_memory of its budget: %d bytes are needed, and %d of %d are in use",
+	return fmt.Sprintf("account %q exceeds budgets.max_memory: %d bytes are needed, and %d of %d are in use",
 		e.Account, e.Needed, e.Used, e.Limit)
 }
 
@@ -43,4 +46,17 @@ func (a *Account) Release(bytes int64) {
 	if a != nil {
 		a.memory.Add(-bytes)
 	}
+}
+
+// Spare returns how much memory is left for work that can do with less. That leaves a quarter of the limit to the work
+// that cannot.
+func (a *Account) Spare() int64 {
+	if a == nil {
+		return math.MaxInt64
+	}
+	limit := a.maxMemory.Load()
+	if limit == 0 {
+		return math.MaxInt64
+	}
+	return max(limit-limit/4-a.memory.Load(), 0)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/sublist"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -65,6 +66,7 @@ type Dispatcher struct {
 	stalls       atomic.Int64
 	clusterName  atomic.Value // string
 	latency      remoteLatency
+	budgets      budget.Table
 
 	mu struct {
 		sync.Mutex
@@ -86,6 +88,9 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 
 // SetLimits replaces the limits. Sources must call Invalidate for NoStall to affect their cached matches.
 func (d *Dispatcher) SetLimits(l Limits) { d.limits.Store(&l) }
+
+// Budgets returns the budgets of the server's accounts.
+func (d *Dispatcher) Budgets() *budget.Table { return &d.budgets }
 
 // ClusterName returns the current name of the server's cluster, or "". A generated name can change.
 func (d *Dispatcher) ClusterName() string {

@@ -75,7 +75,7 @@ func (m *Manager) instanceFor(ctx context.Context, c *committed) (Instance, erro
 	if prepared := m.takePrepared(c.Key(), c.ID); prepared != nil {
 		return prepared, nil
 	}
-	candidate := &Candidate{Owner: c.Owner, Name: c.Name, Version: c.Current()}
+	candidate := &Candidate{Owner: c.Owner, Name: c.Name, Version: c.Current(), Committed: true}
 	fetched, err := m.loadModule(ctx, candidate, "")
 	if err != nil {
 		return nil, err

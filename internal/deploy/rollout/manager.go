@@ -24,6 +24,8 @@ type Candidate struct {
 	Version     *api.Version
 	Module      []byte // nil for a compiled-in driver
 	Signatures  []signature.Signature
+	// Committed says that the version has been accepted before, so its owner's budget must not refuse it.
+	Committed bool
 }
 
 // Runtime runs transforms on one server. It is safe for concurrent use.

@@ -1,0 +1,52 @@
+package budget
+
+import "sync/atomic"
+
+// Lease is the memory that one owner has taken from a budget, so that it can be returned at once. It is safe for
+// concurrent use. A nil Lease takes nothing.
+type Lease struct {
+	account *Account
+	forced  bool
+	bytes   atomic.Int64
+}
+
+// NewLease returns an empty lease that is refused memory past the limit.
+func (a *Account) NewLease() *Lease { return &Lease{account: a} }
+
+// NewForcedLease returns an empty lease that is never refused. It is for what has been accepted before.
+func (a *Account) NewForcedLease() *Lease { return &Lease{account: a, forced: true} }
+
+// MayRefuse reports whether the lease is for new work, which limits may turn away.
+func (l *Lease) MayRefuse() bool { return l != nil && !l.forced }
+
+// Take adds memory to the lease, or fails with a [MemoryError].
+func (l *Lease) Take(bytes int64) error {
+	if l == nil {
+		return nil
+	}
+	if l.forced {
+		l.account.Force(bytes)
+	} else {
+		err := l.account.Reserve(bytes)
+		if err != nil {
+			return err
+		}
+	}
+	l.bytes.Add(bytes)
+	return nil
+}
+
+// Return gives back a part of what was taken.
+func (l *Lease) Return(bytes int64) {
+	if l != nil {
+		l.bytes.Add(-bytes)
+		l.account.Release(bytes)
+	}
+}
+
+// Release gives back all that was taken. The lease can be used again.
+func (l *Lease) Release() {
+	if l != nil {
+		l.account.Release(l.bytes.Swap(0))
+	}
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"runtime"
+	"slices"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/transformcheck"
+)
+
+// defaultBudgetMemory lets a server survive one account under a cap of 1 GiB, although the garbage collector doubles it.
+const defaultBudgetMemory = 256 << 20
+
+// budgetsComponent sets the limits of the accounts' budgets, before anything is charged to them.
+func budgetsComponent(n *Node) Component {
+	apply := func(o *config.Options) {
+		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account) }
+		n.broker.Sessions().Dispatcher().Budgets().SetLimits(limitsOf)
+		n.warnOfUnusedBudgets(o)
+	}
+	return Component{
+		Name: "budgets",
+		Start: func(_ context.Context, o *config.Options) error {
+			apply(o)
+			return nil
+		},
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			return OnCommit(func() { apply(next) }), nil
+		},
+	}
+}
+
+// budgetLimits returns the limits of an account. The most specific option wins.
+func budgetLimits(o *config.Options, account string) budget.Limits {
+	var own, common config.Budget
+	if o.Budgets != nil {
+		common = o.Budgets.Budget
+		own = *cmp.Or(o.Budgets.Accounts[account], &own)
+	}
+	var tenantCPU int64
+	if o.Deployments != nil && slices.Contains(o.Deployments.Accounts, account) {
+		tenantCPU = o.Deployments.MaxCPU
+	}
+	halfOfAllCores := 50 * int64(runtime.GOMAXPROCS(0))
+	return budget.Limits{
+		Memory: max(cmp.Or(own.MaxMemory, common.MaxMemory, defaultBudgetMemory), 0),
+		CPU:    max(cmp.Or(own.MaxCPU, tenantCPU, common.MaxCPU, halfOfAllCores), 0),
+	}
+}
+
+func (n *Node) warnOfUnusedBudgets(o *config.Options) {
+	if o.Budgets == nil {
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Budgets.Accounts)) {
+		err := transformcheck.Account(o, name)
+		if err != nil {
+			n.log.Warnf("%s: budgets: accounts: %v", o.Pos("budgets"), err)
+		}
+	}
+}
