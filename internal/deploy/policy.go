@@ -154,7 +154,7 @@ func (p *Policy) verify(c *rollout.Candidate) error {
 			c.Version.Driver)
 	}
 	if err := p.keys.Verify(c.Module, c.Signatures); err != nil {
-		return &api.Error{Code: api.Forbidden, Description: fmt.Sprint("only signed modules can be deployed: ", err)}
+		return &api.Error{Code: api.Forbidden, Description: fmt.Sprint(api.OnlySigned, ": ", err)}
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 const (
 	maxShadow = 24 * time.Hour
 	// maxSourceBytes and maxSignatureBytes limit what a record keeps of a request.
-	maxSourceBytes, maxSignatureBytes = 1 << 10, 64 << 10
+	maxSourceBytes, maxSignatureBytes = 1 << 10, api.MaxSignatureBytes
 )
 
 // request is one request in progress.

@@ -63,6 +63,12 @@ type Response struct {
 	Deployments []Deployment `json:"deployments,omitempty"`
 }
 
+// MaxSignatureBytes limits the signatures of one request, as JSON.
+const MaxSignatureBytes = 64 << 10
+
+// OnlySigned begins the refusal of a module without a trusted signature.
+const OnlySigned = "only signed modules can be deployed"
+
 // Code classifies an [Error].
 type Code string
 

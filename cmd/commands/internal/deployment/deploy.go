@@ -81,7 +81,7 @@ func runDeploy(ctx context.Context, cmd *cli.Command, options transformOptions) 
 	if err := inlineFiles(ctx, c, &request); err != nil {
 		return nil, err
 	}
-	result, err := c.Deploy(ctx, request, content)
+	result, err := deploySigned(ctx, c, request, content)
 	return newChange(api.Deploy, result, err)
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // maxDocumentSize bounds a manifest and a signature, in bytes.
-const maxDocumentSize = 1 << 20
+const maxDocumentSize = 4 << 20
 
 // moduleTypes are the media types of a layer that is a module. The last two predate the CNCF layout.
 var moduleTypes = []string{

@@ -61,7 +61,7 @@ func Open(reference string, options Options) (*Repository, error) {
 	}
 	repository.Reference.Reference = repository.Reference.ReferenceOrDefault()
 	repository.PlainHTTP = options.PlainHTTP
-	repository.ReferrerListMaxPages = maxReferrerPages
+	repository.ReferrerListMaxPages = maxReferrers
 	repository.Client = &auth.Client{
 		Client:     &http.Client{Transport: retry.NewTransport(transport)},
 		Header:     http.Header{"User-Agent": {"trellis"}},

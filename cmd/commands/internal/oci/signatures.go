@@ -5,11 +5,13 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/errdef"
+	"oras.land/oras-go/v2/registry/remote/errcode"
 
 	"github.com/trellismq/trellis/internal/base/signature"
 )
@@ -21,11 +23,8 @@ const (
 	cosignTypePrefix    = "application/vnd.dev.cosign.artifact.sig"
 )
 
-// Bounds on the search for the signatures of one manifest.
-const (
-	maxReferrerPages = 20
-	maxReferrers     = 2 * signature.MaxSignatures
-)
+// maxReferrers bounds the referrers of one manifest, and their pages. It ends a list that a registry makes endless.
+const maxReferrers = 10_000
 
 // signatures collects the signatures of each manifest in a chain that leads to the module. It returns those that it
 // could read, also with an error.
@@ -37,7 +36,7 @@ func (r *Repository) signatures(ctx context.Context, chain []*manifest) ([]signa
 		path = slices.Concat([][]byte{signed.raw}, path)
 		layers, err := r.signatureLayers(ctx, signed.descriptor)
 		failures = append(failures, err)
-		for _, layer := range lastOf(layers, maxReferrers) {
+		for _, layer := range layers {
 			found, err := r.readSignatures(ctx, layer)
 			failures = append(failures, err)
 			for _, s := range found {
@@ -46,30 +45,23 @@ func (r *Repository) signatures(ctx context.Context, chain []*manifest) ([]signa
 			}
 		}
 	}
-	if len(all) > signature.MaxSignatures {
-		failures = append(failures, fmt.Errorf("only the last %d signatures are used", signature.MaxSignatures))
-	}
-	return lastOf(all, signature.MaxSignatures), errors.Join(failures...)
+	return all, errors.Join(failures...)
 }
-
-func lastOf[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }
 
 // signatureLayers returns the layers of the manifests in which cosign stores signatures: the one under the tag
 // sha256-DIGEST.sig, and the referrers.
 func (r *Repository) signatureLayers(ctx context.Context, signed ocispec.Descriptor) ([]ocispec.Descriptor, error) {
-	var referrers []string
-	err := r.remote.Referrers(ctx, signed, "", func(page []ocispec.Descriptor) error {
-		for _, referrer := range page {
-			if maySign(referrer.ArtifactType) {
-				referrers = append(referrers, referrer.Digest.String())
-			}
-		}
-		return nil
-	})
+	tag := strings.Replace(signed.Digest.String(), ":", "-", 1)
+	referrers, err := r.referrers(ctx, signed, tag)
 	failures := []error{err}
-	tag := strings.Replace(signed.Digest.String(), ":", "-", 1) + ".sig"
+	references := []string{tag + ".sig"}
+	for _, referrer := range referrers {
+		if maySign(referrer.ArtifactType) && !slices.Contains(references, referrer.Digest.String()) {
+			references = append(references, referrer.Digest.String())
+		}
+	}
 	var layers []ocispec.Descriptor
-	for _, reference := range slices.Concat([]string{tag}, lastOf(referrers, maxReferrers)) {
+	for _, reference := range references {
 		m, err := r.fetchManifest(ctx, reference)
 		if err == nil {
 			layers = append(layers, m.Layers...)
@@ -78,6 +70,40 @@ func (r *Repository) signatureLayers(ctx context.Context, signed ocispec.Descrip
 		}
 	}
 	return layers, errors.Join(failures...)
+}
+
+// referrers lists a manifest's referrers: by the registry's API, and from the index under a tag, which clients keep
+// where they cannot use that API. They differ in when they think so, so both are read.
+func (r *Repository) referrers(
+	ctx context.Context, signed ocispec.Descriptor, tag string,
+) (all []ocispec.Descriptor, err error) {
+	apiErr := r.remote.Referrers(ctx, signed, "", func(page []ocispec.Descriptor) error {
+		if len(all)+len(page) > maxReferrers {
+			return fmt.Errorf("the manifest has more than %d referrers", maxReferrers)
+		}
+		all = append(all, page...)
+		return nil
+	})
+	if len(all) == 0 && lacksReferrersAPI(apiErr) {
+		apiErr = nil
+	}
+	index, err := r.fetchManifest(ctx, tag)
+	if errors.Is(err, errdef.ErrNotFound) {
+		return all, apiErr
+	}
+	if err == nil && index.descriptor.Digest != signed.Digest { // some registries resolve the tag to the manifest
+		all = append(all, index.Manifests...)
+	}
+	return all, errors.Join(apiErr, err)
+}
+
+// lacksReferrersAPI recognizes the statuses besides 404 with which registries say that.
+func lacksReferrersAPI(err error) bool {
+	statuses := []int{
+		http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusNotImplemented,
+	}
+	refused, ok := errors.AsType[*errcode.ErrorResponse](err)
+	return ok && slices.Contains(statuses, refused.StatusCode)
 }
 
 // maySign reports whether a referrer may hold a signature. In a registry without the referrers API, cosign lists a
