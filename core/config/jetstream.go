@@ -40,6 +40,8 @@ type JetStream struct {
 	TPM               *TPM
 	// IndexCache is the memory for the index pages of all streams and stores, in bytes.
 	IndexCache int64
+	// FoundWithAll makes a new cluster wait for every configured route, where a majority would do.
+	FoundWithAll bool
 	// Written knows what was written; nil for what flags switched on.
 	Written *option.Settings
 }
@@ -135,6 +137,9 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		Normal(func(tag string) string { return strings.ToLower(strings.TrimSpace(tag)) }).
 		Doc("Prefix of tags that differ between the replicas of a stream."),
 		func(j *JetStream) *string { return &j.UniqueTag }),
+	option.Into(option.Switch("found_with_all").
+		Doc("Found a new cluster only when all configured routes answer, not a majority of them."),
+		func(j *JetStream) *bool { return &j.FoundWithAll }),
 	option.Into(option.Switch("strict").Default(true).
 		Refused("NoJetStreamStrict").
 		Otherwise("Expected 'true' or 'false' for bool value, got '{value}'").

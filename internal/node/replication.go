@@ -166,6 +166,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	})
 	options := meta.Options{Transport: r.Transport, Node: r.Node, Store: metaStore, Topology: s.topology, Log: log}
 	options.Self, options.Disconnected = s.describe(r, o), s.disconnectedAccounts
+	options.HasStreams = slices.ContainsFunc(s.stores.Statuses(), func(s store.Status) bool { return s.Logs > 0 })
 	if r.Meta, err = meta.Open(ctx, options); err != nil {
 		return err
 	}
@@ -231,6 +232,7 @@ func (s *replicationService) topology() (t meta.Topology) {
 			}
 		}
 	}
+	t.NeedsAll = o.JetStream.FoundWithAll
 	t.Importing = s.holdsFounding(t.Unanswered)
 	if gateways := s.Gateways(); gateways != nil {
 		connections := gateways.Connections(false)

@@ -169,12 +169,19 @@ func (f *Feed) serveWithoutHub() {
 // adopt keeps its data, and is offered again later.
 func (f *Feed) settleStrays() {
 	c := f.controller
+	answered := true
 	for _, s := range c.claimStrays() {
 		err := f.settle(s)
+		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer} {
+			answered = answered && !errors.Is(err, passing)
+		}
 		first := c.unclaim(s, err)
 		if first && c.ctx.Err() == nil {
 			c.log.Error("A stored stream is offline", "account", s.Name.Account, "stream", s.Name.Stream, "error", err)
 		}
+	}
+	if answered {
+		f.meta.Offered()
 	}
 }
 

@@ -33,6 +33,8 @@ type Topology struct {
 	Configured []string `json:"configured,omitempty"`
 	// Unanswered counts the configured routes that lead nowhere yet.
 	Unanswered int `json:"unanswered,omitempty"`
+	// NeedsAll is set if a majority of the configured routes will not do.
+	NeedsAll bool `json:"needs_all,omitempty"`
 	// Clusters are the other clusters that are configured as gateways. Each must contribute a founder.
 	Clusters []string `json:"clusters,omitempty"`
 	// Extends is set while the server waits to join its hub's cluster as an observer.
@@ -157,6 +159,11 @@ func chooseFounders(statuses map[string]status, linked []string, majorityWillDo 
 		}
 		if i := slices.IndexFunc(t.Clusters, func(name string) bool { return !clusters[name] }); i >= 0 {
 			return nil, fmt.Errorf("no server of cluster %q answers", t.Clusters[i])
+		}
+		if t.Unanswered > 0 && t.NeedsAll {
+			return nil, fmt.Errorf("%d of the routes of server %q do not answer, and found_with_all is set. If one "+
+				"leads to a single server, restart that with the cluster's configuration, in Kubernetes by deleting "+
+				"its pod", t.Unanswered, name)
 		}
 		if t.Unanswered > 0 && (!majorityWillDo || !isMajority(statuses, statuses[name].Info.Cluster)) {
 			return nil, fmt.Errorf("%d of the routes of server %q do not answer", t.Unanswered, name)

@@ -26,6 +26,9 @@ type Options struct {
 	// Store holds this server's replica. It must sync every write, and outlive the cluster.
 	Store *store.Store
 	Self  ServerInfo
+	// HasStreams is set if the server may hold streams. A cluster that it founds creates no stream before
+	// [Cluster.Offered].
+	HasStreams bool
 	// Topology is polled until the server has a cluster ID.
 	Topology func() Topology
 	// Disconnected, if set, is polled for the accounts whose streams this server should not lead.
@@ -72,6 +75,7 @@ type Cluster struct {
 	leader       string
 	current      bool
 	removed      bool
+	offering     bool          // the server has started without a cluster, and has not offered its streams yet
 	released     map[ID]uint64 // not yet reported to the leader
 	usage        usageReports
 	watchers     map[*watcher]struct{}
@@ -104,6 +108,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Self.Incarnation = incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
 	if err = c.loadIdentity(ctx); err == nil {
+		c.setOffering(o.HasStreams && c.ID() == ID{})
 		err = c.openGroup(ctx)
 	}
 	if err != nil {

@@ -24,6 +24,8 @@ type status struct {
 	// Promised and Topology are set only without a cluster ID. Promised is the ID in the proposal.
 	Promised ID        `json:"promised,omitzero"`
 	Topology *Topology `json:"topology,omitempty"`
+	// Offering is set while a founder has streams that it has not offered for adoption yet.
+	Offering bool `json:"offering,omitempty"`
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
@@ -87,6 +89,7 @@ func (c *Cluster) classifyPeersLocked() {
 	self.ClusterID = id
 	self.Promised = c.identity.Promise.Cluster
 	self.Info.Observer = c.identity.Observer
+	self.Offering = c.offering && (id == ID{} || len(c.identity.Founders) > 0)
 	for name, p := range c.peers {
 		member := p.known && id != ID{} && (p.ClusterID == id || p.Promised == id)
 		if member {

@@ -35,6 +35,9 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 	if err != nil {
 		return existing, err
 	}
+	if err := s.checkOffers(); err != nil {
+		return nil, err
+	}
 	if err := s.checkStoreLevel(spec.Store != "" && spec.Replicas > 1); err != nil {
 		return nil, err
 	}

@@ -221,3 +221,11 @@ func TestChartRefusesBadValues(t *testing.T) {
 		}
 	}
 }
+
+func TestChartPodsFoundNoClusterWithoutThePodThatMayHaveTheStreams(t *testing.T) {
+	need(t, "helm")
+	t.Parallel()
+	if text := render(t)["ConfigMap/trellis"].Data["trellis.conf"]; !strings.Contains(text, "found_with_all: true") {
+		t.Errorf("the configuration lets a majority of new pods found a cluster:\n%s", text)
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,6 +14,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -180,4 +184,54 @@ func testEvacuationMovesAllStreams(t *testing.T) {
 	sys.awaitStored(c.named("n3"), 0, 0)
 	app.expectMessages("ONE", 5)
 	app.expectMessages("TWO", 5)
+}
+
+func TestNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
+	vnet.Test(t, testNewServersWaitForTheSingleServerThatHasTheStreams)
+}
+
+func testNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
+	const streams = 20
+	c := reserveCluster(t, 3)
+	single := virtual.Start(t, nil, server.Options{Config: c.Servers[0].Settings.Config})
+	app := dial(t, single.URL(""), "app")
+	for i := range streams {
+		app.must(fmt.Sprint("STREAM.CREATE.S", i), streamConfig(fmt.Sprint("S", i), 1, ""), nil)
+		app.publish(fmt.Sprint("S", i), 1, 3)
+	}
+	for _, s := range c.Servers {
+		s.Settings.Config = strings.Replace(s.Settings.Config, "jetstream {", "jetstream { found_with_all: true,", 1)
+	}
+	c.Servers[1].Start()
+	c.Servers[2].Start()
+	c.Servers[1].Log.Await("found_with_all is set")
+	time.Sleep(time.Minute)
+	if h := connect(t, c.Servers[1], "sys").healthz(c.Servers[1]); h.Status == "ok" {
+		t.Fatal("the new servers are healthy without the streams")
+	}
+
+	// Applications create their streams whenever they connect.
+	eager := connect(t, c.Servers[2], "app")
+	var creators sync.WaitGroup
+	for i := range streams {
+		creators.Go(func() {
+			name := fmt.Sprint("S", i)
+			for range 10_000 {
+				request := []byte(streamConfig(name, 1, ""))
+				response, err := eager.nc.Request("$JS.API.STREAM.CREATE."+name, request, 10*time.Second)
+				if err == nil && !strings.Contains(string(response.Data), `"error"`) {
+					return
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+			t.Errorf("%s was never created", name)
+		})
+	}
+	single.Stop()
+	c.Servers[0].Start()
+	creators.Wait()
+	c.awaitHealthy()
+	for i := range streams {
+		eager.expectMessages(fmt.Sprint("S", i), 3)
+	}
 }

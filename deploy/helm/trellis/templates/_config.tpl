@@ -54,6 +54,9 @@ jetstream {
   {{- with .Values.jetstream.config }}{{ trim . | nindent 2 }}{{ end }}
   store_dir: {{ quote .Values.jetstream.storeDir }}
   max_memory_store: {{ .Values.jetstream.maxMemoryStore }}
+  {{- if include "trellis.clustered" . }}
+  found_with_all: true # new pods must not form a cluster without one that has the streams
+  {{- end }}
 }
 {{- end }}
 {{- if include "trellis.clustered" . }}
