@@ -132,6 +132,17 @@ func (d *Driver) Open(
 	return s, opening, nil
 }
 
+// ReloadCredentials passes a reload on to an object driver that has credentials.
+func (s *store) ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error) {
+	reloader, ok := s.bucket.driver.(interface {
+		ReloadCredentials(context.Context, *option.Settings) (func(), error)
+	})
+	if !ok {
+		return func() {}, nil
+	}
+	return reloader.ReloadCredentials(ctx, settings.Value("objects").(nested).settings)
+}
+
 func (s *store) openBucket(ctx context.Context, d *Driver, settings *option.Settings) error {
 	lifetime := s.fetchContext
 	if len(s.inventory.logs) > 0 {

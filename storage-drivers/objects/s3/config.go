@@ -27,11 +27,11 @@ var (
 		})
 	regionOption = option.Text("region").
 			Doc("Region of the bucket. The default is AWS_REGION, or what the service answers.")
-	accessKeyOption = option.Text("access_key").
+	accessKeyOption = option.Text("access_key").AlwaysReloads().
 			Doc("ID of the access key. Without one, the usual credential chain is used.")
-	secretKeyOption = option.Text("secret_key").Secret().
+	secretKeyOption = option.Text("secret_key").Secret().AlwaysReloads().
 			Doc("Secret of the access key.")
-	tokenOption = option.Text("session_token").Secret().
+	tokenOption = option.Text("session_token").Secret().AlwaysReloads().
 			Doc("Token of a temporary access key.")
 	pathStyleOption = option.Switch("path_style").
 			Doc("Whether the bucket is in the path of URLs, not in the host name. The default suits the endpoint.")

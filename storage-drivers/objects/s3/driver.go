@@ -4,18 +4,20 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
-	"strings"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -38,25 +40,44 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (o
 	if err != nil {
 		return nil, err
 	}
-	secure := endpoint.Scheme == "https"
-	transport, err := newTransport(secure, caFileOption.Get(settings))
+	transport, err := newTransport(endpoint.Scheme == "https", caFileOption.Get(settings))
 	if err != nil {
 		return nil, err
 	}
+	b := &bucket{name: bucketOption.Get(settings), endpoint: endpoint, transport: transport}
+	client, err := b.newClient(settings)
+	if err != nil {
+		return nil, err
+	}
+	b.client.Store(client)
+	return b, nil
+}
+
+func (b *bucket) newClient(settings *option.Settings) (*minio.Core, error) {
 	options := &minio.Options{
-		Creds: credentialsOf(settings), Secure: secure, Transport: transport, MaxRetries: attempts,
-		Region: cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Creds: credentialsOf(settings), Secure: b.endpoint.Scheme == "https", Transport: b.transport,
+		MaxRetries: attempts,
+		Region:     cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
 	}
 	if pathStyleOption.Get(settings) {
 		options.BucketLookup = minio.BucketLookupPath
 	} else if settings.Has("path_style") {
 		options.BucketLookup = minio.BucketLookupDNS
 	}
-	client, err := minio.NewCore(endpoint.Host, options)
+	client, err := minio.NewCore(b.endpoint.Host, options)
 	if err != nil {
-		return nil, fmt.Errorf("endpoint %s: %w", endpoint, err)
+		return nil, fmt.Errorf("endpoint %s: %w", b.endpoint, err)
 	}
-	return &bucket{client: client, name: bucketOption.Get(settings), transport: transport}, nil
+	return client, nil
+}
+
+// ReloadCredentials prepares a client that takes its credentials from the settings, or from their source again.
+func (b *bucket) ReloadCredentials(_ context.Context, settings *option.Settings) (commit func(), err error) {
+	client, err := b.newClient(settings)
+	if err != nil {
+		return nil, err
+	}
+	return func() { b.client.Store(client) }, nil
 }
 
 func newTransport(secure bool, caFile string) (*http.Transport, error) {
@@ -79,36 +100,20 @@ func newTransport(secure bool, caFile string) (*http.Transport, error) {
 	return transport, nil
 }
 
-// credentialsOf returns the configured key, or else the chain of the usual sources.
-func credentialsOf(settings *option.Settings) *credentials.Credentials {
-	if key := accessKeyOption.Get(settings); key != "" {
-		return credentials.NewStaticV4(key, secretKeyOption.Get(settings), tokenOption.Get(settings))
-	}
-	chain := []credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{}, &credentials.FileAWSCredentials{}}
-	// The provider of roles has one endpoint for whichever source it picks.
-	assigned := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
-	switch {
-	case assigned != "":
-		chain = append(chain, &credentials.IAM{})
-	case !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
-		chain = append(chain, &credentials.IAM{Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")})
-	}
-	return credentials.NewChainCredentials(chain)
-}
-
 type bucket struct {
-	client    *minio.Core
+	client    atomic.Pointer[minio.Core]
 	name      string
+	endpoint  *url.URL
 	transport *http.Transport
 }
 
-// Put implements [object.Bucket]. The service verifies the SHA-256 sum, which is part of the signature.
+// Put implements [object.Bucket]. The service verifies the SHA-256 sum, which is part of the signature. A bucket with
+// Object Lock demands the MD5 sum as well.
 func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
-	sum := sha256.Sum256(data)
+	shaSum, md5Sum := sha256.Sum256(data), md5.Sum(data)
 	options := minio.PutObjectOptions{DisableContentSha256: true} // that is, not chunk by chunk
-	_, err := b.client.PutObject(
-		ctx, b.name, key, bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), options)
+	_, err := b.client.Load().PutObject(ctx, b.name, key, bytes.NewReader(data), int64(len(data)),
+		base64.StdEncoding.EncodeToString(md5Sum[:]), hex.EncodeToString(shaSum[:]), options)
 	return b.explain(err)
 }
 
@@ -116,7 +121,7 @@ func (b *bucket) Put(ctx context.Context, key string, data []byte) error {
 func (b *bucket) Get(ctx context.Context, key string, offset int64, p []byte) (int, error) {
 	var options minio.GetObjectOptions
 	options.Set("Range", fmt.Sprintf("bytes=%d-%d", offset, offset+int64(len(p))-1))
-	body, _, header, err := b.client.GetObject(ctx, b.name, key, options)
+	body, info, header, err := b.client.Load().GetObject(ctx, b.name, key, options)
 	switch answer := minio.ToErrorResponse(err); {
 	case err == nil:
 	case answer.Code == minio.NoSuchKey && answer.XMLName.Local != "":
@@ -128,12 +133,30 @@ func (b *bucket) Get(ctx context.Context, key string, offset int64, p []byte) (i
 		return 0, b.explain(err)
 	}
 	defer body.Close()
+	if offset == 0 && header.Get("Content-Range") == "" {
+		n, err := readWhole(body, info.Size, p)
+		return n, b.explain(err)
+	}
 	size, err := rangeSize(header.Get("Content-Range"), offset, len(p))
 	if err != nil {
 		return 0, b.explain(err)
 	}
 	n, err := io.ReadFull(body, p[:size])
 	return n, b.explain(err)
+}
+
+// readWhole reads a whole object, with which a service may answer a range that covers it. size is -1 if it is unknown.
+func readWhole(body io.Reader, size int64, p []byte) (int, error) {
+	whole, err := io.ReadAll(io.LimitReader(body, int64(len(p))+1))
+	switch {
+	case err != nil:
+		return 0, err
+	case len(whole) > len(p):
+		return 0, errors.New("the answer has more than the range that was asked for")
+	case size >= 0 && size != int64(len(whole)):
+		return 0, io.ErrUnexpectedEOF
+	}
+	return copy(p, whole), nil
 }
 
 // rangeSize returns the number of bytes in an answer to a request for wanted bytes from an offset.
@@ -148,7 +171,7 @@ func rangeSize(contentRange string, offset int64, wanted int) (int, error) {
 
 // Delete implements [object.Bucket].
 func (b *bucket) Delete(ctx context.Context, key string) error {
-	err := b.client.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
+	err := b.client.Load().RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
 	if answer := minio.ToErrorResponse(err); answer.Code == minio.NoSuchKey && answer.XMLName.Local != "" {
 		return nil
 	}

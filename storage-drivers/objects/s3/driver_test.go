@@ -68,7 +68,7 @@ func TestConformanceOnMinIO(t *testing.T) {
 	}))
 	defer corrupting.Close()
 	err := open(t, s3test.Settings(corrupting.URL)).Put(t.Context(), "key", []byte("data"))
-	if err == nil || !strings.Contains(err.Error(), "XAmzContentSHA256Mismatch") {
+	if err == nil || !strings.Contains(err.Error(), "BadDigest") {
 		t.Errorf("an upload that was corrupted on its way: %v", err)
 	}
 }
@@ -108,6 +108,38 @@ func TestFailuresAreNeverTakenForAMissingOrShortObject(t *testing.T) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 		})
+	}
+}
+
+func TestAWholeObjectAnswersARangeThatCoversIt(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	b := open(t, s3test.Settings(fake.URL))
+	fake.Set("key", []byte("data"))
+	fake.Fail(func(w http.ResponseWriter, r *http.Request, service http.Handler) {
+		r.Header.Del("Range")
+		service.ServeHTTP(w, r)
+	})
+	for _, size := range []int{3, 4, 5} {
+		p := make([]byte, size)
+		n, err := b.Get(t.Context(), "key", 0, p)
+		if covers := size >= 4; covers != (err == nil) || covers && string(p[:n]) != "data" {
+			t.Errorf("a range of %d bytes: %q, %v", size, p[:n], err)
+		}
+	}
+}
+
+func TestUploadsCarryTheChecksumThatObjectLockDemands(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	fake.Fail(func(w http.ResponseWriter, r *http.Request, service http.Handler) {
+		if got := r.Header.Get("Content-MD5"); r.Method == http.MethodPut && got != "jXd/OF09/siBXSD3SWAm3A==" {
+			t.Errorf("Content-MD5 is %q", got)
+		}
+		service.ServeHTTP(w, r)
+	})
+	if err := open(t, s3test.Settings(fake.URL)).Put(t.Context(), "key", []byte("data")); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -167,6 +199,10 @@ func TestCredentialChain(t *testing.T) {
 			"Expiration": "2999-01-01T00:00:00Z"}`, s3test.AccessKey)
 	}))
 	defer metadata.Close()
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer failing.Close()
 	shared := filepath.Join(t.TempDir(), "credentials")
 	text := "[default]\naws_access_key_id = " + s3test.AccessKey + "\naws_secret_access_key = s\n"
 	if err := os.WriteFile(shared, []byte(text), 0o600); err != nil {
@@ -175,11 +211,22 @@ func TestCredentialChain(t *testing.T) {
 	for name, c := range map[string]struct {
 		env          map[string]string
 		asks, denied bool
+		cause        string // of an error before any request
 	}{
 		"variables": {env: map[string]string{"AWS_ACCESS_KEY_ID": s3test.AccessKey, "AWS_SECRET_ACCESS_KEY": "s"}},
 		"file":      {env: map[string]string{"AWS_SHARED_CREDENTIALS_FILE": shared}},
 		"role":      {asks: true},
 		"none":      {env: map[string]string{"AWS_EC2_METADATA_DISABLED": "true"}, denied: true},
+		"missing profile": {
+			env:    map[string]string{"AWS_SHARED_CREDENTIALS_FILE": shared, "AWS_PROFILE": "other"},
+			denied: true, cause: `shared credentials file: section "other"`,
+		},
+		"half a key": {
+			env: map[string]string{"AWS_ACCESS_KEY_ID": "k"}, denied: true, cause: "its secret is missing",
+		},
+		"failing role": {
+			env: map[string]string{"AWS_EC2_METADATA_SERVICE_ENDPOINT": failing.URL}, denied: true, cause: "403",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, pair := range os.Environ() {
@@ -196,8 +243,13 @@ func TestCredentialChain(t *testing.T) {
 			}
 			asked.Store(0)
 			b := open(t, fmt.Sprintf(`"endpoint": %q, "bucket": %q`, s3test.NewFake(t).URL, s3test.Bucket))
-			if err := b.Put(t.Context(), "key", []byte("x")); (err != nil) != c.denied || (asked.Load() > 0) != c.asks {
+			err := b.Put(t.Context(), "key", []byte("x"))
+			if (err != nil) != c.denied || (asked.Load() > 0) != c.asks {
 				t.Errorf("%v, after %d requests for metadata", err, asked.Load())
+			}
+			text := fmt.Sprint(err)
+			if c.cause != "" && (!strings.Contains(text, "credentials from") || !strings.Contains(text, c.cause)) {
+				t.Errorf("%v, want the provider's error with %q", err, c.cause)
 			}
 		})
 	}

@@ -2,7 +2,7 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
+	"database/sql/driver"
 	"fmt"
 	"log/slog"
 
@@ -49,22 +49,31 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: dsn: %w", err)
 	}
-	connection.ClientFoundRows = true // an UPDATE that changes nothing has found its row all the same
-	connection.MaxAllowedPacket = 0   // as the server says
-	connection.Logger = logger{h.Log()}
-	connector, err := mysql.NewConnector(connection)
-	if err != nil {
-		return nil, storage.Opening{}, fmt.Errorf("mysql: dsn: %w", err)
-	}
 	config := rowstore.Configure(settings, dialect(settings))
 	config.Log = h.Log()
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = limits()
-	store, opening, err := rowstore.Open(ctx, sql.OpenDB(sessionConnector{connector}), config)
+	connect := func(_ context.Context, dsn string) (driver.Connector, error) { return newConnector(dsn, h.Log()) }
+	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s", connection.DBName, connection.Addr, err, advice(err))
 	}
 	return store, opening, nil
+}
+
+func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
+	connection, err := mysql.ParseDSN(dsn)
+	if err != nil {
+		return nil, fmt.Errorf("dsn: %w", err)
+	}
+	connection.ClientFoundRows = true // an UPDATE that changes nothing has found its row all the same
+	connection.MaxAllowedPacket = 0   // as the server says
+	connection.Logger = logger{log}
+	connector, err := mysql.NewConnector(connection)
+	if err != nil {
+		return nil, fmt.Errorf("dsn: %w", err)
+	}
+	return sessionConnector{connector}, nil
 }
 
 // logger takes what the library has to say, which is about connections that ended.

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
+	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
 )
 
 // try opens a store, and fails if a secret shows.
@@ -163,4 +164,17 @@ func TestFault(t *testing.T) {
 			t.Errorf("%d: %v, want %v", number, got, want)
 		}
 	}
+}
+
+func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
+	t.Parallel()
+	s := dbserver.MariaDB.Start(t)
+	_, place, _ := strings.Cut(s.DSN, "@")
+	execute(t, s, "DELETE FROM mysql.global_priv WHERE user = ''", "FLUSH PRIVILEGES", "CREATE DATABASE other",
+		"CREATE USER first, second", "GRANT ALL ON *.* TO first, second")
+	rowtest.Rotate(t, Driver{}, rowtest.Rotation{
+		Old: "first@" + place, New: "second@" + place,
+		Refused: []string{"stranger@" + place, "second@" + strings.TrimSuffix(place, "test") + "other"},
+		Retire:  func() { execute(t, s, "DROP USER first", "KILL USER first") },
+	})
 }

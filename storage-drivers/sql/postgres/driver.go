@@ -2,9 +2,10 @@ package postgres
 
 import (
 	"context"
-	"database/sql"
+	"database/sql/driver"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -36,33 +37,52 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err)
 	}
-	connection, err := pgx.ParseConfig(dsn)
+	connection, err := parseDSN(dsn)
 	if err != nil {
-		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err) // it blanks the password
-	}
-	if connection.ValidateConnect == nil && !strings.Contains(dsn, "target_session_attrs") {
-		// At a start, nothing tells how far a standby lags.
-		connection.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
+		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err)
 	}
 	config := rowstore.Configure(settings, dialect(settings, h.Log()))
 	config.Log = h.Log()
 	config.Prefix = rowstore.Prefix.Get(settings)
 	config.Limits = rowstore.Limits
-	var store storage.Store
-	var opening storage.Opening
-	if err = adaptToPooler(ctx, connection, config.Timeout); err == nil {
-		store, opening, err = rowstore.Open(ctx, open(connection), config)
+	connect := func(ctx context.Context, dsn string) (driver.Connector, error) {
+		return newConnector(ctx, dsn, config.Timeout)
 	}
+	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: database %q on %s: %w%s", connection.Database, connection.Host, err, advice(err))
 	}
 	return store, opening, nil
 }
 
-// open makes the pool of connections.
-func open(config *pgx.ConnConfig) *sql.DB {
+// parseDSN parses a connection string. Its error blanks the password.
+func parseDSN(dsn string) (*pgx.ConnConfig, error) {
+	connection, err := pgx.ParseConfig(dsn)
+	if err != nil {
+		return nil, err
+	}
+	if connection.ValidateConnect == nil && !strings.Contains(dsn, "target_session_attrs") {
+		// At a start, nothing tells how far a standby lags.
+		connection.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
+	}
+	return connection, nil
+}
+
+func newConnector(ctx context.Context, dsn string, timeout time.Duration) (driver.Connector, error) {
+	connection, err := parseDSN(dsn)
+	if err != nil {
+		return nil, err
+	}
+	if err := adaptToPooler(ctx, connection, timeout); err != nil {
+		return nil, err
+	}
+	return namedConnector(connection), nil
+}
+
+// namedConnector makes connections that show the program's name, unless the connection string gives another.
+func namedConnector(config *pgx.ConnConfig) driver.Connector {
 	if config.RuntimeParams["application_name"] == "" {
 		config.RuntimeParams["application_name"] = "trellis"
 	}
-	return stdlib.OpenDB(*config)
+	return stdlib.GetConnector(*config)
 }

@@ -18,6 +18,6 @@ func TestTakeoverEndsTheTransactionOfAFrozenOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return open(connection), dialect(settings, slog.New(slog.DiscardHandler))
+		return sql.OpenDB(namedConnector(connection)), dialect(settings, slog.New(slog.DiscardHandler))
 	})
 }

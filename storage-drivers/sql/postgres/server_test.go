@@ -187,3 +187,17 @@ func TestFault(t *testing.T) {
 		}
 	}
 }
+
+func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
+	t.Parallel()
+	s, _ := own(t)
+	execute(t, s, "CREATE ROLE first LOGIN SUPERUSER", "CREATE ROLE second LOGIN SUPERUSER", "CREATE DATABASE other")
+	rowtest.Rotate(t, Driver{}, rowtest.Rotation{
+		Old: s.DSN + " user=first", New: s.DSN + " user=second",
+		Refused: []string{s.DSN + " user=stranger", s.DSN + " dbname=other", ""},
+		Retire: func() {
+			execute(t, s, "ALTER ROLE first NOLOGIN",
+				"SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE usename = 'first'")
+		},
+	})
+}

@@ -53,9 +53,9 @@ var Limits = storage.Limits{Record: 256 << 20, Subject: 1<<16 - 1, Label: 1<<16 
 
 // Options of the drivers that connect to a server.
 var (
-	DSN = option.Text("dsn").Secret().
+	DSN = option.Text("dsn").Secret().AlwaysReloads().
 		Doc("Database connection string.")
-	DSNFile = option.Text("dsn_file").
+	DSNFile = option.Text("dsn_file").AlwaysReloads().
 		Doc("File that holds the connection string, in place of dsn.")
 	Prefix = option.Text("prefix").Default("trellis_").
 		Doc("Prefix of all table and view names, so that several stores can share a database.").

@@ -52,7 +52,7 @@ type Store struct {
 	erasing   bool      // Dialect.FinishErasure has work
 	outdated  bool      // that table is missing, as the database could not be migrated
 	halted    bool      // nothing is written before Reopen
-	unsure    bool      // a transaction in the background has failed; see resume
+	unsure    bool      // a transaction in the background has failed, or the dsn has changed; see resume
 
 	mu        sync.RWMutex // guards what follows
 	logs      map[storage.LogID]*logRow
@@ -67,6 +67,14 @@ type position struct{ epoch, number uint64 }
 // Open takes up the store in a database, makes its tables if they are not there, and begins an epoch. The
 // database belongs to the store, also if it cannot be opened.
 func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storage.Opening, error) {
+	serial, opening, err := open(ctx, db, config)
+	if err != nil {
+		return nil, storage.Opening{}, err
+	}
+	return serial, opening, nil
+}
+
+func open(ctx context.Context, db *sql.DB, config Config) (*storage.Serial, storage.Opening, error) {
 	if config.Log == nil {
 		config.Log = slog.New(slog.DiscardHandler)
 	}
