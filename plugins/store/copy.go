@@ -10,37 +10,79 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// CopyTo copies all logs and documents to another store, and leaves this one unchanged. transfer copies and verifies
-// the data. No server may use either store.
+// CopyTo copies all logs and documents to another store. This one keeps them as an old copy, which no server serves.
+// transfer copies and verifies the data. No server may use either store.
 func (s *Store) CopyTo(ctx context.Context, c *Catalogue, to *Store, transfer func(storage.Reader) error) error {
 	if err := s.notEmpty(ctx); err != nil {
 		return err
 	}
-	if err := s.deleteStaleReplicas(ctx, c, to); err != nil {
+	if err := s.prepareCopy(ctx, c, to); err != nil {
 		return err
 	}
-	source, _ := s.Session()
+	source, _ := s.revealingSession()
 	if err := transfer(withoutDocuments{source, [][]byte{incarnationKey}}); err != nil {
 		return err
 	}
-	return s.passIncarnation(ctx, to)
+	if err := s.passIncarnation(ctx, to); err != nil {
+		return err
+	}
+	if err := s.setSuccessor(ctx, to.name); err != nil {
+		return err
+	}
+	return to.clearSuccessor(ctx)
 }
 
-// deleteStaleReplicas deletes old copies from the target if this store was earlier copied from it. Raft's documents
-// always have revision 1, so a transfer could not tell that those in the target are older.
-func (s *Store) deleteStaleReplicas(ctx context.Context, c *Catalogue, to *Store) error {
-	if len(c.In(s.name)) == 0 || len(c.In(to.name)) > 0 {
-		return nil
+// prepareCopy makes sure that nothing comes back which was deleted since an earlier migration.
+func (s *Store) prepareCopy(ctx context.Context, c *Catalogue, to *Store) error {
+	if s.Successor() != "" {
+		return s.checkRepeatable(ctx, to)
 	}
-	ours, _, err := s.checkIncarnation(ctx, bootID())
-	if err != nil || ours.ID == 0 {
+	common, own, err := to.partition(ctx, s)
+	if err != nil {
 		return err
 	}
-	theirs, _, err := to.checkIncarnation(ctx, bootID())
-	if err != nil || theirs.ID != ours.ID {
+	// Earlier releases have not marked their old copies, but the catalogue shows them.
+	inUseHere := func(i item) bool {
+		where, _ := c.Where(i.log)
+		return i.isLog && where == s.name
+	}
+	unused := len(c.In(to.name)) == 0 && (len(common)+len(own) == 0 || slices.ContainsFunc(common, inUseHere))
+	if to.Successor() == "" && !unused {
+		return to.listOwnLogs(c, own)
+	}
+	if err := to.setSuccessor(ctx, s.name); err != nil {
 		return err
 	}
-	return deleteFrom(ctx, to, s)
+	// Revisions do not show which document is newer: those of Raft never change. Common logs let the transfer resume.
+	documents := slices.DeleteFunc(common, func(i item) bool { return i.isLog })
+	return to.deleteItems(ctx, slices.Concat(documents, own))
+}
+
+// checkRepeatable lets an old copy be the source only to finish or repeat its own migration, and only while the target
+// has deleted none of it.
+func (s *Store) checkRepeatable(ctx context.Context, to *Store) error {
+	if s.Successor() != to.name || to.Successor() != "" && to.Successor() != s.name {
+		return s.oldCopyError()
+	}
+	_, own, err := s.partition(ctx, to)
+	if err == nil && len(own) > 0 {
+		return s.oldCopyError()
+	}
+	return err
+}
+
+// listOwnLogs adds a target's unlisted logs to the catalogue, as a start would. A resumed copy then does not take the
+// target for an old copy.
+func (s *Store) listOwnLogs(c *Catalogue, own []item) error {
+	for _, i := range own {
+		if _, listed := c.Where(i.log); !i.isLog || listed {
+			continue
+		}
+		if err := c.Place(i.log, s.name, ""); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // passIncarnation is called after a complete copy. It gives the incarnation to a target that holds nothing else, so
@@ -66,8 +108,7 @@ var errEmpty = errors.New("nothing to migrate")
 
 // notEmpty fails if the store has no log, and no document but those that identify it.
 func (s *Store) notEmpty(ctx context.Context) error {
-	empty := true
-	if err := s.eachDeletion(ctx, func(storage.Op) { empty = false }); err != nil || !empty {
+	if items, err := s.contents(ctx); err != nil || len(items) > 0 {
 		return err
 	}
 	return fmt.Errorf("%w: store %q is empty", errEmpty, s.name)

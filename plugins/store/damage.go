@@ -21,7 +21,7 @@ func (s *Store) CheckDocuments(ctx context.Context, found func(storage.Damage)) 
 			case bytes.Equal(list[i].Key, envelopeKey):
 			case errors.As(s.openDocument(&list[i]), &damage):
 				found(damage.Damage)
-			default:
+			case !bytes.Equal(list[i].Key, successorKey):
 				whole++
 			}
 		}

@@ -45,7 +45,9 @@
 //   - Stores.OpenMeta does the same with the cluster's metadata. The server then founds no new cluster.
 //   - Stores.reconcileCatalogue forgets a log: it was not confirmed, and the store is the one it was placed in.
 //   - mover.prepare, mover.undo and Store.CopyTo delete from the target of a migration: the source has the same logs,
-//     and the catalogue says that those are in use.
+//     and the catalogue says that those are in use, or the target is marked as an old copy.
+//   - Store.deleteOldCopy empties the source of an earlier migration before it is written again: it was marked after
+//     a verified copy, and the server has opened its successor, or a command has named it as its target.
 //   - mover.finish empties the source: the copy was verified, and the target has just been opened with all its logs.
 //   - restore, import and repair replace or remove logs and records: the operator's command.
 //

@@ -129,7 +129,7 @@ func (s *Store) closeIncarnation(ctx context.Context) {
 
 // writeSynced writes one batch in a session of its own, and syncs.
 func (s *Store) writeSynced(ctx context.Context, ops ...storage.Op) error {
-	session, opening := s.Session()
+	session, opening := s.revealingSession()
 	done := make(chan error, 1)
 	batch := &storage.Batch{Epoch: opening.Epoch, Number: 1, Ops: ops}
 	err := session.Submit(batch, func(err error) { done <- err })

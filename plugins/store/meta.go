@@ -25,6 +25,9 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	s.mu.RUnlock()
 	shared := plan.find(plan.Of(Replicated))
 	if o.Storage != nil && (plan.dir == "" || plan.namesReplicated) {
+		if chosen := s.Of(Replicated); chosen != nil && chosen.Successor() != "" {
+			return nil, nil, fmt.Errorf("%w. Name that one as `replicated`", chosen.oldCopyError())
+		}
 		const needed = storage.Local | storage.Persistent
 		if chosen := s.Of(Replicated); chosen != nil && chosen.description.Capabilities&needed == needed {
 			return chosen, func(context.Context) {}, nil

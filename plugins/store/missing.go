@@ -28,10 +28,16 @@ func (e *MissingError) Error() string {
 	}
 	return fmt.Sprintf("store %q %s lacks %d of the logs that %s lists for it%s. "+
 		"Check that its volume is mounted and its settings are right "+
-		"(a relative path depends on the working directory). "+
-		"If the data is lost, run `trellis store restore`, or give the logs up with "+
-		"`trellis store repair -c CONFIG --store %s --yes`",
-		e.store, e.location, len(e.Logs), e.catalogue, example, e.store)
+		"(a relative path depends on the working directory). %s. "+
+		"Only if the data is lost, run `trellis store restore`, or see `trellis store repair --help`",
+		e.store, e.location, len(e.Logs), e.catalogue, example, moveAdvice(e.store))
+}
+
+// moveAdvice says how to give a store's data to another driver or location.
+func moveAdvice(name string) string {
+	return fmt.Sprintf("Another driver or location does not take the data along: keep the old settings of %q, add the "+
+		"new ones as a second store NEW, and run `trellis store move --from %[2]s --to NEW` while the server runs, or "+
+		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped", name, shellWord(name))
 }
 
 // OpenListed opens the store and compares it with a catalogue, which it then keeps up to date. If logs are missing it
@@ -57,6 +63,9 @@ func (p *Planned) openListed(
 		return nil, nil, err
 	}
 	held, err := s.allLogs(ctx)
+	if err == nil {
+		err = s.loadSuccessor(ctx)
+	}
 	var lost []storage.LogID
 	if err == nil {
 		lost, err = s.lostLogs(c, held)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +18,6 @@ import (
 
 // clusterIdentityKey is a document of the store that holds a server's part of the cluster's metadata.
 var clusterIdentityKey = []byte("meta-identity")
-
-// deletionBatch is the number of logs and documents that one batch deletes.
-const deletionBatch = 256
 
 // Move moves all logs and documents between the implicit store and another one. The caller has opened the catalogue,
 // and neither store. transfer copies and verifies the data; it is not called if an earlier run has done that.
@@ -161,6 +157,9 @@ func (m *mover) prepare(ctx context.Context, resuming bool) error {
 	if resuming {
 		return nil
 	}
+	if err := m.to.deleteOldCopy(ctx); err != nil {
+		return err
+	}
 	if err := m.checkTarget(ctx); err != nil {
 		return err
 	}
@@ -194,6 +193,9 @@ func (m *mover) checkWorkingDirectory() error {
 }
 
 func (m *mover) checkSource(ctx context.Context) error {
+	if m.from.Successor() != "" {
+		return m.from.oldCopyError()
+	}
 	if err := m.from.notEmpty(ctx); err != nil {
 		return err
 	}
@@ -316,49 +318,4 @@ func (m *mover) emptySource(ctx context.Context) error {
 		return err
 	}
 	return deleteFrom(ctx, m.from, m.from)
-}
-
-// deleteFrom deletes those documents and logs of target that source has too.
-func deleteFrom(ctx context.Context, target, source *Store) error {
-	type key struct {
-		document string
-		log      storage.LogID
-	}
-	listed := make(map[key]bool)
-	err := source.eachDeletion(ctx, func(op storage.Op) { listed[key{string(op.Document.Key), op.Log}] = true })
-	if err != nil {
-		return err
-	}
-	var ops []storage.Op
-	err = target.eachDeletion(ctx, func(op storage.Op) {
-		if listed[key{string(op.Document.Key), op.Log}] {
-			ops = append(ops, op)
-		}
-	})
-	if err != nil {
-		return err
-	}
-	for batch := range slices.Chunk(ops, deletionBatch) {
-		if err := target.writeSynced(ctx, batch...); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// eachDeletion visits the operations that would delete all of a store's data, documents first.
-func (s *Store) eachDeletion(ctx context.Context, visit func(storage.Op)) error {
-	session, _ := s.Session()
-	defer session.Close(ctx) //nolint:errcheck // nothing was written
-	err := storage.EachDocument(ctx, withoutIdentity(session), func(d *storage.Document) error {
-		visit(storage.Op{Kind: storage.Delete, Document: storage.Document{Key: bytes.Clone(d.Key)}})
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		visit(storage.Op{Kind: storage.Drop, Log: l.ID})
-		return nil
-	})
 }

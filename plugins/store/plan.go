@@ -80,12 +80,6 @@ type Planned struct {
 	written  *option.Value // the store's configuration block; nil for a built-in store
 }
 
-// same reports whether a store that was opened for p also satisfies q.
-func (p *Planned) same(q *Planned) bool {
-	return p.origin == q.origin && p.Driver.Describe().Name == q.Driver.Describe().Name &&
-		option.Same(p.written, q.written)
-}
-
 // Of returns the name of the store that has a role.
 func (p *Plan) Of(r Role) string { return p.roles[r] }
 

@@ -20,7 +20,8 @@ import (
 // returns hold only this session's position and no counts, because other sessions write to the store too. To learn what
 // was applied before a restart, read the logs and documents.
 type Session struct {
-	store *Store
+	store     *Store
+	revealing bool // it sees an old copy
 
 	// Guarded by store.mu.
 	epoch   uint64
@@ -57,7 +58,7 @@ type batchRef struct {
 func (s *Store) Session() (*Session, storage.Opening) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	session := &Session{store: s, epoch: s.nextEpochLocked(), closed: s.closing}
+	session := &Session{store: s, epoch: s.nextEpochLocked(), closed: s.closing, revealing: s.revealed.Load()}
 	s.sessions[session] = struct{}{}
 	opening := storage.Opening{
 		Epoch: session.epoch, Class: s.opening.Class, Damage: s.opening.Damage,
@@ -84,6 +85,11 @@ func stoppedBy(cause error) error { return fmt.Errorf("%w: %w", storage.ErrStopp
 
 // Submit implements storage.Store.
 func (sess *Session) Submit(batch *storage.Batch, done func(error)) error {
+	if sess.hidesOldCopy() {
+		if err := sess.store.deleteOldCopy(sess.store.ctx); err != nil {
+			return stoppedBy(err)
+		}
+	}
 	return sess.store.submit(sess, batch, done)
 }
 
@@ -222,12 +228,18 @@ func (sess *Session) Read(ctx context.Context, q *storage.Query, f *storage.Fram
 
 // Logs implements storage.Store.
 func (sess *Session) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
+	if sess.hidesOldCopy() {
+		return nil, nil
+	}
 	return sess.store.Logs(ctx, from, n)
 }
 
 // Documents implements storage.Store.
 func (sess *Session) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	return sess.store.documents(ctx, sess.store.inner, from, to, n)
+	if sess.hidesOldCopy() {
+		return nil, nil
+	}
+	return sess.store.unmarkedDocuments(ctx, sess.store.inner, from, to, n)
 }
 
 // Check implements storage.Store.

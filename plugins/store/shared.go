@@ -65,7 +65,11 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 	if err != nil {
 		return "", err
 	}
-	if err = store.Finished(ctx); err == nil {
+	err = errors.Join(store.Finished(ctx), store.loadSuccessor(ctx))
+	if err == nil && store.Successor() != "" {
+		err = store.oldCopyError()
+	}
+	if err == nil {
 		dataID, err = store.dataID(ctx)
 	}
 	if err != nil {

@@ -96,7 +96,7 @@ func (snap *Snapshot) Logs(ctx context.Context, from storage.LogID, limit int) (
 
 // Documents implements storage.Reader.
 func (snap *Snapshot) Documents(ctx context.Context, from, to []byte, limit int) ([]storage.Document, error) {
-	return snap.store.documents(ctx, snap.view, from, to, limit)
+	return snap.store.unmarkedDocuments(ctx, snap.view, from, to, limit)
 }
 
 // blockedLocked reports whether a snapshot keeps the batch from being submitted to the driver.

@@ -60,7 +60,7 @@ var (
 )
 
 // Prepare implements config.Owner. It opens the new stores. A reload may add and remove stores and reassign roles, but
-// must not change a store's settings.
+// must not change a store's settings, except for its credentials.
 func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	plan, err := NewPlan(next, s.drivers)
 	if err != nil {
@@ -84,6 +84,9 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	if err == nil {
 		err = change.openNew(ctx)
 	}
+	if err == nil {
+		err = change.checkOldCopies(cmp.Or(change.catalogue, s.catalogue))
+	}
 	if err != nil {
 		change.Abort()
 		return nil, err
@@ -93,12 +96,13 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 
 // change is a prepared configuration, whose new stores are open but not yet in use.
 type change struct {
-	stores    *Stores
-	plan      *Plan
-	opened    map[string]*managedStore // the stores that this change has opened
-	logs      map[string][]labeledLog  // the logs in those stores
-	catalogue *Catalogue               // set only if this change has opened the catalogue
-	committed atomic.Bool
+	stores      *Stores
+	plan        *Plan
+	opened      map[string]*managedStore // the stores that this change has opened
+	logs        map[string][]labeledLog  // the logs in those stores
+	catalogue   *Catalogue               // set only if this change has opened the catalogue
+	credentials []func()                 // each gives an open store its new credentials
+	committed   atomic.Bool
 }
 
 // limit is the size limit for the stores that this change opens. Once it is committed, they follow later reloads.
@@ -137,9 +141,13 @@ func (c *change) openNew(ctx context.Context) error {
 			if err := fresh.Finished(ctx); err != nil {
 				return err
 			}
-			c.logs[planned.Name] = logs
-		case !managed.planned.same(&planned):
-			return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, errStoreChanges)
+			if fresh.Successor() == "" {
+				c.logs[planned.Name] = logs
+			}
+		default:
+			if err := c.prepareOpen(ctx, managed, &planned); err != nil {
+				return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, err)
+			}
 		}
 	}
 	return nil
@@ -254,6 +262,9 @@ func (c *change) Commit() {
 		s.catalogue = nil
 	}
 	s.mu.Unlock()
+	for _, commit := range c.credentials {
+		commit()
+	}
 	for name, managed := range c.opened {
 		s.logOpened(managed)
 		if err := s.reconcileCatalogue(managed.store, c.logs[name]); err != nil {
@@ -299,6 +310,10 @@ func (s *Stores) logOpened(managed *managedStore) {
 	status := managed.store.Status()
 	s.log.Info("Storage opened", "store", status.Name, "driver", status.Driver,
 		"survives", status.Class.String(), "sealed", status.Sealed)
+	if current := managed.store.Successor(); current != "" {
+		s.log.Warn("The store holds an old copy from a migration, which is not served. Its first write deletes that; "+
+			"to keep it, take the store out of the configuration", "store", status.Name, "current", current)
+	}
 }
 
 // Abort implements config.Change.

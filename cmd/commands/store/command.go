@@ -125,8 +125,12 @@ func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writ
 }
 
 // store opens a store by its name, the default one without. It fails if the store lacks logs of the catalogue.
+// A command that names a store sees its old copy, if it has one.
 func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
 	opened, _, err := s.openStore(ctx, name, false)
+	if err == nil {
+		opened.RevealOldCopy()
+	}
 	return opened, err
 }
 

@@ -32,8 +32,8 @@ func migrateCommand(drivers daemon.Drivers) *cli.Command {
 			`At the end both sides are compared, their digests are printed, and the server switches to the copies. ` +
 			`An older copy in the target is replaced; a different log that is in use there is refused.
 
-The source is not changed, unless one of the stores is "default", the implicit store in store_dir. The source is ` +
-			`then emptied once the copy is verified.
+The source keeps an old copy, which is not served, until it is written again. If one of the stores is "default", ` +
+			`the implicit store in store_dir, the source is emptied once the copy is verified.
 
    trellis store migrate -c server.conf --from default --to main`,
 		Flags: []cli.Flag{
@@ -53,13 +53,18 @@ The source is not changed, unless one of the stores is "default", the implicit s
 	}
 }
 
-// copy migrates between two configured stores, and leaves the source as it is.
+// copy migrates between two configured stores, and leaves an old copy in the source.
 func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName string) error {
 	from, err := s.source(ctx, fromName)
 	if err != nil {
 		return err
 	}
-	to, err := s.target(ctx, toName)
+	opened, _, err := s.openStore(ctx, toName, true)
+	if err != nil {
+		return err
+	}
+	opened.RevealOldCopy() // the copy resumes from it
+	to, err := newTarget(opened)
 	if err != nil {
 		return err
 	}
@@ -71,8 +76,16 @@ func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName str
 	if err != nil {
 		return err
 	}
+	if err := s.placed(to.store, report); err != nil {
+		return err
+	}
+	for _, id := range s.catalogue.In(fromName) { // listed, but never created or already dropped
+		if err := s.catalogue.Forget(id); err != nil {
+			return err
+		}
+	}
 	tell(cmd, "copied", report)
-	return s.placed(to.store, report)
+	return nil
 }
 
 // move migrates from or to the implicit store, and empties the source.

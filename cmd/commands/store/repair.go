@@ -38,7 +38,14 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
 			opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
+			if _, lacks := errors.AsType[*store.MissingError](err); lacks {
+				return fmt.Errorf("%w; --yes discards the missing logs", err)
+			}
 			if err != nil {
+				return err
+			}
+			opened.RevealOldCopy()
+			if err := s.reinstate(ctx, cmd, opened); err != nil {
 				return err
 			}
 			if len(missing) > 0 && cmd.IsSet("from") {
@@ -82,6 +89,33 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			return err
 		}),
 	}
+}
+
+// reinstate makes an old copy current again, if the store with the newer data has left the configuration.
+func (s *shelf) reinstate(ctx context.Context, cmd *cli.Command, old *store.Store) error {
+	configured := func(name string) bool {
+		return slices.ContainsFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
+	}
+	if old.Successor() == "" || configured(old.Successor()) {
+		return nil
+	}
+	session, _ := old.Session()
+	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
+		if where, _ := s.catalogue.Where(l.ID); where != old.Name() && configured(where) {
+			return fmt.Errorf("store %q holds an old copy of log %v, which is in use in store %q: "+
+				"take the old store out of the configuration", old.Name(), l.ID, where)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.Root().Writer, "the old copy in store %q becomes current, without what has changed in store %q\n",
+		old.Name(), old.Successor())
+	if !cmd.Bool("yes") {
+		return errUnconfirmed
+	}
+	return old.ReinstateOldCopy(ctx, s.catalogue)
 }
 
 // giveUp takes logs that their store lacks out of the catalogue.

@@ -35,8 +35,15 @@ func (s *shelf) Catalogue() *store.Catalogue { return s.catalogue }
 
 // openRest opens the stores that are not open yet. None may be unfinished.
 func (s *shelf) openRest(ctx context.Context) error {
+	if err := s.plan.Settled(); err != nil {
+		return err
+	}
 	for _, p := range s.plan.Stores {
-		if _, err := s.source(ctx, p.Name); err != nil {
+		opened, _, err := s.openStore(ctx, p.Name, false)
+		if err == nil {
+			err = opened.Finished(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -50,6 +50,27 @@ func TestAFileStoreIsWrappedAndMigratedBackOnMinIO(t *testing.T) {
 	s.replay(1, 300)
 }
 
+func TestAReloadAppliesRotatedKeys(t *testing.T) {
+	t.Parallel()
+	current := tieredStore(s3test.NewFake(t).URL)
+	s := startTiered(t, strings.Replace(current, s3test.AccessKey, "revoked", 1))
+	s.create(-1)
+	s.publish(1, 300)
+	s.awaitObjects(func(o *monitor.StoreObjects) bool { return strings.Contains(o.Reason, "InvalidAccessKeyId") })
+	for _, c := range []struct{ storage, want string }{
+		{strings.Replace(current, `"trellis"`, `"another"`, 1), "config reload not supported"},
+		{"main { driver: sqlite, file: main.db }", "trellis store move --from main"},
+		{current, "Reloaded server configuration"},
+	} {
+		s.configure(c.storage)
+		if line := s.Reload(s.options.Config); !strings.Contains(line.Text, c.want) {
+			t.Fatalf("the reload ended with %q, want %q", line.Text, c.want)
+		}
+	}
+	s.awaitUploads(300)
+	s.replay(1, 300)
+}
+
 func TestTheImplicitStoreIsWrappedInPlace(t *testing.T) {
 	t.Parallel()
 	s := startTiered(t, "default: default")
