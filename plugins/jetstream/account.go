@@ -27,7 +27,9 @@ type account struct {
 	interest      consumer.Interest
 	stopObserving func() // detaches interest from the broker
 
-	changeMu wait.Mutex // serializes creating, updating and deleting streams, so that checks hold until the change
+	// changeMu serializes creating, updating and deleting streams on a single server, so that checks hold until the
+	// change. In a cluster the meta group does that.
+	changeMu wait.Mutex
 
 	mu      sync.RWMutex // guards the fields below
 	streams catalog

@@ -154,6 +154,9 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 		return api.ErrNotEnabledForAccount
 	}
 	a, err := c.revertAssignment(r, owner, name)
+	for errors.Is(err, errConcurrentUpdate) {
+		a, err = c.revertAssignment(r, owner, name)
+	}
 	if err != nil {
 		return err
 	}
@@ -163,10 +166,6 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 
 // revertAssignment commits the cancellation of a stream's change of members or store.
 func (c *cluster) revertAssignment(ctx context.Context, owner *account, name string) (*meta.Assignment, error) {
-	if !owner.changeMu.LockContext(ctx) {
-		return nil, api.ErrClusterNotAvailable
-	}
-	defer owner.changeMu.Unlock()
 	a, current, err := c.lookup(owner.name, name)
 	if err != nil {
 		return nil, err
@@ -183,7 +182,7 @@ func (c *cluster) revertAssignment(ctx context.Context, owner *account, name str
 			config.Placement = &api.Placement{Cluster: p.Cluster, Tags: p.Tags}
 		}
 	}
-	a, err = c.Meta.CancelChange(ctx, a, nextDocument(a, &config))
+	a, err = c.Meta.CancelChange(ctx, a, nextDocument(a, &config), c.unchanged(a))
 	return a, metaError(err, api.ErrStreamUpdate)
 }
 

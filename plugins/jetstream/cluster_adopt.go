@@ -60,21 +60,19 @@ func (c *cluster) scaleAdopted(ctx context.Context) {
 }
 
 func (c *cluster) scale(ctx context.Context, a *meta.Assignment) error {
-	account := c.account(ctx, a.Account)
-	if account == nil {
+	if c.account(ctx, a.Account) == nil {
 		return api.ErrNotEnabledForAccount
 	}
-	if !account.changeMu.LockContext(ctx) {
-		return ctx.Err()
-	}
-	defer account.changeMu.Unlock()
 	a = c.Meta.Get(a.ID)
 	if !c.lacksReplicas(a) { // a client has updated it meanwhile
 		return nil
 	}
 	config, err := c.configOf(a)
 	if err == nil {
-		_, err = c.Meta.Update(ctx, a.ID, specOf(a.Account, config, nextDocument(a, config)), "")
+		_, err = c.Meta.Update(ctx, a.ID, specOf(a.Account, config, nextDocument(a, config)), "", c.unchanged(a))
+	}
+	if errors.Is(err, errConcurrentUpdate) {
+		return nil
 	}
 	return err
 }

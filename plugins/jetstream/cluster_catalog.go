@@ -17,7 +17,8 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
-// The handlers in this file create, update and delete streams. They run on the meta leader.
+// The handlers in this file create, update and delete streams. They run on the meta leader, and hold no lock:
+// a check that must hold until a change is committed is a meta.Precondition.
 
 // stopTimeout bounds how long a deletion waits for the servers of the stream to stop serving it.
 const stopTimeout = 2 * time.Second
@@ -55,23 +56,16 @@ func (c *cluster) create(
 	ctx context.Context, account *account, body *api.StreamRequest, origin string,
 ) (a *meta.Assignment, created bool, err error) {
 	config := &body.StreamConfig
-	a = c.Meta.Lookup(account.name, config.Name)
-	if a == nil { // a stream that exists is only compared, and does not wait for the commits of others
-		if !account.changeMu.LockContext(ctx) {
-			return nil, false, api.ErrClusterNotAvailable
-		}
-		defer account.changeMu.Unlock()
-		a = c.Meta.Lookup(account.name, config.Name)
-	}
 	if err := account.resolveConfig(config, true, body.Pedantic); err != nil {
 		return nil, false, err
 	}
-	if a == nil {
+	a = c.Meta.Lookup(account.name, config.Name)
+	if a == nil { // a stream that exists is only compared, and does not wait for the commits of others
 		if err := config.CheckFilters(); err != nil {
 			return nil, false, err
 		}
 		spec := specOf(account.name, config, document.WithVersion(wire.MustMarshal(config), 1))
-		a, err = c.Meta.Create(ctx, spec, origin)
+		a, err = c.Meta.Create(ctx, spec, origin, account.stillValid(config, true))
 		if a == nil || !errors.Is(err, meta.ErrNameInUse) {
 			return a, err == nil, metaError(err, api.ErrStreamCreate)
 		}
@@ -81,6 +75,21 @@ func (c *cluster) create(
 		err = api.ErrStreamNameExist
 	}
 	return a, false, err
+}
+
+// stillValid repeats the checks of a resolved configuration that depend on the account's other streams.
+func (a *account) stillValid(config *api.StreamConfig, isNew bool) meta.Precondition {
+	return func() error {
+		if err := a.checkReservation(config, isNew); err != nil {
+			return err
+		}
+		if config.Mirror == nil && len(config.Sources) == 0 {
+			return nil
+		}
+		again := *config
+		again.Metadata = nil // the server's own entries do not count towards its limit
+		return a.resolveConfig(&again, false, false)
+	}
 }
 
 // undoCreate deletes a stream whose creation could not be completed, and returns the cause.
@@ -176,7 +185,7 @@ func (r *request) reassignStream(response *api.StreamResponse) error {
 	}
 	response.StreamInfo, r.interest, err = c.awaitStream(r, a)
 	if errors.Is(err, api.ErrStreamUpdate) {
-		c.undoUpdate(r, r.account, a, old)
+		c.undoUpdate(r, a, old)
 		return err
 	}
 	adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "UPDATED", "modify")
@@ -184,29 +193,38 @@ func (r *request) reassignStream(response *api.StreamResponse) error {
 }
 
 // undoUpdate restores the configuration after the stream's leader has refused the one in a, unless a later one exists.
-func (c *cluster) undoUpdate(ctx context.Context, account *account, a *meta.Assignment, old *api.StreamConfig) {
-	account.changeMu.Lock()
-	defer account.changeMu.Unlock()
-	if current := c.Meta.Get(a.ID); current == nil || !bytes.Equal(current.Config, a.Config) {
-		return
+func (c *cluster) undoUpdate(ctx context.Context, a *meta.Assignment, old *api.StreamConfig) {
+	spec, unchanged := specOf(a.Account, old, nextDocument(a, old)), c.unchanged(a)
+	_, err := c.Meta.Update(ctx, a.ID, spec, c.knownLeader(a), unchanged)
+	if errors.Is(err, meta.ErrNotLeader) && unchanged() == nil { // nobody else knows of the refusal
+		_, err = c.Meta.Update(ctx, a.ID, spec, c.knownLeader(a))
 	}
-	if _, err := c.Meta.Update(ctx, a.ID, specOf(a.Account, old, nextDocument(a, old)), c.knownLeader(a)); err != nil {
+	if err != nil && !errors.Is(err, errConcurrentUpdate) {
 		c.js.Log.Warn("Failed to undo a refused update", "account", a.Account, "stream", a.Name, "error", err)
 	}
 }
 
-// errConcurrentUpdate means that a stream has changed while its leader was checking an update.
+// errConcurrentUpdate means that a stream has changed since a change of it was prepared.
 var errConcurrentUpdate = errors.New("the stream was updated meanwhile")
 
-// assignUpdate assigns the configuration in the request, and also returns the one that it replaces. It holds no lock
-// while it asks the stream's leader.
+// unchanged requires that a stream still has the configuration in an assignment.
+func (c *cluster) unchanged(a *meta.Assignment) meta.Precondition {
+	return func() error {
+		if current := c.Meta.Get(a.ID); current == nil || current.Deleted || !bytes.Equal(current.Config, a.Config) {
+			return errConcurrentUpdate
+		}
+		return nil
+	}
+}
+
+// assignUpdate assigns the configuration in the request, and also returns the one that it replaces.
 func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 	var body api.StreamRequest
 	if err := r.decode(&body); err != nil {
 		return nil, nil, err
 	}
 	c, config := r.js.cluster, &body.StreamConfig
-	a, old, err := c.validateUpdate(r, r.account, r.arg(0), &body)
+	a, old, err := c.validateUpdate(r.account, r.arg(0), &body)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -214,17 +232,8 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if !r.account.changeMu.LockContext(r) {
-		return nil, nil, api.ErrClusterNotAvailable
-	}
-	defer r.account.changeMu.Unlock()
-	if current := c.Meta.Get(a.ID); current == nil || current.Deleted || !bytes.Equal(current.Config, a.Config) {
-		return nil, nil, errConcurrentUpdate
-	}
-	if err := r.account.checkReservation(config, false); err != nil { // other streams may have changed too
-		return nil, nil, err
-	}
-	a, err = c.Meta.Update(r, a.ID, specOf(r.account.name, config, nextDocument(a, config)), leader)
+	spec := specOf(r.account.name, config, nextDocument(a, config))
+	a, err = c.Meta.Update(r, a.ID, spec, leader, c.unchanged(a), r.account.stillValid(config, false))
 	if lacksStore(err) && old.Replicas == 1 && config.Replicas == 1 { // the code of a single server
 		return nil, nil, api.ErrStreamUpdate.With(err)
 	}
@@ -234,12 +243,8 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 // validateUpdate completes and checks a new configuration, and returns the assignment and configuration that it is to
 // replace.
 func (c *cluster) validateUpdate(
-	ctx context.Context, account *account, name string, body *api.StreamRequest,
+	account *account, name string, body *api.StreamRequest,
 ) (*meta.Assignment, *api.StreamConfig, error) {
-	if !account.changeMu.LockContext(ctx) {
-		return nil, nil, api.ErrClusterNotAvailable
-	}
-	defer account.changeMu.Unlock()
 	config := &body.StreamConfig
 	if err := account.resolveConfig(config, false, body.Pedantic); err != nil {
 		return nil, nil, err
@@ -345,6 +350,7 @@ var metaErrors = []struct {
 	public *api.Error
 }{
 	{meta.ErrNoLeader, api.ErrClusterNotAvailable},
+	{meta.ErrNotLeader, api.ErrClusterNotAvailable},
 	{meta.ErrUnknown, api.ErrClusterNotAvailable},
 	{meta.ErrNotFound, api.ErrStreamNotFound},
 	{meta.ErrNameInUse, api.ErrStreamNameExist},
@@ -362,8 +368,8 @@ func metaError(err error, fallback *api.Error) error {
 	var placement *meta.PlacementError
 	var stepDown meta.StepDownError
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.Is(err, errConcurrentUpdate): // the caller tries again
+		return err
 	case errors.As(err, &placement), errors.As(err, &stepDown):
 		return api.ErrClusterNoPeers.With(err)
 	case errors.Is(err, meta.ErrOldServers):

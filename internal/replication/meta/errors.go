@@ -10,6 +10,8 @@ import (
 var (
 	// ErrNoLeader means that nothing was changed, because no leader could be reached.
 	ErrNoLeader = errors.New("the meta group has no leader")
+	// ErrNotLeader means that nothing was changed, because a [Precondition] cannot be forwarded to the leader.
+	ErrNotLeader = errors.New("another server leads the meta group")
 	// ErrUnknown means that the change may or may not take effect.
 	ErrUnknown = errors.New("the outcome of the change is unknown")
 	// ErrInvalid is a request that is malformed or too large.

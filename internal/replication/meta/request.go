@@ -50,7 +50,15 @@ type request struct {
 
 	Deployment *Deployment `json:"deployment,omitempty"`
 	StoreMove  *StoreMove  `json:"store_move,omitempty"`
+
+	checks []Precondition
 }
+
+// Precondition is checked by the leader when it has applied all earlier changes, and no other change comes between it
+// and the one that it guards. Its error refuses that change. It may read the Cluster, and must not wait.
+//
+// A change with a precondition is not forwarded: if another server leads, it fails with [ErrNotLeader].
+type Precondition func() error
 
 type response struct {
 	Revision   uint64      `json:"revision"`
@@ -59,8 +67,8 @@ type response struct {
 }
 
 // Create places a new stream, by preference in the given cluster. With [ErrNameInUse] it returns the existing stream.
-func (c *Cluster) Create(ctx context.Context, spec Spec, cluster string) (*Assignment, error) {
-	return c.ask(ctx, request{Op: opCreate, Spec: spec, Name: cluster})
+func (c *Cluster) Create(ctx context.Context, spec Spec, cluster string, checks ...Precondition) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opCreate, Spec: spec, Name: cluster, checks: checks})
 }
 
 // Adopt assigns a stream that this server already holds to it, with one replica. If the ID is known, it returns that
@@ -79,8 +87,10 @@ func (c *Cluster) AdoptShared(
 // Update replaces a stream's specification. Another number of replicas scales the stream, and keeps its leader, which
 // may be "". Another placement moves the replicas that do not match it. Another store starts a [StoreMove], and
 // replaces the members that lack it.
-func (c *Cluster) Update(ctx context.Context, id ID, spec Spec, leader string) (*Assignment, error) {
-	return c.ask(ctx, request{Op: opUpdate, ID: id, Spec: spec, Name: leader})
+func (c *Cluster) Update(
+	ctx context.Context, id ID, spec Spec, leader string, checks ...Precondition,
+) (*Assignment, error) {
+	return c.ask(ctx, request{Op: opUpdate, ID: id, Spec: spec, Name: leader, checks: checks})
 }
 
 // Delete turns an assignment into a tombstone, and returns that.
@@ -102,8 +112,11 @@ func (c *Cluster) ReplacePeer(ctx context.Context, id ID, server string, tags ..
 
 // CancelChange returns a stream to the members, replicas and placement in its Change, and to a.FormerStore. A config
 // that is not nil replaces Spec.Config.
-func (c *Cluster) CancelChange(ctx context.Context, a *Assignment, config []byte) (*Assignment, error) {
-	return c.ask(ctx, request{Op: opCancelChange, ID: a.ID, Spec: Spec{Config: config, Store: a.FormerStore()}})
+func (c *Cluster) CancelChange(
+	ctx context.Context, a *Assignment, config []byte, checks ...Precondition,
+) (*Assignment, error) {
+	spec := Spec{Config: config, Store: a.FormerStore()}
+	return c.ask(ctx, request{Op: opCancelChange, ID: a.ID, Spec: spec, checks: checks})
 }
 
 // RemoveServer removes a server from the meta group. Its replicas are replaced afterwards; a stream that it holds alone
@@ -174,6 +187,9 @@ func (c *Cluster) askLeader(ctx context.Context, q *request) (r response, err er
 	case c.name:
 		return c.execute(ctx, c.name, q)
 	}
+	if len(q.checks) > 0 {
+		return r, ErrNotLeader
+	}
 	body, _ := json.Marshal(q) // it holds nothing that fails to encode
 	body, err = c.network.Call(ctx, leader, requestMethod, body)
 	if err == nil {
@@ -220,7 +236,7 @@ func (c *Cluster) execute(ctx context.Context, from string, q *request) (r respo
 		r.Revision, _, err = c.commit(ctx, true, func(s *step) (err error) {
 			r.Assignment, err = s.execute(from, q)
 			return err
-		})
+		}, q.checks...)
 	}
 	if err != nil && !errors.Is(err, ErrNameInUse) {
 		r.Assignment = nil

@@ -93,11 +93,19 @@ func (s *step) online(server string) bool {
 // commit makes one decision and returns when it is committed. It returns the revision of the state that includes the
 // decision, and whether that wrote anything. Even a refusal goes through the log if verify is set, so that a deposed
 // leader cannot give it.
-func (c *Cluster) commit(ctx context.Context, verify bool, decide func(*step) error) (uint64, bool, error) {
+func (c *Cluster) commit(
+	ctx context.Context, verify bool, decide func(*step) error, checks ...Precondition,
+) (uint64, bool, error) {
 	select {
 	case c.deciding <- struct{}{}:
 	case <-ctx.Done():
 		return 0, false, fmt.Errorf("%w: %w", ErrNoLeader, ctx.Err())
+	}
+	for _, check := range checks {
+		if err := check(); err != nil {
+			<-c.deciding
+			return 0, false, err
+		}
 	}
 	s, refusal := c.decide(decide)
 	if s == nil || len(s.ops) == 0 && !verify {
