@@ -113,6 +113,7 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 		return errors.Join(err, m.target.DiscardAll(ctx, s.id), storeio.Close(ctx, opened))
 	}
 	takeOverPages(ctx, s)
+	m.drainSource()
 	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
 		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
@@ -147,6 +148,8 @@ type move struct {
 	source   storeio.Session // the stream's former session, after the switch
 	copied   uint64          // the target has the messages up to this sequence
 	compress bool
+
+	drainSource func() // waits for the reads that began before the switch
 }
 
 // checkTarget refuses a move that would make a durable stream volatile. The frontend checks that when the move is
@@ -266,14 +269,14 @@ func (m *move) switchStores(ctx context.Context) error {
 	if err := m.copyRestLocked(ctx); err != nil {
 		return err
 	}
-	source := s.store.Session
-	if err := s.store.Switch(&m.target, func() error { return m.commitLocked(ctx) }); err != nil {
+	if err := m.commitLocked(ctx); err != nil {
 		// The positions in the consumer and metadata logs now describe the target, so the stream must be reloaded.
 		s.stopped = fmt.Errorf("%w: moving to store %q: %w", ErrStopped, m.to, err)
 		s.recovery.startLocked()
 		return err
 	}
-	m.source = source
+	m.source = s.store.Session
+	m.drainSource = s.store.Switch(m.target)
 	s.store.clearUploadGate()
 	s.store.describe(s.engine, m.to, &m.opened)
 	s.checkpoints.restartLocked()

@@ -23,14 +23,36 @@ type Handle struct {
 	Losses       Losses
 	Replicated   bool // other servers may have copies of the messages
 
-	mu sync.RWMutex // read-locked during Read and Sync
+	mu    sync.Mutex      // guards users, and Store against Switch; never held during a call of the store
+	users *sync.WaitGroup // the calls of Read and Sync in the current session; nil before the first
+}
+
+// acquire returns the current store. The caller calls Done when it no longer uses it.
+func (h *Handle) acquire() (storage.Store, *sync.WaitGroup) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.users == nil {
+		h.users = new(sync.WaitGroup)
+	}
+	h.users.Add(1)
+	return h.Store, h.users
+}
+
+// switched reports whether the session that acquire has returned users for was replaced.
+func (h *Handle) switched(users *sync.WaitGroup) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.users != users
 }
 
 // Read implements storage.Reader. It has Losses classify the failures of the message log.
 func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	err := h.Store.Read(ctx, q, f)
+	store, users := h.acquire()
+	defer users.Done()
+	err := store.Read(ctx, q, f)
+	if err != nil && h.switched(users) { // the failure says nothing about the present store
+		return h.Read(ctx, q, f)
+	}
 	if err == nil && !h.Losses.Any() {
 		return nil
 	}
@@ -79,18 +101,18 @@ func (h *Handle) failure(q *storage.Query, err error) Failure {
 
 // Sync waits until the store has written all batches.
 func (h *Handle) Sync(ctx context.Context) error {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return h.Store.Sync(ctx)
+	store, users := h.acquire()
+	defer users.Done()
+	return store.Sync(ctx)
 }
 
-// Switch waits for the reads in progress, calls commit, and if that succeeds replaces the session with *to.
-func (h *Handle) Switch(to *Session, commit func() error) error {
+// Switch replaces the session. Calls in progress go on in the former one, which must stay intact until drain, which
+// waits for them, has returned.
+func (h *Handle) Switch(to Session) (drain func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := commit(); err != nil {
-		return err
-	}
-	h.Session = *to
-	return nil
+	former := cmp.Or(h.users, new(sync.WaitGroup))
+	h.users = nil
+	h.Session = to
+	return former.Wait
 }
