@@ -15,8 +15,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sys/unix"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -301,8 +303,8 @@ func TestMigratingAnEmptyStoreFails(t *testing.T) {
 	newStorehouse(t).store(t, "migrate", "--from", "main", "--to", "archive").expect(t, fails, `store "main" is empty`)
 }
 
-// This runs alone for the same reason as TestStoreMigrateKilled.
 func TestKilledMoveIsUndoneAtTheStartOrResumed(t *testing.T) {
+	t.Parallel()
 	s := newSwap(t, plainJetStream)
 	s.create("DELETED")
 	s.Stop()
@@ -311,10 +313,17 @@ func TestKilledMoveIsUndoneAtTheStartOrResumed(t *testing.T) {
 	s.write(t, "server.conf", plainJetStream+liteBlock)
 	kill := func() {
 		args := []string{"store", "migrate", "-c", "server.conf", "--from", "default", "--to", "lite"}
-		term := command{args: args, dir: s.dir}.open(t)
+		term := command{args: args, dir: s.dir}.openWith(t, withOutputStopped)
+		record := s.path("data/trellis.migration")
+		poll.Until(t, func() error {
+			_, err := os.Stat(record)
+			return err
+		})
+		s.check(unix.Mkfifo(record+".new", 0o600)) // the command blocks here if it comes to record the end of the copy
+		term.enter(startOutput)
 		term.waitFor(0, `\d+ of \d+ records`)
-		s.check(term.cmd.Process.Kill())
-		term.code()
+		term.kill()
+		s.check(os.Remove(record + ".new"))
 		s.store(t, "backup", "--out", "x").expect(t, fails, "a migration was interrupted", "--from default --to lite")
 	}
 	kill()

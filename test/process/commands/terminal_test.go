@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,14 +32,30 @@ type terminal struct {
 // open runs the command in a terminal of 30 lines of 200 characters.
 func (c command) open(t *testing.T) *terminal {
 	t.Helper()
+	return c.openWith(t, func(*terminal, *os.File) {})
+}
+
+// openWith is open, but calls prepare with the command's side of the terminal before the command starts.
+func (c command) openWith(t *testing.T, prepare func(term *terminal, device *os.File)) *terminal {
+	t.Helper()
 	term := &terminal{t: t, cmd: exec.Command(c.path(t), c.args...), grown: make(chan struct{}), ended: make(chan struct{})}
 	term.cmd.Dir = c.dir
 	term.cmd.Env = append(os.Environ(), c.env...)
-	tty, err := pty.StartWithSize(term.cmd, &pty.Winsize{Rows: 30, Cols: 200})
+	tty, device, err := pty.Open()
 	if err != nil {
 		t.Fatal(err)
 	}
+	defer device.Close()
+	if err := pty.Setsize(tty, &pty.Winsize{Rows: 30, Cols: 200}); err != nil {
+		t.Fatal(err)
+	}
 	term.tty = tty
+	term.cmd.Stdin, term.cmd.Stdout, term.cmd.Stderr = device, device, device
+	term.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	prepare(term, device)
+	if err := term.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
 	go term.read()
 	t.Cleanup(func() {
 		_ = term.cmd.Process.Kill() // most have ended
@@ -46,6 +63,55 @@ func (c command) open(t *testing.T) *terminal {
 		tty.Close()
 	})
 	return term
+}
+
+// The keys that stop a terminal's output, so that writers wait, and that start it again.
+const (
+	stopOutput  = "\x13"
+	startOutput = "\x11"
+)
+
+// withOutputStopped makes the command wait at its first write to the terminal, until startOutput is entered.
+func withOutputStopped(term *terminal, device *os.File) {
+	term.enter(stopOutput + "\n")
+	if _, err := device.Read(make([]byte, 1)); err != nil { // the key has taken effect when the line arrives
+		term.t.Fatal(err)
+	}
+}
+
+// withStdoutFull makes the command wait for ever at its first write to the standard output.
+func withStdoutFull(term *terminal, _ *os.File) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		term.t.Fatal(err)
+	}
+	term.t.Cleanup(func() {
+		r.Close()
+		w.Close()
+	})
+	fd := int(w.Fd())
+	if err := syscall.SetNonblock(fd, true); err != nil {
+		term.t.Fatal(err)
+	}
+	for _, size := range []int{4096, 1} {
+		for err = nil; err == nil; {
+			_, err = syscall.Write(fd, make([]byte, size))
+		}
+	}
+	if err := syscall.SetNonblock(fd, false); err != nil {
+		term.t.Fatal(err)
+	}
+	term.cmd.Stdout = w
+}
+
+// kill ends the command with SIGKILL, and fails the test if it had ended by itself.
+func (term *terminal) kill() {
+	term.t.Helper()
+	_ = term.cmd.Process.Kill() // the exit code tells
+	if code := term.code(); code != -1 {
+		shown, _ := term.output()
+		term.t.Fatalf("it ended with %d before it was killed: %q", code, shown)
+	}
 }
 
 func (term *terminal) read() {
