@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// hangTimeout is the real time in which virtual time must advance by a heartbeat.
+	// hangTimeout is the process's own time in which virtual time must advance by a heartbeat.
 	hangTimeout = 3 * time.Minute
 	heartbeat   = 100 * time.Millisecond
 	// maxDuration ends a test that waits for ever, in virtual time.
@@ -95,9 +95,7 @@ func watch(test string, beats *atomic.Int64) (stop func()) {
 	go func() {
 		for seen := int64(-1); seen != beats.Load(); {
 			seen = beats.Load()
-			select {
-			case <-time.After(hangTimeout):
-			case <-done:
+			if !SleepOwnTime(hangTimeout, done) {
 				return
 			}
 		}

@@ -27,8 +27,9 @@ const (
 	mistakesVariable = "TRELLIS_SIMULATION_MISTAKES"
 	// historiesVariable names a directory for the full histories of failed seeds.
 	historiesVariable = "TRELLIS_SIMULATION_HISTORIES"
-	// runLimit is real time. It is far more than a run takes on a busy machine.
-	runLimit = 3 * time.Minute
+	// runLimit bounds a run, and stallLimit a standstill of virtual time. Waiting for a processor counts for neither.
+	runLimit   = 3 * time.Minute
+	stallLimit = 10 * time.Second
 	// shortHistory is the number of lines that a failure prints.
 	shortHistory = 60
 )
@@ -54,17 +55,23 @@ func runChild(t *testing.T, seed uint64) {
 	})
 }
 
-// watchClock ends the process if virtual time stands still, because a goroutine spins or waits for a mutex. It counts
-// its own turns on the process's only thread, so a stalled machine does not trigger it.
+// watchClock ends the process if virtual time stands still, because a goroutine spins or waits for a mutex, or if the
+// run does not end.
 func watchClock(advanced *atomic.Bool) {
-	for turns := 0; turns < 100; turns++ {
-		time.Sleep(poll)
-		if advanced.Swap(false) {
-			turns = 0
+	for range runLimit / stallLimit {
+		vnet.SleepOwnTime(stallLimit, nil)
+		moved := advanced.Swap(false)
+		if !moved {
+			crash(`virtual time stands still; look for a goroutine of the bubble that is not "durable"`)
 		}
 	}
+	crash(fmt.Sprint("the run has not ended after ", runLimit))
+}
+
+// crash ends the process with the stacks of all goroutines.
+func crash(reason string) {
 	debug.SetTraceback("all")
-	panic(`virtual time stands still; look for a goroutine of the bubble that is not "durable"`)
+	panic(reason)
 }
 
 // result is the outcome of one seed.
@@ -83,8 +90,7 @@ func runSeed(t *testing.T, seed uint64, mistakes ...mistake.Mistake) result {
 	for _, m := range mistakes {
 		fmt.Fprintln(&planted, m)
 	}
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$",
-		"-test.timeout="+runLimit.String())
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$")
 	child.Env = append(os.Environ(), fmt.Sprint(seedVariable, "=", seed), mistakesVariable+"="+planted.String(),
 		"TMPDIR="+dir, "GOMAXPROCS=1", "GOGC=400")
 	output, err := child.CombinedOutput()
