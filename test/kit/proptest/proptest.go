@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"pgregory.net/rapid"
+
+	"github.com/trellismq/trellis/test/kit/ballast"
 )
 
 // Rapid is configured only through flags. They are set before the command line is parsed, which can override them.
@@ -21,5 +23,6 @@ func Check(t rapid.TB, property func(*rapid.T)) {
 	if errDefaults != nil {
 		t.Fatal(errDefaults)
 	}
+	ballast.Keep()
 	rapid.Check(t, property)
 }

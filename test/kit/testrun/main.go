@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/ballast"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -30,6 +31,9 @@ func Main(m *testing.M) int {
 	if err := os.Setenv("GORACE", "atexit_sleep_ms=0 "+os.Getenv("GORACE")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
+	}
+	if flag.Lookup("test.bench").Value.String() == "" {
+		ballast.Keep()
 	}
 	return InMemory(m.Run)
 }

@@ -9,10 +9,12 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/ballast"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 )
 
 func main() {
+	ballast.Keep()
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: enginetest.Opener})
