@@ -39,7 +39,9 @@ func build(path string) error {
 	if os.Getenv(server.BinaryVariable) != "" {
 		return nil
 	}
-	if out, err := exec.Command("go", "build", "-C", filepath.Join("..", "..", ".."), "-o", path, "./cmd/trellis").CombinedOutput(); err != nil {
+	root := filepath.Join("..", "..", "..")
+	build := exec.Command("go", "build", "-C", root, "-ldflags=-w", "-o", path, "./cmd/trellis")
+	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("building the program: %w\n%s", err, out)
 	}
 	return os.Setenv(server.BinaryVariable, path)
