@@ -36,11 +36,9 @@ func goGuest(t testing.TB, path string) string {
 	if _, err := os.Stat(built); err == nil {
 		return built
 	}
-	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", built, "./"+path)
-	build.Dir = ".."
-	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", path, err, out)
+	program := gotool.Program{Package: "./" + path}
+	if err := program.Guest().Build(built); err != nil {
+		t.Fatal(err)
 	}
 	return built
 }

@@ -121,10 +121,9 @@ func TestToken(t *testing.T) {
 	runtimes.LargeGuest(t)
 	dir := t.TempDir()
 	module, configuration := filepath.Join(dir, "token.wasm"), filepath.Join(dir, "token.conf")
-	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "./token")
-	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	program := gotool.Program{Package: "./examples/guests/token"}
+	if err := program.Guest().Build(module); err != nil {
+		t.Fatal(err)
 	}
 	text, err := os.ReadFile("token/token.conf")
 	if err != nil {

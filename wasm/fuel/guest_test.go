@@ -18,10 +18,9 @@ import (
 func goGuest(t testing.TB) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "guest.wasm")
-	build := gotool.Command("build", "-o", path, "./testdata/guest")
-	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("the guest in Go cannot be built: %v\n%s", err, out)
+	program := gotool.Program{Package: "./wasm/fuel/testdata/guest", Env: []string{"GOOS=wasip1", "GOARCH=wasm"}}
+	if err := program.Build(path); err != nil {
+		t.Fatal(err)
 	}
 	source, err := os.ReadFile(path)
 	if err != nil {

@@ -60,15 +60,10 @@ type Guest struct {
 func (g Guest) Build(t testing.TB, dir string) string {
 	t.Helper()
 	LargeGuest(t)
-	name := filepath.Join(dir, path.Base(g.Package))
-	source, module := name+".go", name+".wasm"
-	if err := os.WriteFile(source, fmt.Appendf(nil, guestSource, g.Package, g.Contract, g.Driver), 0o600); err != nil {
+	module := filepath.Join(dir, path.Base(g.Package)+".wasm")
+	program := gotool.Program{Source: fmt.Sprintf(guestSource, g.Package, g.Contract, g.Driver)}
+	if err := program.Guest().Build(module); err != nil {
 		t.Fatal(err)
-	}
-	build := gotool.Command("build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, source)
-	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm", "GOFLAGS=")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the guest: %v\n%s", err, out)
 	}
 	return module
 }

@@ -1,18 +1,12 @@
 package server
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"sync"
-	"syscall"
 	"testing"
-
-	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/testrun"
@@ -64,8 +58,7 @@ func Binary(tb testing.TB) string {
 	return built.path
 }
 
-// build makes the program where the next package finds it, since go links nothing again that is up to date, and gives this
-// run a link to it that stays when the program is made anew.
+// build makes the program in a temporary folder.
 func build() (string, error) {
 	dir, err := os.MkdirTemp("", "trellis-test-")
 	if err != nil {
@@ -76,54 +69,9 @@ func build() (string, error) {
 	if runtime.GOOS == "windows" {
 		path += ".exe"
 	}
-	shared, err := sharedPath()
-	if err != nil {
-		return path, compile(path)
-	}
-	lock := flock.New(shared + ".lock")
-	if err := lock.Lock(); err != nil {
-		return "", err
-	}
-	defer lock.Unlock()
-	if err := compile(shared); err != nil {
-		return "", err
-	}
-	if os.Link(shared, path) == nil {
-		return path, nil
-	}
-	text, err := os.ReadFile(shared) // it is on another file system
-	if err != nil {
-		return "", err
-	}
-	// A process that is forked now would inherit the open file, and executing it would fail with ETXTBSY.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
-	return path, os.WriteFile(path, text, 0o755)
-}
-
-// sharedPath is where all tests of this checkout have the program, beside what else go keeps for its user.
-func sharedPath() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	root, err := gotool.ModuleRoot()
-	if err != nil {
-		return "", err
-	}
-	folder := filepath.Join(cache, "trellis-test")
-	sum := sha256.Sum256(fmt.Append(nil, root, built.replaying))
-	return filepath.Join(folder, fmt.Sprintf("%x%s", sum[:8], strings.Join(raceFlag, ""))), os.MkdirAll(folder, 0o755)
-}
-
-func compile(path string) error {
-	args := append([]string{"build", "-ldflags=-w", "-o", path}, raceFlag...)
-	program := shippedProgram
+	program := gotool.Program{Package: shippedProgram, Flags: append([]string{"-ldflags=-w"}, raceFlag...)}
 	if built.replaying {
-		program = replayingProgram
+		program.Package = replayingProgram
 	}
-	if out, err := gotool.Command(append(args, program)...).CombinedOutput(); err != nil {
-		return fmt.Errorf("building %s: %w\n%s", program, err, out)
-	}
-	return nil
+	return path, program.Build(path)
 }
