@@ -20,7 +20,7 @@ import (
 // A migrationRow compares `trellis migrate` with a reference, in milliseconds.
 type migrationRow struct {
 	name    string
-	servers int     // on each side
+	servers int     // on each side; 0 if the row starts its own
 	floor   float64 // the highest ratio
 	measure func(*migration) (reference, migrating time.Duration, err error)
 }
@@ -31,11 +31,15 @@ func (o options) migrationRows() []migrationRow {
 		return func(m *migration) (time.Duration, time.Duration, error) { return m.copy(int(o.size*1e9)/size, size) }
 	}
 	pausing := func(m *migration) (time.Duration, time.Duration, error) { return m.pause(max(int(o.size*100), 2)) }
+	moving := func(m *migration) (time.Duration, time.Duration, error) {
+		return m.moveStore(max(int(o.size*1e9)>>10, 1), 1<<10)
+	}
 	return slices.DeleteFunc([]migrationRow{
 		{"1 GB of 1 KiB messages, against backup and restore", 1, 2, copying(1 << 10)},
 		{"1 GB of 64 KiB messages, against backup and restore", 1, 2, copying(64 << 10)},
 		{"pause of 100 streams, against their infos", 1, 10, pausing},
 		{"pause of 100 replicated streams, against their infos", replicas, 10, pausing},
+		{"store move of 1 GB, against store migrate", 0, 3, moving},
 	}, func(r migrationRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
@@ -81,6 +85,9 @@ type migration struct {
 }
 
 func (m *migration) run(row migrationRow, from, to program) (reference, migrating time.Duration, err error) {
+	if row.servers == 0 {
+		return row.measure(m)
+	}
 	m.servers = row.servers
 	var stop func()
 	m.from, stop, err = m.open(from)
@@ -133,7 +140,7 @@ func (m *migration) cutover() (output string, err error) {
 
 // copy times a backup with its restore, and a whole cutover, of a stream of random messages.
 func (m *migration) copy(messages, size int) (reference, migrating time.Duration, err error) {
-	if err := m.fill(max(messages, 1), size); err != nil {
+	if err := m.fill(max(messages, 1), size, ""); err != nil {
 		return 0, 0, err
 	}
 	folder := filepath.Join(m.dir, "backup")
@@ -155,8 +162,9 @@ func (m *migration) copy(messages, size int) (reference, migrating time.Duration
 		m.to.api("STREAM.INFO.DATA", "", fmt.Sprintf(`"messages":%d,`, max(messages, 1))))
 }
 
-func (m *migration) fill(messages, size int) error {
-	err := m.from.createStream("DATA", `"subjects":["data"]`)
+// fill creates a stream with random messages. more is added to its configuration, and begins with a comma.
+func (m *migration) fill(messages, size int, more string) error {
+	err := m.from.createStream("DATA", `"subjects":["data"]`+more)
 	body, random := make([]byte, size), rand.NewChaCha8([32]byte{})
 	for i := 1; i <= messages && err == nil; i++ {
 		_, _ = random.Read(body) // it never fails

@@ -9,7 +9,7 @@
 //
 // The package owns the tree of commands, how mistakes in their use are told and
 // the exit codes: 0, 1 for what failed, 2 for a wrong use, 130 for what was
-// interrupted. Each family of commands
+// interrupted; `store move` adds 3. Each family of commands
 // is a package below it, whose Command function returns its part of the tree; the
 // library is github.com/urfave/cli.
 //

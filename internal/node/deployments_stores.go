@@ -80,8 +80,8 @@ func (d *deployments) candidateStores() (found []rollout.Store) {
 			others = append(others, rollout.Store{Store: s, Catalogue: d.stores.Catalogue()})
 		}
 	}
-	if r := d.Replication(); r != nil && d.stores.Store(r.metaStore.Name()) != r.metaStore {
-		found = append(found, rollout.Store{Store: r.metaStore, Preferred: true})
+	if r := d.Replication(); r != nil && r.ownStore != nil {
+		found = append(found, rollout.Store{Store: r.ownStore, Preferred: true})
 	}
 	return append(found, others...)
 }

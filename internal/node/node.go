@@ -100,6 +100,7 @@ type Node struct {
 	clusterImport    atomic.Pointer[changeover.Member] // nil unless this start takes part in importing a cluster
 	streamsPostponed atomic.Bool                       // until every server has imported
 
+	storeMove   *storeMoveService
 	deployments *deployments
 	catchingUp  atomic.Bool // until the server has the cluster's deployed transforms
 	clientsHeld atomic.Bool // until it has also started the components that need them

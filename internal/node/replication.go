@@ -31,15 +31,18 @@ type Replication struct {
 	Meta      *meta.Cluster
 
 	stores    *store.Stores
-	metaStore *store.Store
+	metaStore atomic.Pointer[store.Store] // has the replica of the meta group
+	ownStore  *store.Store                // the store that was opened for it, or nil if that is a configured one
 	topology  func() meta.Topology
 	// storeNames lists the open stores that are not shared, as of the start or the last reload.
 	storeNames atomic.Pointer[[]string]
 }
 
 // Incarnation returns that of an open store, or 0 if the store takes no replicas.
-func (r *Replication) Incarnation(name string) uint64 {
-	if s := r.stores.Store(name); s != nil && !slices.Contains(r.stores.Shared(), name) {
+func (r *Replication) Incarnation(name string) uint64 { return storeIncarnation(r.stores, name) }
+
+func storeIncarnation(stores *store.Stores, name string) uint64 {
+	if s := stores.Store(name); s != nil && !slices.Contains(stores.Shared(), name) {
 		incarnation, _ := s.Incarnation(context.Background()) // a store that cannot be written takes no replica anyway
 		return incarnation
 	}
@@ -143,7 +146,14 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		return err
 	}
 	s.closers = append(s.closers, release)
-	r.metaStore = metaStore
+	if s.stores.Store(metaStore.Name()) != metaStore {
+		r.ownStore = metaStore
+	}
+	metaStore, err = s.locateMeta(ctx, metaStore)
+	if err != nil {
+		return fmt.Errorf("finding the cluster's metadata: %w", err)
+	}
+	r.metaStore.Store(metaStore)
 	r.topology = s.topology
 	r.Transport, err = transport.New(transport.Options{
 		Broker: s.broker, Account: account.Name(), Name: s.broker.Name(), Domain: o.JetStream.Domain,
@@ -152,6 +162,9 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	if err != nil {
 		return err
 	}
+	r.Transport.Handle(storeMoveMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+		return s.storeMove.answerPeer(ctx, request)
+	})
 	r.Node = consensus.NewNode(consensus.Options{
 		Server: s.broker.Name(), Network: r.Transport, Logger: log, Loading: true,
 	})
@@ -178,6 +191,23 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	s.closers = append(s.closers, func(context.Context) { unfollow() })
 	s.replication.Store(r)
 	return nil
+}
+
+// locateMeta returns the usual store of the meta group, unless `store move` has taken the replica to another one.
+func (s *replicationService) locateMeta(ctx context.Context, usual *store.Store) (*store.Store, error) {
+	var others []*store.Store
+	for _, status := range s.stores.Statuses() {
+		if other := s.stores.Store(status.Name); other != usual && holdsMeta(other) {
+			others = append(others, other)
+		}
+	}
+	return meta.Locate(ctx, s.broker.Name(), usual, others, s.stores.Catalogue(), host.NewLog(s.log))
+}
+
+// holdsMeta reports whether a store is fit for the replica of the meta group.
+func holdsMeta(s *store.Store) bool {
+	const needed = storage.Local | storage.Persistent
+	return s.Description().Capabilities&needed == needed
 }
 
 // describe returns what placement needs to know of this server.

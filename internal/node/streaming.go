@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // streamingState is the part of a node that belongs to NATS Streaming.
@@ -155,7 +156,12 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	if chosen == nil {
 		return options, errors.New("the store is encrypted, and its key is missing or wrong")
 	}
+	if chosen.Description().Capabilities&storage.Persistent != 0 { // or the registry would not outlast new channels
+		options.CurrentStore = func() string { return s.stores.NameOf(store.Streaming) }
+	}
 	if options.Cluster != nil {
+		options.Cluster.IncarnationOf = func(name string) uint64 { return storeIncarnation(s.stores, name) }
+		options.Cluster.Inquiry = s.storeMove.answerPeer
 		if options.Cluster.Incarnation, err = chosen.Incarnation(s.ctx); err != nil {
 			return options, err
 		}

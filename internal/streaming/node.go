@@ -28,11 +28,16 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 	return nil
 }
 
+// Node returns nil unless the server is a node of a cluster.
+func (s *Server) Node() *cluster.Node {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.node
+}
+
 // Rescue is [cluster.Node.Rescue].
 func (s *Server) Rescue(ctx context.Context, apply bool) ([]meta.Rescue, error) {
-	s.mu.Lock()
-	node := s.node
-	s.mu.Unlock()
+	node := s.Node()
 	if node == nil {
 		return nil, errors.New("NATS Streaming is not clustered on this server")
 	}

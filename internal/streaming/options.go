@@ -50,6 +50,8 @@ type Options struct {
 	// be open before: opening them is what locks out or fences the other servers.
 	OpenEngine func(context.Context) (*engine.Engine, func(context.Context) error, error)
 	Store      string // name of the engine's store
+	// CurrentStore, if set, returns the name that replaces Store after a reload.
+	CurrentStore func() string
 	// StoreType is reported by monitoring. StoreMemory excludes clustering and fault tolerance, and StoreFile counts
 	// 40 more bytes for each message.
 	StoreType string

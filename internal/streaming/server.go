@@ -104,6 +104,7 @@ func storeConfig(name, storeType string) store.Config {
 
 func (s *Server) storeConfig() store.Config {
 	c := storeConfig(s.options.Store, s.options.StoreType)
+	c.Current = s.options.CurrentStore
 	c.Limits = s.options.Limits
 	c.Clock = s.options.Clock
 	c.OnFailure = func(err error) {

@@ -85,7 +85,9 @@ func (s *Stream) Adopt(f Frontend) {
 	s.mu.Lock()
 	s.frontend = f
 	if s.stopped != nil { // the store is read-only for now
-		s.recovery.startLocked()
+		if !s.recovery.running {
+			s.recovery.startLocked()
+		}
 		s.mu.Unlock()
 		return
 	}

@@ -34,7 +34,7 @@ func (s *Stream) MoveStatus() MoveStatus {
 }
 
 // MoveTo is Update for Settings.Store alone, except that it does not check the store. The stream's present store
-// cancels a move. The stream must have been adopted, and must not be replicated.
+// cancels a move. The stream need not have been adopted, and must not be replicated.
 func (s *Stream) MoveTo(ctx context.Context, store string) error {
 	s.mu.Lock()
 	if s.stopped != nil {

@@ -77,12 +77,23 @@ func (r *recovery) run(cause error) {
 	}
 	log.Info("Stream has resumed")
 	r.emit(Event{Kind: Resumed})
-	s.expirer.run(e.ctx)
+	if s.adoptedFrontend() != nil {
+		s.expirer.run(e.ctx)
+	}
+}
+
+// adoptedFrontend returns nil for a stream that is not served, whose only writes are those of a move.
+func (s *Stream) adoptedFrontend() Frontend {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.frontend
 }
 
 // emit reports an event to the frontend, in order with the results of the write batches.
 func (r *recovery) emit(e Event) {
-	r.stream.writer.afterPending(func() { r.stream.frontend.Happened(e) })
+	if frontend := r.stream.adoptedFrontend(); frontend != nil {
+		r.stream.writer.afterPending(func() { frontend.Happened(e) })
+	}
 }
 
 // reopen starts a new epoch of the store, reloads the stream and resumes it.
@@ -105,8 +116,11 @@ func (r *recovery) reopen(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.store.Epoch, s.store.Number, r.running = session.Epoch, session.Number, false
-	if errors.Is(s.stopped, ErrStopped) {
-		s.stopped = nil
+	if !errors.Is(s.stopped, ErrStopped) {
+		return nil
+	}
+	s.stopped = nil
+	if s.frontend != nil {
 		s.frontend.Shrunk(int64(s.state.Bytes))
 		s.consumers.serveLocked()
 		s.trimmer.scheduleLocked()

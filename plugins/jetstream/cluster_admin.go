@@ -174,7 +174,9 @@ func (c *cluster) revertAssignment(ctx context.Context, owner *account, name str
 		return nil, api.ErrStreamReconfigureNotInProgress
 	}
 	config := *current
-	config.Metadata = withStore(current.Metadata, a.FormerStore())
+	if a.NamedStore == "" {
+		config.Metadata = withStore(current.Metadata, a.FormerStore())
+	}
 	if a.Change != nil {
 		config.Replicas = a.Change.Replicas
 		config.Placement = nil

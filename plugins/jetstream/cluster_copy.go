@@ -57,7 +57,7 @@ func (l *localCopy) Settings(a *meta.Assignment, replicated bool) (engine.Settin
 	if store, missing := l.missingStore(replicated); missing {
 		return engine.Settings{}, storeMissingError(store)
 	}
-	if a.StoreMove != nil { // the controller may ask for the former store
+	if a.StoreMove != nil || a.NamedStore != "" { // the controller may ask for the former store
 		moving := *config
 		moving.Metadata = withStore(config.Metadata, a.Store)
 		config = &moving

@@ -6,12 +6,22 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // This file has what a cluster adds for streams that name their store. The controller moves their copies.
+
+// Controller returns the owner of this server's copies, or nil on a single server. Internal use: only the server's
+// moves between stores need it.
+func (js *JetStream) Controller() *controller.Controller {
+	if js.cluster == nil {
+		return nil
+	}
+	return js.cluster.controller
+}
 
 // reportStorage tells the other servers when a store has stopped or resumed taking messages.
 func (c *cluster) reportStorage() {

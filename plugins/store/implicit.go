@@ -127,7 +127,8 @@ func (s *Stores) reportImplicit() {
 		log.Warn(remain + ". They cannot be migrated to it, because it is shared or volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
-		log.Warn(remain+". To move them, stop the server and run the command",
+		log.Warn(remain+". To move them, run the online command, or stop the server and run the other",
+			"online", "trellis store move --from "+Implicit+" --to "+shellWord(to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}
 }

@@ -172,6 +172,10 @@ func (s *Store) logOpening(opening storage.Opening) {
 // Name returns the store's name in the configuration.
 func (s *Store) Name() string { return s.name }
 
+// Path returns the store's file or directory, or "" if its driver has none. Internal use: only the server's moves
+// between stores need it.
+func (s *Store) Path() string { return s.path }
+
 // Description returns the driver's description. For a sealed store, the limits are reduced by the overhead of sealing.
 func (s *Store) Description() storage.Description { return s.description }
 

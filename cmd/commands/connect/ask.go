@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"time"
 
@@ -76,6 +77,9 @@ func askSocket(ctx context.Context, socket, verb string, body []byte, data any) 
 		return err
 	}
 	defer response.Body.Close() //nolint:errcheck // it was read
+	if response.StatusCode == http.StatusNotFound {
+		return fmt.Errorf("%s: the server does not know the request: it runs an older release", socket)
+	}
 	var answer struct {
 		Data  json.RawMessage
 		Error string

@@ -21,8 +21,8 @@ const sessionTimeout = 15 * time.Second
 var ErrNotServed = errors.New("no response: use the admin socket, a user of the system account, or one of an " +
 	"account that the deployments block lists; older servers lack this request")
 
-// Session sends a series of requests about plugins, over the admin socket, as a user of the system account, or as a
-// tenant. It is not safe for concurrent use.
+// Session sends a series of requests over the admin socket, as a user of the system account, or as a tenant.
+// It is not safe for concurrent use.
 type Session struct {
 	socket string
 	conn   *nats.Conn
@@ -42,6 +42,15 @@ func tenantSubject(_ *nats.Conn, verb string) string { return observe.TenantPref
 
 // Open returns a session with the server that [ServerFlags] name.
 func Open(ctx context.Context, cmd *cli.Command) (*Session, error) {
+	return open(ctx, cmd, operatorSubject, tenantSubject)
+}
+
+// OpenOperator is Open for requests that tenants cannot make.
+func OpenOperator(ctx context.Context, cmd *cli.Command) (*Session, error) {
+	return open(ctx, cmd, operatorSubject)
+}
+
+func open(ctx context.Context, cmd *cli.Command, roles ...role) (*Session, error) {
 	socket, err := adminSocket(cmd)
 	if err != nil || socket != "" {
 		return &Session{socket: socket}, err
@@ -50,7 +59,7 @@ func Open(ctx context.Context, cmd *cli.Command) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{denied: make(chan error, 8), roles: []role{operatorSubject, tenantSubject}}
+	s := &Session{denied: make(chan error, 8), roles: roles}
 	s.conn, err = dialer.Dial(cmd.FullName(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			select {

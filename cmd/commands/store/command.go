@@ -25,7 +25,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Name:  "store",
 		Usage: "inspect, verify, repair, back up and migrate stores",
 		Description: `These commands open the stores of a configuration file directly, so stop the server first. ` +
-			`Only backup and declare-lost work while it runs.
+			`Only backup, declare-lost and move work while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
@@ -38,6 +38,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			exportCommand(drivers),
 			importCommand(drivers),
 			migrateCommand(drivers),
+			moveCommand(),
 		},
 	}
 }

@@ -45,8 +45,8 @@ The source keeps an old copy, which is not served, until it is written again. If
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := migrate(ctx, cmd)
 			if _, served := errors.AsType[*servedError](err); served {
-				return fmt.Errorf("%w: stop it first, or move each stream while it is in use with "+
-					"`nats stream edit STREAM --metadata trellis.store=%s`", err, cmd.String("to"))
+				return fmt.Errorf("%w: stop it first, or move the store while it runs with "+
+					"`trellis store move --from %s --to %s`", err, cmd.String("from"), cmd.String("to"))
 			}
 			return err
 		},

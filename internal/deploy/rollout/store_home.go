@@ -21,10 +21,15 @@ var (
 // needsMarker reports whether the record's version runs without a module.
 func (r *Record) needsMarker() bool { return r.Current() != nil && r.Current().Digest == "" }
 
+// IsModuleLog reports whether a log holds a deployed module.
+func IsModuleLog(id storage.LogID) bool {
+	return string(id[:len(moduleMagic)]) == moduleMagic && id[len(id)-1] == moduleTag
+}
+
 // ListedStores returns the sorted names of the stores in which a catalogue lists deployments.
 func ListedStores(c *store.Catalogue) (names []string) {
 	c.Each(func(id storage.LogID, name, _ string) {
-		if string(id[:len(moduleMagic)]) == moduleMagic && id[len(id)-1] == moduleTag {
+		if IsModuleLog(id) {
 			names = append(names, name)
 		}
 	})
@@ -50,6 +55,39 @@ func (m *Manager) Relocate(ctx context.Context) {
 	} else if len(from) > 0 {
 		m.Log.Info("Moved the deployed transforms to the default store", "from", from)
 	}
+}
+
+// MoveOut moves the deployments from one store to another, if the first has any or would get the next one.
+func (m *Manager) MoveOut(ctx context.Context, from, to string) error {
+	return m.store.moveOut(ctx, from, to)
+}
+
+func (l *localStore) moveOut(ctx context.Context, from, to string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	candidates := l.candidates()
+	find := func(name string) int {
+		return slices.IndexFunc(candidates, func(s Store) bool { return s.Name() == name })
+	}
+	if find(from) < 0 {
+		return nil
+	}
+	source := candidates[find(from)]
+	records, holders, err := readStores(ctx, candidates)
+	if err != nil {
+		return err
+	}
+	if l.home != from && len(holders) > 0 { // what the store has is left from an interrupted move
+		to = l.home
+	}
+	if find(to) < 0 {
+		return fmt.Errorf("store %q cannot hold deployments", to)
+	}
+	if err := copyDeployments(ctx, []Store{source}, candidates[find(to)], records); err != nil {
+		return fmt.Errorf("copying to store %q: %w", to, err)
+	}
+	l.home = to
+	return withSession(ctx, source, func(s *session) error { return s.deleteAll(ctx) })
 }
 
 // records returns the latest stored records, and makes the first store that has any the home.

@@ -24,6 +24,9 @@
 // state, and opens it in the new store as the same member. Deleting the replica and copying it from a peer would need
 // less code, but would take a copy of the data away for as long as that lasts, and stop a group of two.
 //
+// [Copy.MoveOut] takes one copy through the same steps without a change of the assignment, for a caller that gives the
+// servers their turns. Only a stream that names the store to be left needs that change, or it would move back.
+//
 // Lock order: Feed.mu or Controller.shared, then Controller.mu, then Copy.mu. A Service is called with none of them,
 // except that Controller.shared is held for a stream in a shared store.
 //

@@ -26,6 +26,8 @@ var errNoStore = errors.New("the store is not configured")
 type MoveCatalog interface {
 	// UpdateStoreMove replaces the state of an assignment's move, unless the assignment has changed.
 	UpdateStoreMove(context.Context, *meta.Assignment, meta.StoreMove) error
+	// RedirectStore gives an assignment that names its store another one, unless the assignment has changed.
+	RedirectStore(ctx context.Context, a *meta.Assignment, store string) error
 }
 
 // Leader is a [Service] that has its own way to pass the leadership on.
@@ -36,7 +38,8 @@ type Leader interface {
 
 // storeMove is a copy's part in the move of its stream.
 type storeMove struct {
-	busy atomic.Bool // the copy has work, or waits for something that sends no notice
+	busy    atomic.Bool // the copy has work, or waits for something that sends no notice
+	request atomic.Pointer[moveRequest]
 
 	revision uint64       // of the request that the fields below belong to
 	attempt  *moveAttempt // nil while the phase is Idle
@@ -48,6 +51,7 @@ type storeMove struct {
 type moveAttempt struct {
 	*engine.ReplicaMove
 	target   string
+	request  *moveRequest // nil if the assignment has asked for the move
 	cancel   context.CancelFunc
 	copied   chan struct{} // closed when the goroutine that copies has ended, and set err
 	err      error
@@ -76,6 +80,9 @@ func (m *moveAttempt) phase() MovePhase {
 // must go on.
 func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool) {
 	c.move.busy.Store(a.StoreMove != nil)
+	if request := c.move.request.Load(); request != nil && !request.ended && c.movesAlone(ctx, a, request) {
+		return c.advanceRequest(ctx, a, request)
+	}
 	if a.SharedStore != "" || a.Store == "" && a.StoreMove == nil && c.move.attempt == nil {
 		return false
 	}
@@ -84,7 +91,9 @@ func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool)
 		return false
 	}
 	target := settings.Store
-	want, have := c.moveOrder(a, target), c.moveState(a, target)
+	outdated := a.StoreMove == nil || a.StoreMove.Revision != c.move.revision ||
+		c.move.attempt != nil && c.move.attempt.request != nil
+	want, have := c.moveOrder(a, target), c.moveState(target, outdated)
 	switch NextMove(want, have) {
 	case Stay:
 		if !want.Paused && a.StoreMove != nil {
@@ -122,7 +131,7 @@ func (c *Copy) moveOrder(a *meta.Assignment, target string) MoveOrder {
 	}
 }
 
-func (c *Copy) moveState(a *meta.Assignment, target string) MoveState {
+func (c *Copy) moveState(target string, outdated bool) MoveState {
 	r, m := c.Replica(), &c.move
 	if r == nil {
 		moving := c.Stream().MoveStatus().Running
@@ -130,12 +139,11 @@ func (c *Copy) moveState(a *meta.Assignment, target string) MoveState {
 	}
 	status := r.Group().Status()
 	online := func(m consensus.MemberStatus) bool { return m.Online }
-	outdated := a.StoreMove == nil || a.StoreMove.Revision != m.revision
 	return MoveState{
 		InTarget: c.replicaStore == target, Phase: m.attempt.phase(), Outdated: outdated,
 		Resting:  !outdated && time.Now().Before(m.retryAt),
 		Copyable: !status.CatchingUp || errors.Is(status.Err, consensus.ErrNoRoom),
-		Current:  status.Current, Leads: status.Leading,
+		Current:  status.Current, Leads: status.Leading && len(status.Members) > 1,
 		Spared: status.Err != nil || status.Leader != "" && canSpare(status.Members, c.controller.server, online),
 	}
 }
@@ -208,19 +216,23 @@ func (c *Copy) reportFailure(ctx context.Context, a *meta.Assignment, target str
 
 // redirect leaves the move of a plain stream to the engine, which also retries it.
 func (c *Copy) redirect(ctx context.Context, a *meta.Assignment, target string) {
-	plain := c.Stream()
+	if err := Steer(ctx, c.Stream(), target); err != nil {
+		c.reportFailure(ctx, a, target, err)
+	}
+}
+
+// Steer has the engine move a plain stream to a store, unless it is on its way there. It returns the error of the last
+// attempt.
+func Steer(ctx context.Context, plain *engine.Stream, target string) error {
 	status := plain.MoveStatus()
 	heading := status.Destination
 	if heading == "" {
 		heading = plain.Settings().Store
 	}
-	err := status.Err
-	if heading != target {
-		err = plain.MoveTo(ctx, target)
+	if heading != target || status.Destination != "" && !status.Running {
+		return plain.MoveTo(ctx, target)
 	}
-	if err != nil {
-		c.reportFailure(ctx, a, target, err)
-	}
+	return status.Err
 }
 
 func (c *Copy) startCopy(a *meta.Assignment, target string) {
@@ -231,11 +243,17 @@ func (c *Copy) startCopy(a *meta.Assignment, target string) {
 		m.retryAt = time.Time{}
 		c.log.Info("Moving the replica of a stream to another store", "from", c.replicaStore, "store", target)
 	}
+	c.beginAttempt(target, nil)
+}
+
+// beginAttempt copies the replica's messages in the background.
+func (c *Copy) beginAttempt(target string, request *moveRequest) {
 	ctx, cancel := context.WithCancel(c.controller.ctx)
 	attempt := &moveAttempt{
-		ReplicaMove: c.Replica().NewMove(target), target: target, cancel: cancel, copied: make(chan struct{}),
+		ReplicaMove: c.Replica().NewMove(target), target: target, request: request, cancel: cancel,
+		copied: make(chan struct{}),
 	}
-	m.attempt = attempt
+	c.move.attempt = attempt
 	go func() { // endMove waits for it
 		attempt.err = attempt.Copy(ctx)
 		close(attempt.copied)

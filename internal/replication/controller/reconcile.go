@@ -42,7 +42,7 @@ func (c *Copy) converge(ctx context.Context) error {
 			c.endMove(ctx)
 		}
 		done, err := c.act(ctx, action, a, have)
-		if action == Replicate || serves && err == nil { // a plain stream that is not served may have no frontend
+		if action == Replicate || serves && (err == nil || c.move.request.Load() != nil) {
 			again := c.advanceMove(ctx, a)
 			if again {
 				continue

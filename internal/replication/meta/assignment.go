@@ -92,6 +92,8 @@ type Assignment struct {
 	Change *Change `json:"change,omitempty"`
 	// StoreMove is set from a change of Store until all members have their copies there.
 	StoreMove *StoreMove `json:"store_move,omitempty"`
+	// NamedStore is the store that the stream's configuration names, once [Cluster.RedirectStore] has changed Store.
+	NamedStore string `json:"named_store,omitempty"`
 
 	// Founders is the first configuration of the stream's group. A stream that was created with one replica, or
 	// adopted, has that one. Use BootstrapFor and Origin to read it.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/nameindex"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/plugins/store"
@@ -65,6 +66,8 @@ type Cluster struct {
 	deciding chan struct{}
 	// rescuing is a lock that is held while a replica of this server restarts its group.
 	rescuing chan struct{}
+	// moving is held while MoveTo replaces store, reader, writer and group.
+	moving wait.Mutex
 
 	mu           sync.Mutex
 	state        *state
@@ -130,12 +133,17 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 
 // openGroup starts the replica, if the server has a cluster ID and has not done so yet.
 func (c *Cluster) openGroup(ctx context.Context) error {
+	if c.ID() == (ID{}) || c.group.Load() != nil {
+		return nil
+	}
+	return c.startGroup(ctx)
+}
+
+// startGroup loads the replica from its store, and starts it.
+func (c *Cluster) startGroup(ctx context.Context) error {
 	c.mu.Lock()
 	id, incarnation := c.identity, c.peers[c.name].Info.Incarnation
 	c.mu.Unlock()
-	if id.Cluster == (ID{}) || c.group.Load() != nil {
-		return nil
-	}
 	damage := (*machine)(c).Reload(ctx)
 	if errors.As(damage, new(levelError)) || ctx.Err() != nil {
 		return cmp.Or(damage, ctx.Err())
@@ -169,6 +177,8 @@ const metaLogBytes = 4 << 20
 func (c *Cluster) Close(ctx context.Context) {
 	c.cancel()
 	c.tasks.Wait()
+	c.moving.Lock()
+	defer c.moving.Unlock()
 	var err error
 	if group := c.group.Load(); group != nil {
 		err = group.Close(ctx)

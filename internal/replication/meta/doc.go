@@ -27,6 +27,6 @@
 // Stream IDs are numbered, so an ID without an assignment shows a deletion, however old. A tombstone for each stream
 // would grow without a limit; only adopted streams, whose IDs are random, leave one.
 //
-// Lock order: Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of them, except that a
-// [Precondition] runs under Cluster.deciding.
+// Lock order: Cluster.moving, then Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of
+// them, except that a [Precondition] runs under Cluster.deciding.
 package meta

@@ -22,6 +22,8 @@ type identity struct {
 	Observer bool `json:"observer,omitempty"`
 	// Promise is the only proposal that a server without a cluster ID may take part in.
 	Promise proposal `json:"promise,omitzero"`
+	// Moves rises when the replica moves to another store. The copy with the highest number is the current one.
+	Moves int `json:"moves,omitempty"`
 }
 
 // proposal is a cluster that a server would like to found. The first founder is the proposer.

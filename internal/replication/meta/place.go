@@ -30,13 +30,12 @@ func (s *step) place(id ID, spec Spec, servers []string) (*Assignment, error) {
 	if err := s.checkStoreLevel(spec.Store != ""); err != nil {
 		return nil, err
 	}
+	a := old.withSpec(&spec)
 	keep := without(old.Members, without(old.Members, servers...)...)
 	members, err := s.choose(selection{spec: &spec, cluster: old.Cluster, keep: keep, prefer: servers})
 	if err != nil {
 		return nil, err
 	}
-	a := old.clone()
-	a.Spec = spec
 	a.setMembers(old, members, len(without(old.Members, members...)) > 0, s.now)
 	return a, s.putSpec(a)
 }

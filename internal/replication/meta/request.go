@@ -31,6 +31,7 @@ const (
 	opConfirmStore operation = "confirm_store"
 	opDeploy       operation = "deploy"
 	opStoreMove    operation = "store_move"
+	opRedirect     operation = "redirect_store"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
 )
@@ -266,6 +267,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return s.cancelChange(q.ID, q.Spec.Config, q.Spec.Store)
 	case opStoreMove:
 		return s.updateStoreMove(q.ID, q.Revision, q.StoreMove)
+	case opRedirect:
+		return s.redirectStore(q.ID, q.Revision, q.Name)
 	case opRemoveServer:
 		return nil, s.removeServer(q.Name)
 	case opRelease:

@@ -124,6 +124,7 @@ func (c *Cluster) publishStatus() {
 	defer ticker.Stop()
 	var last view
 	var wanted, observers []string
+	var told *consensus.Group
 	for {
 		next := c.refresh()
 		names := make([]string, len(next.servers))
@@ -132,7 +133,8 @@ func (c *Cluster) publishStatus() {
 		}
 		observing := observerNames(next.servers)
 		changed := !slices.Equal(names, wanted) || !slices.Equal(observing, observers)
-		if group := c.group.Load(); group != nil && len(names) > 0 && changed {
+		if group := c.group.Load(); group != nil && len(names) > 0 && (changed || group != told) {
+			told = group
 			wanted = names
 			observers = observing
 			group.SetMembership(names, observers)

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -96,6 +97,49 @@ func (s *step) updateStoreMove(id ID, revision uint64, next *StoreMove) (*Assign
 	}
 	s.putAssignment(a)
 	return a, nil
+}
+
+// RedirectStore moves a stream that names its store to another one, and leaves its configuration as it is. It stays
+// there until an update names a different store. It fails with [ErrConflict] if the assignment has changed since.
+func (c *Cluster) RedirectStore(ctx context.Context, a *Assignment, store string) error {
+	_, err := c.ask(ctx, request{Op: opRedirect, ID: a.ID, Revision: a.Revision, Name: store})
+	return err
+}
+
+func (s *step) redirectStore(id ID, revision uint64, store string) (*Assignment, error) {
+	old, err := s.live(id)
+	switch {
+	case err != nil:
+		return nil, err
+	case store == "" || old.Store == "" || s.level < StoreLevel:
+		return nil, fmt.Errorf("%w: a redirection needs two named stores and format level %d", ErrInvalid, StoreLevel)
+	case revision != old.Revision:
+		return nil, ErrConflict
+	}
+	a := old.clone()
+	a.NamedStore = cmp.Or(old.NamedStore, old.Store)
+	a.Store = store
+	if err := s.checkStoreChange(old, &a.Spec, false); err != nil {
+		return nil, err
+	}
+	if why := new(PlacementError); len(s.lackingStore(&a.Spec, a.Members, why)) > 0 {
+		return nil, why
+	}
+	s.startStoreMove(a, old)
+	return a, s.putSpec(a)
+}
+
+// withSpec returns a copy of the assignment with another specification. If that still names the store that the stream
+// was redirected from, it is changed to the store that the stream is in.
+func (a *Assignment) withSpec(spec *Spec) *Assignment {
+	next := a.clone()
+	if a.NamedStore != "" && spec.Store == a.NamedStore {
+		spec.Store = a.Store
+	} else {
+		next.NamedStore = ""
+	}
+	next.Spec = *spec
+	return next
 }
 
 // startStoreMove starts a move, or redirects the one in progress, if a names another store than old. Below StoreLevel

@@ -91,8 +91,7 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	if _, err := s.check(&spec, id); err != nil {
 		return nil, err
 	}
-	a := old.clone()
-	a.Spec = spec
+	a := old.withSpec(&spec)
 	move := !spec.Placement.Equal(old.Placement) && !spec.Placement.Equal(Placement{})
 	scale := spec.Replicas != old.Replicas
 	if err := s.checkStoreChange(old, &spec, move); err != nil {

@@ -66,18 +66,27 @@ func (n *Node) handleCalls() {
 	n.calls.exists.Serve()
 	n.calls.survey.Serve()
 	n.calls.rescue.Serve()
-	n.transport.Observe(func(id string, _ bool) { // it may return with another store
-		n.mu.Lock()
-		delete(n.incarnations, id)
-		n.mu.Unlock()
-		n.poke()
-	})
+	n.transport.Observe(func(id string, _ bool) { n.forgetIncarnation(id) }) // it may return with another store
+	n.transport.OnNotify(storeChangedMethod, func(id string, _ []byte) { n.forgetIncarnation(id) })
+	if answer := n.options.Inquiry; answer != nil {
+		n.transport.Handle(inquiryMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+			return answer(ctx, request)
+		})
+	}
+}
+
+func (n *Node) forgetIncarnation(id string) {
+	n.mu.Lock()
+	delete(n.incarnations, id)
+	n.mu.Unlock()
+	n.poke()
 }
 
 func (n *Node) describe() description {
+	self := n.asFounder()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return description{Node: n.self, Seed: n.options.Bootstrap, Founding: n.founding, Nodes: len(n.nodes)}
+	return description{Node: self, Seed: n.options.Bootstrap, Founding: n.founding, Nodes: len(n.nodes)}
 }
 
 // ask returns the description of another node. Its error is a seedError if that node and this one are rival seeds, and

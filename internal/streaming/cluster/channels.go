@@ -67,7 +67,7 @@ func (n *Node) findChannel(ctx context.Context, name string) (*registry.Channel,
 // founders returns the voters of the registry, this node first. One that is down gets an incarnation that matches no
 // store: it counts for the majority, and is replaced by a new member when it returns.
 func (n *Node) founders(ctx context.Context) []registry.Node {
-	founders := []registry.Node{n.self}
+	founders := []registry.Node{n.asFounder()}
 	for _, m := range n.registryReplica().Group().Status().Members {
 		if !m.Voter || slices.ContainsFunc(founders, func(f registry.Node) bool { return f.ID == m.Server }) {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -19,12 +20,18 @@ type leadership struct {
 	mu     wait.Mutex // held until it has ended
 	cancel context.CancelFunc
 	done   chan struct{}
+	stale  atomic.Bool // a channel's replica was replaced
 }
 
 func (n *Node) beginLeading() {
 	l := &n.leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	n.beginLeadingLocked()
+}
+
+func (n *Node) beginLeadingLocked() {
+	l := &n.leadership
 	ctx, cancel := context.WithCancel(n.ctx)
 	done := make(chan struct{})
 	l.cancel = cancel
@@ -39,11 +46,30 @@ func (n *Node) endLeading() {
 	l := &n.leadership
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cancel != nil {
+	n.endLeadingLocked()
+}
+
+func (n *Node) endLeadingLocked() {
+	if l := &n.leadership; l.cancel != nil {
 		l.cancel()
 		<-l.done
 		l.cancel = nil
 		n.Registry().Abandon()
+	}
+}
+
+// restartIfStale serves the clients anew if this node leads, and a channel's replica was replaced.
+func (n *Node) restartIfStale() {
+	l := &n.leadership
+	stale := l.stale.Swap(false)
+	if !stale {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cancel != nil && n.ctx.Err() == nil {
+		n.endLeadingLocked()
+		n.beginLeadingLocked()
 	}
 }
 

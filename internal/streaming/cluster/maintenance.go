@@ -27,7 +27,10 @@ func (n *Node) maintain() error {
 	defer ticker.Stop()
 	var reconciled uint64 // the registry's last sequence when there was nothing left to do
 	var logged string
+	announced := n.options.Store.Store
 	for {
+		announced = n.announceStore(announced)
+		n.restartIfStale()
 		n.transferChannels()
 		if last := n.Registry().Stream().State().Last; last == 0 || last != reconciled || !n.confirmed() {
 			err := n.followRegistry()
@@ -51,6 +54,10 @@ func (n *Node) maintain() error {
 			return n.ctx.Err()
 		case <-ticker.C:
 		case <-n.wake:
+		case move := <-n.registryMoves:
+			if err := n.moveRegistry(move); err != nil {
+				return err
+			}
 		}
 	}
 }

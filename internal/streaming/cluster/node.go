@@ -30,6 +30,12 @@ type Membership struct {
 	Bootstrap      bool     // found a cluster alone
 	AllowAddRemove bool     // serve the requests that add and remove nodes
 	Incarnation    uint64   // of the store
+
+	// IncarnationOf, if set, replaces Incarnation on a server with several stores. It returns 0 for a store that takes
+	// no replicas.
+	IncarnationOf func(store string) uint64
+	// Inquiry, if set, answers the calls of [Node.Inquire].
+	Inquiry func(ctx context.Context, request []byte) ([]byte, error)
 }
 
 // Options configures a [Node].
@@ -67,6 +73,8 @@ type Node struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 	wake   chan struct{} // asks for maintenance
+	// registryMoves are carried out by the maintenance, which is the main user of a follower's registry.
+	registryMoves chan *registryMove
 
 	leadership leadership
 	changing   wait.Mutex // held while the list of nodes is changed
@@ -85,7 +93,7 @@ type Node struct {
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
 		options: o, wake: make(chan struct{}, 1), changed: make(chan struct{}),
-		incarnations: make(map[string]uint64),
+		incarnations: make(map[string]uint64), registryMoves: make(chan *registryMove),
 	}
 	if err := n.loadIdentity(ctx); err != nil {
 		return nil, err
@@ -215,10 +223,11 @@ func (n *Node) run() error {
 }
 
 func (n *Node) openRegistry(founding *registry.Channel) error {
+	home := n.registryStore(founding)
 	r, err := replica.Open(n.ctx, replica.Options{
 		Engine: n.options.Engine, Node: n.consensus, Logger: n.groupLog(), ID: groupID(founding),
-		Name: store.RegistryName, Created: createdOf(founding), Settings: registry.Settings(n.options.Store.Store),
-		Incarnation: n.self.Incarnation, Bootstrap: foundersOf(founding), Frontend: n.options.Store.Frontend(),
+		Name: store.RegistryName, Created: createdOf(founding), Settings: registry.Settings(home),
+		Incarnation: n.incarnationOf(home), Bootstrap: foundersOf(founding), Frontend: n.options.Store.Frontend(),
 		OnLead:   func(*replica.Replica) { n.beginLeading() },
 		OnResign: func(*replica.Replica) { n.endLeading() },
 		OnChange: func(*replica.Replica) { n.poke() },
@@ -229,6 +238,9 @@ func (n *Node) openRegistry(founding *registry.Channel) error {
 	n.mu.Lock()
 	n.replica = r
 	n.registry = n.options.Store.NewRegistry(r.Stream())
+	if n.nodes != nil { // it is opened again
+		r.Group().SetMembers(n.nodes)
+	}
 	n.mu.Unlock()
 	r.Start()
 	return nil

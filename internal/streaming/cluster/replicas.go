@@ -22,7 +22,7 @@ func (n *Node) startController() {
 	o := &n.options
 	n.controller = controller.New(n.ctx, controller.Options{
 		Engine: o.Engine, Node: n.consensus, Catalog: catalog{}, Log: n.groupLog(), Kind: store.Kind,
-		Owns: isChannel, AlwaysReplicated: true, Incarnation: func(string) uint64 { return n.self.Incarnation },
+		Owns: isChannel, AlwaysReplicated: true, Incarnation: n.incarnationOf,
 		NewService: func(local *controller.Copy) controller.Service {
 			name := string(local.Assignment().Config)
 			return &channelService{Frontend: o.Store.Frontend(), node: n, local: local, name: name}
@@ -50,6 +50,7 @@ type channelService struct {
 	name         string
 	leads        atomic.Bool
 	transferring atomic.Bool
+	opened       atomic.Pointer[replica.Replica] // the last one that Sync has seen
 }
 
 // Settings implements controller.Service. All founders must begin with equal settings, whatever their limits. The
@@ -61,8 +62,12 @@ func (c *channelService) Settings(*meta.Assignment, bool) (engine.Settings, erro
 // Maintain implements controller.Service.
 func (*channelService) Maintain(context.Context) error { return nil }
 
+// HandOver implements controller.Leader. The channels follow the leadership of the registry.
+func (c *channelService) HandOver(ctx context.Context) { c.node.handOver(ctx) }
+
 // Sync implements controller.Service.
 func (c *channelService) Sync() {
+	c.noteReplica()
 	n, leads := c.node, c.local.Leads()
 	led := c.leads.Swap(leads)
 	if !leads || led {
@@ -77,6 +82,20 @@ func (c *channelService) Sync() {
 	n.changed = make(chan struct{})
 	n.mu.Unlock()
 	n.options.OnChannelLead(c.name)
+}
+
+// noteReplica restarts the service to clients if the replica was opened again, as in another store. A node that leads
+// would otherwise keep using the closed one.
+func (c *channelService) noteReplica() {
+	r := c.local.Replica()
+	if r == nil {
+		return
+	}
+	before := c.opened.Swap(r)
+	if before != nil && before != r {
+		c.node.leadership.stale.Store(true)
+		c.node.poke()
+	}
 }
 
 // channelReplica is this node's open replica of a channel.

@@ -45,11 +45,21 @@ func ChannelName(channel string) engine.Name {
 // Config says how channels are stored.
 type Config struct {
 	Clock    clock.Clock // for the retries of registries; default: the system clock
-	Store    string      // name of the engine's store
+	Store    string      // name of the engine's store, unless Current is set
 	Overhead int         // bytes that a message counts for beyond its MsgProto
 	Limits   limits.Store
+	// Current, if set, returns the name of the store for new streams, which a reload may change.
+	Current func() string
 	// OnFailure, if set, is called when a stream's store cannot be written.
 	OnFailure func(error)
+}
+
+// StoreName returns the name of the store for new streams.
+func (c *Config) StoreName() string {
+	if c.Current != nil {
+		return c.Current()
+	}
+	return c.Store
 }
 
 // NewRegistry returns the registry in a stream.
@@ -61,7 +71,7 @@ func (c Config) NewRegistry(s *engine.Stream) *registry.Registry {
 func (c *Config) Settings(channel string) engine.Settings {
 	l := c.Limits.For(channel)
 	return engine.Settings{
-		Store: c.Store, MaxMessages: l.MaxMessages, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge, KeepNewest: true,
+		Store: c.StoreName(), MaxMessages: l.MaxMessages, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge, KeepNewest: true,
 		Overhead: messageOverhead + c.Overhead,
 	}
 }
@@ -69,7 +79,7 @@ func (c *Config) Settings(channel string) engine.Settings {
 // ReplicaSettings returns the settings with which a channel's replica is created: no limits, and the overhead of a
 // file store, whatever the driver.
 func (c *Config) ReplicaSettings() engine.Settings {
-	return engine.Settings{Store: c.Store, KeepNewest: true, Overhead: messageOverhead + FileOverhead}
+	return engine.Settings{Store: c.StoreName(), KeepNewest: true, Overhead: messageOverhead + FileOverhead}
 }
 
 // ApplyLimits gives a recovered channel the configured limits and store.

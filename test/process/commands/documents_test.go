@@ -74,6 +74,7 @@ func TestPages(t *testing.T) {
 			"guides/storage/README.md", "guides/storage/backup.md",
 			"guides/storage/repair.md", "guides/storage/sizing.md",
 		},
+		{"guides/storage/moving.md"},
 		{"guides/transforms/cookbook.md"},
 		{"reference/commands.md"},
 		{"reference/consumers.md"},

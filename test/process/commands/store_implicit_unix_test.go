@@ -159,7 +159,7 @@ func TestImplicitStoreServesUntilMigratedAndTakesStreamsBack(t *testing.T) {
 	s.create("NEW")
 	s.expect("OLD", "NEW")
 	s.WaitForAt("WRN", "command=trellis store migrate -c server.conf --from default --to lite")
-	s.migrate("default", "lite").expect(t, fails, "stop it first", "trellis.store=lite")
+	s.migrate("default", "lite").expect(t, fails, "stop it first", "store move --from default --to lite")
 	s.Kill()
 	for name, want := range map[string]string{"default": "OLD messages", "lite": "NEW messages"} {
 		s.store(t, "inspect", "--store", name).expect(t, succeeds, want, "logs: 3")

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/storemove"
+	streamingcluster "github.com/trellismq/trellis/internal/streaming/cluster"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+var errStarting = errors.New("it is starting")
+
+// storeMoveService answers the requests of `trellis store move`.
+type storeMoveService struct {
+	*Node
+	service *storemove.Service // set by Start; read it under the control lock
+}
+
+func storeMoveComponent(n *Node) Component {
+	s := &storeMoveService{Node: n}
+	n.storeMove = s
+	return Component{
+		Name: "store move",
+		Start: func(context.Context, *config.Options) error {
+			s.service = storemove.NewService(host.NewLog(s.log))
+			return nil
+		},
+		Stop: func(context.Context) { s.service.Close() },
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{system.About(storemove.Verb, s.gather).Slowly()}
+		},
+	}
+}
+
+// report returns this server's own report.
+func (s *storeMoveService) report(ctx context.Context, q storemove.Request) storemove.Report {
+	r := storemove.Report{Server: s.broker.Name(), ID: s.broker.ID()}
+	var server *storemove.Server
+	var service *storemove.Service
+	err := errStarting
+	if s.serving.Load() {
+		err = s.whileServing(ctx, func() (err error) {
+			service = s.service
+			server, err = s.describe(&r)
+			return err
+		})
+	}
+	if err == nil {
+		err = service.Answer(ctx, server, q, &r)
+	}
+	if err != nil {
+		r.Error = "cannot report: " + err.Error()
+	}
+	if router := s.Router(); router != nil && r.Contents != nil && r.Members == nil && r.Nodes == nil {
+		if _, unanswered := router.Configured(); unanswered > 0 { // nothing else says which servers there are
+			r.Contents.Holders = append(r.Contents.Holders, "a server among its routes, which does not answer")
+		}
+	}
+	return r
+}
+
+// describe returns the server's parts, and adds the servers that it knows of to the report. The caller holds the
+// control lock.
+func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, error) {
+	o := s.Options()
+	if s.streamsPostponed.Load() || s.catchingUp.Load() {
+		return nil, errStarting
+	}
+	server := &storemove.Server{
+		Stores: s.stores, Engine: s.engine, Deployments: s.deployments.manager.Load(), Roles: s.rolesInUse(o),
+		FreeSpace: freeSpace,
+	}
+	if hasStoreDir(o) {
+		server.Dir = store.Directory(o)
+	}
+	if js := s.jetstream.Load(); js != nil && js.Controller() != nil {
+		server.Controllers = append(server.Controllers, js.Controller())
+	}
+	if node := s.streamingNode(); node != nil {
+		r.Node = node.ID()
+		nodes, err := node.Members()
+		if err != nil {
+			return nil, err
+		}
+		r.Nodes = nodes
+		server.Controllers = append(server.Controllers, node.Controller())
+		server.MoveRegistry = node.MoveRegistry
+	}
+	if replication := s.Replication(); replication != nil {
+		if !replication.Meta.Current() {
+			return nil, errors.New("it has no contact with a JetStream meta leader")
+		}
+		for _, member := range replication.Meta.Servers() {
+			r.Members = append(r.Members, member.Name)
+		}
+		server.Meta = metaReplica{replication}
+	}
+	return server, nil
+}
+
+// streamingNode returns nil unless the server runs a node of a NATS Streaming cluster.
+func (n *Node) streamingNode() *streamingcluster.Node {
+	if server := n.streaming.server.Load(); server != nil {
+		return server.Node()
+	}
+	return nil
+}
+
+// rolesInUse returns the roles that must be changed before their store is removed, other than by changing the default.
+func (s *storeMoveService) rolesInUse(o *config.Options) []store.Role {
+	return slices.DeleteFunc(store.Roles(), func(role store.Role) bool {
+		written := func(f option.Field) bool { return strings.EqualFold(f.Key, role.String()) }
+		inherited := role != store.Default && s.stores.NameOf(role) == s.stores.NameOf(store.Default)
+		return inherited && (o.Storage == nil || !slices.ContainsFunc(o.Storage.Fields, written))
+	})
+}
+
+// metaReplica implements storemove.MetaReplica.
+type metaReplica struct{ *Replication }
+
+func (m metaReplica) Home() (*store.Store, storage.LogID) { return m.metaStore.Load(), m.Meta.LogID() }
+
+func (m metaReplica) MoveTo(ctx context.Context, target *store.Store) error {
+	if !holdsMeta(target) {
+		return fmt.Errorf("store %q is volatile, or not local to the server", target.Name())
+	}
+	return m.Meta.MoveTo(ctx, target, func() error {
+		m.metaStore.Store(target)
+		return m.stores.Catalogue().Place(m.Meta.LogID(), target.Name(), "")
+	})
+}

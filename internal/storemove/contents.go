@@ -1,0 +1,135 @@
+package storemove
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// recordOverhead is about the most that a driver adds to a record, besides a share of its size.
+const recordOverhead = 64
+
+// contents describes what the source holds, and whether that fits into the target.
+func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
+	source, target := s.Stores.Store(q.From), s.Stores.Store(q.To)
+	c := &Contents{Configured: source != nil || slices.Contains(s.Stores.Shared(), q.From), Room: -1}
+	inv, err := s.takeInventory(ctx, q.From)
+	if err != nil {
+		return nil, err
+	}
+	for _, stream := range inv.all {
+		if stream.selectedBy(q) {
+			c.Matches++
+		}
+	}
+	c.Holders = s.holders(inv, q.From)
+	if !c.Configured {
+		return c, nil
+	}
+	c.Refusal = s.refusal(q)
+	if source == nil || target == nil {
+		return c, nil
+	}
+	copied, err := list(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	c.measure(inv, copied, q)
+	c.Room = s.room(target)
+	c.Notes = s.notes(inv, source, target)
+	return c, nil
+}
+
+// measure counts what is still to move.
+func (c *Contents) measure(inv *inventory, copied listing, q Selection) {
+	add := func(id streamID) {
+		want, have := inv.streams[id], copied.streams[id]
+		bytes, records := want.bytes-min(have.bytes, want.bytes), want.records-min(have.records, want.records)
+		c.Bytes += bytes
+		c.Needed += bytes + bytes/8 + records*recordOverhead
+	}
+	for _, stream := range inv.held {
+		if stream.selectedBy(q) {
+			c.Items++
+			add(stream.id)
+		}
+	}
+	if inv.hasDeployments() && !q.Narrowed() {
+		c.Items++
+		for _, id := range inv.deployments {
+			add(ownerOf(id))
+		}
+	}
+	if inv.meta && !q.Narrowed() {
+		c.Items++
+		add(ownerOf(inv.metaLog))
+	}
+}
+
+// holders says why the server would not start whole without a store.
+func (s *Server) holders(inv *inventory, name string) (holders []string) {
+	addf := func(format string, args ...any) { holders = append(holders, fmt.Sprintf(format, args...)) }
+	for _, role := range s.Roles {
+		if s.Stores.NameOf(role) == name {
+			addf("`%s` in the storage block: set it to another store, and reload", role)
+		}
+	}
+	if len(inv.held) > 0 {
+		addf("%s%s", inv.held[0], andMore(len(inv.held)-1))
+	}
+	if inv.hasDeployments() {
+		addf("the deployed transforms")
+	}
+	if inv.meta {
+		addf("the cluster's metadata")
+	}
+	if len(inv.unknown) > 0 {
+		addf("data that nothing running on the server owns: log %q%s", slices.Min(inv.unknown), andMore(len(inv.unknown)-1))
+	}
+	switch absent := len(inv.absentLogs(name)); {
+	case s.Stores.Locked(name):
+		addf("data that cannot be read, because the store's key is missing or wrong")
+	case absent > 0 && s.Stores.Store(name) == nil:
+		addf("%d logs that are offline: configure the store again, and restart", absent)
+	case absent > 0:
+		addf("%d logs that are being created or deleted", absent)
+	}
+	return holders
+}
+
+func andMore(n int) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" and %d more", n)
+}
+
+func (s *Server) notes(inv *inventory, source, target *store.Store) (notes []string) {
+	if source.Sealed() && !target.Sealed() {
+		notes = append(notes, fmt.Sprintf("store %q is encrypted, but store %q is not", source.Name(), target.Name()))
+	}
+	if inv.stale > 0 {
+		notes = append(notes, fmt.Sprintf("store %q has stale copies of %d logs: delete its data when you remove it",
+			source.Name(), inv.stale))
+	}
+	if contains(source.Path(), s.Dir) {
+		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also has the server's other state",
+			source.Name()))
+	}
+	return notes
+}
+
+// contains reports whether a path is a directory or lies within it.
+func contains(dir, path string) bool {
+	if dir == "" || path == "" {
+		return false
+	}
+	dir, dirErr := filepath.Abs(dir)
+	path, pathErr := filepath.Abs(path)
+	const separator = string(filepath.Separator)
+	return dirErr != nil || pathErr != nil || strings.HasPrefix(path+separator, dir+separator)
+}
