@@ -88,7 +88,8 @@ func (s *Server) holders(inv *inventory, name string) (holders []string) {
 		addf("the cluster's metadata")
 	}
 	if len(inv.unknown) > 0 {
-		addf("data that nothing running on the server owns: log %q%s", slices.Min(inv.unknown), andMore(len(inv.unknown)-1))
+		addf("data that nothing running on the server owns: log %q%s",
+			slices.Min(inv.unknown), andMore(len(inv.unknown)-1))
 	}
 	switch absent := len(inv.absentLogs(name)); {
 	case s.Stores.Locked(name):

@@ -60,7 +60,8 @@ func (s *Server) streams() map[streamID]*stream {
 	for _, plain := range s.Engine.Streams() {
 		destination := plain.MoveStatus().Destination // first, so that a switch in between is seen in one of the two
 		all[plain.ID()] = &stream{
-			id: plain.ID(), name: plain.Name(), store: plain.Settings().Store, plain: plain, bound: []string{destination},
+			id: plain.ID(), name: plain.Name(), store: plain.Settings().Store, plain: plain,
+			bound: []string{destination},
 		}
 	}
 	for _, r := range s.Engine.Replicas() {
@@ -73,7 +74,8 @@ func (s *Server) streams() map[streamID]*stream {
 				continue
 			}
 			if all[a.ID] == nil {
-				all[a.ID] = &stream{id: a.ID, name: engine.Name{Kind: jetStreamKind, Account: a.Account, Stream: a.Name}}
+				name := engine.Name{Kind: jetStreamKind, Account: a.Account, Stream: a.Name}
+				all[a.ID] = &stream{id: a.ID, name: name}
 			}
 			all[a.ID].bound = append(all[a.ID].bound, a.Store)
 		}

@@ -44,7 +44,7 @@ func persistent(s *store.Store) bool { return s.Description().Capabilities&stora
 func (s *Server) refusal(q Selection) string {
 	for _, name := range []string{q.From, q.To} {
 		if slices.Contains(s.Stores.Shared(), name) {
-			return fmt.Sprintf("store %q is shared between the servers, and streams do not move into or out of it", name)
+			return fmt.Sprintf("store %q is shared between servers, and streams do not move into or out of it", name)
 		}
 	}
 	source, target := s.Stores.Store(q.From), s.Stores.Store(q.To)

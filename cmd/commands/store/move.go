@@ -41,7 +41,7 @@ func moveCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Required: true, Usage: "`NAME` of the store to move to"},
 			&cli.StringFlag{Name: "account", Usage: "move only the streams of the account `NAME`"},
 			&cli.StringFlag{Name: "stream", Usage: "move only the streams called `NAME`"},
-			&cli.DurationFlag{Name: "wait", Value: 30 * time.Second, Usage: "how long to wait for a server that is down"}),
+			&cli.DurationFlag{Name: "wait", Value: 30 * time.Second, Usage: "how long to wait for a silent server"}),
 		Action: moveStore,
 	}
 }
