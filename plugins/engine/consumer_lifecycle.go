@@ -119,6 +119,9 @@ func (c *Consumer) saveAndUnlock(ctx context.Context) error {
 type ConsumerBackup struct {
 	Delivered, Floor Position
 	Unsettled        []UnackedMessage // by sequence
+	// SelectedTo, if not 0, restricts a restored consumer up to this sequence to the last message of each subject.
+	// Backup does not set it. Internal use.
+	SelectedTo uint64
 }
 
 // UnackedMessage is a message that was delivered and is not acknowledged.
@@ -170,6 +173,11 @@ func (s *Stream) RestoreConsumer(
 			}
 			unacked = append(unacked, d)
 		}
+		selected := c.lastPerSubjectLocked(b.SelectedTo)
+		unacked = slices.DeleteFunc(unacked, func(d ackstate.Delivery) bool {
+			_, found := slices.BinarySearch(selected, d.Seq)
+			return d.Seq <= b.SelectedTo && !found && d.Phase != ackstate.Exhausted
+		})
 		c.acks = ackstate.New(settings.policy(), 1)
 		c.acks.Restore(ackstate.Position{
 			Consumer: min(b.Delivered.Consumer, math.MaxInt64), Stream: min(b.Delivered.Stream, math.MaxInt64-1),
@@ -177,7 +185,20 @@ func (s *Stream) RestoreConsumer(
 		if settings.Ack != AckNone {
 			c.acks.SetClock(s.engine.now())
 		}
+		if end := min(b.SelectedTo, s.state.Last); end >= c.acks.Next() {
+			first, _ := slices.BinarySearch(selected, c.acks.Next())
+			c.acks.Select(selected[first:], end)
+		}
 	})
+}
+
+// lastPerSubjectLocked returns, in order, the last sequence up to end of each subject that the consumer's filter matches.
+func (c *Consumer) lastPerSubjectLocked(end uint64) []uint64 {
+	if end == 0 {
+		return nil
+	}
+	seqs, _ := c.stream.index.LastPerSubject(min(end, c.stream.state.Last), c.filter, 0)
+	return seqs
 }
 
 // Update replaces the settings, and returns when they are durable. The start position is ignored, and new filters do

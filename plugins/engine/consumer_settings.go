@@ -32,6 +32,8 @@ type ConsumerSettings struct {
 	Ordered bool `json:",omitempty"`
 	// Selective says that nothing is delivered until [Consumer.SetSelector] has been called.
 	Selective bool `json:",omitempty"`
+	// KeptUntil is stored for the frontend, which does not delete the consumer as inactive before. Internal use.
+	KeptUntil time.Time `json:",omitzero"`
 }
 
 // Start selects the first message of a new consumer.
@@ -84,7 +86,8 @@ func (c *ConsumerSettings) equal(o *ConsumerSettings) bool {
 		slices.Equal(c.Filters, o.Filters) && c.Ack == o.Ack && c.AckWait == o.AckWait &&
 		slices.Equal(c.Backoff, o.Backoff) && c.MaxDeliver == o.MaxDeliver && c.MaxPending == o.MaxPending &&
 		c.Paused.Equal(o.Paused) && c.Volatile == o.Volatile && c.Hidden == o.Hidden &&
-		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered && c.Selective == o.Selective
+		c.DeadLetters == o.DeadLetters && c.Ordered == o.Ordered && c.Selective == o.Selective &&
+		c.KeptUntil.Equal(o.KeptUntil)
 }
 
 // patterns returns the filters, or only ">" if they exclude nothing.

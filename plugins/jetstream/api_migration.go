@@ -34,7 +34,7 @@ func (r *request) openStream() (*stream, error) {
 }
 
 // checkMigration handles transfer.Check.
-func (r *request) checkMigration(*api.Response) error {
+func (r *request) checkMigration(response *transfer.CheckResponse) error {
 	var body transfer.CheckRequest
 	if err := r.decodeRequired(&body); err != nil {
 		return err
@@ -51,6 +51,7 @@ func (r *request) checkMigration(*api.Response) error {
 			return err
 		}
 	}
+	response.Room = r.js.roomFor(r.accountName, c)
 	unserved := &stream{js: r.js, account: a}
 	unserved.config.Store(&compiledConfig{StreamConfig: c})
 	for i := range body.Consumers {
@@ -72,6 +73,22 @@ func (a *account) checkMigratedStream(c *api.StreamConfig, bytes uint64) error {
 	filled := *c
 	filled.MaxBytes = max(c.MaxBytes, int64(min(bytes, math.MaxInt64/8)))
 	return cmp.Or(c.CheckFilters(), a.checkReservation(&filled, true))
+}
+
+// roomFor returns what the servers have left for a stream; see transfer.CheckResponse.
+func (js *JetStream) roomFor(account string, c *api.StreamConfig) (all []transfer.Room) {
+	if js.cluster != nil {
+		spec := specOf(account, c, nil)
+		for _, room := range js.cluster.Meta.Room(&spec) {
+			all = append(all, transfer.Room(room))
+		}
+		return all
+	}
+	limit := js.storageLimit(c.Storage)
+	if limit < 0 || js.isTiered(c) {
+		return nil
+	}
+	return []transfer.Room{{Unreserved: limit - js.reserved[c.Storage].Load(), Unused: limit - js.localUsage(c.Storage)}}
 }
 
 // checkPlacement returns an error if the cluster has too few servers for a stream, whether they are online or not.
@@ -136,7 +153,7 @@ func (r *request) writeMigrated(response *transfer.Response) error {
 	if err != nil {
 		return wire.PublishError(err)
 	}
-	response.State = s.migrationState()
+	response.State, response.Account = s.migrationState(), s.Account
 	response.Checksum, err = s.checksum(r, batch.Verify)
 	return err
 }
@@ -186,12 +203,14 @@ func (s *stream) resetMigrated(ctx context.Context, from *transfer.PrepareReques
 func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.PrepareRequest) error {
 	var changes errgroup.Group
 	changes.SetLimit(consumersAtOnce)
+	givenUpTo := s.givenUpTo(from.Settled)
 	for _, c := range from.Consumers {
-		changes.Go(func() error { return aboutConsumer(c.Name, s.consumers.StoreMigrated(ctx, c)) })
+		changes.Go(func() error { return aboutConsumer(c.Name, s.consumers.StoreMigrated(ctx, c, givenUpTo)) })
 	}
 	for _, f := range from.Followers {
 		changes.Go(func() error {
-			config, err := mirror.RequestedConsumer(s.js.env.ForStream(s.Account, f.Stream), &f.Origin, f.Mirror)
+			follower := s.js.env.ForStream(cmp.Or(f.Account, s.Account), f.Stream)
+			config, err := mirror.RequestedConsumer(follower, &f.Origin, f.Mirror)
 			if err != nil {
 				return err
 			}
@@ -199,6 +218,18 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 		})
 	}
 	return changes.Wait()
+}
+
+// givenUpTo returns the highest sequence that a consumer of the original may have given up, and that the stream retains
+// for that reason. Every message below all ack floors is one. If those explain all redeliveries, there is no other.
+func (s *stream) givenUpTo(all *transfer.Settled) uint64 {
+	switch {
+	case all == nil:
+		return 0
+	case all.Redelivered >= 0 && len(s.engine.LastMatching(nil, 1, all.Floor, all.Redelivered)) == all.Redelivered:
+		return all.Floor
+	}
+	return math.MaxUint64
 }
 
 // errNotAsVerified refuses to open a closed copy.

@@ -8,9 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -21,6 +23,11 @@ const (
 	requestTimeout = 6 * time.Second
 	// bulkTimeout applies to requests that write or read many messages.
 	bulkTimeout = time.Minute
+	// responseBudget bounds the expected bytes of the large responses that are outstanding on one connection. Servers
+	// drop a client whose backlog exceeds max_pending, which is 64 MiB by default.
+	responseBudget = 8 << 20
+	// cautionTime is how long large responses are requested one by one after the connection was lost.
+	cautionTime = time.Minute
 )
 
 var (
@@ -34,6 +41,9 @@ type client struct {
 	conn *nats.Conn
 	side string // "old" or "new"
 
+	responses      *semaphore.Weighted       // see responseBudget
+	disconnectedAt atomic.Pointer[time.Time] // nil if it has never been
+
 	mu      sync.Mutex
 	waiting map[*nats.Msg]context.CancelCauseFunc
 }
@@ -41,13 +51,18 @@ type client struct {
 // newClient takes over the handlers of a connection, so that a request fails as soon as it cannot be answered.
 func newClient(conn *nats.Conn, side string) *client {
 	c := &client{conn: conn, side: side, waiting: make(map[*nats.Msg]context.CancelCauseFunc)}
-	conn.SetDisconnectErrHandler(func(*nats.Conn, error) { c.fail(errDisconnected, func(string) bool { return true }) })
+	c.responses = semaphore.NewWeighted(responseBudget)
+	conn.SetDisconnectErrHandler(func(*nats.Conn, error) {
+		c.disconnectedAt.Store(new(time.Now()))
+		c.fail(errDisconnected, func(string) bool { return true })
+	})
 	conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
 		if !errors.Is(err, nats.ErrPermissionViolation) {
 			return
 		}
 		text := err.Error()
-		deaf := strings.Contains(text, "Subscription to") && !strings.Contains(text, takeOverSubject)
+		deaf := strings.Contains(text, "Subscription to") && strings.Contains(text, `"`+nats.InboxPrefix) &&
+			!strings.Contains(text, takeOverSubject)
 		c.fail(fmt.Errorf("%w: %s", errDenied, strings.TrimPrefix(text, "nats: ")), func(subject string) bool {
 			return deaf || strings.Contains(text, "Publish to "+strconv.Quote(subject))
 		})
@@ -67,6 +82,14 @@ func (c *client) fail(cause error, affects func(subject string) bool) {
 
 // request sends a message and returns the body of the response.
 func (c *client) request(ctx context.Context, m *nats.Msg, timeout time.Duration) ([]byte, error) {
+	response, err := c.requestMessage(ctx, m, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return response.Data, nil
+}
+
+func (c *client) requestMessage(ctx context.Context, m *nats.Msg, timeout time.Duration) (*nats.Msg, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, timeout, errNoResponse)
 	defer stop()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -82,7 +105,7 @@ func (c *client) request(ctx context.Context, m *nats.Msg, timeout time.Duration
 	response, err := c.conn.RequestMsgWithContext(ctx, m)
 	switch {
 	case err == nil:
-		return response.Data, nil
+		return response, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, nats.ErrReconnectBufExceeded):
@@ -96,8 +119,40 @@ func (c *client) call(ctx context.Context, endpoint string, body any, into api.A
 	return c.callWithin(ctx, requestTimeout, endpoint, body, into)
 }
 
+// callLarge is call for a response that is expected to have some bytes. A lost connection may mean that such an estimate
+// was too low.
+func (c *client) callLarge(ctx context.Context, bytes uint64, endpoint string, body any, into api.Answer) error {
+	weight := int64(min(bytes, responseBudget))
+	if at := c.disconnectedAt.Load(); at != nil && time.Since(*at) < cautionTime {
+		weight = max(weight, min(c.conn.MaxPayload(), responseBudget))
+	}
+	if err := c.responses.Acquire(ctx, weight); err != nil {
+		return context.Cause(ctx)
+	}
+	defer c.responses.Release(weight)
+	return c.call(ctx, endpoint, body, into)
+}
+
+// callVia is call for the API that is imported under a prefix. An empty prefix is the account's own.
+func (c *client) callVia(ctx context.Context, prefix, endpoint string, body any, into api.Answer) error {
+	if prefix == "" {
+		return c.call(ctx, endpoint, body, into)
+	}
+	return c.exchange(ctx, requestTimeout, prefixed(prefix, endpoint), body, into)
+}
+
+func prefixed(prefix, endpoint string) string {
+	return strings.TrimSuffix(prefix, ".") + "." + endpoint
+}
+
 func (c *client) callWithin(
 	ctx context.Context, timeout time.Duration, endpoint string, body any, into api.Answer,
+) error {
+	return c.exchange(ctx, timeout, apiPrefix+endpoint, body, into)
+}
+
+func (c *client) exchange(
+	ctx context.Context, timeout time.Duration, subject string, body any, into api.Answer,
 ) (err error) {
 	data, encoded := body.([]byte)
 	if !encoded && body != nil {
@@ -109,7 +164,7 @@ func (c *client) callWithin(
 	if into == nil {
 		into = new(api.Response)
 	}
-	text, err := c.request(ctx, &nats.Msg{Subject: apiPrefix + endpoint, Data: data}, timeout)
+	text, err := c.request(ctx, &nats.Msg{Subject: subject, Data: data}, timeout)
 	if err == nil {
 		err = json.Unmarshal(text, into)
 	}
@@ -117,7 +172,7 @@ func (c *client) callWithin(
 		err = into.Head().Error
 	}
 	if err != nil {
-		return &requestError{c.side, endpoint, err}
+		return &requestError{c.side, strings.TrimPrefix(subject, apiPrefix), err}
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (s *streamInfo) takesWrites() bool { return len(s.config.Subjects) > 0 && !
 
 // close takes the subjects from a stream and records that in one update. mark, if not nil, completes the record.
 func (c *client) close(ctx context.Context, s *streamInfo, mark func(*closure)) error {
-	record := closure{Subjects: s.config.Subjects, Origin: s.origin()}
+	record := closure{Subjects: s.subjects(), Origin: s.origin()}
 	if s.closure != nil {
 		record = *s.closure
 	}
@@ -58,9 +58,9 @@ func (c *client) close(ctx context.Context, s *streamInfo, mark func(*closure)) 
 	})
 }
 
-// reopen undoes close.
+// reopen undoes close, or what is left of it.
 func (c *client) reopen(ctx context.Context, s *streamInfo) error {
-	return c.update(ctx, s, s.closure.Subjects, func(metadata map[string]string) { delete(metadata, closureKey) })
+	return c.update(ctx, s, s.subjects(), func(metadata map[string]string) { delete(metadata, closureKey) })
 }
 
 // How long queued messages get to be stored when the barrier cannot tell.
@@ -118,9 +118,14 @@ func pausedUntil() time.Time { return time.Date(2200, time.January, 1, 0, 0, 0, 
 
 func (i *consumerInfo) pausedByMigration() bool { return i.config.PauseUntil.Equal(pausedUntil()) }
 
+// needsPause reports whether a consumer delivers to clients. That of a mirror or source does not.
+func (i *consumerInfo) needsPause() bool {
+	return !i.config.PauseUntil.After(time.Now()) && i.config.AckPolicy != api.AckFlowControl
+}
+
 // pause pauses a consumer. One that is paused already keeps its deadline.
 func (c *client) pause(ctx context.Context, stream string, i *consumerInfo) error {
-	if i.config.PauseUntil.After(time.Now()) || i.config.AckPolicy == api.AckFlowControl { // that of a mirror or source
+	if !i.needsPause() {
 		return nil
 	}
 	return c.setPause(context.WithoutCancel(ctx), stream, i.Name, &api.ConsumerPauseRequest{PauseUntil: pausedUntil()})

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/migrate/transfer"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -31,7 +30,7 @@ type streamCopy struct {
 	account   *account
 	name      string
 	original  *streamInfo // the latest
-	changedAt time.Time   // when the original was first seen with its last sequence
+	changedAt time.Time   // when the original was first seen with its last sequence and number of messages
 
 	seen       bool // the copy has been located
 	attached   bool // state is current
@@ -53,14 +52,15 @@ type streamCopy struct {
 type contents struct {
 	verified  uint64 // the checksums match up to this sequence
 	newest    struct{ seq, time uint64 }
-	sourced   map[string]sourcedMessage
 	scannedAt time.Time
+	observations
 }
 
 func (c *streamCopy) String() string { return c.account.describe(c.name) }
 
 func (c *streamCopy) setOriginal(s *streamInfo) {
-	if c.original == nil || c.original.State.LastSeq != s.State.LastSeq {
+	if c.original == nil || c.original.State.LastSeq != s.State.LastSeq ||
+		c.original.State.Messages != s.State.Messages {
 		c.changedAt = time.Now()
 	}
 	c.original = s
@@ -77,7 +77,7 @@ func (c *streamCopy) noteLag(copied uint64) {
 
 // refresh reads the original's state again.
 func (c *streamCopy) refresh(ctx context.Context) error {
-	s, err := c.account.from.info(ctx, c.name, nil)
+	s, err := c.account.from.info(ctx, c.name)
 	if err == nil {
 		c.setOriginal(s)
 	}
@@ -154,7 +154,7 @@ func (c *streamCopy) update(ctx context.Context) (exact bool, err error) {
 func (c *streamCopy) read(ctx context.Context, first, last uint64, take func(*transfer.Message) error) error {
 	r := reader{from: c.account.from, stream: c.original, next: max(first, c.original.first(), 1), last: last}
 	r.take = func(m *transfer.Message) error {
-		c.noteSource(m)
+		c.observe(m)
 		return take(m)
 	}
 	if bulk := c.account.migration.bulkReads; r.isBulk() {
@@ -163,7 +163,11 @@ func (c *streamCopy) read(ctx context.Context, first, last uint64, take func(*tr
 		}
 		defer bulk.Release(1)
 	}
-	return r.run(ctx)
+	if err := r.run(ctx); err != nil {
+		return err
+	}
+	c.passOver(last)
+	return nil
 }
 
 // append removes what has left the front of the original, and copies what is new. It reads the newest copied message
@@ -227,7 +231,7 @@ func (c *streamCopy) removeDeleted(ctx context.Context) (exact bool, err error) 
 		c.scannedAt = time.Now()
 		return true, err
 	}
-	s, err := c.account.from.info(ctx, c.name, &api.StreamInfoRequest{DeletedDetails: true})
+	s, err := c.account.from.infoWithGaps(ctx, c.original)
 	if err != nil {
 		return false, err
 	}

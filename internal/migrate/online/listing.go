@@ -2,6 +2,7 @@ package online
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,8 @@ type streamInfo struct {
 
 	config      api.StreamConfig
 	unsupported error    // why Trellis cannot take the configuration
-	closure     *closure // nil unless the stream was closed
+	closure     *closure // nil unless the stream is closed
+	reopened    *closure // the record that is left in a stream whose subjects were restored by hand
 	asked       time.Time
 }
 
@@ -48,15 +50,40 @@ func (s *streamInfo) complete(asked time.Time) {
 			s.unsupported = fmt.Errorf("its metadata %s is damaged: %w", closureKey, err)
 		}
 	}
+	if s.closure != nil && s.takesWrites() && !slices.Equal(s.config.Subjects, []string{closedSubject(s.config.Name)}) {
+		s.closure, s.reopened = nil, s.closure
+	}
+}
+
+// isOpen reports whether the stream stores what clients publish.
+func (s *streamInfo) isOpen() bool { return s.closure == nil && s.takesWrites() }
+
+// subjects returns the subjects that the stream has when it is not closed.
+func (s *streamInfo) subjects() []string {
+	if s.closure != nil {
+		return s.closure.Subjects
+	}
+	return slices.DeleteFunc(slices.Clone(s.config.Subjects), func(subject string) bool {
+		return s.reopened != nil && subject == closedSubject(s.config.Name)
+	})
 }
 
 // leaderless reports whether a follower has answered, which may be behind.
 func (s *streamInfo) leaderless() bool { return s.Cluster != nil && s.Cluster.Leader == "" }
 
+// leader returns the name of the stream's server in a cluster, or "".
+func (s *streamInfo) leader() string {
+	if s.Cluster == nil {
+		return ""
+	}
+	return s.Cluster.Leader
+}
+
 // origin identifies the stream among those that have had its name.
 func (s *streamInfo) origin() string {
-	if s.closure != nil { // an update and a restart change the creation time in some versions of nats-server
-		return s.closure.Origin
+	// An update and a restart change the creation time in some versions of nats-server.
+	if record := cmp.Or(s.closure, s.reopened); record != nil {
+		return record.Origin
 	}
 	return s.Created.UTC().Format(time.RFC3339Nano)
 }
@@ -106,14 +133,26 @@ func (c *client) update(ctx context.Context, s *streamInfo, subjects []string, e
 
 var errLeaderless = errors.New("the stream has no leader")
 
-// info describes one stream. request may be nil.
-func (c *client) info(ctx context.Context, name string, request any) (*streamInfo, error) {
+// info describes one stream.
+func (c *client) info(ctx context.Context, name string) (*streamInfo, error) {
+	return c.describe(name, func(endpoint string, into api.Answer) error { return c.call(ctx, endpoint, nil, into) })
+}
+
+// infoWithGaps describes a stream again, and lists its deleted sequences.
+func (c *client) infoWithGaps(ctx context.Context, s *streamInfo) (*streamInfo, error) {
+	const bytesPerGap = 12
+	return c.describe(s.config.Name, func(endpoint string, into api.Answer) error {
+		return c.callLarge(ctx, s.gaps()*bytesPerGap, endpoint, &api.StreamInfoRequest{DeletedDetails: true}, into)
+	})
+}
+
+func (c *client) describe(name string, call func(endpoint string, into api.Answer) error) (*streamInfo, error) {
 	var response struct {
 		api.Response
 		streamInfo
 	}
 	asked := time.Now()
-	if err := c.call(ctx, "STREAM.INFO."+name, request, &response); err != nil {
+	if err := call("STREAM.INFO."+name, &response); err != nil {
 		return nil, err
 	}
 	if response.leaderless() {
@@ -148,14 +187,18 @@ func (l *listing[T]) err(side, kind string) error {
 	return fmt.Errorf("%s side: no server answers for the %s %q", side, kind, slices.Sorted(maps.Keys(l.absent)))
 }
 
-// list reads all pages of a listing. add enters the entries of a page.
+// A page of a listing has at most pageEntries, each of about entryBytes.
+const pageEntries, entryBytes = 256, 2 << 10
+
+// list reads all pages of a listing with about some number of entries. add enters the entries of a page.
 func list[T any](
-	ctx context.Context, c *client, endpoint string, add func(*listing[T], *listPage),
+	ctx context.Context, c *client, endpoint string, entries int, add func(*listing[T], *listPage),
 ) (*listing[T], error) {
 	l := &listing[T]{found: make(map[string]T), absent: make(map[string]string)}
 	for offset := 0; ; {
 		var page listPage
-		if err := c.call(ctx, endpoint, map[string]int{"offset": offset}, &page); err != nil {
+		size := uint64(min(entries, pageEntries)) * entryBytes
+		if err := c.callLarge(ctx, size, endpoint, map[string]int{"offset": offset}, &page); err != nil {
 			return nil, err
 		}
 		for _, name := range page.Missing {
@@ -177,7 +220,7 @@ func list[T any](
 // streams lists the streams of the account.
 func (c *client) streams(ctx context.Context) (*listing[*streamInfo], error) {
 	asked := time.Now()
-	return list(ctx, c, "STREAM.LIST", func(l *listing[*streamInfo], page *listPage) {
+	return list(ctx, c, "STREAM.LIST", pageEntries, func(l *listing[*streamInfo], page *listPage) {
 		for _, s := range page.Streams {
 			s.complete(asked)
 			if s.leaderless() {
@@ -191,28 +234,37 @@ func (c *client) streams(ctx context.Context) (*listing[*streamInfo], error) {
 
 // consumerInfo is a consumer as a server has described it.
 type consumerInfo struct {
-	Name          string                   `json:"name"`
-	Created       time.Time                `json:"created"`
-	Raw           json.RawMessage          `json:"config"`
-	Delivered     api.SequencePair         `json:"delivered"`
-	AckFloor      api.SequencePair         `json:"ack_floor"`
-	NumAckPending int                      `json:"num_ack_pending"`
-	Cluster       *struct{ Leader string } `json:"cluster"`
+	Name           string                   `json:"name"`
+	Created        time.Time                `json:"created"`
+	Raw            json.RawMessage          `json:"config"`
+	Delivered      api.SequencePair         `json:"delivered"`
+	AckFloor       api.SequencePair         `json:"ack_floor"`
+	NumAckPending  int                      `json:"num_ack_pending"`
+	NumRedelivered int                      `json:"num_redelivered"`
+	NumPending     uint64                   `json:"num_pending"`
+	Cluster        *struct{ Leader string } `json:"cluster"`
 
 	config      api.ConsumerConfig
 	unsupported error
 }
 
+// isOrdered reports whether the configuration is that of an ordered consumer, such as a watcher's.
+func (i *consumerInfo) isOrdered() bool {
+	c := &i.config
+	return c.Durable == "" && c.AckPolicy == api.AckNone && c.MemoryStorage && c.Replicas == 1
+}
+
 // retainedMessages is MQTT's stream of retained messages. Its consumers belong to servers, not to clients.
 const retainedMessages = "$MQTT_rmsgs"
 
-// consumers lists the consumers of a stream that have a position worth keeping, sorted by name. Clients create the
-// others anew by themselves. It fails if one is absent, because nothing is known about that.
+// consumers lists the consumers of a stream, sorted by name, but for ordered ones, which clients create anew by
+// themselves. It fails if one is absent, because nothing is known about that.
 func (c *client) consumers(ctx context.Context, s *streamInfo) (kept []*consumerInfo, err error) {
 	if s.State.Consumers == 0 || s.config.Name == retainedMessages {
 		return nil, nil
 	}
-	l, err := list(ctx, c, "CONSUMER.LIST."+s.config.Name, func(l *listing[*consumerInfo], page *listPage) {
+	endpoint := "CONSUMER.LIST." + s.config.Name
+	l, err := list(ctx, c, endpoint, s.State.Consumers, func(l *listing[*consumerInfo], page *listPage) {
 		for _, info := range page.Consumers {
 			if info.Cluster != nil && info.Cluster.Leader == "" {
 				l.absent[info.Name] = ""
@@ -228,7 +280,7 @@ func (c *client) consumers(ctx context.Context, s *streamInfo) (kept []*consumer
 		info := l.found[name]
 		info.unsupported = decodeStrictly(info.Raw, &info.config)
 		info.config.Name = name
-		if !info.config.Direct && (info.config.Durable != "" || info.config.AckPolicy != api.AckNone) {
+		if !info.config.Direct && !info.isOrdered() {
 			kept = append(kept, info)
 		}
 	}

@@ -140,21 +140,36 @@ func (m *Migration) eachAccount(ctx context.Context, do func(*account, context.C
 	})
 }
 
+// persist repeats work that concerns all accounts until it succeeds.
+func (m *Migration) persist(ctx context.Context, do func(context.Context) error) error {
+	return m.retry(ctx, m.options.Timeout, func() error { return do(ctx) })
+}
+
+// copies returns the copies of all accounts.
+func (m *Migration) copies() (all []*streamCopy) {
+	for _, a := range m.accounts {
+		all = append(all, a.sorted()...)
+	}
+	return all
+}
+
 // account is the migration of one account.
 type account struct {
 	migration *Migration
 	name      string // on the old side; empty if that does not tell it
+	newName   string // on the new side; see identifyTarget
 	from, to  *client
 	canPause  bool
 	domains   [2]string // of the old and the new side
 
-	mu      sync.Mutex // guards writes to copies, and the reads of the progress report
-	copies  map[string]*streamCopy
-	orphans []string // names of copies whose originals may be gone
-	listed  bool     // the new side has been searched for orphans
+	mu        sync.Mutex          // guards externals, writes to copies, and the reads of the progress report
+	externals map[string]external // by follower and link
+	copies    map[string]*streamCopy
+	orphans   []string // names of copies whose originals may be gone
+	listed    bool     // the new side has been searched for orphans
 
-	links   []*link     // as of the last attempt to finish
-	failing atomic.Bool // the last pass of sync has failed
+	excluded map[string]*streamInfo // as of the last listing
+	failing  atomic.Bool            // the last pass of sync has failed
 }
 
 // describe names a stream in a message.
@@ -191,7 +206,11 @@ func (a *account) originals(ctx context.Context) (*listing[*streamInfo], error) 
 	if err != nil {
 		return nil, err
 	}
+	a.excluded = nil
 	for _, name := range a.migration.options.Exclude {
+		if s := l.found[name]; s != nil {
+			put(&a.excluded, name, s)
+		}
 		delete(l.found, name)
 		delete(l.absent, name)
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/internal/base/bytesize"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -31,7 +30,8 @@ type AccountPlan struct {
 	Streams []*StreamPlan `json:"streams"`
 
 	problems, notes []string
-	passing         int // how many of the problems may pass
+	passing         int           // how many of the problems may pass
+	originals       []*streamCopy // in the order of Streams
 }
 
 // StreamPlan is the part of a plan for one stream.
@@ -48,7 +48,14 @@ type StreamPlan struct {
 
 	problem error
 	notes   []string
+	demand  demand
 }
+
+// Two values of StreamPlan.Status.
+const (
+	statusMoved   = "moved"
+	statusBlocked = "cannot move"
+)
 
 // Plan examines both sides and changes nothing. It waits up to timeout for streams and consumers without a leader.
 func (m *Migration) Plan(ctx context.Context, timeout time.Duration) (*Plan, error) {
@@ -81,7 +88,42 @@ func (m *Migration) Plan(ctx context.Context, timeout time.Duration) (*Plan, err
 		p.Problems = append(p.Problems, a.problems...)
 		p.Notes = append(p.Notes, a.notes...)
 	}
-	return p, nil
+	return p, m.retry(ctx, timeout, func() error { return m.planTogether(ctx, p) })
+}
+
+// planTogether adds what concerns several streams, which may be in different accounts.
+func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
+	var originals []*streamCopy
+	var streams []*StreamPlan
+	for _, a := range p.Accounts {
+		originals, streams = append(originals, a.originals...), append(streams, a.Streams...)
+	}
+	for i, c := range originals {
+		c.opened = streams[i].Status == statusMoved
+	}
+	t, err := m.survey(ctx, originals)
+	if err != nil {
+		return err
+	}
+	known := len(p.Problems)
+	p.Problems = append(p.Problems, serverShortages(streams)...)
+	for _, problem := range t.problems() {
+		streams[slices.Index(originals, problem.stream)].Status = statusBlocked
+		p.Problems = append(p.Problems, problem.Error())
+	}
+	p.Lasting = p.Lasting || len(p.Problems) > known
+	for _, l := range t.links {
+		switch {
+		case l.moves, l.follower.opened:
+		case l.prefix() != "":
+			p.Notes = append(p.Notes, fmt.Sprintf("%s: it goes on copying the external stream %q on both sides. The new "+
+				"side needs the same link, and the two compete if that is a work queue or an interest stream",
+				l.follower, l.origin.Name))
+		default:
+			p.Notes = append(p.Notes, fmt.Sprintf("%s: its upstream %q does not move", l.follower, l.origin.Name))
+		}
+	}
+	return nil
 }
 
 // plan returns a plan together with an error if another attempt might find fewer problems.
@@ -98,9 +140,9 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &AccountPlan{Name: a.name, Streams: []*StreamPlan{}}
-	for _, name := range slices.Sorted(maps.Keys(originals.found)) {
-		p.Streams = append(p.Streams, &StreamPlan{Name: name})
+	p := &AccountPlan{Name: a.name, Streams: []*StreamPlan{}, originals: a.standIns(originals.found)}
+	for _, c := range p.originals {
+		p.Streams = append(p.Streams, &StreamPlan{Name: c.name})
 	}
 	passing := each(p.Streams, func(s *StreamPlan) error {
 		s.problem = a.planStream(ctx, s, originals, existing)
@@ -111,7 +153,7 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 	})
 	for _, s := range p.Streams {
 		if s.problem != nil {
-			s.Status = "cannot move"
+			s.Status = statusBlocked
 			p.problems = append(p.problems, fmt.Sprintf("%s: %v", a.describe(s.Name), s.problem))
 		}
 		if s.problem != nil && !isFinal(s.problem) {
@@ -130,7 +172,7 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 		}
 		p.problems = append(p.problems, fmt.Sprintf("%s: it is offline: %s", a.describe(name), reason))
 	}
-	a.planAccount(p, room, existing)
+	a.planAccount(p, room)
 	return p, passing
 }
 
@@ -161,7 +203,7 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	case err != nil:
 		return err
 	case found == moved:
-		p.Status = "moved"
+		p.Status = statusMoved
 		return nil
 	case s.closure != nil:
 		p.Status = "closed"
@@ -170,11 +212,14 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	default:
 		p.Status = "to copy"
 	}
-	p.notes = streamNotes(s, originals)
+	if s.config.NoAck {
+		p.notes = append(p.notes, "it has no_ack, so its publishers cannot tell that it is closed")
+	}
+	p.demand = a.demandOf(p, s, existing.found[p.Name])
 	if err := checkOverlap(config, existing); err != nil {
 		return err
 	}
-	return a.checkOnTarget(ctx, config, s.State.Bytes, consumers)
+	return a.checkOnTarget(ctx, p, config, consumers)
 }
 
 func kindOf(c *api.StreamConfig) string {
@@ -197,21 +242,6 @@ func kindOf(c *api.StreamConfig) string {
 	return "stream"
 }
 
-func streamNotes(s *streamInfo, originals *listing[*streamInfo]) (notes []string) {
-	for _, u := range s.config.Origins() {
-		if isExternal(u) {
-			notes = append(notes, fmt.Sprintf("it goes on copying the external stream %q on both sides. The new side "+
-				"needs the same link, and the two compete if that is a work queue or an interest stream", u.Name))
-		} else if originals.found[u.Name] == nil {
-			notes = append(notes, fmt.Sprintf("its upstream %q does not move", u.Name))
-		}
-	}
-	if s.config.NoAck {
-		notes = append(notes, "it has no_ack, so its publishers cannot tell that it is closed")
-	}
-	return notes
-}
-
 // checkOverlap finds a stream of the new side that has some of a copy's subjects.
 func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) error {
 	for name, other := range existing.found {
@@ -229,17 +259,19 @@ func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) erro
 
 // checkOnTarget asks the new side whether it would take a stream and its consumers.
 func (a *account) checkOnTarget(
-	ctx context.Context, config *api.StreamConfig, bytes uint64, consumers []*consumerInfo,
+	ctx context.Context, p *StreamPlan, config *api.StreamConfig, consumers []*consumerInfo,
 ) error {
 	for _, group := range a.inGroups(consumers) {
-		request := transfer.CheckRequest{Config: *config, Bytes: bytes}
+		request := transfer.CheckRequest{Config: *config, Bytes: p.Bytes}
 		for _, info := range group {
 			if info.unsupported != nil {
 				return finalf("consumer %q: %w", info.Name, info.unsupported)
 			}
 			request.Consumers = append(request.Consumers, *info.migrated().Config)
 		}
-		err := a.to.call(ctx, transfer.Endpoint(config.Name, transfer.Check), &request, nil)
+		var response transfer.CheckResponse
+		err := a.to.call(ctx, transfer.Endpoint(config.Name, transfer.Check), &request, &response)
+		p.demand.room = response.Room
 		var refusal *api.Error
 		switch {
 		case errors.Is(err, api.ErrStreamReplicasNotSupported), errors.Is(err, api.ErrClusterNoPeers):
@@ -256,29 +288,13 @@ func (a *account) checkOnTarget(
 }
 
 // planAccount adds what concerns the account as a whole.
-func (a *account) planAccount(p *AccountPlan, room *api.AccountInfo, existing *listing[*streamInfo]) {
+func (a *account) planAccount(p *AccountPlan, room *api.AccountInfo) {
 	prefix := ""
 	if len(a.migration.accounts) > 1 {
 		prefix = fmt.Sprintf("account %q: ", a.name)
 	}
-	needed, streams := map[string]uint64{"file": room.Storage, "memory": room.Memory}, room.Streams
-	for _, s := range p.Streams {
-		bytes := s.Bytes
-		if copied := existing.found[s.Name]; copied != nil {
-			bytes -= min(bytes, copied.State.Bytes)
-		} else {
-			streams++
-		}
-		needed[s.Storage] += bytes * uint64(max(s.Replicas, 1))
-	}
-	for storage, limit := range map[string]int64{"file": room.Limits.MaxStorage, "memory": room.Limits.MaxMemory} {
-		if len(room.Tiers) == 0 && limit >= 0 && needed[storage] > uint64(limit) {
-			p.problems = append(p.problems, fmt.Sprintf("%sthe streams need %s of %s storage, and the new side "+
-				"allows %s", prefix, bytesize.Format(needed[storage]), storage, bytesize.Format(uint64(limit))))
-		}
-	}
-	if limit := room.Limits.MaxStreams; len(room.Tiers) == 0 && limit > 0 && streams > limit {
-		p.problems = append(p.problems, fmt.Sprintf("%sthe new side allows %d streams, not %d", prefix, limit, streams))
+	for _, shortage := range accountShortages(p.Streams, room) {
+		p.problems = append(p.problems, prefix+shortage)
 	}
 	if from, to := a.from.conn.MaxPayload(), a.to.conn.MaxPayload(); to < from {
 		p.notes = append(p.notes, fmt.Sprintf("%smax_payload is %d on the old side and %d on the new one: a larger "+

@@ -23,6 +23,7 @@ func (i *consumerInfo) migrated() *api.ConsumerInfo {
 	return &api.ConsumerInfo{
 		Name: i.Name, Created: i.Created, Config: &config,
 		Delivered: i.Delivered, AckFloor: i.AckFloor, NumAckPending: i.NumAckPending,
+		NumRedelivered: i.NumRedelivered, NumPending: i.NumPending,
 	}
 }
 
@@ -42,10 +43,13 @@ func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
 
 // prepareEarly shortens the pause: it copies the consumers of the streams in which all are paused and have nothing
 // pending, and then the messages that have arrived meanwhile.
-func (a *account) prepareEarly(ctx context.Context) error {
-	links := a.findLinks()
-	err := eachCopy(a.sorted(), func(c *streamCopy) error {
-		linked := slices.ContainsFunc(links, func(l *link) bool { return l.upstream == c })
+func (m *Migration) prepareEarly(ctx context.Context) error {
+	t, err := m.currentTopology(ctx)
+	if err != nil {
+		return err
+	}
+	err = eachCopy(t.streams, func(c *streamCopy) error {
+		a, linked := c.account, slices.ContainsFunc(t.links, func(l *link) bool { return l.upstream == c })
 		if !a.canPause || c.opened || !c.attached || c.prepared || linked || len(c.original.config.Origins()) > 0 {
 			return nil
 		}
@@ -57,19 +61,20 @@ func (a *account) prepareEarly(ctx context.Context) error {
 			return err
 		}
 		c.consumers = consumers
-		err = c.prepare(ctx)
+		err = c.prepare(ctx, nil)
 		c.prepared, c.preparedCount = err == nil, len(consumers)
 		return err
 	})
-	return errors.Join(err, a.catchUp(ctx))
+	return errors.Join(err, each(m.accounts, func(a *account) error { return a.catchUp(ctx) }))
 }
 
 // prepare gives the copy its consumers and the offsets of its sources.
-func (c *streamCopy) prepare(ctx context.Context) error {
+func (c *streamCopy) prepare(ctx context.Context, links []*link) error {
 	if c.opened || c.prepared && c.state.Consumers == c.preparedCount {
 		return nil
 	}
-	request, consumers := c.linkRequest()
+	request, consumers := c.linkRequest(links)
+	request.Settled = c.settled()
 	if len(consumers)+len(request.Followers)+len(c.original.config.Sources)+c.state.Consumers == 0 {
 		return nil
 	}
@@ -91,22 +96,19 @@ func (c *streamCopy) prepare(ctx context.Context) error {
 			c.attached = false
 			return err
 		}
-		request = new(transfer.PrepareRequest)
+		request = &transfer.PrepareRequest{Settled: request.Settled}
 	}
 	c.state = want
 	return nil
 }
 
 // linkRequest returns what concerns the stream's mirrors and sources, and the consumers that do not belong to them.
-func (c *streamCopy) linkRequest() (*transfer.PrepareRequest, []*consumerInfo) {
-	request := &transfer.PrepareRequest{Replace: true, Offsets: make(map[int]uint64), Sourced: make(map[string]uint64)}
-	for key, m := range c.sourced {
-		request.Sourced[key] = m.upstreamSeq
-	}
+func (c *streamCopy) linkRequest(links []*link) (*transfer.PrepareRequest, []*consumerInfo) {
+	request := &transfer.PrepareRequest{Replace: true, Offsets: make(map[int]uint64)}
 	consumers := slices.Clone(c.consumers)
-	for _, l := range c.account.links {
+	for _, l := range links {
 		if l.follower == c && !l.isMirror() {
-			request.Offsets[l.index] = l.offset()
+			request.Offsets[l.index] = l.offset
 		}
 		if l.upstream != c || l.origin.Consumer != nil {
 			continue
@@ -115,7 +117,10 @@ func (c *streamCopy) linkRequest() (*transfer.PrepareRequest, []*consumerInfo) {
 		if c.original.config.Retention == api.LimitsRetention {
 			continue
 		}
-		follower := transfer.Follower{Stream: l.follower.name, Origin: *l.origin, Mirror: l.isMirror(), Seq: l.offset()}
+		follower := transfer.Follower{Stream: l.follower.name, Origin: *l.origin, Mirror: l.isMirror(), Seq: l.offset}
+		if l.follower.account != c.account {
+			follower.Account = l.follower.account.newName
+		}
 		for _, info := range c.consumers {
 			if l.ownsConsumer(info) { // what it has not acknowledged yet must still be released
 				follower.Seq = min(follower.Seq, info.AckFloor.Stream)
@@ -124,4 +129,35 @@ func (c *streamCopy) linkRequest() (*transfer.PrepareRequest, []*consumerInfo) {
 		request.Followers = append(request.Followers, follower)
 	}
 	return request, consumers
+}
+
+// settled sums up the consumers, if the stream may retain messages that some of them have given up.
+func (c *streamCopy) settled() *transfer.Settled {
+	all := &transfer.Settled{Floor: c.state.Last}
+	var uncounted bool
+	for _, i := range c.consumers {
+		all.Floor = min(all.Floor, i.AckFloor.Stream)
+		all.Redelivered += i.NumRedelivered
+		uncounted = uncounted || i.config.MaxDeliver == 1 && i.config.AckPolicy != api.AckNone
+	}
+	if uncounted {
+		all.Redelivered = -1
+	}
+	if all.Redelivered == 0 || c.original.config.Retention == api.LimitsRetention {
+		return nil
+	}
+	return all
+}
+
+// identifyTarget learns the name that the copy's account has on the new side.
+func (c *streamCopy) identifyTarget(ctx context.Context) error {
+	if c.account.newName != "" {
+		return nil
+	}
+	response, err := c.request(ctx, transfer.Write, nil)
+	if err == nil && response.Account == "" {
+		return finalf("%s: it copies a stream of another account, which needs a later Trellis on the new side", c)
+	}
+	c.account.newName = response.Account
+	return err
 }

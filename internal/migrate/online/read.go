@@ -1,10 +1,12 @@
 package online
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -80,10 +82,11 @@ func (r *reader) deliver(m *transfer.Message) error {
 // get reads with rounds of concurrent requests, each for the first message from some sequence on. Requests within a gap
 // get the same message, so a round has only a few times as many requests as the last one had messages.
 func (r *reader) get(ctx context.Context) error {
-	width := min(4, maxGetBytes/r.averageSize())
+	width, largest := min(4, maxGetBytes/r.averageSize()), 1
 	for count := 0; r.next <= r.last && count < getsPerAttempt; {
-		found, errs := r.getRound(ctx, min(max(width, 1), r.last-r.next+1))
-		distinct, largest := uint64(0), 1
+		found, errs := r.getRound(ctx, min(max(width, 1), r.last-r.next+1), max(uint64(largest), r.averageSize()))
+		distinct := uint64(0)
+		largest = 1
 		for i, m := range found {
 			if errors.Is(errs[i], api.ErrNoMessageFound) {
 				r.next = r.last + 1
@@ -92,10 +95,16 @@ func (r *reader) get(ctx context.Context) error {
 			if errs[i] != nil {
 				return errs[i]
 			}
-			if m.Seq >= r.next {
-				distinct++
-			}
 			largest = max(largest, m.Size())
+			if m.Seq < r.next {
+				continue
+			}
+			distinct++
+			if m.Seq <= r.last && bytes.ContainsRune(m.Subject, utf8.RuneError) {
+				if err := r.restoreSubject(ctx, m); err != nil {
+					return err
+				}
+			}
 			if err := r.deliver(m); err != nil {
 				return err
 			}
@@ -106,23 +115,23 @@ func (r *reader) get(ctx context.Context) error {
 	return nil
 }
 
-func (r *reader) getRound(ctx context.Context, width uint64) ([]*transfer.Message, []error) {
+func (r *reader) getRound(ctx context.Context, width, size uint64) ([]*transfer.Message, []error) {
 	found, errs := make([]*transfer.Message, width), make([]error, width)
 	var requests sync.WaitGroup
 	for i := range width {
 		requests.Go(func() {
 			request := map[string]any{"seq": r.next + i, "next_by_subj": ">"}
-			found[i], errs[i] = r.from.message(ctx, r.stream.config.Name, request)
+			found[i], errs[i] = r.from.message(ctx, r.stream.config.Name, size, request)
 		})
 	}
 	requests.Wait()
 	return found, errs
 }
 
-// message sends STREAM.MSG.GET, which only the stream's leader answers.
-func (c *client) message(ctx context.Context, stream string, request any) (*transfer.Message, error) {
+// message sends STREAM.MSG.GET, which only the stream's leader answers. size is about that of the message.
+func (c *client) message(ctx context.Context, stream string, size uint64, request any) (*transfer.Message, error) {
 	var response api.MsgGetResponse
-	if err := c.call(ctx, "STREAM.MSG.GET."+stream, request, &response); err != nil {
+	if err := c.callLarge(ctx, size, "STREAM.MSG.GET."+stream, request, &response); err != nil {
 		return nil, err
 	}
 	m := response.Message
@@ -149,7 +158,7 @@ func (r *reader) consume(ctx context.Context) error {
 	// Without a subscriber it ends by itself, so a failure of this request does not matter.
 	defer func() { _ = r.from.conn.Publish(apiPrefix+"CONSUMER.DELETE."+name+"."+consumer, nil) }()
 	// Nothing is delivered before the subscription, so a work queue that has just taken the name is safe.
-	current, err := r.from.info(ctx, name, nil)
+	current, err := r.from.info(ctx, name)
 	if err != nil {
 		return err
 	}

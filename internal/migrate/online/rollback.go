@@ -3,10 +3,12 @@ package online
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // closeNewTime is how long a rollback tries to close the new side. The way back must not depend on that.
@@ -19,66 +21,105 @@ func (m *Migration) Rollback(ctx context.Context) error {
 	}
 	limited, cancel := context.WithTimeout(ctx, closeNewTime)
 	defer cancel()
-	if err := m.eachAccount(limited, (*account).closeCopies); err != nil {
+	if err := m.persist(limited, m.closeCopies); err != nil {
 		m.warn("The new side may still take writes. Keep clients away from it, and run this command again: %v", err)
 	}
-	if err := m.eachAccount(ctx, (*account).reopen); err != nil {
+	if err := m.persist(ctx, m.reopen); err != nil {
 		return err
 	}
 	m.report("The old side is open.")
 	return nil
 }
 
-// reopen gives the originals their subjects back and resumes their consumers. It does what it can before it reports the
-// streams and consumers that no server answers for.
-func (a *account) reopen(ctx context.Context) error {
-	l, err := a.from.streams(ctx)
-	if err != nil {
-		return err
-	}
-	for _, name := range a.migration.options.Exclude {
-		delete(l.absent, name)
-	}
-	maps.DeleteFunc(l.absent, func(_, reason string) bool { return reason != "" }) // it has never run
-	err = each(slices.Collect(maps.Values(l.found)), func(s *streamInfo) error {
-		if s.closure != nil {
-			if err := a.from.reopen(ctx, s); err != nil {
-				return err
-			}
+// listOriginals returns stand-ins for the streams that are not excluded. An error may come with them.
+func (m *Migration) listOriginals(ctx context.Context) ([]*streamCopy, error) {
+	found := make([][]*streamCopy, len(m.accounts))
+	err := each(m.accounts, func(a *account) error {
+		l, err := a.originals(ctx)
+		if err != nil {
+			return err
 		}
-		consumers, err := a.from.consumers(ctx, s)
-		return errors.Join(err, each(consumers, func(i *consumerInfo) error {
-			return a.from.resume(ctx, s.config.Name, i)
-		}))
+		found[slices.Index(m.accounts, a)] = a.standIns(l.found)
+		maps.DeleteFunc(l.absent, func(_, reason string) bool { return reason != "" }) // it has never run
+		return l.err(a.from.side, "streams")
 	})
-	return errors.Join(err, l.err(a.from.side, "streams"))
+	return slices.Concat(found...), err
+}
+
+// reopen gives the originals their subjects back and resumes their consumers. It leaves out those whose copies this
+// command has found open. It does what it can before it reports the streams and consumers that no server answers for.
+func (m *Migration) reopen(ctx context.Context) error {
+	originals, err := m.listOriginals(ctx)
+	originals = slices.DeleteFunc(originals, func(s *streamCopy) bool {
+		c := s.account.copies[s.name]
+		return c != nil && c.opened
+	})
+	stages, _ := newTopology(originals, nil).stages()
+	for _, stage := range slices.Backward(stages) {
+		err = errors.Join(err, eachCopy(stage, func(c *streamCopy) error {
+			if c.original.closure == nil && c.original.reopened == nil {
+				return nil
+			}
+			return c.account.from.reopen(ctx, c.original)
+		}))
+	}
+	return errors.Join(err, eachCopy(originals, func(c *streamCopy) error {
+		from := c.account.from
+		consumers, err := from.consumers(ctx, c.original)
+		return errors.Join(err, each(consumers, func(i *consumerInfo) error { return from.resume(ctx, c.name, i) }))
+	}))
 }
 
 // closeCopies closes the streams that a cutover has opened, so that only one side takes writes.
-func (a *account) closeCopies(ctx context.Context) error {
-	if a.to == nil {
-		return nil
+func (m *Migration) closeCopies(ctx context.Context) error {
+	originals, err := m.listOriginals(ctx)
+	reachable := slices.DeleteFunc(slices.Clone(originals), func(c *streamCopy) bool { return c.account.to == nil })
+	stages, _ := newTopology(reachable, nil).stages()
+	for _, stage := range stages {
+		err = errors.Join(err, eachCopy(stage, func(c *streamCopy) error { return c.account.closeCopy(ctx, c.original) }))
 	}
-	originals, err := a.from.streams(ctx)
 	if err != nil {
 		return err
 	}
-	err = each(slices.Collect(maps.Values(originals.found)), func(s *streamInfo) error {
-		if err := a.closeCopy(ctx, s); err != nil {
-			return fmt.Errorf("%s: %w", a.describe(s.config.Name), err)
-		}
+	return each(m.accounts, func(a *account) error { return a.reportNewStreams(ctx, originals) })
+}
+
+// reportNewStreams names the streams that only the new side has.
+func (a *account) reportNewStreams(ctx context.Context, originals []*streamCopy) error {
+	if a.to == nil {
 		return nil
-	})
-	return errors.Join(err, originals.err(a.from.side, "streams"))
+	}
+	l, err := a.to.streams(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range originals {
+		if c.account == a {
+			delete(l.found, c.name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.found)) {
+		s := l.found[name]
+		if s.config.Metadata[transfer.OriginKey] == "" && !slices.Contains(a.migration.options.Exclude, name) {
+			a.migration.warn("%s exists only on the new side, where it stays as it is, with %d messages",
+				a.describe(name), s.State.Messages)
+		}
+	}
+	return l.err(a.to.side, "streams")
 }
 
 func (a *account) closeCopy(ctx context.Context, original *streamInfo) error {
 	name := original.config.Name
 	state, err := a.to.stateOf(ctx, name)
-	if err != nil || state == nil || state.Closed || state.Origin != original.origin() {
+	if err != nil || state == nil || state.Closed {
 		return err
 	}
-	s, err := a.to.info(ctx, name, nil)
+	if state.Origin != original.origin() {
+		a.migration.warn("%s is another stream on the new side, where it stays as it is, with %d messages",
+			a.describe(name), state.Messages)
+		return nil
+	}
+	s, err := a.to.info(ctx, name)
 	if err != nil || s.closure != nil && s.closure.Replaceable {
 		return err
 	}
@@ -95,16 +136,56 @@ func (a *account) closeCopy(ctx context.Context, original *streamInfo) error {
 		err = each(consumers, func(i *consumerInfo) error { return a.to.pause(ctx, name, i) })
 	}
 	if err == nil {
-		s, err = a.to.info(ctx, name, nil)
+		s, err = a.to.info(ctx, name)
 	}
 	if err != nil {
 		return err
 	}
-	theirs, ours := &original.State, &s.State
-	if ours.LastSeq == theirs.LastSeq && (theirs.LastTime.IsZero() || !ours.LastTime.After(theirs.LastTime)) {
+	if err := a.reportNewConsumers(ctx, original, consumers); err != nil {
+		return err
+	}
+	contained, err := a.contains(ctx, original, &s.State)
+	if err != nil {
+		return err
+	}
+	if contained {
 		return a.to.close(ctx, s, func(c *closure) { c.Replaceable = true })
 	}
 	a.migration.warn("%s has taken messages on the new side, which stay there: it ends at sequence %d, and at %d on "+
-		"the old side", a.describe(name), ours.LastSeq, theirs.LastSeq)
+		"the old side", a.describe(name), s.State.LastSeq, original.State.LastSeq)
 	return nil
+}
+
+// reportNewConsumers names the consumers of a copy that its original lacks.
+func (a *account) reportNewConsumers(ctx context.Context, original *streamInfo, consumers []*consumerInfo) error {
+	old, err := a.from.consumers(ctx, original)
+	if err != nil {
+		return err
+	}
+	for _, i := range consumers {
+		if !i.config.Sourcing && !slices.ContainsFunc(old, func(o *consumerInfo) bool { return o.Name == i.Name }) {
+			a.migration.warn("%s: the consumer %q exists only on the new side", a.describe(original.config.Name), i.Name)
+		}
+	}
+	return nil
+}
+
+// contains reports whether the last message of a copy is one that it has got from its original.
+func (a *account) contains(ctx context.Context, original *streamInfo, copied *api.StreamState) (bool, error) {
+	state := &original.State
+	switch {
+	case copied.LastSeq > state.LastSeq:
+		return false, nil
+	case copied.LastSeq < max(original.config.FirstSeq, 1):
+		return true, nil
+	case copied.LastSeq == state.LastSeq && original.isOpen(): // both sides may have taken as many
+		return copied.LastTime.Equal(state.LastTime), nil
+	case copied.LastSeq == state.LastSeq:
+		return state.LastTime.IsZero() || !copied.LastTime.After(state.LastTime), nil
+	}
+	m, err := a.from.message(ctx, original.config.Name, 0, map[string]uint64{"seq": copied.LastSeq})
+	if errors.Is(err, api.ErrNoMessageFound) {
+		return false, nil
+	}
+	return err == nil && m.Time == copied.LastTime.UnixNano(), err
 }

@@ -52,7 +52,7 @@ func (a *account) classify(ctx context.Context, state *transfer.State, original 
 	case state.Closed:
 		return obsolete, nil
 	}
-	existing, err := a.to.info(ctx, original.config.Name, nil)
+	existing, err := a.to.info(ctx, original.config.Name)
 	switch {
 	case err != nil:
 		return absent, err
@@ -62,7 +62,7 @@ func (a *account) classify(ctx context.Context, state *transfer.State, original 
 		return absent, finalf("the new side has another stream of this name: delete that, or use --exclude")
 	case existing.closure != nil:
 		return absent, finalf("the new side has messages from before a rollback: save them, and delete it there")
-	case original.closure == nil && original.takesWrites():
+	case original.isOpen():
 		return absent, finalf("it is open on both sides: run `trellis migrate rollback` with --to")
 	}
 	return moved, nil
@@ -76,9 +76,8 @@ func (a *account) targetConfig(s *streamInfo) (*api.StreamConfig, error) {
 		return nil, finalError{s.unsupported}
 	case config.Metadata[transfer.OriginKey] != "", s.closure != nil && s.closure.RolledBack:
 		return nil, finalf("it is itself the copy of an unfinished migration: are --from and --to swapped?")
-	case s.closure != nil:
-		config.Subjects = s.closure.Subjects
 	}
+	config.Subjects = s.subjects()
 	config.Metadata = ownMetadata(config.Metadata)
 	delete(config.Metadata, closureKey)
 	config.Metadata[transfer.OriginKey] = s.origin()
@@ -196,7 +195,7 @@ func (c *streamCopy) create(ctx context.Context) (*transfer.State, error) {
 
 // discardOrphan deletes the closed copy of a stream that the old side has deleted.
 func (a *account) discardOrphan(ctx context.Context, name string) error {
-	if _, err := a.from.info(ctx, name, nil); !errors.Is(err, api.ErrStreamNotFound) {
+	if _, err := a.from.info(ctx, name); !errors.Is(err, api.ErrStreamNotFound) {
 		return cmp.Or(err, fmt.Errorf("old side: stream %q has just been created again", name))
 	}
 	state, err := a.to.stateOf(ctx, name)

@@ -23,6 +23,19 @@ type CheckRequest struct {
 	Consumers []api.ConsumerConfig `json:"consumers,omitempty"`
 }
 
+// CheckResponse answers a CheckRequest.
+type CheckResponse struct {
+	api.Response
+	// Room has an entry for each server, in a fixed order. It is empty if no limit of the servers applies to the stream.
+	Room []Room `json:"room,omitempty"`
+}
+
+// Room is what a server has left of its limit for a storage type, in bytes.
+type Room struct {
+	Unreserved int64 `json:"unreserved"`
+	Unused     int64 `json:"unused"`
+}
+
 // State is the committed state of a stream.
 type State struct {
 	Origin    string `json:"origin,omitempty"` // the value of OriginKey at its creation
@@ -39,6 +52,7 @@ type Response struct {
 	api.Response
 	State
 	Checksum Checksum `json:"checksum,omitzero"` // of Batch.Verify, as read back from the store
+	Account  string   `json:"account,omitempty"` // the name of the stream's account; only Write sets it
 }
 
 // PrepareRequest gives a closed copy what it needs besides its messages.
@@ -52,15 +66,24 @@ type PrepareRequest struct {
 	// Sourced applies to the other sources. It has the upstream sequence in the last Nats-Stream-Source header of each,
 	// by the header's first, third and fourth field, which are joined with blanks.
 	Sourced map[string]uint64 `json:"sourced,omitempty"`
+	// Settled is set if some consumer of the stream may have given messages up at its max_deliver.
+	Settled *Settled `json:"settled,omitempty"`
 }
 
-// Follower is a mirror or source of the same account on an interest or work queue stream. It gets its durable consumer
-// before the stream opens, because new messages would not be kept for it otherwise.
+// Settled sums up all consumers of a stream.
+type Settled struct {
+	Floor       uint64 `json:"floor"`       // the lowest ack floor
+	Redelivered int    `json:"redelivered"` // the sum of num_redelivered, which includes given-up messages; -1: unknown
+}
+
+// Follower is a mirror or source on an interest or work queue stream. It gets its durable consumer before the stream
+// opens, because new messages would not be kept for it otherwise.
 type Follower struct {
-	Stream string           `json:"stream"`
-	Origin api.StreamSource `json:"origin"`
-	Mirror bool             `json:"mirror,omitempty"`
-	Seq    uint64           `json:"seq"` // the consumer starts after this sequence
+	Account string           `json:"account,omitempty"` // empty for that of the upstream
+	Stream  string           `json:"stream"`
+	Origin  api.StreamSource `json:"origin"`
+	Mirror  bool             `json:"mirror,omitempty"`
+	Seq     uint64           `json:"seq"` // the consumer starts after this sequence
 }
 
 // OpenRequest opens a closed copy, provided that it still is as it was verified.

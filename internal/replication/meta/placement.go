@@ -245,3 +245,24 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 	}
 	return suitable, nil
 }
+
+// Room is what a server has left of its capacity, in bytes.
+type Room struct{ Unreserved, Unused int64 }
+
+// Room returns what each member has left for a stream, ordered by name. It returns nil if one has no limit.
+func (c *Cluster) Room(spec *Spec) (all []Room) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, server := range c.serversLocked() {
+		capacity := server.capacityFor(spec)
+		if capacity < 0 {
+			return nil
+		}
+		room := Room{Unreserved: capacity - c.state.reservedOn(&server.ServerInfo, spec.Memory), Unused: capacity}
+		if p := c.peers[server.Name]; p != nil && (spec.Memory || !server.hasTieredStore()) {
+			room.Unused -= p.used[storageIndex(spec.Memory)]
+		}
+		all = append(all, room)
+	}
+	return all
+}

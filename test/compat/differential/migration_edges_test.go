@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/sso"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // The user may not get single messages, so the connection of the consumer has to sign in too.
@@ -118,4 +120,85 @@ func TestCutoverCopiesAnewWhatTheOldSideHasLost(t *testing.T) {
 	}
 	migrate(t, "cutover --yes", m.as("shop"), 0, "copying it anew")
 	shop.contentsOf("LOG").require(t, moved.contentsOf("LOG"))
+}
+
+func TestMigrationKeepsSubjectsThatAreNotUTF8(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, moved := m.tenants("shop")
+		subjects := []string{"caf\xe9", "caf\xe8", "caf\ufffd"}
+		shop.stream("S", "")
+		shop.stream("Q", `,"retention":"workqueue"`)
+		for _, subject := range subjects {
+			shop.send("s."+subject, "")
+			shop.send("q."+subject, "")
+		}
+		migrate(t, "cutover --yes", m.as("shop"), 1, `stream "Q"`, "is not UTF-8", "set allow_direct", "before closing")
+		shop.api("STREAM.UPDATE.Q", `{"name":"Q","subjects":["q.>"],"retention":"workqueue","allow_direct":true}`)
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		for _, stream := range []string{"S", "Q"} {
+			moved.consumer(stream, "reader", "")
+			for _, subject := range subjects {
+				got, err := moved.nc.Request(apiPrefix+"CONSUMER.MSG.NEXT."+stream+".reader", nil, server.Patience)
+				moved.must(err)
+				if want := prefix(stream) + "." + subject; got.Subject != want {
+					t.Errorf("got the subject %q, want %q", got.Subject, want)
+				}
+			}
+		}
+	})
+}
+
+func TestManyStreamsOfLargeMessagesDoNotOverfillTheConnection(t *testing.T) {
+	t.Parallel()
+	streams := testsize.Pick(20, 130)
+	m := newMove(t, referenceBinary, testsize.Pick("max_pending: 16MB\n", ""))
+	shop, moved := m.tenants("shop")
+	payload := string(randomBytes(1_000_000))
+	for i := range streams {
+		shop.stream(fmt.Sprint("S", i), `,"storage":"memory"`)
+		shop.send(fmt.Sprint("s", i, ".a"), payload)
+		shop.send(fmt.Sprint("s", i, ".b"), payload)
+	}
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.requireState(fmt.Sprint("S", streams-1), 2, 2)
+	for _, line := range m.old.Log() {
+		if text := fmt.Sprint(line); strings.Contains(text, "Slow Consumer") {
+			t.Error(text)
+		}
+	}
+}
+
+func TestPlanAddsUpWhatAllStreamsReserve(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ limits, accounts, problem string }{
+		"server": {"max_file_store: 10MB", migrationAccounts, "servers have no room"},
+		"account": {"", strings.Replace(migrationAccounts, "SHOP { jetstream: enabled", "SHOP { jetstream {max_file: 10MB}", 1),
+			"raise the account's limit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := move{
+				T: t,
+				old: server.Start(t, server.Options{
+					Program: referenceBinary, Config: "jetstream { store_dir: store }" + migrationAccounts,
+				}),
+				new: server.Start(t, server.Options{Config: "jetstream { store_dir: store\n" + c.limits + "}" + c.accounts}),
+			}
+			shop, moved := m.tenants("shop")
+			shop.stream("A", `,"max_bytes":6000000`)
+			migrate(t, "sync --once", m.as("shop"), 0)
+			shop.stream("B", `,"max_bytes":3000000`)
+			if plan := migrate(t, "plan", m.as("shop", "bank"), 0); strings.Contains(plan, "annot move") {
+				t.Fatalf("9 MB do not fit:\n%s", plan)
+			}
+			owner := map[string]tenant{"server": tenantOf(t, m.old, "bank"), "account": shop}[name]
+			owner.stream("C", `,"max_bytes":3000000`)
+			migrate(t, "cutover --yes", m.as("shop", "bank"), 1, c.problem, "nothing was changed")
+			if names := list(moved.api("STREAM.NAMES", ""), "streams"); len(names) != 1 {
+				t.Errorf("the new side has %v", names)
+			}
+		})
+	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("first", 1, "the first seed of TestRandomSequences")
+	firstSeed = flag.Uint64("first", 1, "the first seed of TestRandomSequences and TestMigratedTwin")
 	seeds     = flag.Uint64("seeds", testsize.Pick[uint64](12, 200), "how many seeds TestRandomSequences runs")
 )
 
@@ -60,12 +60,23 @@ var operations = []operation{
 	{2, restartServers},
 }
 
-func TestRandomSequences(t *testing.T) {
-	t.Parallel()
-	var weighted []operation
-	for _, o := range operations {
+// byWeight repeats each operation as often as its weight says.
+func byWeight(all []operation) (weighted []operation) {
+	for _, o := range all {
 		weighted = append(weighted, slices.Repeat([]operation{o}, o.weight)...)
 	}
+	return weighted
+}
+
+// step does one of some operations.
+func (g *generator) step(weighted []operation) {
+	pick(g, weighted...).do(g)
+	g.deliveries = slices.DeleteFunc(g.deliveries, func(s string) bool { return g.consumerOf(s) == nil })
+}
+
+func TestRandomSequences(t *testing.T) {
+	t.Parallel()
+	weighted := byWeight(operations)
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
 		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
 			t.Parallel()
@@ -74,12 +85,12 @@ func TestRandomSequences(t *testing.T) {
 				account = "LIMITED"
 			}
 			g := &generator{run: newRun(t, account), Rand: rand.New(rand.NewPCG(seed, 0))}
+			g.repeat = fmt.Sprintf("-run TestRandomSequences -first %d -seeds 1", seed)
 			for range 3 {
 				createStream(g)
 			}
 			for range stepsPerSeed {
-				pick(g, weighted...).do(g)
-				g.deliveries = slices.DeleteFunc(g.deliveries, func(s string) bool { return g.consumerOf(s) == nil })
+				g.step(weighted)
 			}
 			g.restart(false)
 		})

@@ -1,9 +1,11 @@
 package differential
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +63,9 @@ type run struct {
 	targets []*target // nats-server is the first
 	history []string  // the steps so far
 	state   state
+	repeat  string // the flags that repeat the run, if not its test's name
+	// tolerates accepts further differences besides the intended ones. It may be nil.
+	tolerates func(difference) bool
 }
 
 func newRun(t *testing.T, account string) *run {
@@ -69,15 +74,23 @@ func newRun(t *testing.T, account string) *run {
 		{name: "Trellis", program: server.Binary(t)},
 		{name: "Trellis, pipelined", program: server.Binary(t), pipelined: true},
 	}}
-	t.Cleanup(r.disconnect)
-	for _, target := range r.targets {
-		r.start(target, t.TempDir())
-	}
+	r.startAll()
 	return r
+}
+
+func (r *run) startAll() {
+	r.t.Cleanup(r.disconnect)
+	for _, target := range r.targets {
+		r.start(target, r.t.TempDir())
+	}
 }
 
 func (r *run) start(target *target, dir string) {
 	target.server = server.Start(r.t, server.Options{Program: target.program, Config: config, Dir: dir})
+	r.connectTo(target)
+}
+
+func (r *run) connectTo(target *target) {
 	target.clients, target.observed = make(map[string]*client), make(map[string]int)
 	for _, subject := range observedSubjects {
 		r.check(target, r.client(target, r.account).observe(subject))
@@ -104,10 +117,16 @@ func (r *run) disconnect() {
 // restart stops the servers and starts them on their data. Trellis may be killed instead, because it must not lose
 // anything that it has acknowledged.
 func (r *run) restart(kill bool) {
+	r.restartProcesses(kill)
+	r.converge()
+	r.refreshConsumers()
+}
+
+func (r *run) restartProcesses(kill bool) {
 	r.record("restart (Trellis is killed: %t)", kill)
 	r.disconnect()
-	for i, target := range r.targets {
-		if kill && i > 0 {
+	for _, target := range r.targets {
+		if kill && target.program != referenceBinary {
 			target.server.Kill()
 		} else {
 			target.server.Stop()
@@ -116,8 +135,6 @@ func (r *run) restart(kill bool) {
 	}
 	r.state.restarts++
 	r.state.streams = nil // so that all messages are compared again
-	r.converge()
-	r.refreshConsumers()
 }
 
 // refreshConsumers sends each consumer an update that changes nothing, and ignores the response. nats-server answers
@@ -201,7 +218,7 @@ func (r *run) compare(user string, requests []request) ([]any, error) {
 func (r *run) differences(to request, response func(target int) any) error {
 	for i := 1; i < len(r.targets); i++ {
 		var report []error
-		for _, d := range unlisted(to.operation, pair[any]{response(i), response(0)}, &r.state) {
+		for _, d := range r.unlisted(to.operation, pair[any]{response(i), response(0)}) {
 			report = append(report, errors.New(d.String()))
 		}
 		if len(report) > 0 {
@@ -210,6 +227,12 @@ func (r *run) differences(to request, response func(target int) any) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) unlisted(operation string, responses pair[any]) []difference {
+	return slices.DeleteFunc(unlisted(operation, responses, &r.state), func(d difference) bool {
+		return r.tolerates != nil && r.tolerates(d)
+	})
 }
 
 // exchange returns the normalized responses of one server.
@@ -243,9 +266,6 @@ func (r *run) check(target *target, err error) {
 
 // fail ends the test with the steps so far and the command that repeats them.
 func (r *run) fail(err error) {
-	command := fmt.Sprintf("go test -C test/compat/differential -run '^%s$'", r.t.Name())
-	if _, seed, ok := strings.Cut(r.t.Name(), "/seed_"); ok {
-		command = fmt.Sprintf("go test -C test/compat/differential -run TestRandomSequences -first %s -seeds 1", seed)
-	}
+	command := "go test -C test/compat/differential " + cmp.Or(r.repeat, fmt.Sprintf("-run '^%s$'", r.t.Name()))
 	r.t.Fatalf("steps:\n%s\nafter the last step: %v\nrepeat with: %s", strings.Join(r.history, "\n"), err, command)
 }

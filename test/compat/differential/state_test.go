@@ -273,7 +273,7 @@ func (r *run) compareObserved() {
 				}
 				return o
 			})
-			for _, d := range unlisted("count of unasked message", counts, &r.state) {
+			for _, d := range r.unlisted("count of unasked message", counts) {
 				errs = append(errs, fmt.Errorf("%s (%s)", d, target.name))
 			}
 		}

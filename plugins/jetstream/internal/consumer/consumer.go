@@ -42,6 +42,7 @@ type Consumer struct {
 	sampleRate atomic.Int64                       // percentage of acks that are published as metrics
 	activeAt   atomic.Int64                       // last request, ack or update by a client
 	ackedAt    atomic.Int64                       // last effective ack; 0 if none
+	keptUntil  atomic.Int64                       // a migrated consumer waits until then for its first client
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
@@ -83,6 +84,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.fetchCtx = remotewait.With(c.ctx, awaitDownload)
 	c.touch()
+	c.keptUntil.Store(nanotime.From(e.Settings().KeptUntil))
 	c.deadLetters.consumer = c
 	if stored.Config.AckPolicy == api.AckFlowControl {
 		e.DeliverInOrder()
@@ -128,7 +130,15 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 func (c *Consumer) touch() (now int64) {
 	now = c.env.Now()
 	c.activeAt.Store(now)
+	c.noteClient()
 	return now
+}
+
+// noteClient ends a migrated consumer's wait for its first client.
+func (c *Consumer) noteClient() {
+	if c.keptUntil.Load() != 0 {
+		c.keptUntil.Store(0)
+	}
 }
 
 func (c *Consumer) paused(now int64) bool { return now < c.pausedUntil }

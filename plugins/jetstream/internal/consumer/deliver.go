@@ -166,7 +166,7 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	if threshold == 0 {
 		return nanotime.Never
 	}
-	activeAt := max(c.activeAt.Load(), c.deliveredAt)
+	activeAt := max(c.activeAt.Load(), c.deliveredAt, c.keptUntil.Load())
 	if c.push != nil {
 		if c.push.Bound() {
 			return nanotime.Never

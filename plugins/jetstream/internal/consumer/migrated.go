@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -11,6 +12,9 @@ import (
 
 // maxMigratedPending is the most messages that a migrated consumer gets as pending.
 const maxMigratedPending = 1 << 16
+
+// clientsMoveTime is how long a migrated consumer waits for its first client before its inactive threshold starts.
+const clientsMoveTime = 24 * time.Hour
 
 // ResolveMigrated completes and checks the configuration of a consumer from another system.
 func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error {
@@ -24,8 +28,8 @@ func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error
 }
 
 // StoreMigrated adds a consumer to the engine's stream, at the position that its info on another system reports. The
-// set does not serve it until [Set.Recover] adds it.
-func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo) error {
+// set does not serve it until [Set.Recover] adds it. It may have given up messages up to the sequence givenUpTo.
+func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUpTo uint64) error {
 	config := from.Config
 	config.Name = from.Name
 	if err := ResolveMigrated(config, s.stream.ConsumerRules(config.Replicas)); err != nil {
@@ -40,13 +44,55 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo) error {
 		stored.Author = &selector.Author{Account: s.env.Account}
 	}
 	stream, settings := s.stream.Engine(), s.engineSettings(&stored)
+	if config.InactiveThreshold > 0 {
+		settings.KeptUntil = s.env.Clock.Now().Add(clientsMoveTime).UTC()
+	}
 	namesStart := settings.Start == engine.StartAtSequence || settings.Start == engine.StartAtTime
 	if namesStart && from.Delivered.Stream == 0 {
 		_, err := stream.AddConsumer(ctx, from.Name, settings, stored.encode())
 		return err
 	}
-	_, err := stream.RestoreConsumer(ctx, from.Name, settings, stored.encode(), migratedState(stream, from, &settings))
+	state := migratedState(stream, from, &settings)
+	state.Unsettled = append(givenUp(stream, from, &settings, &state, givenUpTo), state.Unsettled...)
+	if settings.Start == engine.StartWithLastPerSubject {
+		firstNew, err := firstSequenceSince(ctx, stream, from.Created)
+		if err != nil {
+			return err
+		}
+		state.SelectedTo = firstNew - 1
+	}
+	restored, err := stream.RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
+	if err != nil || state.SelectedTo <= state.Delivered.Stream || restored.State().Remaining >= from.NumPending {
+		return err
+	}
+	// The times have misled, as they do in a mirror, so the consumer gets all messages rather than too few.
+	if err := restored.Delete(ctx); err != nil {
+		return err
+	}
+	state.SelectedTo = 0
+	_, err = stream.RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
 	return err
+}
+
+// givenUp returns the messages that a consumer may have given up at max_deliver, and for which an interest or work queue
+// stream is still waiting. Servers do not tell their sequences, so these are all that are left below its state.
+func givenUp(
+	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings, state *engine.ConsumerBackup,
+	last uint64,
+) (all []engine.UnackedMessage) {
+	if settings.Ack == engine.AckNone || from.NumRedelivered == 0 && settings.MaxDeliver != 1 {
+		return nil
+	}
+	last = min(last, state.Delivered.Stream)
+	if len(state.Unsettled) > 0 {
+		last = min(last, state.Unsettled[0].Seq-1)
+	}
+	for _, seq := range stream.LastMatching(settings.Filters, 1, last, math.MaxInt) {
+		all = append(all, engine.UnackedMessage{
+			Seq: seq, Position: 1, Attempts: max(settings.MaxDeliver, 1), Given: time.Unix(0, 0), GivenUp: true,
+		})
+	}
+	return all
 }
 
 // StoreMigratedFollower is StoreMigrated for the consumer that a mirror or source is going to request.
@@ -55,7 +101,7 @@ func (s *Set) StoreMigratedFollower(ctx context.Context, requested *api.Consumer
 	at := api.SequencePair{Stream: after}
 	return s.StoreMigrated(ctx, &api.ConsumerInfo{
 		Name: requested.Name, Created: s.env.Clock.Now(), Config: requested, Delivered: at, AckFloor: at,
-	})
+	}, 0)
 }
 
 // migratedState derives an acknowledgement state from an info. That has the number of unacknowledged messages but not

@@ -73,6 +73,7 @@ func (c *Consumer) updateBound() {
 	bound, now := c.hasSubscriber(), c.env.Now()
 	if !bound && c.push.Bound() {
 		c.activeAt.Store(now) // inactivity starts when the last subscriber leaves
+		c.noteClient()
 	}
 	c.push.SetBound(bound, now)
 }

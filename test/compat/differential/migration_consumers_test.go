@@ -1,0 +1,99 @@
+package differential
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// restartNew restarts the new side, and returns a connection to SHOP there.
+func (m *move) restartNew() tenant {
+	m.new.Stop()
+	m.new = server.Start(m.T, server.Options{Args: []string{"-c", "server.conf"}, Dir: m.new.Path("")})
+	return tenantOf(m.T, m.new, "shop")
+}
+
+func TestMessagesThatWereGivenUpSurviveAMoveAndARestart(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, _ := m.tenants("shop")
+		for stream, replies := range map[string][]string{"ONCE": {nak, ack, ack}, "TWICE": {nak, nak, ack, ack}} {
+			shop.stream(stream, `,"retention":"interest"`)
+			shop.consumer(stream, "worker", fmt.Sprint(`,"max_deliver":`, len(replies)-2))
+			if stream == "TWICE" {
+				shop.consumer(stream, "slow", "")
+			}
+			shop.publish(prefix(stream), 3)
+			shop.fetch(stream, "worker", replies...)
+		}
+		shop.fetch("TWICE", "slow", ack)
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		moved := m.restartNew()
+		moved.awaitMessages("ONCE", 1, 3)
+		moved.requireState("TWICE", 3, 3)
+		moved.requireNext("TWICE", "slow", 2, 3)
+		moved.awaitMessages("TWICE", 1, 3)
+		moved.send("twice.a", "")
+		moved.requireNext("TWICE", "worker", 4)
+	})
+}
+
+func TestLastPerSubjectKeepsItsSelection(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, _ := m.tenants("shop")
+		shop.stream("S", "")
+		shop.send("s.a", "")
+		shop.sendAll("s.b", "2 3 4 5")
+		shop.sendAll("s.c", "6 7")
+		for _, name := range []string{"unread", "begun", "busy"} {
+			shop.consumer("S", name, `,"deliver_policy":"last_per_subject","filter_subject":"s.>"`)
+		}
+		shop.sendAll("s.b", "8 9")
+		shop.fetch("S", "begun", ack)
+		shop.fetch("S", "busy", leave, leave)
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		moved := m.restartNew()
+		moved.requireNext("S", "unread", 1, 5, 7, 8, 9)
+		moved.requireNext("S", "begun", 5, 7, 8, 9)
+		moved.requireNext("S", "busy", 1, 5, 7, 8, 9)
+	})
+}
+
+func TestAnInactiveThresholdWaitsForTheClientsToMove(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, _ := m.tenants("shop")
+	shop.stream("I", `,"retention":"interest"`)
+	brief := fmt.Sprint(`,"inactive_threshold":`, int64(200*time.Millisecond))
+	onOldSide := natsgo.Subscribe(t, shop.nc, "to.kept")
+	shop.api("CONSUMER.CREATE.I.kept", `{"stream_name":"I","config":{"name":"kept","ack_policy":"none",`+
+		`"deliver_subject":%q,"pause_until":"2100-01-01T00:00:00Z"%s}}`, onOldSide.Subject, brief)
+	shop.publish("i", 2)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+
+	moved := m.restartNew()
+	isGone := func(info any) bool { return field(info, "error") != missing }
+	moved.consumer("I", "witness", brief) // its end shows that the threshold has passed
+	eventually(t, func() error {
+		if !isGone(moved.try(apiPrefix+"CONSUMER.INFO.I.witness", "")) {
+			return fmt.Errorf("the witness is still there")
+		}
+		return nil
+	})
+	moved.requireState("I", 2, 2)
+
+	deliveries := natsgo.Subscribe(t, moved.nc, onOldSide.Subject)
+	moved.api("CONSUMER.PAUSE.I.kept", "")
+	for range 2 {
+		_, err := deliveries.NextMsg(server.Patience)
+		moved.must(err)
+	}
+	moved.must(deliveries.Unsubscribe())
+	moved.await("CONSUMER.NAMES.I", "", func(names any) bool { return number(names, "total") == 0 })
+}

@@ -1,0 +1,61 @@
+package differential
+
+import (
+	"strings"
+	"testing"
+)
+
+// The tests in this file check that at most one side serves a stream.
+
+func TestAFailedCutoverLeavesAnEarlierMoveAlone(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	migrate(t, "cutover --yes --exclude B", m.as("shop"), 0)
+	for _, command := range []string{"cutover --yes --exclude A", "cutover --yes"} {
+		migrate(t, command, m.as("noprepare"), 1, "The old side is open again")
+		shop.requireClosed("a.a")
+		moved.send("a.a", "")
+		shop.send("b.a", "")
+	}
+	migrate(t, "cutover --yes --exclude A", m.as("shop"), 0)
+	migrate(t, "rollback --exclude A", m.as("shop"), 0)
+	shop.requireClosed("a.a")
+	moved.send("a.a", "")
+	moved.requireClosed("b.a")
+	shop.requireNext("B", "reader", 1)
+}
+
+func TestAStreamThatWasReopenedByHandDoesNotPassAsMoved(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	if m.minor() > 10 {
+		shop.api("CONSUMER.PAUSE.B.reader", "")
+		migrate(t, "cutover --yes", m.as("shop"), 1, `stream "B": its consumer "reader" delivers on both sides`)
+	}
+	config := convert[object](field(shop.api("STREAM.INFO.A", ""), "config"))
+	config["subjects"] = []string{"a.>"}
+	shop.api("STREAM.UPDATE.A", "%s", encode(config))
+	moved.send("a.a", "on the new side")
+	shop.send("a.a", "on the old side")
+	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "A": it is open on both sides`)
+
+	migrate(t, "rollback", m.as("shop"), 0, `stream "A" has taken messages on the new side`)
+	if got := encode(field(shop.api("STREAM.INFO.A", ""), "config")); strings.Contains(got, "trellis.closed") {
+		t.Errorf("the rollback leaves %s", got)
+	}
+	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "A": the new side has messages from before a rollback`)
+}
+
+func TestRollbackNamesWhatOnlyTheNewSideHas(t *testing.T) {
+	t.Parallel()
+	m, _, moved := twoStreams(t)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.stream("LATER", "")
+	moved.send("later.a", "")
+	moved.consumer("B", "second", "")
+	moved.api("STREAM.DELETE.A", "")
+	moved.stream("A", "")
+	migrate(t, "rollback", m.as("shop"), 0, `stream "LATER" exists only on the new side`,
+		`stream "B": the consumer "second" exists only on the new side`, `stream "A" is another stream on the new side`)
+}

@@ -1,0 +1,286 @@
+package differential
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+var twinSeeds = flag.Uint64("twins", testsize.Pick[uint64](20, 500), "how many seeds TestMigratedTwin runs")
+
+// The most operations before the move, and the number after it.
+const stepsBeforeMove, stepsAfterMove = 50, 12
+
+// changes are the operations that matter before a move, with more weight on consumers and on streams that they drain.
+var changes = []operation{
+	{4, createStream}, {3, createRetainingStream}, {4, updateStream}, {1, deleteStream}, {2, purgeStream},
+	{3, deleteMessage}, {16, publish}, {2, publishAtomicBatch}, {1, publishFastBatch}, {3, useBucket},
+	{10, createConsumer}, {3, updateConsumer}, {1, deleteConsumer}, {1, pauseConsumer}, {1, resetConsumer},
+	{14, consume}, {10, acknowledge}, {1, restartServers},
+}
+
+// movedDifferences are those that the guide to migration names.
+var movedDifferences = newDifferenceTable(
+	knownDifference{
+		operation: "consumer .*|invalid request", path: `.*num_redelivered`,
+		reason: "Delivery counts start over.",
+	},
+)
+
+// createRetainingStream creates a work queue or an interest stream, with a consumer that soon gives messages up.
+func createRetainingStream(g *generator) {
+	name := pick(g, "P", "Q")
+	if g.state.streams[name] == nil {
+		c := g.streamConfig(name)
+		c["retention"] = pick(g, "interest", "interest", "workqueue")
+		g.call(api("stream create", "STREAM.CREATE."+name, c))
+	}
+	c := object{"durable_name": "impatient", "ack_policy": "explicit", "ack_wait": decades, "max_deliver": pick(g, 1, 2)}
+	g.call(api("consumer create", "CONSUMER.CREATE."+name+".impatient", object{"stream_name": name, "config": c}))
+}
+
+// TestMigratedTwin runs one random history on two nats-servers, and moves one of them to Trellis at a random point.
+func TestMigratedTwin(t *testing.T) {
+	t.Parallel()
+	for seed := *firstSeed; seed < *firstSeed+*twinSeeds; seed++ {
+		t.Run(fmt.Sprintf("seed_%d", seed), func(t *testing.T) {
+			t.Parallel()
+			w := newTwins(t, seed)
+			for range 2 {
+				createStream(w.generator)
+			}
+			w.steps(changes, w.IntN(stepsBeforeMove/2))
+			if w.chance(40) {
+				w.migrate("sync --once")
+			}
+			w.steps(changes, 5+w.IntN(stepsBeforeMove/2-5))
+			w.move()
+			w.steps(operations, stepsAfterMove)
+			w.drainAll()
+			w.requireSilence()
+		})
+	}
+}
+
+// twins is a run whose second server begins as nats-server and ends as Trellis.
+type twins struct {
+	*generator
+	old, new *server.Server
+	received map[string]bool // the acknowledgement subjects of all deliveries that still have their consumer
+
+	republished *nats.Subscription // on the old side
+	leftBehind  inventory
+}
+
+func newTwins(t *testing.T, seed uint64) *twins {
+	r := &run{
+		t: t, account: "OPEN", repeat: fmt.Sprintf("-run TestMigratedTwin -first %d -twins 1", seed),
+		targets: []*target{{name: "nats-server", program: referenceBinary}, {name: "twin", program: referenceBinary}},
+	}
+	if seed%5 == 0 {
+		r.account = "LIMITED"
+	}
+	r.tolerates = func(d difference) bool { // between two nats-servers, either may be the one that errs
+		d.pair, d.responses = pair[any]{d.reference, d.trellis}, pair[any]{d.responses.reference, d.responses.trellis}
+		return intended.lists(d)
+	}
+	r.startAll()
+	return &twins{generator: &generator{run: r, Rand: rand.New(rand.NewPCG(seed, 1))}, received: make(map[string]bool)}
+}
+
+func (w *twins) steps(from []operation, n int) {
+	weighted := byWeight(from)
+	for range n {
+		w.step(weighted)
+		for _, subject := range w.deliveries {
+			w.received[subject] = true
+		}
+		maps.DeleteFunc(w.received, func(subject string, _ bool) bool { return w.consumerOf(subject) == nil })
+	}
+}
+
+func (w *twins) url(s *server.Server) string { return s.URL(w.account + ":secret") }
+
+func (w *twins) connect(s *server.Server) tenant {
+	return tenant{w.t, natsgo.Connect(w.t, w.url(s), nats.NoReconnect())}
+}
+
+func (w *twins) migrate(command string) {
+	w.record("migrate %s", command)
+	if w.new == nil {
+		w.new = server.Start(w.t, server.Options{Config: config})
+	}
+	flags := []string{"--from", w.url(w.targets[1].server), "--to", w.url(w.new)}
+	if output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput(); err != nil {
+		w.fail(fmt.Errorf("%w:\n%s", err, output))
+	}
+}
+
+// move replaces the twin with Trellis. That is restarted before or after the deliveries in flight have been settled.
+func (w *twins) move() {
+	twin := w.targets[1]
+	w.old = twin.server
+	old := w.connect(w.old)
+	w.republished = natsgo.Subscribe(w.t, old.nc, republishPrefix+".>")
+	w.migrate("cutover --yes")
+	w.leftBehind = positions(old)
+
+	w.disconnect()
+	w.tolerates = movedDifferences.lists
+	twin.name, twin.program, twin.server = "Trellis", server.Binary(w.t), w.new
+	restartsFirst := w.chance(50)
+	if restartsFirst {
+		w.restartProcesses(false)
+		w.disconnect()
+	}
+	w.settleInFlight()
+	for _, target := range w.targets {
+		w.connectTo(target)
+	}
+	w.state.streams = nil // so that all messages are compared again
+	w.converge()
+	w.refreshConsumers()
+	if !restartsFirst {
+		w.restart(false)
+	}
+}
+
+// settleInFlight drains the consumers that had unacknowledged messages at the move. Trellis must deliver those, and
+// may repeat others above the ack floor. A reset then gives both the same delivery numbers again.
+func (w *twins) settleInFlight() {
+	reference, moved := w.connect(w.targets[0].server), w.connect(w.targets[1].server)
+	for _, stream := range list(reference.api("STREAM.NAMES", ""), "streams") {
+		for _, info := range list(reference.api(fmt.Sprint("CONSUMER.LIST.", stream), ""), "consumers") {
+			if number(info, "num_ack_pending") == 0 {
+				continue
+			}
+			path := fmt.Sprint(stream, ".", field(info, "name"))
+			floor, delivered := number(info, "ack_floor", "stream_seq"), number(info, "delivered", "stream_seq")
+			w.record("drain %s, which has unacknowledged messages above %d and up to %d", path, floor, delivered)
+			want := append(w.acknowledgeAbove(reference, path, floor), w.drain(reference, path)...)
+			got := w.drain(moved, path)
+			unexpected := func(seq uint64) bool { return !slices.Contains(want, seq) && (seq <= floor || seq > delivered) }
+			lost := func(seq uint64) bool { return !slices.Contains(got, seq) }
+			if slices.ContainsFunc(got, unexpected) || slices.ContainsFunc(want, lost) {
+				w.fail(fmt.Errorf("%s: Trellis delivers %v, nats-server %v", path, got, want))
+			}
+			reference.api("CONSUMER.RESET."+path, "")
+			moved.api("CONSUMER.RESET."+path, "")
+		}
+	}
+	w.deliveries = nil
+	clear(w.received)
+}
+
+// acknowledgeAbove acknowledges a consumer's deliveries above a sequence, and returns those that were outstanding.
+func (w *twins) acknowledgeAbove(a tenant, path string, floor uint64) (outstanding []uint64) {
+	stream, _, _ := strings.Cut(path, ".")
+	pending := func() uint64 { return number(a.api("CONSUMER.INFO."+path, ""), "num_ack_pending") }
+	for _, subject := range slices.Sorted(maps.Keys(w.received)) {
+		seq := number(strings.Split(subject, ".")[5])
+		if !strings.HasPrefix(subject, "$JS.ACK."+path+".") || seq <= floor {
+			continue
+		}
+		before := pending()
+		stored := field(a.try(apiPrefix+"STREAM.MSG.GET."+stream, encode(object{"seq": seq})), "message") != missing
+		_, err := a.nc.Request(subject, nil, server.Patience)
+		a.must(err)
+		if stored && pending() < before {
+			outstanding = append(outstanding, seq)
+		}
+	}
+	return outstanding
+}
+
+// drain resumes a consumer, acknowledges all that it delivers, and returns those sequences.
+func (w *twins) drain(a tenant, path string) (seqs []uint64) {
+	a.api("CONSUMER.PAUSE."+path, "")
+	inbox, isPush := field(a.api("CONSUMER.INFO."+path, ""), "config", "deliver_subject").(string)
+	if inbox == missing {
+		inbox, isPush = nats.NewInbox(), false
+	}
+	deliveries := natsgo.Subscribe(w.t, a.nc, inbox)
+	defer func() { a.must(deliveries.Unsubscribe()) }()
+	w.eventually(func() error {
+		if !isPush {
+			a.must(a.nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+path, inbox, []byte(`{"batch":2,"no_wait":true}`)))
+		}
+		info := a.api("CONSUMER.INFO."+path, "")
+		for m, err := deliveries.NextMsg(0); err == nil; m, err = deliveries.NextMsg(0) {
+			if m.Reply != "" {
+				seqs = append(seqs, number(strings.Split(m.Reply, ".")[5]))
+				_, err := a.nc.Request(m.Reply, nil, server.Patience)
+				a.must(err)
+			}
+		}
+		if number(info, "num_pending")+number(info, "num_ack_pending") > 0 {
+			return fmt.Errorf("after %v, %s has more: %s", seqs, path, encode(info))
+		}
+		return nil
+	})
+	return seqs
+}
+
+// drainAll acknowledges what is outstanding, and requires every consumer to deliver the same rest on both servers.
+func (w *twins) drainAll() {
+	var acks []request
+	for _, subject := range slices.Sorted(maps.Keys(w.received)) {
+		if w.consumerOf(subject).NumAckPending > 0 {
+			acks = append(acks, request{operation: "acknowledge", subject: subject})
+		}
+	}
+	w.change(w.account, acks...)
+	w.record("drain all consumers")
+	reference, moved := w.connect(w.targets[0].server), w.connect(w.targets[1].server)
+	for name, s := range w.state.streams {
+		for consumer := range s.consumers {
+			path := name + "." + consumer
+			if got, want := w.drain(moved, path), w.drain(reference, path); !slices.Equal(got, want) {
+				w.fail(fmt.Errorf("%s: Trellis delivers %v, nats-server %v", path, got, want))
+			}
+		}
+	}
+	w.converge()
+}
+
+// positions returns how far the streams and consumers of an account have come.
+func positions(a tenant) inventory {
+	all := make(inventory)
+	for _, s := range list(a.api("STREAM.LIST", ""), "streams") {
+		name := fmt.Sprint(field(s, "config", "name"))
+		all[name] = encode(field(s, "state", "last_seq"))
+		for _, c := range list(a.api("CONSUMER.LIST."+name, ""), "consumers") {
+			all[fmt.Sprint(name, " ", field(c, "name"))] = encode(field(c, "delivered", "consumer_seq"))
+		}
+	}
+	return all
+}
+
+// requireSilence offers the old side messages and readers. It must store, deliver and republish nothing.
+func (w *twins) requireSilence() {
+	old := w.connect(w.old)
+	deliveries := natsgo.Subscribe(w.t, old.nc, nats.NewInbox())
+	for key := range w.leftBehind {
+		stream, consumer, isConsumer := strings.Cut(key, " ")
+		if !isConsumer {
+			old.must(old.nc.Publish(prefix(stream)+".x.1", nil))
+			continue
+		}
+		natsgo.Subscribe(w.t, old.nc, "deliver."+stream+"."+consumer)
+		old.must(old.nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, deliveries.Subject, nil))
+	}
+	w.leftBehind.require(w.t, positions(old))
+	if m, err := w.republished.NextMsg(0); err == nil {
+		w.fail(fmt.Errorf("the old side has republished on %s", m.Subject))
+	}
+}
