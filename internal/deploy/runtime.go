@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/observe"
@@ -24,6 +25,7 @@ type Runtime struct {
 	Transforms *transforms.Transforms
 	Plugins    *host.Plugins
 	Policy     func() *Policy
+	Budgets    *budget.Table
 }
 
 // configOf returns the options of a version, unless they could reach outside the sandbox.
@@ -86,13 +88,18 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 			return nil, invalid("the script is not a bundle: %v", err)
 		}
 	}
+	lease, err := r.reserve(ctx, c, t)
+	if err != nil {
+		return nil, err
+	}
 	drivers := host.InMemory{Plugins: r.Plugins, Content: string(c.Module)}
 	deployed, err := r.Transforms.OpenDeployed(ctx, deploymentOf(c, t), drivers)
 	if err != nil {
+		lease.Release()
 		r.forgetUnused(t.Name)
 		return nil, withoutPositions(err)
 	}
-	opened := &instance{Deployed: deployed, runtime: r, name: t.Name}
+	opened := &instance{Deployed: deployed, runtime: r, name: t.Name, lease: lease}
 	for _, plugin := range r.Plugins.InUse() {
 		if plugin.Location == c.Version.Digest {
 			opened.version = plugin.Version()
@@ -133,6 +140,7 @@ type instance struct {
 	runtime *Runtime
 	name    string
 	version string
+	lease   *budget.Lease // of a compiled-in driver; may be nil
 }
 
 func (i *instance) ModuleVersion() string { return i.version }
@@ -143,6 +151,7 @@ func (i *instance) BeginProbation(previous rollout.Instance) {
 
 func (i *instance) Close() {
 	i.Deployed.Close()
+	i.lease.Release()
 	i.runtime.forgetUnused(i.name)
 }
 

@@ -13,6 +13,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pattern"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -24,11 +25,15 @@ type analysis struct {
 	reads    transform.Parts
 	patterns map[int64]*pattern.Pattern // by the ID of a call of matches
 	metered  map[int64]int              // the fixed cost of loop conditions and computed keys, by ID
+	lease    *budget.Lease              // pays for the patterns
+	folded   int                        // see pattern.FoldedRanges
 	err      error                      // the first mistake
 }
 
-func analyze(l *language, tree *ast.AST) (*analysis, error) {
-	a := &analysis{language: l, tree: tree, patterns: map[int64]*pattern.Pattern{}, metered: map[int64]int{}}
+func analyze(l *language, tree *ast.AST, lease *budget.Lease) (*analysis, error) {
+	a := &analysis{
+		language: l, tree: tree, lease: lease, patterns: map[int64]*pattern.Pattern{}, metered: map[int64]int{},
+	}
 	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(a.visit))
 	return a, a.err
 }
@@ -98,7 +103,16 @@ func (a *analysis) compilePattern(call int64, argument ast.Expr) {
 	if a.err != nil {
 		return
 	}
-	compiled, err := pattern.Compile(string(source))
+	a.folded += pattern.FoldedRanges(string(source))
+	if a.lease.MayRefuse() && a.folded > pattern.MaxFoldedRanges {
+		a.err = pattern.ErrFoldedRanges
+		return
+	}
+	compiled, err := pattern.Compile(string(source), a.lease)
+	if budget.IsRefusal(err) {
+		a.err = err
+		return
+	}
 	if err != nil {
 		a.fail(argument, err.Error())
 		return

@@ -17,11 +17,18 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/ext"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // maxNesting limits the depth of an expression's syntax.
 const maxNesting = 64
+
+// Upper bounds on the memory of a program without its patterns, in bytes. The tests compare them with the heap.
+const (
+	baseMemory    = 8 << 10
+	memoryPerByte = 512
+)
 
 // Program is a compiled expression.
 type Program struct {
@@ -81,11 +88,15 @@ var loadLanguage = sync.OnceValues(func() (*language, error) {
 	return l, nil
 })
 
-func compile(source string, result resultKind) (*Program, error) {
+func compile(source string, result resultKind, lease *budget.Lease) (*Program, error) {
 	if len(source) > MaxLength {
 		return nil, &Error{1, MaxLength + 1, fmt.Sprintf("the expression is longer than %d bytes", MaxLength)}
 	}
 	l, err := loadLanguage()
+	if err != nil {
+		return nil, err
+	}
+	err = lease.Take(baseMemory + int64(len(source))*memoryPerByte)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +112,7 @@ func compile(source string, result resultKind) (*Program, error) {
 	if want := result.mismatch(tree.OutputType()); want != "" {
 		return nil, &Error{1, 1, fmt.Sprintf("the result is of type %s, want %s", tree.OutputType(), want)}
 	}
-	a, err := analyze(l, tree.NativeRep())
+	a, err := analyze(l, tree.NativeRep(), lease)
 	if err != nil {
 		return nil, err
 	}

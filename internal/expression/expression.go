@@ -3,6 +3,8 @@ package expression
 import (
 	"errors"
 	"fmt"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 const (
@@ -44,12 +46,23 @@ const (
 )
 
 // CompileCondition compiles an expression for [Scope.Test]. A mistake in it is an [*Error].
-func CompileCondition(source string) (*Program, error) { return compile(source, conditionResult) }
+func CompileCondition(source string) (*Program, error) { return compile(source, conditionResult, nil) }
 
 // CompileText compiles an expression for [Scope.Append] whose result is a string, bytes, a number, a bool, a timestamp
 // or a duration. A mistake in it is an [*Error].
-func CompileText(source string) (*Program, error) { return compile(source, textResult) }
+func CompileText(source string) (*Program, error) { return compile(source, textResult, nil) }
 
 // CompilePayload compiles an expression for [Scope.Append] whose result is written as it is if it is a string or bytes,
 // and as JSON otherwise. A mistake in it is an [*Error].
-func CompilePayload(source string) (*Program, error) { return compile(source, payloadResult) }
+func CompilePayload(source string) (*Program, error) { return compile(source, payloadResult, nil) }
+
+// CompileConditionWithin is CompileCondition for an account. It takes the memory from lease before it allocates that.
+// The caller releases the lease, also after an error.
+func CompileConditionWithin(source string, lease *budget.Lease) (*Program, error) {
+	return compile(source, conditionResult, lease)
+}
+
+// CompilePayloadWithin is to CompilePayload what [CompileConditionWithin] is to CompileCondition.
+func CompilePayloadWithin(source string, lease *budget.Lease) (*Program, error) {
+	return compile(source, payloadResult, lease)
+}

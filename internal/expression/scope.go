@@ -67,6 +67,9 @@ func (s *Scope) Bind(m *transform.Message, publisher *transform.Identity) {
 	s.publisher = nil
 }
 
+// LowerLimit ends evaluations at the given cost at the latest, until the next Bind.
+func (s *Scope) LowerLimit(cost int) { s.limit = min(s.limit, int64(cost)) }
+
 // Cost returns the units of [CostLimit] that were used since Bind.
 func (s *Scope) Cost() int { return int(min(s.cost, s.limit)) }
 

@@ -2,12 +2,15 @@
 
 package expression
 
-import "github.com/trellismq/trellis/sdk/transform"
+import (
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // Program is a compiled expression. A slim build never creates one.
 type Program struct{}
 
-func compile(string, resultKind) (*Program, error) { return nil, ErrOmitted }
+func compile(string, resultKind, *budget.Lease) (*Program, error) { return nil, ErrOmitted }
 
 // Reads returns no parts.
 func (*Program) Reads() transform.Parts { return 0 }
@@ -23,6 +26,9 @@ func (*Scope) Release() {}
 
 // Bind does nothing.
 func (*Scope) Bind(*transform.Message, *transform.Identity) {}
+
+// LowerLimit does nothing.
+func (*Scope) LowerLimit(int) {}
 
 // Cost returns 0.
 func (*Scope) Cost() int { return 0 }

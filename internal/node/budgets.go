@@ -12,14 +12,14 @@ import (
 	"github.com/trellismq/trellis/internal/transformcheck"
 )
 
-// defaultBudgetMemory lets a server survive one account under a cap of 1 GiB, although the garbage collector doubles it.
+// defaultBudgetMemory, which the garbage collector may double, lets a server survive one account within 1 GiB.
 const defaultBudgetMemory = 256 << 20
 
 // budgetsComponent sets the limits of the accounts' budgets, before anything is charged to them.
 func budgetsComponent(n *Node) Component {
 	apply := func(o *config.Options) {
 		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account) }
-		n.broker.Sessions().Dispatcher().Budgets().SetLimits(limitsOf)
+		n.budgets().SetLimits(limitsOf)
 		n.warnOfUnusedBudgets(o)
 	}
 	return Component{
@@ -33,6 +33,8 @@ func budgetsComponent(n *Node) Component {
 		},
 	}
 }
+
+func (n *Node) budgets() *budget.Table { return n.broker.Sessions().Dispatcher().Budgets() }
 
 // budgetLimits returns the limits of an account. The most specific option wins.
 func budgetLimits(o *config.Options, account string) budget.Limits {

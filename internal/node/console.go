@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/console/backend"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -107,6 +108,9 @@ func (h *consoleHost) Identify(clientID uint64) (backend.Identity, bool) {
 		Tenant: deployments != nil && slices.Contains(deployments.Accounts, grant.Account),
 	}, ok
 }
+
+// Budget implements [backend.Host].
+func (h *consoleHost) Budget(account string) *budget.Account { return h.budgets().Of(account) }
 
 // HasSystemLeafNodes implements [backend.Host].
 func (h *consoleHost) HasSystemLeafNodes() bool {

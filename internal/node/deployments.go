@@ -117,7 +117,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 }
 
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
-	runtime := &deploy.Runtime{Transforms: d.transforms, Plugins: d.plugins, Policy: d.policy.Load}
+	runtime := &deploy.Runtime{Transforms: d.transforms, Plugins: d.plugins, Policy: d.policy.Load, Budgets: d.budgets()}
 	options := rollout.Options{
 		Server: d.broker.Name(), Stores: d.candidateStores, Runtime: runtime, Log: host.NewLog(d.pluginLog()),
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },

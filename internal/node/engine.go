@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -28,6 +29,7 @@ func engineComponent(n *Node) Component {
 				open = openEngine
 			}
 			began := time.Now()
+			ctx = budget.With(ctx, n.budgets())
 			n.engine, closeEngine, err = open(pagecache.With(ctx, n.stores.IndexCache()), engine.Options{
 				Stores: NewStoreSet(n.stores), Clock: n.clock, Log: host.NewLog(n.log),
 				Tiering: localState{},

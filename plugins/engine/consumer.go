@@ -33,6 +33,7 @@ type Consumer struct {
 	routing   routing
 	stored    storedConsumer
 	selection selection
+	charge    heldCharge
 	activity  Activity
 
 	missed      missedMessages
@@ -162,6 +163,7 @@ func (c *Consumer) propagateLocked() {
 	acks.Acked, acks.NewlyExhausted = acks.Acked[:0], acks.NewlyExhausted[:0]
 	s.consumers.trackLocked(c)
 	s.consumers.log.markDirtyLocked(c)
+	c.chargeHeldLocked()
 	keyed := acks.TracksKeys()
 	if keyed {
 		c.noteReleasesLocked()
@@ -191,6 +193,7 @@ func (c *Consumer) dropRemovedLocked(seq uint64) bool {
 	if c.acks.Drop(seq); d.Pending() {
 		c.emitLocked(Disappeared, d)
 	}
+	c.chargeHeldLocked()
 	if c.acks.TracksKeys() {
 		c.noteReleasesLocked()
 	}

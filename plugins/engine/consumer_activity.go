@@ -28,6 +28,7 @@ func (c *Consumer) followLocked(encoded []byte) error {
 	c.acks.TrackAcked = true
 	err := c.acks.Replay(encoded)
 	c.acks.TrackAcked = tracked
+	c.chargeHeldLocked()
 	after := c.acks.Delivered().Consumer
 	switch {
 	case after == 0: // the consumer is new, or was reset
@@ -43,4 +44,7 @@ func (c *Consumer) followLocked(encoded []byte) error {
 }
 
 // replayLocked replays changes from the store.
-func (c *Consumer) replayLocked(encoded []byte) error { return c.acks.Replay(encoded) }
+func (c *Consumer) replayLocked(encoded []byte) error {
+	defer c.chargeHeldLocked()
+	return c.acks.Replay(encoded)
+}

@@ -336,6 +336,7 @@ func (c *Consumer) closeLocked() {
 	c.cursor.stopWaitingLocked()
 	c.live.setActiveLocked(false)
 	c.deleted = true
+	c.chargeHeldLocked()
 	c.filter.Release()
 	c.stream.engine.wheel.Stop(&c.timer)
 }

@@ -24,6 +24,7 @@ func (cs *consumerSet) loadLocked(ctx context.Context) error {
 	for _, c := range previous {
 		cs.removeLocked(c)
 		cs.log.forgetLocked(c)
+		c.setChargeLocked(0) // replaying charges it again
 	}
 	cs.log.dirty, cs.log.written, cs.log.start, cs.refiltered = nil, 0, 0, nil
 	byID := make(map[uint64]*Consumer, len(documents))

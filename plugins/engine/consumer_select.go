@@ -154,7 +154,7 @@ func (f *selectiveFetch) planDeliveriesLocked() {
 		count += state.lookahead
 	}
 	if state.keyed {
-		free := max(0, state.maxHeld-c.acks.NumHeld())
+		free := max(0, c.heldLimitLocked()-c.acks.NumHeld())
 		state.full = free == 0
 		count = min(count, free)
 	}

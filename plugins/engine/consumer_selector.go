@@ -43,7 +43,7 @@ type selection struct {
 	selector  Selector
 	keyed     bool
 	maxHeld   int
-	full      bool     // the last fetch stopped at maxHeld
+	full      bool     // the last fetch stopped at the limit of held messages
 	lookahead int      // how many more new messages a fetch reads than it may deliver
 	counted   uint64   // skipped messages up to here were counted, and are not again after a Return
 	newest    []uint64 // the new messages that the last fetch delivered
@@ -95,7 +95,7 @@ func (c *Consumer) Blockage(ctx context.Context) Blockage {
 // heldMayGoLocked reports whether a fetch could deliver a held message, or hold back another after it has run out of
 // room.
 func (c *Consumer) heldMayGoLocked() bool {
-	hasRoomAgain := c.selection.full && c.acks.NumHeld() < c.selection.maxHeld
+	hasRoomAgain := c.selection.full && c.acks.NumHeld() < c.heldLimitLocked()
 	return (c.acks.NumReady() > 0 || hasRoomAgain) && c.windowLocked() > 0
 }
 

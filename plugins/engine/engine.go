@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
@@ -60,7 +61,8 @@ type Engine struct {
 
 	tailBudget, valueBudget cache.Budget
 	indexCache              *pagecache.Cache
-	batchPool               sync.Pool // of *writeBatch
+	budgets                 *budget.Table // from the context of Open; may be nil
+	batchPool               sync.Pool     // of *writeBatch
 
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
@@ -99,6 +101,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		e.clock = clock.System()
 	}
 	e.indexCache = cmp.Or(o.indexCache, pagecache.From(ctx))
+	e.budgets = budget.From(ctx)
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
 	e.ctx, e.cancel = context.WithCancel(context.Background())
@@ -165,6 +168,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.tasks.Wait()
 	for _, s := range all {
 		s.evictPages()
+		s.releaseCharges()
 		errs = append(errs, s.store.close(ctx))
 	}
 	return errors.Join(errs...)

@@ -54,13 +54,15 @@ func (r *request) checkMigration(response *transfer.CheckResponse) error {
 	response.Room = r.js.roomFor(r.accountName, c)
 	unserved := &stream{js: r.js, account: a}
 	unserved.config.Store(&compiledConfig{StreamConfig: c})
+	var resolved []*api.ConsumerConfig
 	for i := range body.Consumers {
 		config := &body.Consumers[i]
 		if err := consumer.ResolveMigrated(config, unserved.ConsumerRules(config.Replicas)); err != nil {
-			return aboutConsumer(config.Name, err)
+			return consumer.About(config.Name, err)
 		}
+		resolved = append(resolved, config)
 	}
-	return nil
+	return consumer.CheckTogether(unserved, resolved)
 }
 
 // checkMigratedStream resolves a configuration, and checks that the limits have room for a stream of some size.
@@ -112,16 +114,6 @@ func (c *cluster) checkPlacement(config *api.StreamConfig, origin string) error 
 		config.Replicas, suitable[cmp.Or(want.Cluster, origin)]))
 }
 
-// aboutConsumer puts the name of a consumer into the description of an error.
-func aboutConsumer(name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	public := *wire.ClientError(err, api.ErrConsumerCreate)
-	public.Description = fmt.Sprintf("consumer %q: %s", name, public.Description)
-	return &public
-}
-
 // writeMigrated handles transfer.Write.
 func (r *request) writeMigrated(response *transfer.Response) error {
 	s, err := r.stream()
@@ -141,7 +133,7 @@ func (r *request) writeMigrated(response *transfer.Response) error {
 		if err != nil {
 			return err
 		}
-		return s.applyMigrated(batch)
+		return s.applyMigrated(r, batch)
 	})
 	if err == nil && batch.Commit {
 		err = s.engine.Barrier(r)
@@ -172,6 +164,10 @@ func (r *request) prepareMigrated(response *transfer.Response) error {
 		return err
 	}
 	err = s.whileClosed(func() error {
+		err := s.consumers.CheckMigrated(body.Consumers, body.Replace)
+		if err != nil {
+			return err
+		}
 		if body.Replace {
 			if err := s.resetMigrated(r, &body); err != nil {
 				return err
@@ -205,7 +201,7 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 	changes.SetLimit(consumersAtOnce)
 	givenUpTo := s.givenUpTo(from.Settled)
 	for _, c := range from.Consumers {
-		changes.Go(func() error { return aboutConsumer(c.Name, s.consumers.StoreMigrated(ctx, c, givenUpTo)) })
+		changes.Go(func() error { return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, givenUpTo)) })
 	}
 	for _, f := range from.Followers {
 		changes.Go(func() error {
@@ -214,7 +210,7 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 			if err != nil {
 				return err
 			}
-			return aboutConsumer(config.Name, s.consumers.StoreMigratedFollower(ctx, config, f.Seq))
+			return consumer.About(config.Name, s.consumers.StoreMigratedFollower(ctx, config, f.Seq))
 		})
 	}
 	return changes.Wait()

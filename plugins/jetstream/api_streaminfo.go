@@ -3,10 +3,12 @@ package jetstream
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -24,6 +26,13 @@ const (
 
 // maxLostSequences is how many sequences of lost messages an info lists, so that a list of streams stays small.
 const maxLostSequences = 1000
+
+const (
+	// maxDeletedDetails is the most deleted sequences that an info lists. More would not fit into max_pending.
+	maxDeletedDetails = 1 << 22
+	// deletedDetailMemory is what one of them takes in the list and in the copies of the response, in bytes.
+	deletedDetailMemory = 48
+)
 
 // listStreams handles STREAM.LIST.
 func (r *request) listStreams(response *api.StreamListResponse) error {
@@ -77,7 +86,9 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 		info.Alternates = r.js.cluster.alternates(s.local.Assignment(), r.origin)
 	}
 	if body.DeletedDetails {
-		info.State.Deleted, err = deletedSequences(s.engine)
+		lease := s.Budget().NewLease()
+		defer lease.Release()
+		info.State.Deleted, err = deletedSequences(s.engine, lease)
 		if err != nil {
 			return err
 		}
@@ -163,13 +174,27 @@ func lostMessages(e *engine.Stream) *api.Lost {
 }
 
 // deletedSequences lists the sequences without a message between the first and the last message.
-func deletedSequences(e *engine.Stream) (seqs []uint64, err error) {
+func deletedSequences(e *engine.Stream, lease *budget.Lease) (seqs []uint64, err error) {
+	var refusal error
 	err = e.VisitGaps(func(gap storage.Range) bool {
+		count := gap.Last - gap.First + 1
+		if count > uint64(maxDeletedDetails-len(seqs)) {
+			refusal = fmt.Errorf("the stream has more than the %d deleted sequences that can be listed", maxDeletedDetails)
+			return false
+		}
+		refusal = lease.Take(int64(count) * deletedDetailMemory)
+		if refusal != nil {
+			return false
+		}
+		seqs = slices.Grow(seqs, int(count))
 		for seq := gap.First; seq <= gap.Last; seq++ {
 			seqs = append(seqs, seq)
 		}
 		return true
 	})
+	if refusal != nil {
+		return nil, api.ErrStreamGeneral.With("deleted_details: " + refusal.Error())
+	}
 	return seqs, err
 }
 

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -39,8 +38,9 @@ type migration struct {
 	closed    atomic.Bool           // the frontend does not serve clients; it ends after the engine's Importing
 	rejection atomic.Pointer[error] // of a message, until a response reports it
 
-	mu    wait.Mutex // held while a request or an update changes the stream; follows changeMu and serviceMu
-	parts transfer.Assembler
+	mu        wait.Mutex // held while a request or an update changes the stream; follows changeMu and serviceMu
+	parts     transfer.Assembler
+	unsettled volume // at least what has been submitted and not committed
 }
 
 // committed records the outcome of a migrated message.
@@ -115,7 +115,7 @@ func (s *stream) migrationState() transfer.State {
 }
 
 // applyMigrated submits the changes of a batch to the engine.
-func (s *stream) applyMigrated(from *transfer.Batch) error {
+func (s *stream) applyMigrated(ctx context.Context, from *transfer.Batch) error {
 	for i := range from.Messages {
 		if err := s.checkMigrated(&from.Messages[i]); err != nil {
 			return api.ErrStreamInvalidConfig.With(fmt.Sprintf("message %d %v", from.Messages[i].Seq, err))
@@ -128,6 +128,10 @@ func (s *stream) applyMigrated(from *transfer.Batch) error {
 	}
 	last := from.After
 	if n := len(from.Messages); n > 0 {
+		err := s.admitMigrated(ctx, from.Messages)
+		if err != nil {
+			return err
+		}
 		last = from.Messages[n-1].Seq
 		s.publisher.append(s.migratedBatch(from))
 	}
@@ -135,17 +139,6 @@ func (s *stream) applyMigrated(from *transfer.Batch) error {
 		return nil
 	}
 	return s.engine.Advance(last, from.End, from.EndTime)
-}
-
-// checkMigrated refuses a message that would break the protocol when it is delivered.
-func (s *stream) checkMigrated(m *transfer.Message) error {
-	switch limit := s.Broker.MaxPayload(); {
-	case len(m.Subject) == 0 || bytes.ContainsAny(m.Subject, " \t\r\n"):
-		return fmt.Errorf("has the invalid subject %q", m.Subject)
-	case len(m.Payload) > limit || len(m.Header)+len(m.Payload) > limit+maxHeaderSize: // a source adds a header
-		return fmt.Errorf("has %d bytes, and max_payload is %d", len(m.Header)+len(m.Payload), limit)
-	}
-	return nil
 }
 
 func (s *stream) migratedBatch(from *transfer.Batch) *engine.Batch {

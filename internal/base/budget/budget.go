@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -98,4 +99,9 @@ func (a *Account) setLimits(limits Limits) {
 	if previous != limits.CPU {
 		a.forgiveDebt()
 	}
+}
+
+// IsRefusal reports whether err is a [MemoryError] or a [CPUError].
+func IsRefusal(err error) bool {
+	return errors.As(err, new(*MemoryError)) || errors.As(err, new(*CPUError))
 }

@@ -50,3 +50,15 @@ func (l *Lease) Release() {
 		l.account.Release(l.bytes.Swap(0))
 	}
 }
+
+// Confirm checks a forced lease against the limit after all. Past the limit, it releases the lease and returns a
+// [MemoryError].
+func (l *Lease) Confirm() error {
+	bytes := l.bytes.Load()
+	l.Release()
+	err := l.account.Reserve(bytes)
+	if err == nil {
+		l.bytes.Add(bytes)
+	}
+	return err
+}

@@ -101,8 +101,17 @@ func (a *Account) AwaitTurn(ctx context.Context) (*Turn, error) {
 	return t, nil
 }
 
-// Congested reports whether work has to wait for its turn. If not, very short work may do without one.
-func (a *Account) Congested() bool {
+// RunIfIdle does very short work without a turn, and charges for it. It does nothing if other work has to wait.
+func (a *Account) RunIfIdle(work func()) {
+	if a.congested() {
+		return
+	}
+	began := time.Now()
+	work()
+	a.Charge(time.Since(began))
+}
+
+func (a *Account) congested() bool {
 	if a == nil {
 		return false
 	}

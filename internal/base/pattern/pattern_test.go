@@ -9,7 +9,7 @@ import (
 
 func TestSizeCountsRepetitions(t *testing.T) {
 	t.Parallel()
-	p, err := pattern.Compile(`^(abc){100}$`)
+	p, err := pattern.Compile(`^(abc){100}$`, nil)
 	if err != nil || p.Size < 300 || !p.MatchString(strings.Repeat("abc", 100)) {
 		t.Errorf("got %+v, %v", p, err)
 	}
@@ -22,7 +22,7 @@ func TestLargePatternsAreRefused(t *testing.T) {
 		"more than 20000 instructions": strings.Repeat("a{1000}b{1000}", 100),
 		"missing closing )":            "(",
 	} {
-		if _, err := pattern.Compile(source); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := pattern.Compile(source, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

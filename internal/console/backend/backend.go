@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // Host is all that the backend can ask of the server.
@@ -18,6 +19,8 @@ type Host interface {
 	Identify(clientID uint64) (Identity, bool)
 	// HasSystemLeafNodes reports whether a leaf node connection carries the system account.
 	HasSystemLeafNodes() bool
+	// Budget returns the budget of an account.
+	Budget(account string) *budget.Account
 	// Settings returns the current settings.
 	Settings() Settings
 	// Audit logs and publishes an event.

@@ -117,7 +117,8 @@ func (f *follower) row(m *nats.Msg) *message {
 	received := &api.StoredMsg{
 		Subject: m.Subject, Header: userconn.HeaderBlock(m.Header), Data: m.Data, Time: time.Now().UTC(),
 	}
-	if !f.filter.accepts(received) {
+	accepted, _ := f.filter.accepts(f.request, received) // the subscription ends with the request too
+	if !accepted {
 		return nil
 	}
 	row := newMessage(received, previewSize)

@@ -2,9 +2,12 @@ package backend
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"net/http"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -57,27 +60,44 @@ func lastHeader(block []byte, name string) (last string) {
 // transform has masked.
 type condition struct {
 	program *expression.Program // nil accepts all
+	budget  *budget.Account
 	// failures counts the messages on which it has failed, and firstFailure is the first reason.
 	failures     int
 	firstFailure string
 }
 
-func (p *params) condition() *condition {
-	c := new(condition)
-	if source := p.text("filter"); source != "" {
-		var err error
-		c.program, err = expression.CompileCondition(source)
-		if err != nil {
-			p.note(invalid("the filter is invalid: %v", err))
-		}
+// condition compiles the parameter filter within the account's budget, until the request ends.
+func (r *request) condition() *condition {
+	source := r.text("filter")
+	if source == "" {
+		return new(condition)
+	}
+	c := &condition{budget: r.host.Budget(r.identity.Account)}
+	lease := c.budget.NewLease()
+	err := c.budget.Run(func() (err error) {
+		c.program, err = expression.CompileConditionWithin(source, lease)
+		return err
+	})
+	context.AfterFunc(r, lease.Release)
+	switch {
+	case budget.IsRefusal(err):
+		r.note(failure(http.StatusTooManyRequests, "the filter is refused: %v", err))
+	case err != nil:
+		r.note(invalid("the filter is invalid: %v", err))
 	}
 	return c
 }
 
-func (c *condition) accepts(m *api.StoredMsg) bool {
+// accepts waits for the account's turn. It fails only if ctx ends.
+func (c *condition) accepts(ctx context.Context, m *api.StoredMsg) (bool, error) {
 	if c.program == nil {
-		return true
+		return true, nil
 	}
+	turn, err := c.budget.AwaitTurn(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer turn.End()
 	scope := expression.NewScope()
 	defer scope.Release()
 	scope.Bind(&transform.Message{Subject: []byte(m.Subject), Header: m.Header, Payload: m.Data}, nil)
@@ -88,5 +108,5 @@ func (c *condition) accepts(m *api.StoredMsg) bool {
 	if err != nil {
 		c.failures++
 	}
-	return holds
+	return holds, nil
 }

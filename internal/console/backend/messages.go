@@ -27,8 +27,9 @@ func scanStream[R any](r *request, name string, q browse.Query, convert browse.C
 func listMessages(r *request) (any, error) {
 	filter := r.condition()
 	page, err := scanStream(r, r.text("stream"), r.scan(r.filter("subject")), func(m *api.StoredMsg) (*message, error) {
-		if !filter.accepts(m) {
-			return nil, nil
+		accepted, err := filter.accepts(r, m)
+		if !accepted {
+			return nil, err
 		}
 		return newMessage(m, previewSize), nil
 	})

@@ -31,14 +31,14 @@ func compileJSON(s *source) (validator, error) {
 	if s.rejectUnknown {
 		return nil, errors.New(`reject_unknown is for Protobuf; in JSON Schema, use "additionalProperties": false`)
 	}
-	return jsonvalidator.Compile(s.text, s.open, s.assertFormats)
+	return jsonvalidator.Compile(s.text, s.open, s.assertFormats, s.lease)
 }
 
 func compileProtobuf(s *source) (validator, error) {
 	if s.assertFormats {
 		return nil, errors.New("assert_formats is for JSON Schema")
 	}
-	v, err := protovalidator.Compile(s.text, s.open, s.message, s.rejectUnknown)
+	v, err := protovalidator.Compile(s.text, s.open, s.message, s.rejectUnknown, s.lease)
 	if err == nil {
 		s.message = v.Message()
 	}

@@ -27,8 +27,8 @@ var (
 	unknownOption = option.Switch("reject_unknown").
 			Doc("Protobuf: reject fields and enum values that the schema does not declare.")
 
-	table = option.NewTable(fileOption, schemaOption, filesOption, messageOption, formatsOption, unknownOption).
-		Check(checkSchema)
+	options = []option.Row{fileOption, schemaOption, filesOption, messageOption, formatsOption, unknownOption}
+	table   = option.NewTable(options...).Check(checkSchema)
 )
 
 var errFileOrSchema = errors.New("the driver schema needs either file or schema")

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -25,6 +26,8 @@ type source struct {
 	message string
 
 	assertFormats, rejectUnknown bool
+
+	lease *budget.Lease // pays for the compiled schema; may be nil
 
 	used  map[string]string // the files that the schema refers to
 	bytes int

@@ -42,6 +42,7 @@ type SelectionInfo struct {
 	OldestTime time.Time // when it was stored
 
 	Stalled string // why nothing can be delivered; empty normally
+	Slowed  string // how the account's budget of memory slows the consumer; empty normally
 }
 
 // SequencePair is a place in the order of a consumer and in that of its stream.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/pattern"
 	"github.com/trellismq/trellis/internal/transformdrivers/schema/jspattern"
@@ -23,6 +24,15 @@ const (
 	maxPatternSize  = 10 * pattern.MaxSize
 )
 
+// Upper bounds on the memory of a compiled schema without its patterns, in bytes.
+const (
+	memoryPerByte      = 4
+	memoryPerValue     = 256
+	memoryPerSubschema = 2 << 10
+	// memoryPerLocationByte is for the URL of a subschema, which the library keeps several times, and percent-encoded.
+	memoryPerLocationByte = 12
+)
+
 const (
 	// rootFolder is where the library takes the schema to be, wherever it is. Its depth leaves room for "../".
 	rootFolder = "/.1/.2/.3/.4/.5/.6/.7/.8/"
@@ -30,20 +40,22 @@ const (
 )
 
 // Compile compiles a JSON Schema. open returns the documents that it refers to, by their path relative to the schema
-// or else by their URL.
-func Compile(text string, open func(name string) (string, error), assertFormats bool) (v *Validator, err error) {
+// or else by their URL. The memory comes from lease, which may be nil.
+func Compile(
+	text string, open func(name string) (string, error), assertFormats bool, lease *budget.Lease,
+) (v *Validator, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("cannot be compiled: %v", r)
 		}
 	}()
-	l := &loader{open: open, dialects: map[string]bool{}}
+	l := &loader{open: open, lease: lease, dialects: map[string]bool{}}
 	root, err := l.parse(rootURL, text)
 	if err != nil {
 		return nil, err
 	}
 	l.base = idOf(root)
-	patterns := &patternSet{compiled: map[string]*jspattern.Pattern{}}
+	patterns := &patternSet{compiled: map[string]*jspattern.Pattern{}, lease: lease}
 	c := jsonschema.NewCompiler()
 	c.UseLoader(l)
 	c.UseRegexpEngine(patterns.compile)
@@ -54,10 +66,13 @@ func Compile(text string, open func(name string) (string, error), assertFormats 
 		return nil, err
 	}
 	schema, err := c.Compile(rootURL)
+	if patterns.refusal != nil {
+		return nil, patterns.refusal
+	}
 	if err != nil {
 		return nil, l.explain(err)
 	}
-	patterns.compiled = nil
+	patterns.compiled, patterns.lease = nil, nil
 	g := &graph{nodes: map[*jsonschema.Schema]*node{}}
 	return &Validator{root: g.node(schema), unevaluated: g.unevaluated}, nil
 }
@@ -68,6 +83,8 @@ type loader struct {
 	base     *url.URL        // the $id of the root, or nil
 	loaded   []string        // URLs
 	dialects map[string]bool // the values of $schema in the loaded documents
+
+	lease *budget.Lease
 
 	values, subschemas int
 }
@@ -138,6 +155,10 @@ func (l *loader) parse(address, text string) (any, error) {
 	if l.subschemas > maxSubschemas {
 		return nil, fmt.Errorf("has more than %d subschemas", maxSubschemas)
 	}
+	err = l.lease.Take(int64(len(text))*memoryPerByte + memoryOf(root, int64(len(address))))
+	if err != nil {
+		return nil, err
+	}
 	l.loaded = append(l.loaded, address)
 	for _, loaded := range l.loaded {
 		if l.dialects[loaded] {
@@ -179,6 +200,30 @@ func (l *loader) inspect(v jsonindex.Value) {
 	}
 }
 
+// memoryOf bounds the memory of a value whose location, with the identifiers on its way, has the given length.
+func memoryOf(v jsonindex.Value, location int64) int64 {
+	total := int64(memoryPerValue)
+	switch v.Kind() {
+	case jsonindex.True, jsonindex.False:
+		total += memoryPerSubschema + location*memoryPerLocationByte
+	case jsonindex.Array:
+		for element := range v.Elements() {
+			total += memoryOf(element, location+int64(len("/10000")))
+		}
+	case jsonindex.Object:
+		for name, value := range v.Members() {
+			if key := string(name.Text()); (key == "$id" || key == "id") && value.Kind() == jsonindex.String {
+				location += int64(len(value.Raw()))
+			}
+		}
+		total += memoryPerSubschema + location*memoryPerLocationByte
+		for name, value := range v.Members() {
+			total += memoryOf(value, location+int64(len(name.Raw())))
+		}
+	}
+	return total
+}
+
 // explain rewrites an error of the library's compiler as one line without the URLs that Compile made up.
 func (l *loader) explain(err error) error {
 	var unloaded *jsonschema.LoadURLError
@@ -201,6 +246,8 @@ func (l *loader) explain(err error) error {
 type patternSet struct {
 	compiled    map[string]*jspattern.Pattern // nil once the schema is compiled
 	bytes, size int
+	lease       *budget.Lease
+	refusal     error // by the budget; the library would not pass it on as it is
 }
 
 // compile is the library's engine. After the compilation, the library calls it only to check the format "regex".
@@ -215,7 +262,13 @@ func (s *patternSet) compile(source string) (jsonschema.Regexp, error) {
 	if s.bytes > maxPatternBytes || s.size > maxPatternSize {
 		return nil, errors.New("the patterns of the schema are too large together")
 	}
-	p, err := jspattern.Compile(source)
+	if s.refusal != nil {
+		return nil, s.refusal
+	}
+	p, err := jspattern.Compile(source, s.lease)
+	if budget.IsRefusal(err) {
+		s.refusal = err
+	}
 	if err != nil {
 		return nil, err
 	}

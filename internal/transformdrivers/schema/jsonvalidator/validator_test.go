@@ -15,7 +15,7 @@ import (
 )
 
 func compile(text string) (*Validator, error) {
-	return Compile(text, func(string) (string, error) { return "", fs.ErrNotExist }, false)
+	return Compile(text, func(string) (string, error) { return "", fs.ErrNotExist }, false, nil)
 }
 
 func mustCompile(t *testing.T, text string) *Validator {

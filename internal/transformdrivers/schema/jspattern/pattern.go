@@ -3,6 +3,7 @@ package jspattern
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"regexp/syntax"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/dlclark/regexp2/v2"
 	backtracksyntax "github.com/dlclark/regexp2/v2/syntax"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pattern"
 )
 
@@ -19,6 +21,8 @@ const (
 	Timeout = 50 * time.Millisecond
 	// maxStack limits the backtracking stack, in words.
 	maxStack = 1 << 20
+	// backtrackingMemory is the size of that stack in bytes. A pattern keeps it for its next match.
+	backtrackingMemory = maxStack * bits.UintSize / 8
 )
 
 var (
@@ -45,15 +49,18 @@ type condition struct {
 	compiled *pattern.Pattern
 }
 
-// Compile compiles a pattern.
-func Compile(source string) (*Pattern, error) {
+// Compile compiles a pattern, with memory from lease, which may be nil.
+func Compile(source string, lease *budget.Lease) (*Pattern, error) {
+	if lease.MayRefuse() && pattern.FoldedRanges(source) > pattern.MaxFoldedRanges {
+		return nil, pattern.ErrFoldedRanges
+	}
 	conditions, backtracking, err := parse(source)
 	if err != nil {
 		return nil, err
 	}
 	p := &Pattern{source: source, conditions: conditions}
 	for i, c := range conditions {
-		conditions[i].compiled, err = pattern.Compile(c.source)
+		conditions[i].compiled, err = pattern.Compile(c.source, lease)
 		if err != nil {
 			return nil, err
 		}
@@ -64,6 +71,10 @@ func Compile(source string) (*Pattern, error) {
 	}
 	if conditions != nil {
 		return p, nil
+	}
+	err = lease.Take(backtrackingMemory)
+	if err != nil {
+		return nil, err
 	}
 	p.backtracking, err = regexp2.Compile(backtracking, regexp2.ECMAScript|regexp2.Unicode,
 		regexp2.OptionMaxBacktrackingStackSize(maxStack))
@@ -77,6 +88,9 @@ func Compile(source string) (*Pattern, error) {
 
 // Check returns an error unless source is a pattern. It compiles nothing.
 func Check(source string) error {
+	if pattern.FoldedRanges(source) > pattern.MaxFoldedRanges {
+		return pattern.ErrFoldedRanges
+	}
 	_, _, err := parse(source)
 	return err
 }

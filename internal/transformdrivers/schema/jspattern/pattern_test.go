@@ -48,7 +48,7 @@ func TestVerdictsAndEngines(t *testing.T) {
 		{`^a{02}$`, "aa", "a{02}", true},
 		{`^\p{Emoji}$`, "😀", "a", true},
 	} {
-		p, err := Compile(test.source)
+		p, err := Compile(test.source, nil)
 		if err != nil {
 			t.Errorf("%s: %v", test.source, err)
 		} else if !matches(t, p, test.yes) || matches(t, p, test.no) || p.Backtracks() != test.backtracks {
@@ -56,7 +56,7 @@ func TestVerdictsAndEngines(t *testing.T) {
 		}
 	}
 	for _, source := range []string{`(`, `[a`, `[`, `a\`, `^(?=a`, `^(?=a))(`, `\u{110000}`, `\1`, `[z-a]`, `\y`} {
-		if _, err := Compile(source); err == nil || Check(source) == nil {
+		if _, err := Compile(source, nil); err == nil || Check(source) == nil {
 			t.Errorf("%s is accepted", source)
 		}
 	}
@@ -64,7 +64,7 @@ func TestVerdictsAndEngines(t *testing.T) {
 
 func TestCatastrophicBacktrackingEnds(t *testing.T) {
 	t.Parallel()
-	p, err := Compile(`^(a|a?)+\1(?<!b)$`)
+	p, err := Compile(`^(a|a?)+\1(?<!b)$`, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func randomCases() (sources, texts []string) {
 
 func expectVerdicts(t *testing.T, source string, texts []string, want func(text int) bool) {
 	t.Helper()
-	p, err := Compile(source)
+	p, err := Compile(source, nil)
 	if err != nil {
 		t.Fatalf("%s: %v", source, err)
 	}
@@ -158,7 +158,7 @@ func TestVerdictsAreThoseOfNodeJS(t *testing.T) {
 func FuzzPattern(f *testing.F) {
 	f.Add(`^(?!\u0020)[\s-\uD83D\uDE00]{1,2}(a)\1\p{sc=Greek}`, []byte("-aaα"))
 	f.Fuzz(func(t *testing.T, source string, text []byte) {
-		p, err := Compile(source)
+		p, err := Compile(source, nil)
 		if err != nil {
 			return
 		}

@@ -3,6 +3,8 @@ package protovalidator
 import (
 	"fmt"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // Limits on the sources of a schema. The compiler builds the full name of every declaration, so long names in deep
@@ -13,11 +15,22 @@ const (
 	maxNameLength = 256
 )
 
-// sourceBudget checks sources against the limits before they are compiled.
-type sourceBudget struct{ tokens int }
+// Upper bounds on the memory of a compilation, in bytes.
+const (
+	memoryPerToken = 512
+	// maxPackageLength is the compiler's limit, and nameCopies how often it keeps the full name of a declaration.
+	maxPackageLength = 512
+	nameCopies       = 3
+)
+
+// sourceBudget checks sources against the limits, and reserves their memory, before they are compiled.
+type sourceBudget struct {
+	tokens int
+	lease  *budget.Lease
+}
 
 func (b *sourceBudget) spend(source string) error {
-	depth := 0
+	depth, longestName, memory := 0, 0, int64(len(source))
 	for source != "" {
 		n, counts := nextToken(source)
 		switch c := source[0]; {
@@ -27,9 +40,15 @@ func (b *sourceBudget) spend(source string) error {
 			depth = max(depth-1, 0)
 		case isNameByte(c) && n > maxNameLength:
 			return fmt.Errorf("a name is longer than %d characters", maxNameLength)
+		case isNameByte(c):
+			longestName = max(longestName, n)
+		}
+		if source[0] == '=' || source[0] == '{' { // a declaration
+			memory += int64(nameCopies * (maxPackageLength + (depth+1)*(longestName+1)))
 		}
 		if counts {
 			b.tokens++
+			memory += memoryPerToken
 		}
 		if depth > maxNesting {
 			return fmt.Errorf("nested deeper than %d levels", maxNesting)
@@ -39,7 +58,7 @@ func (b *sourceBudget) spend(source string) error {
 		}
 		source = source[n:]
 	}
-	return nil
+	return b.lease.Take(memory)
 }
 
 // nextToken returns the length of the token, blank or comment at the start of source, and whether it is a token.

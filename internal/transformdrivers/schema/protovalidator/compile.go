@@ -12,16 +12,21 @@ import (
 	"github.com/bufbuild/protocompile/reporter"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // rootName is the name under which the compiler knows the schema itself.
 const rootName = "(schema)"
 
 // Compile compiles a .proto file. open returns its imports, except those that come with Protobuf. name is the message
-// type, with or without its package; it may be empty if the file declares only one at its top level.
-func Compile(text string, open func(name string) (string, error), name string, rejectUnknown bool) (*Validator, error) {
+// type, with or without its package; it may be empty if the file declares only one at its top level. The memory
+// comes from lease, which may be nil.
+func Compile(
+	text string, open func(name string) (string, error), name string, rejectUnknown bool, lease *budget.Lease,
+) (*Validator, error) {
 	var mu sync.Mutex // the compiler opens files on its own goroutines
-	var budget sourceBudget
+	limits := sourceBudget{lease: lease}
 	done := false
 	defer func() {
 		mu.Lock()
@@ -39,7 +44,7 @@ func Compile(text string, open func(name string) (string, error), name string, r
 			source, err = open(path)
 		}
 		if err == nil {
-			err = budget.spend(source)
+			err = limits.spend(source)
 		}
 		return io.NopCloser(strings.NewReader(source)), err
 	}

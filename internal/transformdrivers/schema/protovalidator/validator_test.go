@@ -14,7 +14,7 @@ import (
 )
 
 func compile(text, name string, rejectUnknown bool) (*Validator, error) {
-	return Compile(text, func(string) (string, error) { return "", fs.ErrNotExist }, name, rejectUnknown)
+	return Compile(text, func(string) (string, error) { return "", fs.ErrNotExist }, name, rejectUnknown, nil)
 }
 
 func TestViolationsNameTheFieldAndTheRule(t *testing.T) {

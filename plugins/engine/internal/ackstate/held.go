@@ -9,6 +9,10 @@ import "math"
 // NumHeld returns the number of messages that are held back.
 func (s *State) NumHeld() int { return s.held }
 
+// PeakHeld returns the most messages that were held back at once since none was unacknowledged. The state keeps their
+// memory for that long.
+func (s *State) PeakHeld() int { return max(s.peakHeld, s.held) }
+
 // HoldNew holds back a message at or above Next. Some message must have been delivered.
 func (s *State) HoldNew(seq uint64) { s.do(opHoldNew, seq-s.delivered.Stream) }
 
@@ -57,6 +61,7 @@ func (m *machine) hold(s slot) {
 	m.at(s).Phase = Held
 	m.pending--
 	m.held++
+	m.peakHeld = max(m.peakHeld, m.held)
 }
 
 func (m *machine) deliverHeld(s slot) bool {

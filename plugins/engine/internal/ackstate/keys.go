@@ -139,6 +139,15 @@ func (t *keyTable) link(s slot) keyLink {
 	return t.links[s]
 }
 
+// shrinkKeys releases the memory of held messages after the last entry has left the table.
+func (m *machine) shrinkKeys() {
+	m.peakHeld = 0
+	if m.keys != nil && len(m.keys.links) > idleChunks*chunkSize {
+		m.keys.links = nil
+		m.keys.chains = make(map[Key]keyChain)
+	}
+}
+
 // markReady handles an entry that has become the first of its chain.
 func (m *machine) markReady(s slot) {
 	if m.at(s).Phase == Held {

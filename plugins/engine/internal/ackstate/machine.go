@@ -55,6 +55,7 @@ type machine struct {
 
 	pending     int
 	held        int
+	peakHeld    int // since the table was last empty
 	redelivered int // entries with more than one attempt
 	skipped     Skipped
 	keys        *keyTable // nil unless the owner keeps order per key
@@ -73,7 +74,7 @@ func (m *machine) reset(at Position) {
 	m.table, m.lowestOpen, m.afterLastAck, m.unsorted = table{}, 0, 0, false
 	m.delayed = delayHeap{table: &m.table}
 	m.queue, m.pending, m.redelivered = list{}, 0, 0
-	m.held, m.skipped = 0, Skipped{}
+	m.held, m.peakHeld, m.skipped = 0, 0, Skipped{}
 	m.keys = nil
 }
 
@@ -340,6 +341,9 @@ func (m *machine) discard(s slot) {
 	}
 	m.afterLastAck = e.higher
 	m.remove(s)
+	if m.first == 0 && m.peakHeld > 0 {
+		m.shrinkKeys()
+	}
 }
 
 func (m *machine) ackNext(count uint64) bool {

@@ -68,8 +68,8 @@ type Consumer struct {
 	timerAt     int64 // when timer fires; nanotime.Never if it is not armed
 }
 
-// newConsumer wraps a consumer of the engine. The result has no subscriptions yet.
-func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
+// newConsumer wraps a consumer of the engine. The result has no subscriptions yet. admitted may be nil.
+func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *selector.Selector) *Consumer {
 	c := &Consumer{
 		set: s, env: s.env, engine: e, name: e.Name(), created: stored.Created, hidden: stored.Config.Direct,
 		timerAt: nanotime.Never,
@@ -97,7 +97,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig) *Consumer {
 		c.demand = c.pull
 	}
 	c.applyConfig(&stored.Config)
-	c.applySelection(&stored.Config, stored.Author)
+	c.applySelection(&stored.Config, stored.Author, admitted)
 	if !c.takesAcks() {
 		c.demand.HoldUntil(s.holdUntil.Load())
 	}

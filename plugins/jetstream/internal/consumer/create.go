@@ -102,10 +102,11 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
-	author, err := s.checkSelection(&config, r.client)
+	admitted, err := s.checkSelection(&config, r.client)
 	if err != nil {
 		return Created{}, err
 	}
+	defer admitted.Close()
 	name := config.Name
 	for name == "" {
 		name = wire.RandomName()
@@ -121,7 +122,7 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 		case err == nil && r.Action == api.CreateOnly && !s.clustered && omitsThreshold(&r.Config, rules.Stream):
 			return false, api.ErrConsumerAlreadyExists
 		case err == nil:
-			committed, err = existing.update(ctx, &config, author, r.Action)
+			committed, err = existing.update(ctx, &config, admitted, r.Action)
 			if err != nil {
 				return false, err
 			}
@@ -135,7 +136,7 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 		case r.Action == api.UpdateOnly:
 			return false, api.ErrConsumerDoesNotExist
 		}
-		result, err = s.createNew(ctx, name, &config, author, rules.Stream)
+		result, err = s.createNew(ctx, name, &config, admitted, rules.Stream)
 		return err == nil, err
 	})
 	return result, err
@@ -166,8 +167,7 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 
 // checkNew returns an error if the stream cannot have this consumer in addition to its others and the claimed ones.
 func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) error {
-	streamIsFull := stream.MaxConsumers > 0 && ordinary(config) && s.countOrdinary(claimed) >= stream.MaxConsumers
-	if streamIsFull || s.tierIsFull(config, claimed) {
+	if s.streamIsFull(config, stream, claimed) || s.tierIsFull(config, claimed) {
 		return api.ErrMaximumConsumersLimit
 	}
 	if stream.Retention == api.WorkQueueRetention {
@@ -186,7 +186,8 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, cla
 
 // createNew stores and subscribes a consumer with a resolved configuration. The caller has locked the name.
 func (s *Set) createNew(
-	ctx context.Context, name string, config *api.ConsumerConfig, author *selector.Author, stream *api.StreamConfig,
+	ctx context.Context, name string, config *api.ConsumerConfig, admitted *selector.Selector,
+	stream *api.StreamConfig,
 ) (Created, error) {
 	config.Stamp()
 	release, err := s.claims.claim(config, func(claimed configSet) error { return s.checkNew(config, stream, claimed) })
@@ -194,12 +195,12 @@ func (s *Set) createNew(
 		return Created{}, err
 	}
 	defer release()
-	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: author}
+	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: authorOf(admitted)}
 	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(&stored), stored.encode())
 	if err != nil {
 		return Created{}, err
 	}
-	c := newConsumer(s, e, &stored)
+	c := newConsumer(s, e, &stored, admitted)
 	info := c.info() // no other goroutine knows the consumer yet
 	s.add(c)
 	if err := c.subscribe(); err != nil {

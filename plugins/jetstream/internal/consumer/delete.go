@@ -93,6 +93,7 @@ func (c *Consumer) stop(deleted bool) {
 	c.cancel() // interrupts a read from the store
 	c.call(func() {
 		c.stopped = true
+		c.selector.Close()
 		c.demand.Stop(deleted)
 		c.flushOutbox()
 		c.env.Wheel.Stop(&c.timer)

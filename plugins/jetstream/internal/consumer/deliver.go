@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 )
 
 // step handles what is due, delivers one batch of messages and arms the timer. It reports whether clients want more
@@ -21,7 +22,13 @@ func (c *Consumer) step() (starved bool) {
 		c.advisePause(c.Config().PauseUntil)
 	}
 	next := min(c.demand.Tick(now), c.deadLetters.tick(now))
+	if c.selector != nil {
+		c.selector.BeginStep()
+	}
 	starved = c.fillOutbox(now)
+	if c.selector != nil {
+		c.selector.EndFetch()
+	}
 	c.flushOutbox()
 	c.engine.Release(&c.out.Page)
 	if c.stopped {
@@ -66,12 +73,17 @@ func (c *Consumer) fillOutbox(now int64) (starved bool) {
 
 // assign reads up to limit messages from the stream and addresses each to a client.
 func (c *Consumer) assign(limit int, now int64) {
+	if c.selector != nil && c.selector.Waiting() {
+		return
+	}
 	page := &c.out.Page
 	page.Tentative = true
 	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
-		if errors.Is(err, errDownloading) {
+		switch {
+		case errors.Is(err, selector.ErrWaiting):
+		case errors.Is(err, errDownloading):
 			c.wake(time.Time{})
-		} else if c.selector != nil || errors.Is(err, engine.ErrUnreadable) {
+		case c.selector != nil || errors.Is(err, engine.ErrUnreadable):
 			c.stall(err, now)
 		}
 		return
@@ -95,6 +107,9 @@ func (c *Consumer) assign(limit int, now int64) {
 	}
 	if !page.More {
 		c.demand.CaughtUp()
+		if c.selector != nil && c.selector.Keyed() && c.engine.HeldBackByBudget() {
+			c.wakeAt(now + int64(failurePause))
+		}
 		return
 	}
 	c.wake(time.Time{})

@@ -2,12 +2,16 @@ package consumer
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // maxMigratedPending is the most messages that a migrated consumer gets as pending.
@@ -27,6 +31,52 @@ func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error
 	return resolveConfig(config, rules, false)
 }
 
+// CheckMigrated resolves the consumers that are to be added to a closed copy, and returns an error unless the limits
+// have room for them. With replace, the stored ones do not count.
+func (s *Set) CheckMigrated(added []*api.ConsumerInfo, replace bool) error {
+	byName := make(map[string]*api.ConsumerConfig)
+	if !replace {
+		byName = s.storedConfigs()
+	}
+	for _, from := range added {
+		config := from.Config
+		config.Name = from.Name
+		err := ResolveMigrated(config, s.stream.ConsumerRules(config.Replicas))
+		if err != nil {
+			return About(from.Name, err)
+		}
+		admitted, err := s.admitCopied(config)
+		if err != nil {
+			return About(from.Name, err)
+		}
+		defer admitted.Close() // all of them must fit together
+		byName[from.Name] = config
+	}
+	return CheckTogether(s.stream, slices.Collect(maps.Values(byName)))
+}
+
+// storedConfigs returns, by name, the readable configurations of the engine's consumers.
+func (s *Set) storedConfigs() map[string]*api.ConsumerConfig {
+	byName := make(map[string]*api.ConsumerConfig)
+	for _, e := range s.stream.Engine().Consumers() {
+		stored, err := decodeStoredConfig(e.Config())
+		if err == nil {
+			byName[e.Name()] = &stored.Config
+		}
+	}
+	return byName
+}
+
+// About puts the name of a consumer into the description of an error, which may be nil.
+func About(name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	public := *wire.ClientError(err, api.ErrConsumerCreate)
+	public.Description = fmt.Sprintf("consumer %q: %s", name, public.Description)
+	return &public
+}
+
 // StoreMigrated adds a consumer to the engine's stream, at the position that its info on another system reports. The
 // set does not serve it until [Set.Recover] adds it. It may have given up messages up to the sequence givenUpTo.
 func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUpTo uint64) error {
@@ -37,10 +87,7 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUp
 	}
 	config.Stamp()
 	stored := storedConfig{Created: from.Created.UTC(), Config: *config}
-	if spec := selector.SpecOf(config.Metadata); !spec.IsZero() {
-		if err := s.checkSpecFits(spec, config); err != nil {
-			return err
-		}
+	if !selector.SpecOf(config.Metadata).IsZero() {
 		stored.Author = &selector.Author{Account: s.env.Account}
 	}
 	stream, settings := s.stream.Engine(), s.engineSettings(&stored)

@@ -20,9 +20,9 @@ const (
 	maxShownKey = 256
 )
 
-// checkSelection validates the filter, transform and order of a configuration. It returns the author to store with it,
-// which is nil if it has none of them.
-func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.ClientInfo) (*selector.Author, error) {
+// checkSelection validates the filter, transform and order of a configuration, and reserves their memory. The result
+// is nil if it has none of them. The caller closes it.
+func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.ClientInfo) (*selector.Selector, error) {
 	spec := selector.SpecOf(config.Metadata)
 	if spec.IsZero() {
 		return nil, nil
@@ -30,11 +30,51 @@ func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.Clie
 	if err := s.checkSpecFits(spec, config); err != nil {
 		return nil, err
 	}
-	author := selector.AuthorOf(client())
-	if err := selector.New(s.env, spec, author).Check(); err != nil {
+	admitted := selector.New(s.env, spec, selector.AuthorOf(client()))
+	if !s.hasFilter(config.Name, spec.Filter) { // a full budget must not refuse a repeated request
+		err := admitted.Admit()
+		if err != nil {
+			return nil, api.ErrConsumerCreate.With(err.Error())
+		}
+	}
+	if err := admitted.Check(); err != nil {
+		admitted.Close()
 		return nil, api.ErrStreamInvalidConfig.With(err.Error())
 	}
-	return &author, nil
+	return admitted, nil
+}
+
+// admitCopied is checkSelection for a consumer from a snapshot or a migration, whose author is unknown. A selector that
+// cannot work is no error here, and stalls the consumer.
+func (s *Set) admitCopied(config *api.ConsumerConfig) (*selector.Selector, error) {
+	spec := selector.SpecOf(config.Metadata)
+	if spec.IsZero() {
+		return nil, nil
+	}
+	err := s.checkSpecFits(spec, config)
+	if err != nil {
+		return nil, err
+	}
+	admitted := selector.New(s.env, spec, selector.Author{Account: s.env.Account})
+	err = admitted.Admit()
+	if err != nil {
+		return nil, api.ErrConsumerCreate.With(err.Error())
+	}
+	return admitted, nil
+}
+
+// hasFilter reports whether a consumer of that name exists and applies the filter.
+func (s *Set) hasFilter(name, filter string) bool {
+	c, err := s.Get(name)
+	return err == nil && c.author.Load() != nil && c.Config().Metadata[selector.FilterKey] == filter
+}
+
+// authorOf returns the author to store with a configuration, or nil if that needs no selector.
+func authorOf(admitted *selector.Selector) *selector.Author {
+	if admitted == nil {
+		return nil
+	}
+	return new(admitted.Author)
 }
 
 // checkSpecFits returns an error if the cluster, the stream or the ack policy does not allow a spec.
@@ -52,19 +92,26 @@ func (s *Set) checkSpecFits(spec selector.Spec, config *api.ConsumerConfig) erro
 	return nil
 }
 
-// applySelection gives the engine the selector of a configuration, unless it has it. author is nil for none.
-func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.Author) {
+// applySelection gives the engine the selector of a configuration, unless it has it. author is nil for none. admitted
+// may have the compiled filter, or be nil.
+func (c *Consumer) applySelection(config *api.ConsumerConfig, author *selector.Author, admitted *selector.Selector) {
 	c.author.Store(author)
 	switch spec, old := selector.SpecOf(config.Metadata), c.selector; {
 	case author == nil:
 		if old != nil {
 			c.engine.SetSelector(nil)
 		}
+		old.Close()
 		c.selector = nil
 	case old == nil || old.Spec != spec || old.Author != *author:
 		c.selector = selector.New(c.env, spec, *author)
 		c.selector.SkipsRejected = !c.takesAcks()
+		c.selector.Start(func() { c.wake(time.Time{}) }, admitted, old)
 		c.engine.SetSelector(c.selector)
+		old.Close()
+	}
+	if c.ctx.Err() != nil { // it has stopped since the update began
+		c.selector.Close()
 	}
 }
 
@@ -121,8 +168,14 @@ func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo 
 	if err := c.selector.Check(); err != nil {
 		info.Stalled = err.Error()
 	}
+	if err := c.selector.Unfunded(); err != nil {
+		info.Slowed = selector.FilterKey + " is compiled for each use: " + err.Error()
+	}
 	if !c.selector.Keyed() {
 		return info
+	}
+	if c.engine.HeldBackByBudget() {
+		info.Slowed = selector.OrderKey + " holds back no more messages: the account exceeds budgets.max_memory"
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, keyLoadTimeout)
 	defer cancel()
@@ -172,4 +225,5 @@ func addSelection(info *api.ConsumerInfo, selection *api.SelectionInfo) {
 		add("oldest_blocked_time", selection.OldestTime.Format(time.RFC3339Nano))
 	}
 	add("stalled", selection.Stalled)
+	add("slowed", selection.Slowed)
 }

@@ -96,7 +96,7 @@ func NewSet(o Options) *Set {
 func (s *Set) Recover(e *engine.Consumer) error {
 	stored, err := decodeStoredConfig(e.Config())
 	if err == nil {
-		c := newConsumer(s, e, stored)
+		c := newConsumer(s, e, stored, nil)
 		activity := e.Activity()
 		c.deliveredAt = activity.DeliveredAt
 		c.ackedAt.Store(activity.AckedAt)

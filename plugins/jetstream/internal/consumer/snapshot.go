@@ -10,7 +10,6 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 )
 
 // Snapshot is one consumer in the snapshot of a stream.
@@ -79,19 +78,21 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	}
 	config.Stamp()
 	defer s.lockName(from.Name)()
-	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config}
-	if spec := selector.SpecOf(config.Metadata); !spec.IsZero() {
-		if err := s.checkSpecFits(spec, config); err != nil {
-			return fmt.Errorf("consumer %q: %w", from.Name, err)
-		}
-		stored.Author = &selector.Author{Account: s.env.Account}
+	if s.streamIsFull(config, rules.Stream, nil) || s.tierIsFull(config, nil) {
+		return fmt.Errorf("consumer %q: %w", from.Name, api.ErrMaximumConsumersLimit)
 	}
+	admitted, err := s.admitCopied(config)
+	if err != nil {
+		return fmt.Errorf("consumer %q: %w", from.Name, err)
+	}
+	defer admitted.Close()
+	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: authorOf(admitted)}
 	settings, state := s.engineSettings(&stored), importState(&d.State)
 	e, err := s.stream.Engine().RestoreConsumer(ctx, from.Name, settings, stored.encode(), state)
 	if err != nil {
 		return err
 	}
-	c := newConsumer(s, e, &stored)
+	c := newConsumer(s, e, &stored, admitted)
 	s.add(c)
 	return c.start()
 }

@@ -16,7 +16,7 @@ import (
 // update checks and applies a resolved configuration from a create request, and reports whether that took a commit. The
 // caller has locked the name.
 func (c *Consumer) update(
-	ctx context.Context, config *api.ConsumerConfig, author *selector.Author, action api.ConsumerAction,
+	ctx context.Context, config *api.ConsumerConfig, admitted *selector.Selector, action api.ConsumerAction,
 ) (committed bool, err error) {
 	old := c.Config()
 	config.PauseUntil = old.PauseUntil // only Pause changes it
@@ -35,7 +35,7 @@ func (c *Consumer) update(
 	if config.DeliverSubject != old.DeliverSubject && c.env.Broker.Interested(c.env.Account, old.DeliverSubject) {
 		return false, api.ErrConsumerNameExist
 	}
-	return c.reconfigure(ctx, config, author)
+	return c.reconfigure(ctx, config, authorOf(admitted), admitted)
 }
 
 // checkUpdate returns an error if a configuration cannot replace the current one, beside the stream's other consumers
@@ -60,7 +60,7 @@ func (c *Consumer) checkUpdate(config *api.ConsumerConfig, claimed configSet) er
 // reconfigure applies a configuration that may replace the current one. It stores it unless the engine has the same,
 // and reports whether it did. The caller has locked the name.
 func (c *Consumer) reconfigure(
-	ctx context.Context, config *api.ConsumerConfig, author *selector.Author,
+	ctx context.Context, config *api.ConsumerConfig, author *selector.Author, admitted *selector.Selector,
 ) (committed bool, err error) {
 	if err := document.CheckStorable(config); err != nil {
 		return false, err
@@ -77,7 +77,7 @@ func (c *Consumer) reconfigure(
 	}
 	c.call(func() {
 		c.applyConfig(config)
-		c.applySelection(config, author)
+		c.applySelection(config, author, admitted)
 		c.touch()
 		c.updateBound()
 	})
@@ -92,7 +92,7 @@ func (c *Consumer) Pause(ctx context.Context, until time.Time) error {
 		changed := !config.PauseUntil.Equal(until)
 		config.PauseUntil = until
 		config.Stamp()
-		committed, err := c.reconfigure(ctx, &config, c.author.Load())
+		committed, err := c.reconfigure(ctx, &config, c.author.Load(), nil)
 		if err == nil && changed {
 			c.advisePause(until)
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // Server holds the facilities that all streams of a server share.
@@ -40,6 +41,11 @@ type Stream struct {
 // ForStream returns the environment of a stream.
 func (s *Server) ForStream(account, name string) *Stream {
 	return &Stream{Server: s, Account: account, Name: name, Log: s.Log.With("account", account, "stream", name)}
+}
+
+// Budget returns the budget of the stream's account.
+func (s *Stream) Budget() *budget.Account {
+	return s.Broker.Sessions().Dispatcher().Budgets().Of(s.Account)
 }
 
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the

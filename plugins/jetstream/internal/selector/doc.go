@@ -10,4 +10,8 @@
 // passes them twice. Either pass alone would leak: without the first, a transform could move a secret to where a mask
 // does not look; without the second, every reader would get the author's view. For the same reason a reshaped message
 // keeps its stored subject, by which transforms and permissions select it.
+//
+// A filter is charged to its account's budget. It runs only on its consumer's goroutine, which never blocks for a turn:
+// it goes on answering requests, and fetches again when it is woken. A stored filter is never refused. If the budget
+// has no memory for it, as after a failover, it is compiled for each turn, so that memory becomes the account's time.
 package selector

@@ -5,16 +5,11 @@ import (
 	"fmt"
 	"hash/maphash"
 
-	"github.com/trellismq/trellis/internal/expression"
-	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
-
-// maxCostPerCall is the cost of evaluations, about 10 ms, after which Select leaves the other messages for later.
-const maxCostPerCall = 300_000
 
 // Selector applies a [Spec] for one consumer. It belongs to that consumer's goroutine.
 type Selector struct {
@@ -24,10 +19,12 @@ type Selector struct {
 	SkipsRejected bool
 
 	env     *env.Stream
-	filter  *expression.Program // nil without one
+	filter  filterState
 	key     keySource
 	seed    maphash.Seed
 	invalid error // why the spec cannot be used
+
+	unusedTurn bool // a turn was granted before the current step, and has not begun
 
 	*workspace                    // of the current call
 	outcomes   map[uint64]Outcome // by sequence
@@ -43,27 +40,21 @@ type Outcome struct {
 	Failed bool
 }
 
-// New returns the selector for a spec. If [Selector.Check] fails, the selector lets nothing be delivered.
+// New returns the selector for a spec. It compiles nothing yet. If [Selector.Check] fails, the selector lets nothing be
+// delivered. The caller closes it.
 func New(e *env.Stream, spec Spec, author Author) *Selector {
 	s := &Selector{Spec: spec, Author: author, env: e, seed: maphash.MakeSeed(), outcomes: make(map[uint64]Outcome)}
-	s.invalid = s.compile()
+	if spec.Filter != "" {
+		s.filter.account = e.Budget()
+	}
+	if spec.OrderBy != "" {
+		var err error
+		s.key, err = parseKeySource(spec.OrderBy)
+		if err != nil {
+			s.invalid = fmt.Errorf("%s: %w", OrderKey, err)
+		}
+	}
 	return s
-}
-
-func (s *Selector) compile() (err error) {
-	if s.Spec.OrderBy != "" {
-		s.key, err = parseKeySource(s.Spec.OrderBy)
-		if err != nil {
-			return fmt.Errorf("%s: %w", OrderKey, err)
-		}
-	}
-	if s.Spec.Filter != "" {
-		s.filter, err = expression.CompileCondition(s.Spec.Filter)
-		if err != nil {
-			return fmt.Errorf("%s: %w", FilterKey, err)
-		}
-	}
-	return nil
 }
 
 // Check returns an error if the selector cannot work now.
@@ -86,7 +77,7 @@ func (s *Selector) Keyed() bool { return s.Spec.OrderBy != "" }
 
 // readsContent reports whether the selector looks at more than the subject.
 func (s *Selector) readsContent() bool {
-	return s.filter != nil || s.Spec.Transform != "" || s.key.header != ""
+	return s.Spec.Filter != "" || s.Spec.Transform != "" || s.key.header != ""
 }
 
 // Select implements [engine.Selector].
@@ -96,9 +87,12 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 	if err := s.load(ctx, records, s.readsContent()); err != nil {
 		return 0, err
 	}
-	n := s.applyFilter(verdicts)
+	n, err := s.applyFilter(verdicts)
+	if err != nil {
+		return 0, err
+	}
 	s.setKeys(verdicts[:n])
-	if s.filter == nil && s.Spec.Transform == "" {
+	if s.Spec.Filter == "" && s.Spec.Transform == "" {
 		return n, nil
 	}
 	views := s.views[:n]
@@ -138,39 +132,6 @@ func (s *Selector) Outcome(seq uint64) (Outcome, bool) {
 
 // Forget releases the outcomes.
 func (s *Selector) Forget() { clear(s.outcomes) }
-
-// applyFilter empties the views that do not match, and returns how many it has examined. A message that a transform
-// has split matches if any part does.
-func (s *Selector) applyFilter(verdicts []engine.Verdict) int {
-	if s.filter == nil {
-		return len(s.views)
-	}
-	scope := expression.NewScope()
-	defer scope.Release()
-	cost := 0
-	for i := range s.views {
-		if cost > maxCostPerCall {
-			return i
-		}
-		v := &s.views[i]
-		matches, failed := false, false
-		for j := 0; j < len(v.parts) && !matches; j++ {
-			scope.Bind(&v.parts[j], nil)
-			holds, err := scope.Test(s.filter)
-			matches, failed = holds && err == nil || err != nil && s.passesUnjudged(&v.parts[j]), failed || err != nil
-			cost += scope.Cost()
-		}
-		if !matches {
-			v.parts, verdicts[i].Failed = nil, failed
-		}
-	}
-	return len(s.views)
-}
-
-// passesUnjudged reports whether m, on which the filter has failed, is a marker without the payload that it needs.
-func (s *Selector) passesUnjudged(m *transform.Message) bool {
-	return s.filter.Reads()&transform.Payload != 0 && marker.Is(transform.OnDeliver, s.connection(), m)
-}
 
 // setKeys gives the verdicts their keys. Hashes bound the memory per key, and two keys that collide are only ordered
 // more strictly than needed.
