@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -54,6 +55,9 @@ func (t *transformer) hasFailedTooLong(since time.Time) bool {
 
 // failureReason returns the publisher's error text for a failure that ended an instance.
 func failureReason(err error) string {
+	if refusal, ok := errors.AsType[*budget.MemoryError](err); ok {
+		return refusal.Error()
+	}
 	switch {
 	case errors.Is(err, ErrFuel):
 		return "out of fuel"

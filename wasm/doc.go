@@ -26,6 +26,9 @@
 //   - A budget is also the longest GC pause, hence about a millisecond per call. Guests with imports get theirs in
 //     slices, and yield in between. Slices make tight loops up to 50 % slower, so pure guests use them only for large
 //     messages. A stateful guest has one kind of instance, and so uses them for all.
+//   - A compilation cannot be interrupted, and some of the compiler's costs are products, such as variables times
+//     branches. A limit for each factor would refuse real modules or pass their product, so one estimate bounds them
+//     all. A tenant pays for programs and instances through the budget.Payer in the context of Load and Open.
 //   - After a trap, the batch is retried message by message, so a bad message costs two instances instead of one per
 //     bisection step.
 package wasm

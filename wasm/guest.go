@@ -12,6 +12,7 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/wasm/fuel"
@@ -36,7 +37,9 @@ type guest struct {
 	sliced  []byte // the same with its fuel in slices
 	limits  limits
 	grants  grants
+	cost    fuel.Cost
 	cache   string // a folder, or empty
+	digest  string // of a deployed module; otherwise empty
 	short   bool   // its fuel is not in slices
 	// scalesFuel is set if the fuel limit is the default, which grows with the size of a message.
 	scalesFuel bool
@@ -47,19 +50,36 @@ type guest struct {
 	cacheWarning, interpreterWarning sync.Once
 }
 
-// newGuest checks a module and adds the fuel counter. The pass that does so comes first: it refuses nonsense of which the runtime would
-// make worse.
+// newGuest checks a module and adds the fuel counter. The estimate of its cost comes first: it refuses what would
+// exhaust the runtime.
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
 	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures)}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
+	payer := budget.PayerFrom(ctx)
+	var err error
+	g.cost, err = admit(module, payer)
+	if err != nil {
+		return nil, err
+	}
+	lease := payer.NewLease() // a program has its own
+	defer lease.Release()
+	err = lease.Take(g.cost.Module)
+	if err != nil {
+		return nil, err
+	}
+	return g, payer.Compile(ctx, g.cost.Scratch, func() error { return g.meter(ctx, module) })
+}
+
+// meter validates the module and adds the fuel counter.
+func (g *guest) meter(ctx context.Context, module []byte) error {
 	metered, err := fuel.Slice(module, startFuel, slice)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrGuest, err)
+		return fmt.Errorf("%w: %w", ErrGuest, err)
 	}
 	g.sliced, g.scalesFuel = metered, g.limits.fuel == 0
 	imported, err := g.validate(ctx, module)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if len(imported) == 0 || len(imported) == 1 && isAbort(imported[0]) {
 		// A module that never continues after a host function has no language runtime with long pauses. Its calls are
@@ -75,30 +95,7 @@ func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest,
 		g.limits.fuel = longFuel
 	}
 	g.metered = metered
-	return g, err
-}
-
-// validate holds the original against the rules of WebAssembly, which the metering counts on, and against what a guest has to be. Nothing
-// is compiled for that. It returns what the guest imports.
-func (g *guest) validate(ctx context.Context, module []byte) (imported []api.FunctionDefinition, err error) {
-	defer func() {
-		if r := recover(); r != nil { // known to happen with modules that are not valid
-			err = fmt.Errorf("%w: it cannot be read: %v", ErrGuest, r)
-		}
-	}()
-	runtime := wazero.NewRuntimeWithConfig(ctx, g.configured(wazero.NewRuntimeConfigInterpreter()))
-	defer runtime.Close(ctx)
-	read, err := runtime.CompileModule(ctx, module)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrGuest, err)
-	}
-	if read.ExportedMemories()[exportMemory] == nil {
-		return nil, fmt.Errorf("%w: it exports no memory", ErrGuest)
-	}
-	if err := checkExports(read.ExportedFunctions()); err != nil {
-		return nil, err
-	}
-	return read.ImportedFunctions(), g.grants.check(read.ImportedFunctions())
+	return err
 }
 
 // checkExports refuses a module without the functions by which guests are called.

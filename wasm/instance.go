@@ -22,12 +22,13 @@ type instance struct {
 	seat    *seat
 	module  api.Module
 	memory  api.Memory
-	linear  *linearMemory // behind memory, for a script; otherwise nil
+	linear  *linearMemory // behind memory, for a script or a tenant; otherwise nil
+	charge  charge
 	counter api.MutableGlobal
 	stock   api.MutableGlobal // what the counter is filled up from; nil when all of the fuel is in that
-	buffer  api.Function
-	answer  api.Function // exportCall
-	convert api.Function // exportTransform, nil when the guest has none
+	buffer  export
+	answer  export // exportCall
+	convert export // exportTransform, with a nil Function when the guest has none
 	ctx     context.Context
 	stack   [1]uint64
 	room    uint32             // bytes of the guest's buffer
@@ -61,7 +62,7 @@ func (p *program) start(s *seat) (*instance, error) {
 	}
 	if initialize := i.module.ExportedFunction(exportInitialize); initialize != nil {
 		if err := initialize.CallWithStack(i.ctx, nil); err != nil {
-			err = trap(err, i.left())
+			err = i.withRefusal(trap(err, i.left()))
 			i.close()
 			return nil, fmt.Errorf("start: %w", err)
 		}
@@ -81,20 +82,32 @@ func (p *program) instantiate(s *seat) (*instance, error) {
 		config = config.WithFSConfig(mounted).WithStdout(i).WithStderr(i)
 	}
 	ctx := i.ctx
-	if p.script != nil {
-		i.linear = &linearMemory{limit: p.script.memory}
+	if p.script != nil || s.payer.Account != nil {
+		i.linear = &linearMemory{limit: p.limits.memory, charge: &i.charge}
+		if p.script != nil {
+			i.linear.limit = p.script.memory
+		}
 		ctx = experimental.WithMemoryAllocator(ctx, i.linear)
+	}
+	i.charge = s.newCharge()
+	err := i.charge.take(p.instanceCost)
+	if err != nil {
+		i.releaseCharge()
+		return nil, fmt.Errorf("start: %w", err)
 	}
 	module, err := p.runtime.InstantiateModule(ctx, p.module, config)
 	if err != nil {
-		return nil, fmt.Errorf("start: %w", trap(err, 0))
+		defer i.releaseCharge()
+		return nil, fmt.Errorf("start: %w", i.withRefusal(trap(err, 0)))
 	}
 	i.module, i.memory = module, module.Memory()
 	i.counter = module.ExportedGlobal(fuel.Global).(api.MutableGlobal)
 	if !p.short {
 		i.stock = module.ExportedGlobal(fuel.Reserve).(api.MutableGlobal)
 	}
-	i.buffer, i.answer, i.convert = module.ExportedFunction(exportBuffer), module.ExportedFunction(exportCall), module.ExportedFunction(exportTransform)
+	i.buffer = exportOf(module, exportBuffer)
+	i.answer = exportOf(module, exportCall)
+	i.convert = exportOf(module, exportTransform)
 	return i, nil
 }
 
@@ -117,11 +130,23 @@ func (i *instance) left() int64 {
 	return left
 }
 
-func (i *instance) close() { i.module.Close(i.ctx) } // the only error is that it was closed before
+func (i *instance) close() {
+	i.module.Close(i.ctx) // the only error is that it was closed before
+	i.releaseCharge()
+}
+
+// withRefusal adds to the error of a call that the budget has refused memory during it.
+func (i *instance) withRefusal(err error) error {
+	if i.charge.refusal == nil {
+		return err
+	}
+	return fmt.Errorf("%w: %w", err, i.charge.refusal)
+}
 
 // begin forgets what functions of the host kept for the last call.
 func (i *instance) begin(ctx context.Context) {
 	i.deadline, i.moment, i.calling = time.Time{}, time.Time{}, ctx
+	i.charge.refusal = nil
 }
 
 // makeRoom returns size bytes of the guest's memory for a question. They are valid until the guest runs.
@@ -133,7 +158,7 @@ func (i *instance) makeRoom(size int) ([]byte, error) {
 		i.refill(i.program.limits.fuel)
 		want := uint32(min(2*int64(size), i.program.limits.memory/4))
 		want = max(want, uint32(size))
-		at, err := i.run(i.buffer, want)
+		at, err := i.run(&i.buffer, want)
 		if err != nil {
 			return nil, err
 		}
@@ -164,7 +189,7 @@ func (i *instance) write(q *frame.Question) (size int, err error) {
 
 // ask calls a function about the question of that size in the buffer, and returns the frame that it answers with. It is valid until the
 // guest runs again.
-func (i *instance) ask(f api.Function, size int, budget int64) ([]byte, error) {
+func (i *instance) ask(f *export, size int, budget int64) ([]byte, error) {
 	i.refill(budget)
 	at, err := i.run(f, uint32(size))
 	if err != nil {
@@ -186,11 +211,12 @@ func (i *instance) ask(f api.Function, size int, budget int64) ([]byte, error) {
 }
 
 // run calls a function of the guest that takes a number and returns one.
-func (i *instance) run(f api.Function, argument uint32) (uint32, error) {
+func (i *instance) run(f *export, argument uint32) (uint32, error) {
 	i.stack[0] = uint64(argument)
 	if err := f.CallWithStack(i.ctx, i.stack[:]); err != nil {
-		return 0, trap(err, i.left())
+		return 0, i.withRefusal(trap(err, i.left()))
 	}
+	f.trimStack(i.module)
 	return uint32(i.stack[0]), nil
 }
 
@@ -202,7 +228,7 @@ func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, 
 	size, err := i.write(q)
 	var b []byte
 	if err == nil {
-		b, err = i.ask(i.answer, size, budget)
+		b, err = i.ask(&i.answer, size, budget)
 	}
 	if err == nil {
 		if err = frame.ReadReply(b, q.Call, r); err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm/fuel"
@@ -44,6 +45,7 @@ type script struct {
 	interpreter *Interpreter
 	// memory is the limit of an instance between calls. During a call it grows by memoryPerByte for each byte of input.
 	memory, memoryPerByte int64
+	size                  int64 // of a deployed bundle
 	// timePerByte extends the timeout of a call for each byte of input.
 	timePerByte time.Duration
 }
@@ -71,7 +73,7 @@ func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Scr
 	if g.grants.files.given() {
 		return nil, errors.New("a script cannot have the grant files; import a JSON file, or use a key-value bucket")
 	}
-	g.script = &script{Script: s, interpreter: in, memory: g.limits.memory}
+	g.script = &script{Script: s, interpreter: in, memory: g.limits.memory, size: int64(len(a.Content))}
 	written := block(a.Settings, limitsOption, limitsTable)
 	if !written.Has("timeout") {
 		g.script.timePerByte = scriptTimePerByte
@@ -94,8 +96,9 @@ func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Scr
 	}, nil
 }
 
-// programFor returns the interpreter's compiled code as a program of g. It needs no closing.
-func (in *Interpreter) programFor(ctx context.Context, g *guest) (*program, error) {
+// programFor returns the interpreter's compiled code as a program of g. It needs no closing, and no tenant pays
+// for it.
+func (in *Interpreter) programFor(g *guest) (*program, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.compiled == nil {
@@ -105,7 +108,11 @@ func (in *Interpreter) programFor(ctx context.Context, g *guest) (*program, erro
 		}
 		// Each instance enforces its own memory limit.
 		unlimited := &guest{limits: limits{memory: maxMemory}, cache: g.cache, log: g.log}
-		in.compiled, err = unlimited.compileModule(context.WithoutCancel(ctx), metered, false)
+		unlimited.cost, err = admit(in.module, budget.Payer{})
+		if err != nil {
+			return nil, err
+		}
+		in.compiled, err = unlimited.compileModule(context.Background(), metered, false)
 		if err != nil {
 			return nil, err
 		}

@@ -90,7 +90,7 @@ func (g kitGuest) put(t *testing.T, question []byte, messages bool) ([]byte, err
 	if messages {
 		function = i.convert
 	}
-	answer, err := i.ask(function, len(question), g.plugin.limits.fuel)
+	answer, err := i.ask(&function, len(question), g.plugin.limits.fuel)
 	var r frame.Reply
 	if frame.ReadReply(answer, frame.Authenticate, &r) == nil && r.Verdict.Outcome == auth.Accept && !bytes.Contains(question, []byte(phrase)) {
 		t.Errorf("%s accepts %q", g.path, question)

@@ -2,6 +2,7 @@ package wasm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 
@@ -11,11 +12,13 @@ import (
 // maxLinearMemory is the largest linearMemory: what a slice can hold, in whole pages, and at most 2 GiB.
 const maxLinearMemory = min(2<<30, math.MaxInt/2+1)
 
-// linearMemory is the memory of a script's instance. Unlike wazero's own, its limit can change between calls.
+// linearMemory is the memory of a script's or a tenant's instance. Unlike wazero's own, its limit can change
+// between calls, and its growth is charged.
 type linearMemory struct {
 	buffer  []byte
 	limit   int64
-	refused bool // the guest has asked for more than the limit
+	charge  *charge // has paid for the initial size
+	refused bool    // the guest has asked for more than the limit
 }
 
 // Allocate implements experimental.MemoryAllocator.
@@ -28,12 +31,31 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 		return nil
 	}
 	if size > uint64(cap(m.buffer)) {
-		grown := make([]byte, size, max(size, min(size+size/2, uint64(m.limit), maxLinearMemory)))
+		capacity := size
+		if m.buffer != nil {
+			capacity = m.payFor(size)
+		}
+		if capacity == 0 {
+			m.refused = true
+			return nil
+		}
+		grown := make([]byte, size, capacity)
 		copy(grown, m.buffer)
 		m.buffer = grown
 	}
 	m.buffer = m.buffer[:size]
 	return m.buffer
+}
+
+// payFor charges for a capacity of at least size, and returns it. It returns 0 if the budget refuses.
+func (m *linearMemory) payFor(size uint64) uint64 {
+	for _, capacity := range [...]uint64{min(size+size/2, uint64(m.limit), maxLinearMemory), size} {
+		err := m.charge.take(int64(capacity) - int64(cap(m.buffer)))
+		if err == nil {
+			return capacity
+		}
+	}
+	return 0
 }
 
 // Free implements experimental.LinearMemory.
@@ -57,8 +79,8 @@ func (s *snapshot) restore(p *program, seat *seat) (*instance, error) {
 	}
 	_, grown := i.memory.Grow(uint32((len(s.memory) - len(i.linear.buffer)) / pageSize))
 	if !grown {
-		i.close()
-		return nil, fmt.Errorf("%d bytes exceed the script's memory limit", len(s.memory))
+		defer i.close()
+		return nil, cmp.Or(i.charge.refusal, fmt.Errorf("%d bytes exceed the script's memory limit", len(s.memory)))
 	}
 	for at := 0; at < len(s.memory); at += pageSize {
 		from, to := s.memory[at:at+pageSize], i.linear.buffer[at:at+pageSize]

@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -53,21 +54,17 @@ func (p *plugin) answered() {
 }
 
 // describe runs a guest to ask what it is.
-func (g *guest) describe(ctx context.Context) (m artefact.Manifest, err error) {
-	s, err := newSeat(unopened{}, g.grants)
+func (p *plugin) describe(ctx context.Context) (m artefact.Manifest, err error) {
+	o, err := p.openWith(ctx, unopened{})
 	if err != nil {
 		return m, err
 	}
-	defer s.close()
-	p, err := g.compile(ctx)
+	defer o.close()
+	i, err := o.program.start(o.seat)
 	if err != nil {
 		return m, err
 	}
-	defer p.close(ctx)
-	i, err := p.start(s)
-	if err != nil {
-		return m, err
-	}
+	defer i.close()
 	var r frame.Reply
 	if err = i.call(ctx, &frame.Question{Call: frame.Describe}, &r, startFuel); err != nil {
 		return m, err
@@ -97,7 +94,8 @@ type opened struct {
 	seat     *seat
 	contract frame.Contract
 	settings []byte
-	snapshot *snapshot // of an opened script whose instances are copies; otherwise nil
+	lease    *budget.Lease // for the source and the snapshot of a script
+	snapshot *snapshot     // of an opened script whose instances are copies; otherwise nil
 
 	// alone is how much memory the one instance of a store has, 0 when there is none.
 	alone atomic.Uint64
@@ -115,11 +113,22 @@ func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *op
 	if !utf8.Valid(encoded) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
+	o, err := p.openWith(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	o.contract, o.settings = contract, encoded
+	return o, nil
+}
+
+// openWith compiles the guest unless it has a program, and keeps that until the result is closed.
+func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	s, err := newSeat(h, p.grants)
 	if err != nil {
 		return nil, err
 	}
-	o := &opened{plugin: p, seat: s, contract: contract, settings: encoded}
+	s.payer = budget.PayerFrom(ctx)
+	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
 	p.loading.Lock()
 	defer p.loading.Unlock()
 	if p.ending != nil {
@@ -188,6 +197,7 @@ func (o *opened) close() error {
 		q.close()
 	}
 	o.mu.Unlock() // status takes this lock while it holds the plugin's
+	o.lease.Release()
 	o.plugin.forget(o)
 	return o.seat.close()
 }
@@ -196,7 +206,10 @@ func (o *opened) close() error {
 func (p *plugin) forget(o *opened) {
 	p.loading.Lock()
 	defer p.loading.Unlock()
-	if p.last(o) {
+	switch last := p.last(o); {
+	case last && p.digest != "" && o.settings != nil: // a deployed version is not opened again, and its tenant pays
+		p.endLocked()
+	case last:
 		p.ending = time.AfterFunc(afterlife, p.end)
 	}
 }
@@ -205,6 +218,10 @@ func (p *plugin) forget(o *opened) {
 func (p *plugin) end() {
 	p.loading.Lock()
 	defer p.loading.Unlock()
+	p.endLocked()
+}
+
+func (p *plugin) endLocked() {
 	p.mu.Lock()
 	used := len(p.opened) > 0
 	p.mu.Unlock()

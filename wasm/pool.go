@@ -2,9 +2,12 @@ package wasm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // idleTime is how long an instance is kept that nobody uses.
@@ -53,11 +56,34 @@ func (q *pool) take(ctx context.Context) (*instance, error) {
 	q.live++
 	q.mu.Unlock()
 	i, err := q.start()
-	if err != nil {
-		q.gone()
+	if err == nil {
+		return i, nil
+	}
+	q.gone()
+	if errors.As(err, new(*budget.MemoryError)) {
+		i = q.awaitIdle(ctx)
+	}
+	if i == nil {
 		return nil, err
 	}
 	return i, nil
+}
+
+// awaitIdle takes one of the existing instances. It returns nil if there is none, or ctx ends.
+func (q *pool) awaitIdle(ctx context.Context) *instance {
+	defer context.AfterFunc(ctx, q.wake)()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for len(q.idle) == 0 {
+		if q.live == 0 || ctx.Err() != nil {
+			return nil
+		}
+		q.freed.Wait()
+	}
+	last := len(q.idle) - 1
+	i := q.idle[last]
+	q.idle = q.idle[:last]
+	return i
 }
 
 // wake has all who wait look whether their time is over.
@@ -93,7 +119,7 @@ func (q *pool) gone() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.live--
-	q.freed.Signal()
+	q.freed.Broadcast()
 }
 
 // shrink ends one idle instance, and comes again as long as there are more than one.

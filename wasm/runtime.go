@@ -98,9 +98,12 @@ func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Su
 	if err != nil {
 		return nil, sum, fmt.Errorf("%s: %w", a.Location, err)
 	}
+	if a.Content != "" {
+		g.digest = sum.String()
+	}
 	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
 	if p.manifest, err = inspect(a, module); errors.Is(err, artefact.ErrNoManifest) {
-		p.manifest, err = g.describe(ctx)
+		p.manifest, err = p.describe(ctx)
 	}
 	return p, sum, err
 }

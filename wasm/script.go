@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -16,6 +17,10 @@ const (
 	exportBacktrace = "trellis_backtrace"
 	// backtraceMemory is the memory that an instance may use beyond its limit, to report where it was stopped.
 	backtraceMemory = 1 << 20
+	// sourceCopies is how often a script is in memory: as deployed, parsed, and linked.
+	sourceCopies = 3
+	// maxBacktrace is the length in bytes at which a stack is cut.
+	maxBacktrace = 16 << 10
 )
 
 var errOutOfMemory = errors.New("ran out of memory")
@@ -35,22 +40,42 @@ func (d *scriptDriver) Open(
 	if err != nil {
 		return nil, err
 	}
-	first, err := o.openScript(ctx)
+	err = o.lease.Take(sourceCopies * d.plugin.script.size)
+	if err == nil {
+		err = o.seat.payer.Compile(ctx, 0, func() error { return o.takeSnapshot(ctx) })
+	}
 	if err != nil {
 		return nil, errors.Join(err, o.close())
-	}
-	defer first.close()
-	if !first.drewRandom {
-		o.snapshot = first.snapshot()
 	}
 	described := d.Describe()
 	t := &transformer{opened: o, reads: described.Reads, effects: described.Effects || grantsEffects(h)}
 	return scriptTransformer{t}, nil
 }
 
+// takeSnapshot runs the top level, and keeps the result unless that has drawn random numbers.
+func (o *opened) takeSnapshot(ctx context.Context) error {
+	first, err := o.openScript(ctx)
+	if err != nil {
+		return err
+	}
+	defer first.close()
+	first.serve()
+	if first.drewRandom {
+		return nil
+	}
+	err = o.lease.Take(int64(len(first.linear.buffer)))
+	if err == nil {
+		o.snapshot = first.snapshot()
+	}
+	return err
+}
+
 // openScript makes an instance that has run the top level.
 func (o *opened) openScript(ctx context.Context) (*instance, error) {
 	i, err := o.program.start(o.seat)
+	if errors.As(err, new(*budget.MemoryError)) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w; a script needs at least 2 MiB of limits.memory", err)
 	}
@@ -74,7 +99,7 @@ func (o *opened) runTopLevel(ctx context.Context, i *instance) error {
 	}
 	if r.Failure != nil {
 		text, _ := s.Explain(r.Failure.Error())
-		return errors.New(text)
+		return i.withRefusal(errors.New(text))
 	}
 	return nil
 }
@@ -82,7 +107,7 @@ func (o *opened) runTopLevel(ctx context.Context, i *instance) error {
 // explainStop adds the script's stack to the error that has ended an instance.
 func (s *script) explainStop(i *instance, err error) error {
 	if i.linear.refused && errors.Is(err, ErrTrap) {
-		err = errOutOfMemory
+		err = i.withRefusal(errOutOfMemory)
 	}
 	text, _ := s.Explain(i.backtrace())
 	return fmt.Errorf("%w %s", err, text)
@@ -92,12 +117,12 @@ func (s *script) explainStop(i *instance, err error) error {
 func (i *instance) backtrace() string {
 	i.linear.limit += backtraceMemory
 	i.refill(shortFuel)
-	at, err := i.run(i.module.ExportedFunction(exportBacktrace), 0)
+	at, err := i.run(new(exportOf(i.module, exportBacktrace)), 0)
 	if err != nil {
 		return ""
 	}
 	size, _ := i.memory.ReadUint32Le(at)
-	stack, _ := i.memory.Read(at+4, size)
+	stack, _ := i.memory.Read(at+4, min(size, maxBacktrace))
 	return string(stack)
 }
 
@@ -110,7 +135,7 @@ func (t scriptTransformer) Transform(ctx context.Context, batch *transform.Batch
 	p := t.pool(batch.Account)
 	var failures messageErrors
 	var firstFailure time.Time
-	for answer.Answered() < len(batch.Messages) {
+	for answer.Answered() < len(batch.Messages) && !answer.Yield() {
 		i, err := p.take(ctx)
 		if err != nil {
 			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
@@ -152,8 +177,16 @@ func (t scriptTransformer) transformPortion(
 		return true
 	}
 	if thrown, ok := errors.AsType[*frame.FailureError](err); ok && answer.Answered() < at+n {
+		if i.linear.refused && answer.Answered() > at { // the earlier outputs have taken the memory
+			t.wary.Store(wary)
+			return true
+		}
 		text, place := s.Explain(thrown.Reason)
-		failures.add(answer, "script error at "+place, errors.New(text))
+		reason := "script error at " + place
+		if i.charge.refusal != nil {
+			reason = i.charge.refusal.Error()
+		}
+		failures.add(answer, reason, i.withRefusal(errors.New(text)))
 		return true
 	}
 	answer.Truncate(at)

@@ -7,12 +7,14 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -28,6 +30,10 @@ type seat struct {
 	grants grants
 	files  reach // nil when none are granted
 	shadow bool  // the guest is in a shadow run, and what it counts is discarded
+
+	payer     budget.Payer
+	instances atomic.Int64
+	serving   atomic.Bool // the transform has been opened
 
 	mu     sync.Mutex // guards all below
 	state  map[string][]byte

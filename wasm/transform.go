@@ -20,6 +20,10 @@ const (
 	callFuel = slice
 	// callBytes is how much a call about several messages may be about.
 	callBytes = 256 << 10
+	// callOutput is how many bytes a call about several messages should return.
+	callOutput = 2 << 20
+	// manyItems is the number of results and replacements that any call may return.
+	manyItems = 16 << 10
 	// wary is how many messages are asked about one by one after a call has failed, so that the next one that ends a guest ends only one
 	// instance.
 	wary = 4096
@@ -46,6 +50,7 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
+	i.serve()
 	p.put(i)
 	t.effects = d.description.Effects || grantsEffects(h)
 	if d.description.State == transform.Stateless {
@@ -82,6 +87,7 @@ type transformer struct {
 	byAccount sync.Map     // of *pool, when none is shared
 	making    sync.Mutex   // held while a pool is made
 	spending  atomic.Int64 // fuel that a message costs of late
+	output    atomic.Int64 // bytes that a message becomes of late
 	wary      atomic.Int64 // messages that are still to be asked about one by one
 }
 
@@ -113,7 +119,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 	}
 	var fault error
 	var firstFailure time.Time
-	for at := 0; at < len(batch.Messages); {
+	for at := 0; at < len(batch.Messages) && !answer.Yield(); {
 		n := t.portion(batch.Messages[at:])
 		wanted := usual
 		if n == 1 && t.large != nil && t.isLarge(&batch.Messages[at]) {
@@ -173,7 +179,8 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 // most is the largest budget of a call.
 func (t *transformer) most() int64 { return max(t.plugin.limits.fuel, callFuel) }
 
-// portion is how many messages the next call is about: as many as will not use up its fuel, if they are like those before.
+// portion is how many messages the next call is about: as many as will not use up its fuel or return too much, if
+// they are like those before.
 func (t *transformer) portion(messages []transform.Message) int {
 	if len(messages) == 1 || t.effects {
 		return 1
@@ -183,6 +190,7 @@ func (t *transformer) portion(messages []transform.Message) int {
 		return 1
 	}
 	most := min(int64(len(messages)), max(1, t.most()/2/(t.spending.Load()+1)))
+	most = min(most, max(1, callOutput/(t.output.Load()+1)))
 	size := 0
 	for n := range messages[:most] {
 		own := frame.MessageSize(&messages[n])
@@ -214,10 +222,11 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	if n == 1 && !i.program.short {
 		budget = t.budget(&batch.Messages[at])
 	}
-	if b, err = i.ask(i.convert, size, budget); err != nil {
+	if b, err = i.ask(&i.convert, size, budget); err != nil {
 		return i.metered(err, budget)
 	}
-	if err = i.reader.Read(b, answer); err != nil {
+	t.learnOutput(len(b) / n)
+	if err = i.readAnswer(b, n, answer); err != nil {
 		if told := new(frame.FailureError); errors.As(err, &told) {
 			return i.metered(err, budget)
 		}
@@ -228,6 +237,25 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	}
 	t.learn(i, budget, n)
 	return nil
+}
+
+// readAnswer adds the results for n messages to answer.
+func (i *instance) readAnswer(b []byte, n int, answer *transform.Answer) error {
+	h, _ := frame.ReadHeader(b) // ask has read it
+	switch items := int64(h.Count); {
+	case items > max(int64(n)*transform.MostExpansion+1, manyItems):
+		return fmt.Errorf("%d items for %d messages", items, n)
+	case items > transform.MostExpansion: // the instance's reader would keep its memory
+		return new(frame.AnswerReader).Read(b, answer)
+	}
+	return i.reader.Read(b, answer)
+}
+
+// learnOutput notes how many bytes each message of a call has become.
+func (t *transformer) learnOutput(each int) {
+	if before := t.output.Load(); int64(each) > before || int64(each) < before/4 {
+		t.output.Store(int64(each))
+	}
 }
 
 // learn notes what each of n messages has cost, of a budget. A message alone is looked at only when nothing is known: that itself would be a

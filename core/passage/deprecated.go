@@ -110,7 +110,10 @@ func (p *Passage) Enter(m transform.Message, changed transform.Parts, from, most
 }
 
 // Go runs all added messages through the stages.
-func (p *Passage) Go(ctx context.Context) { p.run.Execute(ctx) }
+func (p *Passage) Go(ctx context.Context) {
+	p.run.Execute(ctx)
+	p.run.FinishAll()
+}
 
 // Came returns the messages that input n became.
 func (p *Passage) Came(n int) (outputs []Traveller) {

@@ -60,14 +60,6 @@ func (p *Policy) Rollback() rollout.RollbackPolicy {
 	return rollout.RollbackPolicy{Window: p.block.RollbackWindow, Share: float64(p.block.RollbackPercent) / 100}
 }
 
-// CPUQuota returns max_cpu, or 0 for its default.
-func (p *Policy) CPUQuota() int64 {
-	if p.block == nil {
-		return 0
-	}
-	return p.block.MaxCPU
-}
-
 var errNoBlock = forbidden("its configuration has no deployments block")
 
 // checkTenant refuses an account that is not listed.

@@ -92,7 +92,10 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 	if err != nil {
 		return nil, err
 	}
-	drivers := host.InMemory{Plugins: r.Plugins, Content: string(c.Module)}
+	if c.Owner != "" {
+		ctx = budget.WithPayer(ctx, budget.Payer{Account: r.Budgets.Of(c.Owner), Committed: c.Committed})
+	}
+	drivers := host.InMemory{Plugins: r.Plugins, Content: string(c.Module), Context: ctx}
 	deployed, err := r.Transforms.OpenDeployed(ctx, deploymentOf(c, t), drivers)
 	if err != nil {
 		lease.Release()

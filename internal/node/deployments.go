@@ -70,7 +70,6 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 	}
 	return OnCommit(func() {
 		d.policy.Store(policy)
-		d.transforms.SetCPUQuota(policy.CPUQuota())
 		for _, line := range deploymentWarnings(next) {
 			d.log.Warnf("%s", line)
 		}
@@ -117,7 +116,9 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 }
 
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
-	runtime := &deploy.Runtime{Transforms: d.transforms, Plugins: d.plugins, Policy: d.policy.Load, Budgets: d.budgets()}
+	runtime := &deploy.Runtime{
+		Transforms: d.transforms, Plugins: d.plugins, Policy: d.policy.Load, Budgets: d.budgets(),
+	}
 	options := rollout.Options{
 		Server: d.broker.Name(), Stores: d.candidateStores, Runtime: runtime, Log: host.NewLog(d.pluginLog()),
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },

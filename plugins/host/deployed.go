@@ -1,6 +1,9 @@
 package host
 
 import (
+	"cmp"
+	"context"
+
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -10,6 +13,8 @@ import (
 type InMemory struct {
 	Plugins *Plugins
 	Content string
+	// Context is passed to the runtime that loads the artefact. It may be nil.
+	Context context.Context
 }
 
 // Transform is like [Plugins.Transform].
@@ -23,7 +28,8 @@ func (m InMemory) Transform(
 		report.Errorf(at.Pos, "the module is empty")
 		return nil, ""
 	}
-	return transformOf(m.Plugins.findIn(m.Content, transformContract, name, at, report), at, report)
+	ctx := cmp.Or(m.Context, context.Background())
+	return transformOf(m.Plugins.findIn(ctx, m.Content, transformContract, name, at, report), at, report)
 }
 
 // ForgetTransform releases the plugin of a transform that is no longer used. It is listed until it has closed.

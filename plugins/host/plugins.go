@@ -151,11 +151,13 @@ func compiledIn[D any](known map[string]D, message string, at *config.Place, rep
 // find loads an artefact and returns its plugin. If the plugin of that name is unchanged, find returns the existing
 // one, and restarts it if it has stopped.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
-	return p.findIn("", contract, name, at, report)
+	return p.findIn(context.Background(), "", contract, name, at, report)
 }
 
 // findIn is find for an artefact with the given content. If that is empty, it is read from the artefact's location.
-func (p *Plugins) findIn(content, contract, name string, at *config.Place, report *option.Report) *Plugin {
+func (p *Plugins) findIn(
+	ctx context.Context, content, contract, name string, at *config.Place, report *option.Report,
+) *Plugin {
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
 	if runtime == nil {
@@ -179,7 +181,7 @@ func (p *Plugins) findIn(content, contract, name string, at *config.Place, repor
 	fresh.source = a
 	fresh.loader = runtime
 	var err error
-	fresh.Plugin, err = p.load(runtime, a, at.Pos)
+	fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
 	if mustOpen := p.takeRenewal(fresh.Name); fresh.Optional && (err == nil || !mustOpen) {
 		fresh.Plugin = p.makeOptional(runtime, a, fresh.Plugin, err, mustOpen)
 		err = nil
@@ -231,9 +233,11 @@ func (p *Plugins) takeRenewal(name string) bool {
 }
 
 // load loads an artefact, or only inspects it.
-func (p *Plugins) load(runtime Runtime, a *artefact.Artefact, pos option.Position) (*artefact.Plugin, error) {
+func (p *Plugins) load(
+	ctx context.Context, runtime Runtime, a *artefact.Artefact, pos option.Position,
+) (*artefact.Plugin, error) {
 	if !p.inspectOnly {
-		return runtime.Load(context.Background(), a)
+		return runtime.Load(ctx, a)
 	}
 	return p.inspect(runtime, a, pos)
 }

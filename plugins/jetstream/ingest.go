@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -66,6 +67,7 @@ func (p *publisher) runIngest() {
 	}
 	publishes := q.publishes
 	var earlier []transform.Message // the results for the earlier parts of publishes[0]
+	unsubmitted := 0                // bytes
 	err := s.Broker.IngestFrom(s.Account, q.messages, q.connections, func(n int, result broker.Ingested) {
 		current := &publishes[0]
 		if result.By != "" && current.rejection == nil {
@@ -79,6 +81,11 @@ func (p *publisher) runIngest() {
 			result.Messages = append(earlier, result.Messages...)
 		}
 		p.addIngested(current, &q.messages[n], result.Messages)
+		unsubmitted += ingestedSize(result.Messages)
+		if unsubmitted >= pipeline.StepBytes {
+			p.submit()
+			unsubmitted = 0
+		}
 		earlier = nil
 		publishes = publishes[1:]
 	})
@@ -86,6 +93,13 @@ func (p *publisher) runIngest() {
 		s.Log.Error("Ingest transforms failed; messages were not stored", "messages", len(q.publishes), "error", err)
 	}
 	q.reset()
+}
+
+func ingestedSize(messages []transform.Message) (size int) {
+	for _, m := range messages {
+		size += len(m.Subject) + len(m.Header) + len(m.Payload)
+	}
+	return size
 }
 
 func appendClones(dst, messages []transform.Message) []transform.Message {
@@ -108,6 +122,10 @@ func (s *stream) Append(b *engine.Batch, route intake.Route, needsIngest func(*e
 	if s.Broker.Ingests() {
 		b = s.ingestBatch(b, route, needsIngest)
 	}
+	s.validateAndSubmit(b, route)
+}
+
+func (s *stream) validateAndSubmit(b *engine.Batch, route intake.Route) {
 	config := s.config.Load()
 	for i := range b.Messages {
 		var h wire.PublishHeaders
@@ -120,6 +138,7 @@ func (s *stream) Append(b *engine.Batch, route intake.Route, needsIngest func(*e
 
 // ingestBatch passes the selected messages of a batch through the ingest transforms, and returns the batch that
 // replaces it. Each message leaves exactly one result that carries its tag, so that its sender learns the outcome.
+// If the results grow large, it submits the earlier ones itself.
 func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func(*engine.Message) bool) *engine.Batch {
 	var inputs []transform.Message
 	var indexes []int // of the inputs in the batch
@@ -136,10 +155,16 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 		return in
 	}
 	out, next := new(engine.Batch), 0 // out refers to the memory of in, which is therefore not recycled
+	unsubmitted := 0                  // bytes
 	err := s.Broker.Ingest(s.Account, inputs, func(n int, result broker.Ingested) {
 		out.Messages = append(out.Messages, in.Messages[next:indexes[n]]...)
 		next = indexes[n] + 1
 		appendIngested(out, in.Messages[indexes[n]], route, result)
+		unsubmitted += ingestedSize(result.Messages)
+		if unsubmitted >= pipeline.StepBytes && next < len(in.Messages) && !in.Messages[next-1].Continued {
+			s.validateAndSubmit(out, route)
+			out, unsubmitted = new(engine.Batch), 0
+		}
 	})
 	for _, m := range in.Messages[next:] {
 		m.Refusals[engine.OnArrival] = err

@@ -12,9 +12,9 @@ import (
 )
 
 // callAside gets a stage's results for messages that are not on their way to a receiver. Every message gets one, which
-// may be a failure.
+// may be a failure, unless the answer has a limit. A tenant is charged, but the call does not wait for its budget.
 func callAside(ctx context.Context, s *passage.Stage, batch *transform.Batch, answer *transform.Answer) error {
-	defer pipeline.FailRest(answer, len(batch.Messages), pipeline.NoResult)
+	defer func() { pipeline.FailRest(answer, pipeline.Handled(answer, len(batch.Messages)), pipeline.NoResult) }()
 	inner := stageOf(s)
 	held := inner.TryHold()
 	if !held {
@@ -28,7 +28,7 @@ func callAside(ctx context.Context, s *passage.Stage, batch *transform.Batch, an
 	}
 	var narrowed transform.Batch
 	narrow(&narrowed, batch, s.Reads)
-	return inner.evaluate(ctx, &narrowed, answer)
+	return inner.evaluateCharged(ctx, &narrowed, answer, 0)
 }
 
 // uncounted returns a copy of a stage whose calls do not appear in the transform's statistics.

@@ -65,9 +65,6 @@ func (t *Transforms) OpenUnavailable(ctx context.Context, d Deployment, cause er
 
 // Install adds the version to the pipeline atomically, in place of the deployed one of the same name.
 func (d *Deployed) Install() {
-	if deployed := d.generation.deployed; deployed.Tenant != "" && deployed.Digest != "" {
-		d.owner.quotaOf(deployed.Tenant).beginTrial()
-	}
 	d.generation.Hold()
 	d.owner.setDeployed(d.generation.Name, d.generation)
 }
@@ -137,6 +134,9 @@ func (t *Transforms) setDeployed(name string, g *generation) {
 	t.installLocked(t.configured.with(t.deployed))
 	if old != nil {
 		old.Release()
+	}
+	if g == nil && old != nil && old.tenant() != "" {
+		t.stats.forget(name) // or a tenant could fill the memory with the quarantines of ever new names
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -42,6 +43,9 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 			err = fmt.Errorf("%s: transform %s: %w", p.Pos, p.Name, err)
 		}
 	}()
+	if p.tenant() != "" && budget.PayerFrom(ctx).Account == nil {
+		ctx = budget.WithPayer(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
+	}
 	g.transformer, err = p.driver.Open(ctx, p.settings, g.host)
 	if err == nil && g.transformer == nil {
 		err = errors.New("the driver's Open returned nil")

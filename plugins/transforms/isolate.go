@@ -3,6 +3,7 @@ package transforms
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -28,7 +29,7 @@ type isolation struct {
 // cause the failure. A transformer with side effects is not called again.
 func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *transform.Answer, err error) error {
 	answered, n := answer.Answered(), len(batch.Messages)
-	if answered == n {
+	if answered == n || answer.Yielded() {
 		return nil
 	}
 	i := isolation{stage: s, ctx: ctx, batch: batch, answer: answer}
@@ -59,6 +60,9 @@ func (i *isolation) search(from, to int, why error) {
 
 // retry calls the transformer for one half of a failing range, and searches the part that still fails.
 func (i *isolation) retry(from, to int, why error) {
+	if !i.description.Effects && i.answer.Yield() {
+		return
+	}
 	if i.retries == maxRetries || i.ctx.Err() != nil || blamesNoMessage(why) {
 		i.err = why
 		pipeline.FailRest(i.answer, to, publicReason(why))
@@ -68,10 +72,13 @@ func (i *isolation) retry(from, to int, why error) {
 	i.part = *i.batch
 	i.part.Messages = i.batch.Messages[from:to]
 	i.partial.Reset()
+	i.partial.SetLimit(i.answer.Limit(), time.Time{})
 	err := i.callAndCheck(i.ctx, &i.part, &i.partial)
 	answered := i.partial.Answered()
 	i.answer.Append(&i.partial)
-	if answered < to-from {
+	if i.partial.Yielded() {
+		i.retry(from+answered, to, why)
+	} else if answered < to-from {
 		i.search(from+answered, to, err)
 	}
 }

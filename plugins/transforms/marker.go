@@ -52,6 +52,9 @@ func (s *stage) evaluateMarkers(ctx context.Context, batch *transform.Batch, ans
 	skips := s.description.Reads == transform.Payload && s.markerWrites() == 0
 	var result transform.Answer
 	for i := range batch.Messages {
+		if answer.Yield() {
+			break
+		}
 		if skips {
 			answer.Keep()
 			continue
@@ -75,7 +78,7 @@ func (s *stage) callWithMarker(
 		single.Messages[0].Reply = []byte(marker.Reply)
 	}
 	result.Reset()
-	began := s.stats.beginCall(1)
+	began := s.stats.beginCall()
 	err := s.call(ctx, &single, result)
 	s.stats.endCall(began, 1)
 	return cmp.Or(err, s.description.Check(result, 1))

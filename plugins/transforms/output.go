@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -49,6 +50,9 @@ func publicReason(err error) string {
 		if errors.Is(err, public) {
 			return public.Error()
 		}
+	}
+	if refusal, ok := errors.AsType[*budget.MemoryError](err); ok {
+		return refusal.Error()
 	}
 	switch {
 	case errors.Is(err, errSubject):

@@ -9,189 +9,135 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 const (
-	// quotaBurst is how far a tenant may run ahead of its quota, and maxDebt how far that is remembered.
-	quotaBurst, maxDebt = time.Second, 10 * time.Second
 	// failureWeight multiplies the time of a call that fails, so that endless loops get a small part of the quota.
 	failureWeight = 4
-	// failureBudget is how long a tenant's module may go on failing within one batch.
+	// failureBudget is how long a tenant's module may go on failing within one call.
 	failureBudget = 250 * time.Millisecond
-	// slowCall is the longest call that may run on a goroutine which also serves other connections.
-	slowCall = 50 * time.Millisecond
-	// throttleTime is how long a tenant stays throttled after its last slow call or its last call in debt.
-	throttleTime = time.Minute
-	// trialCalls is the number of calls for which a tenant is throttled after deploying a module, within throttleTime.
-	// So a module that always loops never runs inline.
-	trialCalls = 32
-	// throttledTimeout limits a call of a throttled tenant, including its wait.
-	throttledTimeout = time.Minute
+	// stepTime is how long a tenant's transform works on a batch before it yields, and its budget is checked again.
+	stepTime = 20 * time.Millisecond
+	// maxQuotaWait extends the timeout of a tenant's stage that has one.
+	maxQuotaWait = time.Minute
+	// throttleLogInterval is the least time between two log lines about one tenant's debt.
+	throttleLogInterval = time.Minute
 )
 
-var errQuota = errors.New("CPU quota exceeded")
+var errQuota = errors.New("CPU quota exceeded (max_cpu)")
 
 // SetCPUQuota sets the time that the transforms of one tenant may take, in percent of a core. 0 means half of all
-// cores.
+// cores. Tenants then have budgets of their own, without a memory limit, in place of those of the broker.
+//
+// Deprecated: configure the option budgets.
 func (t *Transforms) SetCPUQuota(percent int64) {
 	if percent == 0 {
 		percent = 50 * int64(runtime.GOMAXPROCS(0))
 	}
-	t.quotas.percent.Store(percent)
+	own := new(budget.Table)
+	own.SetLimits(func(string) budget.Limits { return budget.Limits{CPU: percent} })
+	t.quotas.budgets.Store(own)
+	t.rebuild()
 }
 
-// quotaTable holds the CPU quotas of all tenants.
+// budgetOf returns the budget of a tenant, or nil for the operator.
+func (t *Transforms) budgetOf(tenant string) *budget.Account {
+	if tenant == "" {
+		return nil
+	}
+	if own := t.quotas.budgets.Load(); own != nil {
+		return own.Of(tenant)
+	}
+	return t.broker().Sessions().Dispatcher().Budgets().Of(tenant)
+}
+
+// quotaTable holds what the tenants' stages share beside their budgets.
 type quotaTable struct {
-	percent  atomic.Int64 // 0 for no limit
-	byTenant sync.Map     // of *quota
+	budgets atomic.Pointer[budget.Table] // set by SetCPUQuota
+	logged  sync.Map                     // by tenant: the time.Time at which its debt was last logged
 }
 
-// quota limits the time in one tenant's calls.
-//
-// Calls normally run inline, where they cost nothing extra but must not wait. A tenant that is slow or in debt is
-// throttled: its stages are reinstalled as blocking ones, which delay only their own connection.
-type quota struct {
-	owner  *Transforms
-	tenant string
-	base   time.Time // the origin of the times below
-	// paidUntil is when the time that was used so far will have been earned, in nanoseconds.
-	paidUntil atomic.Int64
-	// lastExcess is when a call was last slow or in debt.
-	lastExcess atomic.Int64
-	throttled  atomic.Bool
-	trial      atomic.Int32 // remaining trial calls
-}
-
-func (t *Transforms) quotaOf(tenant string) *quota {
-	entry, _ := t.quotas.byTenant.LoadOrStore(tenant, &quota{owner: t, tenant: tenant, base: time.Now()})
-	return entry.(*quota)
-}
-
-// meter makes a tenant's stage subject to its quota.
+// meter makes a tenant's stage subject to its budget.
 func (s *stage) meter(public *passage.Stage) {
-	s.quota = s.host.owner.quotaOf(s.tenant())
-	s.throttled = s.quota.throttled.Load() || s.quota.trial.Load() > 0
-	if s.throttled {
-		public.Timeout = max(public.Timeout, throttledTimeout)
+	s.budget = s.host.owner.budgetOf(s.tenant())
+	if public.Timeout > 0 {
+		s.callTimeout = public.Timeout
+		public.Timeout += maxQuotaWait
 	}
 }
 
-// evaluateMetered is evaluate within the tenant's quota, if the stage has one.
+// Tenant returns the account that pays for the stage, or "" and nil.
+func (s *stage) Tenant() (string, *budget.Account) { return s.tenant(), s.budget }
+
+// Tenant forwards to the transform's stage.
+func (r *recorder) Tenant() (string, *budget.Account) { return stageOf(&r.inner).Tenant() }
+
+// evaluateMetered is evaluate in a turn of the tenant's budget, if the stage has one.
 func (s *stage) evaluateMetered(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	if s.quota == nil {
+	if s.budget == nil {
 		return s.evaluate(ctx, batch, answer)
 	}
-	began := time.Since(s.quota.base)
-	if debt := s.quota.debt(began); debt > 0 {
-		if err := s.awaitQuota(ctx, batch.Hook, debt); err != nil {
-			pipeline.FailRest(answer, len(batch.Messages), errQuota.Error())
-			return err
-		}
-		began = time.Since(s.quota.base)
+	turn, err := s.awaitTurn(ctx)
+	if err != nil {
+		pipeline.FailRest(answer, len(batch.Messages), errQuota.Error())
+		return errQuota
 	}
-	failures := s.stats.failures.Load()
+	if s.callTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, s.callTimeout)
+		defer cancel()
+	}
+	if s.Grants != nil && len(s.Grants.Ask)+len(s.Grants.KV) > 0 { // the response may need a turn itself
+		turn.End()
+		return s.evaluateCharged(ctx, batch, answer, 0)
+	}
+	defer turn.End()
+	return s.evaluateCharged(ctx, batch, answer, 1)
+}
+
+// evaluateCharged is evaluate at the cost of the tenant, if there is one. paid is how often a turn charges the time.
+func (s *stage) evaluateCharged(
+	ctx context.Context, batch *transform.Batch, answer *transform.Answer, paid time.Duration,
+) error {
+	if s.budget == nil {
+		return s.evaluate(ctx, batch, answer)
+	}
+	failures, began := s.stats.failures.Load(), time.Now()
+	answer.SetLimit(answer.Limit(), began.Add(stepTime))
 	err := s.evaluate(ctx, batch, answer)
-	s.quota.charge(began, time.Since(s.quota.base), s.stats.failures.Load() != failures)
+	weight := time.Duration(1)
+	if s.stats.failures.Load() != failures {
+		weight = failureWeight
+	}
+	if weight > paid {
+		s.budget.Charge((weight - paid) * time.Since(began))
+	}
 	return err
 }
 
-// awaitQuota delays a publisher until its tenant's debt is paid. A delivery fails instead, because it may be running
-// on a route, or for a publisher in another account.
-func (s *stage) awaitQuota(ctx context.Context, hook transform.Hooks, debt time.Duration) error {
-	if hook == transform.OnDeliver {
-		return errQuota
+// awaitTurn waits until the tenant may compute. The caller must end the turn.
+func (s *stage) awaitTurn(ctx context.Context) (*budget.Turn, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
 	}
-	if !s.throttled {
-		return nil // the throttled stage is being installed
+	if s.budget.Debt() > 0 {
+		s.host.owner.logDebt(s.tenant())
 	}
-	paid := time.NewTimer(debt)
-	defer paid.Stop()
-	select {
-	case <-paid.C:
-		return nil
-	case <-ctx.Done():
-		return errQuota
+	return s.budget.AwaitTurn(ctx)
+}
+
+func (t *Transforms) logDebt(tenant string) {
+	last, found := t.quotas.logged.Load(tenant)
+	if !found || time.Since(last.(time.Time)) > throttleLogInterval {
+		t.quotas.logged.Store(tenant, time.Now())
+		t.log.Info("The transforms of an account exceed max_cpu, and are throttled", "account", tenant)
 	}
 }
 
-// debt returns how long the tenant has to pause.
-func (q *quota) debt(now time.Duration) time.Duration {
-	return time.Duration(q.paidUntil.Load()) - now - quotaBurst
-}
-
-// charge accounts for one call.
-func (q *quota) charge(began, ended time.Duration, failed bool) {
-	percent := q.owner.quotas.percent.Load()
-	if percent == 0 {
-		return
-	}
-	cost := (ended - began) * 100 / time.Duration(percent)
-	if failed {
-		cost *= failureWeight
-	}
-	for {
-		old := q.paidUntil.Load()
-		next := min(max(time.Duration(old), began)+cost, ended+quotaBurst+maxDebt)
-		if q.paidUntil.CompareAndSwap(old, int64(next)) {
-			break
-		}
-	}
-	if ended-began > slowCall || q.debt(ended) > 0 {
-		q.throttle(ended)
-	}
-	if q.trial.Load() > 0 {
-		left := q.trial.Add(-1)
-		if left == 0 {
-			go q.owner.rebuild()
-		}
-	}
-}
-
-// beginTrial throttles the stages that are installed next, for their first calls.
-func (q *quota) beginTrial() {
-	q.trial.Store(trialCalls)
-	time.AfterFunc(throttleTime, func() {
-		left := q.trial.Swap(0)
-		if left > 0 {
-			q.owner.rebuild()
-		}
-	})
-}
-
-// throttle makes the tenant's stages blocking ones, until it has stayed within its quota for throttleTime.
-func (q *quota) throttle(now time.Duration) {
-	q.lastExcess.Store(int64(now))
-	wasThrottled := q.throttled.Swap(true)
-	if wasThrottled {
-		return
-	}
-	q.owner.log.Info("The transforms of an account are slow or exceed max_cpu, and are throttled", "account", q.tenant)
-	go q.owner.rebuild()
-	time.AfterFunc(throttleTime, q.relax)
-}
-
-func (q *quota) relax() {
-	left := time.Duration(q.lastExcess.Load()) + throttleTime - time.Since(q.base)
-	if left > 0 {
-		time.AfterFunc(left, q.relax)
-		return
-	}
-	q.throttled.Store(false)
-	q.owner.rebuild()
-}
-
-// rebuild installs new stages for the same transforms.
-func (t *Transforms) rebuild() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.current != nil {
-		t.installLocked(t.configured.with(t.deployed))
-	}
-}
-
-// FailureBudget returns how long a sandboxed module may go on failing within one batch, or 0 for no limit.
+// FailureBudget returns how long a sandboxed module may go on failing within one call, or 0 for no limit.
 func (h *driverHost) FailureBudget() time.Duration {
 	if h.tenant == "" {
 		return 0

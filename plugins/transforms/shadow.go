@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -36,12 +37,15 @@ type Shadow struct {
 
 	queue       chan *shadowBatch
 	queuedBytes atomic.Int64
+	budget      *budget.Account // pays for the queue; nil for the operator
+	queueing    sync.RWMutex    // held for writing to close the queue
+	closed      bool            // guarded by queueing
 	skipped     atomic.Uint64
 
-	stop     sync.Once
-	stopping chan struct{} // closed by Stop
-	overdue  atomic.Bool   // the time to drain the queue is over
-	done     chan struct{} // closed when the goroutine has ended
+	stop   sync.Once
+	ctx    context.Context // ends with the time to drain the queue
+	cancel context.CancelFunc
+	done   chan struct{} // closed when the goroutine has ended
 
 	// These belong to the goroutine until done is closed.
 	report  observe.ShadowReport
@@ -79,8 +83,10 @@ func (t *Transforms) StartShadow(ctx context.Context, prepared config.Change, na
 	}
 	s := &Shadow{
 		owner: t, candidate: candidate, stages: candidate.stages(p, next.plan), portion: 1,
-		queue: make(chan *shadowBatch, shadowQueueBatches), stopping: make(chan struct{}), done: make(chan struct{}),
+		queue: make(chan *shadowBatch, shadowQueueBatches), done: make(chan struct{}),
 	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.budget = t.budgetOf(p.tenant())
 	if p.description.Hooks&transform.OnDeliver != 0 {
 		s.consumer = new(candidate.consumerStage(*p, next.plan))
 	}
@@ -110,10 +116,11 @@ func (t *Transforms) holdPrepared(prepared config.Change) *stageSet {
 func (s *Shadow) Stop() *observe.ShadowReport {
 	s.stop.Do(func() {
 		s.owner.detach(s)
-		close(s.stopping)
-		deadline := time.AfterFunc(shadowDrainTime, func() { s.overdue.Store(true) })
+		s.closeQueue()
+		deadline := time.AfterFunc(shadowDrainTime, s.cancel)
 		<-s.done
 		deadline.Stop()
+		s.cancel()
 		s.report.Skipped = s.skipped.Load()
 		s.candidate.Release()
 	})
@@ -207,13 +214,39 @@ func (s *Shadow) enqueue(seen sighting, candidate, installed *passage.Stage) {
 		b.size += outputSize(&b.old)
 	}
 	b.size += n * queuedMessageOverhead
+	if !s.offer(b) {
+		s.skipped.Add(uint64(n))
+	}
+}
+
+// offer charges and queues a batch, and reports whether there was room.
+func (s *Shadow) offer(b *shadowBatch) bool {
+	s.queueing.RLock()
+	defer s.queueing.RUnlock()
+	if s.closed || s.budget.Reserve(int64(b.size)) != nil {
+		return false
+	}
 	s.queuedBytes.Add(int64(b.size))
 	select {
 	case s.queue <- b:
+		return true
 	default:
-		s.queuedBytes.Add(-int64(b.size))
-		s.skipped.Add(uint64(n))
+		s.dequeue(b)
+		return false
 	}
+}
+
+// dequeue ends the charge for a batch.
+func (s *Shadow) dequeue(b *shadowBatch) {
+	s.queuedBytes.Add(-int64(b.size))
+	s.budget.Release(int64(b.size))
+}
+
+func (s *Shadow) closeQueue() {
+	s.queueing.Lock()
+	defer s.queueing.Unlock()
+	s.closed = true
+	close(s.queue)
 }
 
 // queuedMessageOverhead is about what a queued message and its result take beside their bytes.
@@ -234,15 +267,7 @@ func outputSize(answer *transform.Answer) (size int) {
 // run compares queued batches until the run is stopped and the queue is empty.
 func (s *Shadow) run() {
 	defer close(s.done)
-	for {
-		select {
-		case b := <-s.queue:
-			s.compare(b)
-		case <-s.stopping:
-			for range len(s.queue) {
-				s.compare(<-s.queue)
-			}
-			return
-		}
+	for b := range s.queue {
+		s.compare(b)
 	}
 }

@@ -6,21 +6,23 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // compare runs the new version on a batch, and adds the results to the report.
 func (s *Shadow) compare(b *shadowBatch) {
-	defer s.queuedBytes.Add(-int64(b.size))
+	defer s.dequeue(b)
 	s.report.Old.Add(b.oldCost)
 	var answer transform.Answer
 	for from := 0; from < len(b.Messages); {
-		if s.overdue.Load() {
+		if debt := s.budget.Debt(); s.ctx.Err() != nil || debt > 0 && !wait.Sleep(s.ctx, debt) {
 			s.skipped.Add(uint64(len(b.Messages) - from))
 			return
 		}
-		answer.Reset()
+		pipeline.BeginStep(&answer)
 		n, err := s.callCandidate(b, from, &answer)
 		for i := range n {
 			if b.oldCost.Messages == 0 {
@@ -51,6 +53,8 @@ func (s *Shadow) callCandidate(b *shadowBatch, from int, answer *transform.Answe
 	failures := candidate.stats.failures.Load()
 	began := time.Now()
 	err = callAside(context.Background(), b.candidate, &part, answer)
+	n = pipeline.Handled(answer, n)
+	part.Messages = part.Messages[:n]
 	s.report.New.Add(observe.Cost{Messages: uint64(n), Time: time.Since(began)})
 	failOversized(&part, answer, s.owner.broker().MaxPayload())
 	s.portion = min(2*s.portion, passage.MostShown)

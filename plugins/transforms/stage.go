@@ -11,6 +11,8 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -30,8 +32,8 @@ type stage struct {
 	// These are set for a tenant's transform. earlier and later are the operator's that it must not get around.
 	earlier, later []*planned
 	hidesSubject   bool // only that check reads the subject
-	quota          *quota
-	throttled      bool // the stage may wait for its quota
+	budget         *budget.Account
+	callTimeout    time.Duration // of a call without its wait for the budget; 0 for none
 }
 
 var _ transform.Transformer = (*stage)(nil)
@@ -113,7 +115,7 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	}
 	defer s.Release()
 	err := s.evaluateMetered(ctx, batch, answer)
-	s.countVerdicts(answer, len(batch.Messages))
+	s.countVerdicts(answer, pipeline.Handled(answer, len(batch.Messages)))
 	if s.history.due.Load() && !s.markers {
 		s.history.record(batch, answer)
 	}
@@ -126,15 +128,14 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 	if s.markers {
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
-	n := len(batch.Messages)
-	began := s.stats.beginCall(n)
+	began := s.stats.beginCall()
 	err := s.callAndCheck(ctx, batch, answer)
-	s.stats.endCall(began, n)
-	if err == nil {
-		return nil
+	if err != nil {
+		s.stats.failures.Add(1)
+		err = s.isolate(ctx, batch, answer, err)
 	}
-	s.stats.failures.Add(1)
-	return s.isolate(ctx, batch, answer, err)
+	s.stats.endCall(began, pipeline.Handled(answer, len(batch.Messages)))
+	return err
 }
 
 // callAndCheck calls the transformer, and voids its invalid results. A panic becomes an error.

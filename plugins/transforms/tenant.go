@@ -43,9 +43,7 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		s.hidesSubject = true
 		public.Reads |= transform.Subject
 	}
-	if !s.host.shadow {
-		s.meter(public)
-	}
+	s.meter(public)
 }
 
 // deploymentRequests never pass a deployed transform, so that none can prevent its own removal.

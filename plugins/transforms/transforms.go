@@ -135,6 +135,15 @@ func (t *Transforms) installLocked(r *stageSet) {
 	}
 }
 
+// rebuild installs new stages for the same transforms.
+func (t *Transforms) rebuild() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current != nil {
+		t.installLocked(t.configured.with(t.deployed))
+	}
+}
+
 // invalidate reinstalls the current pipeline, which discards the results that the broker has cached by subject.
 func (t *Transforms) invalidate() error {
 	t.mu.Lock()

@@ -46,8 +46,7 @@ type stats struct {
 const sampleEvery = 16
 
 // beginCall counts a call. It returns the start time if the call is sampled, and the zero Time otherwise.
-func (l *stats) beginCall(messages int) time.Time {
-	l.messages.Add(uint64(messages))
+func (l *stats) beginCall() time.Time {
 	if l.calls.Add(1)%sampleEvery == 1 {
 		return time.Now()
 	}
@@ -55,6 +54,7 @@ func (l *stats) beginCall(messages int) time.Time {
 }
 
 func (l *stats) endCall(began time.Time, messages int) {
+	l.messages.Add(uint64(messages))
 	if !began.IsZero() {
 		l.sampled.Add(1)
 		l.sampledMessages.Add(uint64(messages))
@@ -93,6 +93,12 @@ func (l *statsTable) of(name string) *stats {
 		l.byName[name] = new(stats)
 	}
 	return l.byName[name]
+}
+
+func (l *statsTable) forget(name string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.byName, name)
 }
 
 // usage returns the statistics of the named transform in a plan.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -105,7 +106,9 @@ func (r *recorder) Transform(ctx context.Context, batch *transform.Batch, answer
 	narrow(narrowed, batch, r.inner.Reads)
 	began := time.Now()
 	err := r.inner.Transformer.Transform(ctx, narrowed, answer)
-	r.see(sighting{batch: batch, stage: stageOf(&r.inner), answer: answer, took: time.Since(began)})
+	handled := *batch
+	handled.Messages = batch.Messages[:pipeline.Handled(answer, len(batch.Messages))]
+	r.see(sighting{batch: &handled, stage: stageOf(&r.inner), answer: answer, took: time.Since(began)})
 	clear(narrowed.Messages)
 	narrowedBatches.Put(narrowed)
 	return err

@@ -48,6 +48,7 @@ type Answer struct {
 	share int // sum of the shares so far of the current message
 	next  int // share of the next verdict; 0 means the remainder
 	once  bool
+	limit limit
 }
 
 // span is a half-open range of indexes into one of Answer's slices.
@@ -78,6 +79,7 @@ func (a *Answer) Reset() {
 	a.share = 0
 	a.next = 0
 	a.once = false
+	a.limit = limit{}
 }
 
 // Keep passes the current message on unchanged.
@@ -86,12 +88,8 @@ func (a *Answer) Keep() { a.add(Unchanged, span{}, span{}) }
 // Drop discards the current message silently.
 func (a *Answer) Drop() { a.add(Dropped, span{}, span{}) }
 
-// Reject discards the current message, and its publisher receives the reason.
-func (a *Answer) Reject(reason string) {
-	from := len(a.bytes)
-	a.bytes = append(a.bytes, reason...)
-	a.add(Rejected, span{}, span{from, len(a.bytes)})
-}
+// Reject discards the current message, and its publisher receives the first 1,024 bytes of the reason.
+func (a *Answer) Reject(reason string) { a.add(Rejected, span{}, a.addReason(reason)) }
 
 // Replace replaces the current message with one message for each change. Without changes it is the same as Drop.
 func (a *Answer) Replace(changes ...Change) {

@@ -58,7 +58,7 @@ func (d *Description) Check(answer *Answer, n int) error {
 			first = cmp.Or(first, err)
 		}
 	}
-	if answer.Answered() < n {
+	if answer.Answered() < n && !answer.Yielded() {
 		first = cmp.Or(first, ErrUnanswered)
 	}
 	return first

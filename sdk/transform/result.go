@@ -66,7 +66,7 @@ func (a *Answer) Void(message int) {
 func (a *Answer) Fail(message int, reason string) {
 	if message < a.Answered() {
 		a.Void(message)
-		a.entries[a.messages[message].from].reason = a.copyBytes([]byte(reason))
+		a.entries[a.messages[message].from].reason = a.addReason(reason)
 	}
 }
 

@@ -17,13 +17,14 @@ type point struct {
 type pointKind uint8
 
 const (
-	pointCharge  pointKind = iota // a segment begins
-	pointCheck                    // a segment begins that may run again and again
-	pointLoop                     // a loop begins: the counter may move into a local
-	pointOperand                  // an instruction follows that pays by its operand
-	pointLabel                    // a label follows, in whose place another comes
-	pointTable                    // a branch by a table follows
-	pointZeros                    // constants and a memory.fill follow, in whose place stores come
+	pointCharge    pointKind = iota // a segment begins
+	pointCheck                      // a segment begins that may run again and again
+	pointLoop                       // a loop begins: the counter may move into a local
+	pointOperand                    // an instruction follows that pays by its operand
+	pointLabel                      // a label follows, in whose place another comes
+	pointTable                      // a branch by a table follows
+	pointZeros                      // constants and a memory.fill follow, in whose place stores come
+	pointReference                  // a ref.func follows, in whose place a global is read
 )
 
 // A frame is a block, loop, if or the function itself while its inside is read.
@@ -58,15 +59,22 @@ type body struct {
 
 // scan reads the instructions of a body and finds the points.
 func (b *body) scan(entry int64) {
-	b.frames = append(b.frames[:0], frame{opcode: opBlock, live: true})
-	b.points, b.operand, b.calls, b.pattern, b.zeros = b.points[:0], false, false, patternNone, false
-	b.open(pointCheck)
-	b.points[0].cost = entry
-	for len(b.frames) > 0 && b.err == nil {
+	b.begin(entry)
+	for b.unfinished() {
 		b.instruction()
 	}
 	b.finish("function")
 }
+
+func (b *body) begin(entry int64) {
+	b.frames = append(b.frames[:0], frame{opcode: opBlock, live: true})
+	b.points, b.operand, b.calls, b.pattern, b.zeros = b.points[:0], false, false, patternNone, false
+	b.open(pointCheck)
+	b.points[0].cost = entry
+}
+
+// unfinished reports whether the body needs another instruction.
+func (b *body) unfinished() bool { return len(b.frames) > 0 && b.err == nil }
 
 // open begins a segment at the next instruction.
 func (b *body) open(kind pointKind) {
@@ -127,6 +135,8 @@ func (b *body) instruction() {
 	case opCallIndirect:
 		b.immediate(row.immediate)
 		b.frames[len(b.frames)-1].calls = true
+	case opRefFunc:
+		b.replaceReference(start)
 	case opMemoryGrow:
 		b.payOperand(start, growRate)
 		b.immediate(row.immediate)

@@ -8,6 +8,10 @@ func (m *module) readCode(r *reader) []byte {
 		r.fail(ErrMalformed, start, "%d functions are declared and %d have a body", declared, m.bodies)
 		return nil
 	}
+	if m.estimate != nil {
+		m.estimateCode(r)
+		return nil
+	}
 	section := make([]byte, 0, 2*(r.end-r.at))
 	if m.slice == 0 {
 		section = appendU32(section, uint32(m.bodies))
@@ -130,6 +134,9 @@ func (w *writer) splice(b *body) {
 			w.out = appendU32(append(w.out, opI32Eqz, opBrIf), p.number)
 		case pointZeros:
 			w.storeZeros(p.number)
+			from = p.until
+		case pointReference:
+			w.out = appendU32(append(w.out, opGlobalGet), p.number)
 			from = p.until
 		case pointOperand:
 			w.local(opLocalTee, w.operand)

@@ -11,20 +11,22 @@ const (
 
 // readTypes returns the section with the type of the function that refills the counter appended, if there is to be one.
 func (m *module) readTypes(r *reader) []byte {
-	defined := r.count()
+	defined := m.declarations(r, "types")
 	from := r.at
 	for range defined {
 		start := r.at
 		if form := r.byte(); form != typeFunction && r.err == nil {
 			r.fail(ErrUnsupported, start, "a type of form %#x", form)
 		}
-		parameters := r.count()
+		parameters := m.entries(r, "parameters")
 		for range parameters {
 			readValueType(r)
 		}
-		for range r.count() {
+		results := m.entries(r, "results")
+		for range results {
 			readValueType(r)
 		}
+		m.results = append(m.results, uint32(results))
 		m.parameters = append(m.parameters, uint32(parameters))
 	}
 	if m.slice == 0 {
@@ -55,7 +57,7 @@ func readReferenceType(r *reader) {
 }
 
 func (m *module) readImports(r *reader) {
-	for range r.count() {
+	for range m.declarations(r, "imports") {
 		r.name()
 		r.name()
 		start := r.at
@@ -64,11 +66,11 @@ func (m *module) readImports(r *reader) {
 			m.addFunction(r)
 			m.imported++
 		case kindTable:
-			readTable(r, maxTable)
+			m.readTable(r, maxTable)
 		case kindMemory:
 			m.readMemory(r)
 		case kindGlobal:
-			readGlobalType(r)
+			m.readGlobalType(r)
 			m.globals++
 		default:
 			r.fail(ErrUnsupported, start, "an import of kind %d", kind)
@@ -79,7 +81,7 @@ func (m *module) readImports(r *reader) {
 // readFunctions returns the section with the function that refills the counter appended, if there is to be one. It comes last, so that
 // no other changes its index.
 func (m *module) readFunctions(r *reader) []byte {
-	defined := r.count()
+	defined := m.declarations(r, "functions")
 	from := r.at
 	for range defined {
 		m.addFunction(r)
@@ -101,7 +103,7 @@ func (m *module) addFunction(r *reader) {
 
 // readTables returns the section with a largest size for each table, an equal share of what all may have: the runtime's cap on memory
 // does not count them.
-func readTables(r *reader) []byte {
+func (m *module) readTables(r *reader) []byte {
 	count := r.count()
 	if count > maxTables {
 		r.fail(ErrLimit, r.at, "%d tables, more than %d", count, maxTables)
@@ -109,13 +111,13 @@ func readTables(r *reader) []byte {
 	}
 	out := appendU32(nil, uint32(count))
 	for range count {
-		out = append(out, readTable(r, uint32(maxTable/count))...)
+		out = append(out, m.readTable(r, uint32(maxTable/count))...)
 	}
 	return out
 }
 
 // readTable returns the type of a table that does not grow beyond so many elements.
-func readTable(r *reader, most uint32) []byte {
+func (m *module) readTable(r *reader, most uint32) []byte {
 	from := r.at
 	readReferenceType(r)
 	start := r.at
@@ -126,11 +128,15 @@ func readTable(r *reader, most uint32) []byte {
 	if r.err != nil {
 		return nil
 	}
+	m.estimate.addToInstance(int64(smallest) * bytesPerTableSlot)
 	return appendU32(appendU32([]byte{r.module[from], 1}, smallest), min(largest, most))
 }
 
 func (m *module) readMemory(r *reader) {
-	readLimits(r, "memory")
+	pages, _ := readLimits(r, "memory")
+	if m.estimate != nil {
+		m.estimate.Memory = int64(pages) * bytesPerPage
+	}
 	m.memory = true
 }
 
@@ -148,20 +154,22 @@ func readLimits(r *reader, of string) (smallest, largest uint32) {
 	return smallest, largest
 }
 
-func readGlobalType(r *reader) {
+func (m *module) readGlobalType(r *reader) {
 	readValueType(r)
 	start := r.at
-	if mutability := r.byte(); mutability > 1 {
+	mutability := r.byte()
+	if mutability > 1 {
 		r.fail(ErrUnsupported, start, "a global of mutability %d", mutability)
 	}
+	m.estimate.addGlobal(mutability == 1)
 }
 
 // readGlobals returns the section with the counter appended.
 func (m *module) readGlobals(r *reader) []byte {
-	defined := r.count()
+	defined := m.declarations(r, "globals")
 	from := r.at
 	for range defined {
-		readGlobalType(r)
+		m.readGlobalType(r)
 		m.readConstant(r)
 		m.globals++
 	}
@@ -170,10 +178,19 @@ func (m *module) readGlobals(r *reader) []byte {
 
 // appendCounters appends a row of globals, with the counter and its reserve behind them. Whichever the host fills has the initial value.
 func (m *module) appendCounters(b []byte, defined int, row []byte) []byte {
-	if m.slice == 0 {
-		return appendCounter(appendRow(b, defined, 1, row), m.initial)
+	b = appendRow(b, defined, int(m.counters())+len(m.references.functions), row)
+	if m.slice != 0 {
+		b = appendCounter(b, 0)
 	}
-	return appendCounter(appendCounter(appendRow(b, defined, 2, row), 0), m.initial)
+	return m.references.appendGlobals(appendCounter(b, m.initial))
+}
+
+// counters returns the number of globals that hold fuel.
+func (m *module) counters() uint32 {
+	if m.slice == 0 {
+		return 1
+	}
+	return 2
 }
 
 func appendCounter(b []byte, initial int64) []byte {
@@ -182,7 +199,7 @@ func appendCounter(b []byte, initial int64) []byte {
 
 // readExports returns the section with the export of the counter appended.
 func (m *module) readExports(r *reader) []byte {
-	exports := r.count()
+	exports := m.declarations(r, "exports")
 	from := r.at
 	for range exports {
 		start := r.at
@@ -226,7 +243,7 @@ func (m *module) checkGlobal(r *reader, offset int, index uint32) {
 // readElements reads the element segments. The bits of a segment's flags: 1 not active, 2 with a table (or, not active: only declared),
 // 4 with expressions instead of functions' indices.
 func (m *module) readElements(r *reader) {
-	for range r.count() {
+	for range m.declarations(r, "element segments") {
 		start := r.at
 		flags := r.u32()
 		if flags > 7 {
@@ -244,7 +261,9 @@ func (m *module) readElements(r *reader) {
 		} else if start = r.at; flags&3 != 0 && r.byte() != 0 {
 			r.fail(ErrUnsupported, start, "elements that are not functions")
 		}
-		for range r.count() {
+		elements := m.entries(r, "elements")
+		m.estimate.addToInstance(int64(elements) * instancePerElement)
+		for range elements {
 			if flags&4 != 0 {
 				m.readConstant(r)
 			} else {
@@ -255,7 +274,9 @@ func (m *module) readElements(r *reader) {
 }
 
 func (m *module) readData(r *reader) {
-	for range r.count() {
+	segments := m.entries(r, "data segments")
+	m.estimate.addToInstance(int64(segments) * instancePerElement)
+	for range segments {
 		start := r.at
 		switch flags := r.u32(); flags {
 		case 0:

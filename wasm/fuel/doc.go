@@ -15,11 +15,12 @@
 // Guests in Go get shorter ways as well: where one block of a function jumps to another
 // through a table, the pass has it jump there directly if it can. What is left
 // out on the way costs nothing. And where a few zeros are written by memory.fill,
-// stores do that, for the same price.
+// stores do that, for the same price. A ref.func becomes the read of a global that is appended for it.
 //
 // # What the host does
 //
-//   - It compiles the original first, and meters only what the runtime accepts. The pass
+//   - It asks [Estimate] what the module costs, before the runtime or [Meter] reads it.
+//   - It validates the original, and meters only what the runtime accepts. The pass
 //     checks what metering depends on (framing, nesting, the indices of globals and
 //     locals, the whole instruction set), and the types of operands are left to the
 //     runtime.

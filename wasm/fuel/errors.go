@@ -13,6 +13,8 @@ var (
 	ErrUnsupported = errors.New("unsupported feature")
 	// ErrLimit says that the module is larger in some respect than any honest guest.
 	ErrLimit = errors.New("limit exceeded")
+	// ErrCost says that compiling the module would take more memory than [Estimate] was given.
+	ErrCost = errors.New("too much memory")
 	// ErrReserved says that the module exports the name [Global] itself. One that was metered before does.
 	ErrReserved = errors.New("reserved name")
 )

@@ -2,6 +2,7 @@ package fuel
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 )
 
@@ -50,6 +51,7 @@ var preamble = []byte("\x00asm\x01\x00\x00\x00")
 // A module is what the pass knows of the module that it rewrites.
 type module struct {
 	parameters []uint32 // how many parameters each type has
+	results    []uint32 // how many results each type has
 	functions  []uint32 // the type of each function, imports first
 	imported   int      // how many functions are imports
 	globals    uint32   // how many globals there are, imports included; the counter gets this index
@@ -59,6 +61,8 @@ type module struct {
 	memory     bool  // the module has one
 	place      int   // of the last section that was written, custom ones aside
 	out        []byte
+	references references
+	estimate   *estimate // nil unless the pass only estimates, and writes no code
 }
 
 // Meter returns the module with a fuel counter added to it, whose value at instantiation is initial: the budget of the start function
@@ -74,6 +78,16 @@ func Slice(source []byte, initial, slice int64) ([]byte, error) {
 }
 
 func meter(source []byte, initial, slice int64) ([]byte, error) {
+	m := module{initial: initial, slice: slice}
+	out, err := m.rewrite(source)
+	if err != nil || len(m.references.functions) == 0 {
+		return out, err
+	}
+	m = module{initial: initial, slice: slice, references: m.references} // their globals precede the code
+	return m.rewrite(source)
+}
+
+func (m *module) rewrite(source []byte) ([]byte, error) {
 	r := reader{module: source, end: len(source), function: NoFunction}
 	if len(source) > maxModule {
 		r.fail(ErrLimit, 0, "%d bytes, more than %d", len(source), maxModule)
@@ -81,7 +95,11 @@ func meter(source []byte, initial, slice int64) ([]byte, error) {
 		r.fail(ErrMalformed, 0, "not a WebAssembly module of version 1")
 	}
 	r.bytes(uint32(len(preamble)))
-	m := module{initial: initial, slice: slice, out: make([]byte, 0, len(source)+len(source)/2)}
+	if m.estimate == nil {
+		m.out = make([]byte, 0, len(source)+len(source)/2)
+	} else {
+		m.estimate.check(&r, "bytes")
+	}
 	m.out = append(m.out, preamble...)
 	for r.more() {
 		m.section(&r)
@@ -102,10 +120,16 @@ func (m *module) section(r *reader) {
 	id := r.byte()
 	content := r.part(r.u32())
 	if id == sectionCustom {
-		if !holdsPositions(content.name()) {
+		name := content.name()
+		if m.estimate != nil {
+			m.estimate.addCustomSection(r)
+			if name == "name" {
+				m.readNames(&content)
+			}
+		} else if !holdsPositions(name) {
 			m.out = append(m.out, r.module[start:r.at]...)
 		}
-		r.err = content.err
+		r.err = cmp.Or(r.err, content.err)
 		return
 	}
 	if int(id) >= len(places) {
@@ -141,6 +165,9 @@ func (m *module) fillIn(place int) {
 }
 
 func (m *module) write(id byte, content []byte) {
+	if m.estimate != nil {
+		return
+	}
 	m.out = append(m.out, id)
 	m.out = appendU32(m.out, uint32(len(content)))
 	m.out = append(m.out, content...)
@@ -162,7 +189,7 @@ func (m *module) read(id byte, r *reader) []byte {
 	case sectionFunction:
 		return m.readFunctions(r)
 	case sectionTable:
-		return readTables(r)
+		return m.readTables(r)
 	case sectionMemory:
 		for range r.count() {
 			m.readMemory(r)

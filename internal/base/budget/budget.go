@@ -25,6 +25,8 @@ type Account struct {
 	name   string
 	origin time.Time // of paidUntil
 
+	compiling chan struct{} // held during Payer.Compile
+
 	maxMemory, maxCPU atomic.Int64
 	memory, refusals  atomic.Int64
 	cpuTime           atomic.Int64 // in nanoseconds
@@ -52,7 +54,7 @@ func (t *Table) Of(name string) *Account {
 	if account := t.accounts[name]; account != nil {
 		return account
 	}
-	account := &Account{name: name, origin: time.Now()}
+	account := &Account{name: name, compiling: make(chan struct{}, 1), origin: time.Now()}
 	if t.limitsOf != nil {
 		account.setLimits(t.limitsOf(name))
 	}

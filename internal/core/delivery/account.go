@@ -26,6 +26,7 @@ type Account struct {
 	replyToken []byte           // the second token of its services' reply subjects
 
 	blockedBytes  atomic.Int64 // of messages in blocking transform calls
+	backlog       backlog
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

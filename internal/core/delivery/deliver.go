@@ -73,6 +73,9 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
 	} else {
 		accepted = s.offerAll(e, m)
 	}
+	if len(s.backlogEntries) > 0 {
+		s.flushToBacklogs()
+	}
 	excess := s.excessCause
 	if excess != "" {
 		s.excessCause = ""
@@ -172,6 +175,10 @@ func (s *Source) sendTransformed(d *destination, m *Message) bool {
 	}
 	if s.split != nil && m.forStreamsOnly() {
 		return false
+	}
+	if d.deferred && s.needsBacklog(d, m) {
+		s.stageForBacklog(d, m)
+		return true
 	}
 	if getresponse.IsMark(m.Reply) {
 		m = s.egress.unmarked(m)

@@ -14,7 +14,8 @@
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,
-// Dispatcher.mu, an interest list's lock, LocalInterest.mu, an outbox's lock, the timer wheel's lock.
+// Dispatcher.mu, an interest list's lock, LocalInterest.mu, an outbox's lock, the timer wheel's lock. No other is taken
+// under a backlog's.
 //
 // # Design
 //
@@ -35,6 +36,9 @@
 //     gateways do not know the leaf node's user.
 //   - Deliver transforms work on the read buffer, and block the publishing goroutine if they wait. That needs no copy,
 //     and works for internal services, which cannot be paused.
+//   - A tenant's deliver transforms do so only for its own connections. Other sources copy into its backlog, and never
+//     stall for it, so a full backlog disconnects the subscriber. The backlog uses the pipeline that is current when a
+//     message leaves it: removing a slow transform then drains it, and it keeps no old generation open.
 //   - A connection holds one pipeline version per read. Counting per message would cost two atomic operations, and no
 //     message may see parts of two versions.
 package delivery

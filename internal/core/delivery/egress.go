@@ -66,7 +66,8 @@ func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) 
 	}
 	b := eg.batch
 	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m, get: get})
-	if len(b.items) == pipeline.MaxBatch {
+	b.bytes += len(m.Payload)
+	if len(b.items) == pipeline.MaxBatch || b.bytes >= pipeline.StepBytes {
 		out.endRun()
 	}
 	return hasReceiver
@@ -94,25 +95,39 @@ func (eg *egress) hasReceiver(e *matchEntry, m *Message) bool {
 	return e.response && e.account(s).responses.find(e.subject) != nil
 }
 
-// deliver runs the hooks of the batch and delivers the results.
+// deliver runs the hooks of the batch and delivers the results, in steps if a hook yields.
 func (eg *egress) deliver() {
 	s, b := eg.source, eg.batch
 	eg.batch = nil
-	b.execute(eg)
-	if s.sender == nil || !s.sender.IsClosed() {
-		for i := range b.items {
-			it := &b.items[i]
-			s.output.endRun()
-			if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
-				s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
-			} else {
-				s.deliverEach(it.entry, &it.message)
-			}
-			eg.reportRejection(it)
+	b.begin()
+	for rest := b.items; len(rest) > 0; {
+		step := b.execute(eg, rest)
+		rest = rest[len(step):]
+		if s.sender != nil && s.sender.IsClosed() {
+			break
 		}
-		eg.reportWithheld(b)
+		for i := range step {
+			eg.deliverItem(&step[i])
+		}
+		eg.reportWithheld(step)
+		if len(rest) > 0 {
+			s.output.endRun()
+			s.output.writeStaged()
+			b.discard(step)
+		}
 	}
 	b.release()
+}
+
+func (eg *egress) deliverItem(it *egressItem) {
+	s := eg.source
+	s.output.endRun()
+	if it.splitsBetweenAccounts() || it.message.forStreamsOnly() && it.storedSubject() == nil {
+		s.deliverSplit(func() { s.deliverEach(it.entry, &it.message) })
+	} else {
+		s.deliverEach(it.entry, &it.message)
+	}
+	eg.reportRejection(it)
 }
 
 // reportRejection informs the publisher if a hook rejected the message. Without a publisher it logs the rejection.

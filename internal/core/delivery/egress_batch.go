@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/core/getresponse"
@@ -17,6 +18,7 @@ type egressBatch struct {
 	outputs []hookOutputs // of all items
 	open    []*hookChain  // those with a run at the current depth
 	runs    []*pipeline.Run
+	bytes   int     // of the items' payloads
 	scratch Message // a transformed message
 }
 
@@ -27,8 +29,8 @@ type egressItem struct {
 	batch   *egressBatch
 	entry   *matchEntry
 	message Message
-	first   int           // index of its first element in egressBatch.outputs
-	outputs []hookOutputs // by egressHook.index; set once all hooks have run
+	outputs []hookOutputs // by egressHook.index
+	started int           // the depths of hooks to which it has been added
 
 	get      *getresponse.Response // nil unless the message is the response to a get
 	withheld *withheld.Report      // why a receiver did not get a consumer's delivery, or nil
@@ -96,33 +98,82 @@ func (it *egressItem) splitsBetweenAccounts() bool {
 	return false
 }
 
-// execute runs all hooks, one depth after the other.
-func (b *egressBatch) execute(eg *egress) {
+// begin gives each item the room for its outputs.
+func (b *egressBatch) begin() {
+	total := 0
+	for i := range b.items {
+		total += len(b.items[i].entry.hooks)
+	}
+	b.outputs = slices.Grow(b.outputs, total)[:total]
+	free := b.outputs
 	for i := range b.items {
 		it := &b.items[i]
-		it.first = len(b.outputs)
-		b.outputs = append(b.outputs, make([]hookOutputs, len(it.entry.hooks))...)
-	}
-	for depth := 0; b.startRuns(eg, depth); depth++ {
-		for _, chain := range b.open {
-			run := chain.run
-			chain.run = nil
-			run.Execute(eg.source.dispatcher.ctx)
-		}
-	}
-	for i := range b.items {
-		it := &b.items[i]
-		it.outputs, it.message.transformed = b.outputs[it.first:it.first+len(it.entry.hooks)], it
+		it.outputs = free[:len(it.entry.hooks)]
+		free = free[len(it.outputs):]
 	}
 }
 
-// startRuns adds every message to its hooks of one depth, and reports whether there were any.
-func (b *egressBatch) startRuns(eg *egress, depth int) bool {
+// execute runs the hooks, one depth after the other. It returns the leading items that have passed them all, which
+// are at least one.
+func (b *egressBatch) execute(eg *egress, items []egressItem) []egressItem {
+	for depth := 0; b.startRuns(eg, items, depth); depth++ {
+		for _, chain := range b.open {
+			run := chain.run
+			chain.run = nil
+			run.Execute(eg.source.transformContext())
+		}
+		items[0].finish()
+		n := 1
+		for n < len(items) && items[n].ready() {
+			n++
+		}
+		items = items[:n]
+	}
+	for i := range items {
+		items[i].message.transformed = &items[i]
+	}
+	return items
+}
+
+// finish completes the hooks to which the message has been added.
+func (it *egressItem) finish() {
+	for _, o := range it.outputs {
+		if o.count > 0 {
+			o.run.Finish(o.first + o.count - 1)
+		}
+	}
+}
+
+// ready reports whether finish has nothing to do.
+func (it *egressItem) ready() bool {
+	return !slices.ContainsFunc(it.outputs, func(o hookOutputs) bool {
+		return o.count > 0 && !o.run.Ready(o.first+o.count-1)
+	})
+}
+
+// discard frees the outputs of delivered items.
+func (b *egressBatch) discard(items []egressItem) {
+	for i := range items {
+		for _, o := range items[i].outputs {
+			if o.count > 0 {
+				o.run.Discard(o.first + o.count)
+			}
+		}
+	}
+}
+
+// startRuns adds the messages to their hooks of one depth, unless an earlier step has. It reports whether any has hooks
+// there.
+func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) (found bool) {
 	b.open = b.open[:0]
-	for i := range b.items {
-		it := &b.items[i]
+	for i := range items {
+		it := &items[i]
 		for _, h := range it.entry.hooks {
 			if h.depth != depth || h.resolved && it.storedSubject() == nil {
+				continue
+			}
+			found = true
+			if it.started > depth {
 				continue
 			}
 			if h.chain.run == nil {
@@ -131,15 +182,16 @@ func (b *egressBatch) startRuns(eg *egress, depth int) bool {
 				h.chain.run.SetPublisher(eg.source.identity(eg.source.pipeline.Reads(h.chain.Hook)))
 				b.open, b.runs = append(b.open, h.chain), append(b.runs, h.chain.run)
 			}
-			b.addToHook(eg.source.dispatcher.ctx, h, it)
+			it.addToHook(eg.source.transformContext(), h)
 		}
+		it.started = max(it.started, depth+1)
 	}
-	return len(b.open) > 0
+	return found
 }
 
 // addToHook adds the message, or the outputs of the previous hook, to the run of h.
-func (b *egressBatch) addToHook(ctx context.Context, h *egressHook, it *egressItem) {
-	out := &b.outputs[it.first+h.index]
+func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
+	out := &it.outputs[h.index]
 	out.run = h.chain.run
 	add := func(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) {
 		if it.get != nil && h.chain.Hook == transform.OnDeliver {
@@ -168,7 +220,7 @@ func (b *egressBatch) addToHook(ctx context.Context, h *egressHook, it *egressIt
 		}
 		return
 	}
-	previous := b.outputs[it.first+h.previous.index]
+	previous := it.outputs[h.previous.index]
 	total := previous.len()
 	previous.each(func(item *pipeline.Item) {
 		m := item.Message

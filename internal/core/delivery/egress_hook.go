@@ -110,7 +110,7 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name, boundary{rewriting: stream.Rewriting})
 	}
 	subscriber := d.sub.target.subscriber
-	if subscriber == nil || len(s.pipeline.At(transform.OnDeliver)) == 0 {
+	if subscriber == nil || d.deferred || len(s.pipeline.At(transform.OnDeliver)) == 0 {
 		return
 	}
 	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}
@@ -118,9 +118,9 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		at.Subscriber = subscriber.User()
 	}
 	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
-	h.name = presentedSubject(s.dispatcher.ctx, h.chain.Chain, name)
+	h.name = presentedSubject(s.transformContext(), h.chain.Chain, name)
 	if h.previous == nil {
-		from, resolved, done := h.chain.Resolve(s.dispatcher.ctx, h.name)
+		from, resolved, done := h.chain.Resolve(s.transformContext(), h.name)
 		if h.resolved = done; !done {
 			h.startAt(from, resolved)
 		} else if !bytes.Equal(resolved, name) {

@@ -96,6 +96,15 @@ func (t *sequenceShifts) advance(sub *Subscription, ack *ackSubject, messages in
 	return first, !found
 }
 
+// numbered returns the subscription under which the hooks of d renumber. If the deliver hook is deferred, the earlier
+// ones count apart from it. The result is nil if there can be none.
+func (d *destination) numbered() *Subscription {
+	if d.deferred {
+		return d.shadow
+	}
+	return d.sub
+}
+
 // numberOutputs records that a consumer's delivery m becomes so many messages for d. If they are renumbered, it returns
 // the ack subject with the sequence of the first.
 func (eg *egress) numberOutputs(d *destination, m *Message, messages int) (ack ackSubject, renumbered bool) {
@@ -110,7 +119,7 @@ func (eg *egress) numberOutputs(d *destination, m *Message, messages int) (ack a
 	if t.shifts.Load() == nil {
 		t.shifts.CompareAndSwap(nil, &sequenceShifts{bySub: make(map[*Subscription]sequenceShift)})
 	}
-	first, started := t.shifts.Load().advance(d.sub, &ack, messages)
+	first, started := t.shifts.Load().advance(d.numbered(), &ack, messages)
 	if started { // heartbeats must pass renumber from now on
 		d.sub.Invalidate()
 		if d.shadow != nil {
@@ -136,7 +145,7 @@ func (eg *egress) renumber(d *destination, m *Message) *Message {
 		return m
 	}
 	last, err := strconv.ParseInt(string(header.Get(m.Header(), lastConsumerHeader)), 10, 63)
-	shift, found := d.sub.target.shifts.Load().find(d.sub)
+	shift, found := d.sub.target.shifts.Load().find(d.numbered())
 	if err != nil || !found || last < shift.last {
 		return m
 	}

@@ -50,11 +50,11 @@ func (eg *egress) withholds(d *destination, it *egressItem, n int) *withheld.Rep
 }
 
 // reportWithheld tells consumers of the deliveries in a batch that hooks have kept from all receivers on this server.
-func (eg *egress) reportWithheld(b *egressBatch) {
+func (eg *egress) reportWithheld(items []egressItem) {
 	var reporter *Source // unlike a route's source, it reaches the server that the deliveries come from
 	a := eg.source.account
-	for i := range b.items {
-		it := &b.items[i]
+	for i := range items {
+		it := &items[i]
 		if it.withheld == nil || it.reached {
 			continue
 		}

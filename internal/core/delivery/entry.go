@@ -90,6 +90,8 @@ type destination struct {
 	name   []byte     // the subject that the receiver sees; nil if unchanged
 	prefix []byte     // of MSG lines; see protocol.AppendPrefix
 	count  int64      // messages not yet added to sub.delivered
+
+	deferred bool // its deliver hook is left to the backlog of its account
 }
 
 // frameGroup is destinations that receive identical bytes.
@@ -231,6 +233,7 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 		d.name, d.sub, d.shadow = name, link.parent, sub
 		s.output.crossAccount = true
 	}
+	d.deferred = s.defersTo(d.sub)
 	if s.egress.active() {
 		e.addSubscriberHooks(s, &d, name)
 		if d.name != nil {
@@ -242,7 +245,7 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}
-	if d.sub.needsChecks() || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
+	if d.deferred || d.sub.needsChecks() || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
 		e.checked = true
 	}
 	return d

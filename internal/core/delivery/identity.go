@@ -74,10 +74,14 @@ func (s *Source) unlistPublisher() {
 
 // identity returns who publishes the source's messages. It returns nil if that is unknown, or not among reads.
 func (s *Source) identity(reads transform.Parts) *transform.Identity {
-	if reads&transform.Publisher == 0 || s.sender == nil {
-		return nil
+	switch {
+	case reads&transform.Publisher == 0:
+	case s.worker != nil:
+		return s.worker.publisher
+	case s.sender != nil:
+		return s.sender.Identity()
 	}
-	return s.sender.Identity()
+	return nil
 }
 
 // publisherAt returns the identity of connections[n]. It returns nil if that is unknown, or not among reads.

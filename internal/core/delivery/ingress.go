@@ -25,7 +25,8 @@ type ingressQueue struct {
 	parts     []Message    // of the head's message, if that was split: those that have passed their transforms
 	arena     buffer.Arena // backs the changed parts of messages until the batch ends
 	io        *transformCall
-	call      *blockingCall // in progress, or nil
+	call      *blockingCall    // in progress, or nil
+	charges   pipeline.Charges // by index in results
 
 	// postponed is a message that arrived while the queue had to wait, and postponedEntry its entry or nil.
 	postponed      Message
@@ -55,6 +56,8 @@ func (q *ingressQueue) release() {
 		q.endCall()
 	}
 	q.arena.Free()
+	q.charges.Release(len(q.results))
+	pipeline.Recycle(&q.io.answer)
 	*q = ingressQueue{
 		items: emptied(q.items), replaced: emptied(q.replaced), results: emptied(q.results), arena: q.arena, io: q.io,
 		parts: emptied(q.parts),
@@ -83,6 +86,7 @@ func (q *ingressQueue) drain() netio.Status {
 			q.deliver(e)
 		}
 	}
+	q.charges.Release(len(q.results))
 	q.items, q.results, q.head = emptied(q.items), emptied(q.results), 0
 	return netio.More
 }

@@ -36,9 +36,10 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	if q.isMarker(&q.items[q.head]) {
 		stage = q.stageForMarkers(stage, n)
 	}
+	q.freeFinished()
 	q.fillBatch(stage, n)
 	if stage.Timeout == 0 {
-		_ = stage.Transformer.Transform(d.ctx, &io.batch, &io.answer)
+		_ = stage.Transformer.Transform(s.transformContext(), &io.batch, &io.answer)
 		q.applyAnswer(n)
 		return netio.More
 	}
@@ -64,10 +65,20 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 	return netio.Parked
 }
 
+// freeFinished drops the items before the head, whose outputs may be large.
+func (q *ingressQueue) freeFinished() {
+	clear(q.items[:q.head])
+	q.charges.Release(q.items[q.head].result)
+	if q.io.answer.Yielded() { // the next call may be as slow
+		q.publisher.source.output.endRun()
+		q.publisher.source.output.writeStaged()
+	}
+}
+
 // fillBatch makes the first n items the input of a call.
 func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 	at, batch := q.publisher.source.publishHookPoint(), &q.io.batch
-	q.io.answer.Reset()
+	pipeline.BeginStep(&q.io.answer)
 	stage.ResetBatch(batch, &at)
 	batch.Publisher = q.publisher.source.identity(stage.Reads)
 	batch.Messages = append(batch.Messages, make([]transform.Message, n)...)
@@ -85,8 +96,11 @@ func (q *ingressQueue) fillBatch(stage *pipeline.Stage, n int) {
 	}
 }
 
-// applyAnswer replaces the first n items by the results of a call. An item with one result is changed in place.
+// applyAnswer replaces the first n items by the results of a call, unless that has yielded before them. An item with
+// one result is changed in place.
 func (q *ingressQueue) applyAnswer(n int) {
+	n = pipeline.Handled(&q.io.answer, n)
+	q.chargeAnswer(n)
 	items, moved := q.items[q.head:q.head+n], 0
 	var r transform.Result
 	if s := &q.publisher.source; s.trace != nil {
@@ -109,6 +123,15 @@ func (q *ingressQueue) applyAnswer(n int) {
 	if moved > 0 {
 		q.replaced = append(q.replaced, items[moved:]...)
 		q.replaceHead(n)
+	}
+}
+
+func (q *ingressQueue) chargeAnswer(n int) {
+	last := &q.items[q.head+n-1]
+	messages := q.io.batch.Messages[:min(n, len(q.io.batch.Messages))] // an abandoned call keeps its own
+	err := last.stage.ChargeOutput(&q.charges, last.result+1, messages, &q.io.answer)
+	if err != nil {
+		q.publisher.source.sender.Errorf("Transform %s: %v", last.stage.Name, err)
 	}
 }
 

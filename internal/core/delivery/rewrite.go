@@ -206,7 +206,7 @@ func (e *matchEntry) callStage(s *Source, stage *pipeline.Stage) *cachedRewrite 
 
 func (s *Source) callPublishStage(stage *pipeline.Stage, name []byte) *transform.Answer {
 	at := s.publishHookPoint()
-	return stage.CallSubject(s.dispatcher.ctx, &at, name)
+	return stage.CallSubject(s.transformContext(), &at, name)
 }
 
 func (s *Source) publishHookPoint() pipeline.HookPoint {

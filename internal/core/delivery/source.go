@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"math/rand/v2"
 	"sync/atomic"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Source publishes messages in one account. Call Init and Bind, and then publish in batches between Begin and End.
@@ -58,6 +60,11 @@ type Source struct {
 
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter
+
+	worker         *backlogWorker  // that owns the source, or nil
+	backlogEntries []*backlogEntry // of the message being delivered
+	// tenantContext is set while the source is a connection that may run its own account's transforms.
+	tenantContext context.Context
 
 	reachesServices func(subject []byte) bool // see SourceConfig; may be nil
 }
@@ -110,6 +117,8 @@ func newServiceSource(d *Dispatcher, a *Account) *Source {
 func (s *Source) Bind(a *Account, permissions *account.Permissions) {
 	s.account, s.permissions = a, permissions
 	s.matcher.cache.moveTo(a)
+	s.findTenant()
+	s.detachIfSlow()
 	s.Invalidate()
 }
 
@@ -146,10 +155,33 @@ func (s *Source) usePipeline(p *pipeline.Pipeline) {
 		s.matcher.clearStageCaches()
 		s.Invalidate()
 		s.listPublisher()
+		s.findTenant()
 	}
-	if p != nil && p.Blocks() {
+	s.detachIfSlow()
+}
+
+func (s *Source) findTenant() {
+	s.tenantContext = nil
+	if s.pipeline != nil && s.sender != nil && s.account != nil &&
+		s.pipeline.TenantHooks(s.account.name)&(transform.OnPublish|transform.OnDeliver) != 0 {
+		s.tenantContext = connContext{s.dispatcher.ctx, s.sender.Done()}
+	}
+}
+
+// detachIfSlow leaves a goroutine that serves other connections too, if a transform may block.
+func (s *Source) detachIfSlow() {
+	if s.stagesActive() && (s.pipeline.Blocks() || s.tenantContext != nil) {
 		s.link.Detach()
 	}
+}
+
+// transformContext returns the context for a transform that runs on the source's goroutine. A tenant stops waiting for
+// its budget when the connection closes.
+func (s *Source) transformContext() context.Context {
+	if s.tenantContext != nil {
+		return s.tenantContext
+	}
+	return s.dispatcher.ctx
 }
 
 // stagesActive reports whether transforms can run.

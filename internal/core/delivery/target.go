@@ -25,6 +25,7 @@ type Target struct {
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
+	backlogged   atomic.Int32                   // its messages in a backlog
 	shifts       atomic.Pointer[sequenceShifts] // nil until a hook drops or splits a consumer's delivery
 }
 
@@ -68,6 +69,8 @@ type Subscriber interface {
 	Delivering(sub *Subscription, subject []byte, m *Message)
 	// Expire removes a subscription that has reached its message limit.
 	Expire(sub *Subscription)
+	// BacklogFull closes the connection, because a message for it cannot wait for its account's transforms.
+	BacklogFull(cause error)
 }
 
 // Service is the in-process receiver behind a target. Its frames are those of the target's framer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -14,6 +15,9 @@ const (
 	maxBlockedPerAccount = 16 << 20
 	maxBlocked           = 64 << 20
 )
+
+// maxTenantIngest is how long a tenant's ingest transforms may keep a stream busy with one batch.
+const maxTenantIngest = time.Minute
 
 var errBlockedBytes = errors.New("too many bytes wait for transformers")
 
@@ -131,9 +135,18 @@ func (d *Dispatcher) Ingest(
 		run.SetPublisher(d.publisherAt(p.Reads(transform.OnIngest), connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
-	run.Execute(d.ctx)
+	ctx := d.ctx
+	if p.TenantHooks(a.name)&transform.OnIngest != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, maxTenantIngest)
+		defer cancel()
+	}
+	run.Execute(ctx)
 	var outputs []transform.Message
 	for n := range batch {
+		if !run.Ready(n) {
+			run.Discard(n)
+		}
 		outputs = outputs[:0]
 		for _, item := range run.Outputs(n) {
 			outputs = append(outputs, item.Message)

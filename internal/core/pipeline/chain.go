@@ -9,6 +9,9 @@ import (
 // maxCachedSubjects is the number of subjects for which a chain caches one stage's answers.
 const maxCachedSubjects = 64
 
+// maxCachedAnswer is the size in bytes of the largest answer that a chain caches.
+const maxCachedAnswer = 4 << 10
+
 // Chain is the stages at one hook point. It belongs to one goroutine.
 type Chain struct {
 	HookPoint
@@ -25,7 +28,8 @@ func NewChain(p *Pipeline, at HookPoint) *Chain { return &Chain{HookPoint: at, s
 // Empty reports whether the chain has no stages.
 func (c *Chain) Empty() bool { return len(c.stages) == 0 }
 
-// cachedAnswer returns the answer of a stage that depends only on the subject. Failures are not cached.
+// cachedAnswer returns the answer of a stage that depends only on the subject. Failures and large answers are not
+// cached.
 func (c *Chain) cachedAnswer(ctx context.Context, stage int, subject []byte) *transform.Answer {
 	if c.cache == nil {
 		c.cache = make([]map[string]*transform.Answer, len(c.stages))
@@ -34,7 +38,7 @@ func (c *Chain) cachedAnswer(ctx context.Context, stage int, subject []byte) *tr
 		return a
 	}
 	a := c.stages[stage].CallSubject(ctx, &c.HookPoint, subject)
-	if a.Result(0, 0).Verdict == transform.Unanswered {
+	if a.Result(0, 0).Verdict == transform.Unanswered || a.Size() > maxCachedAnswer {
 		return a
 	}
 	if c.cache[stage] == nil || len(c.cache[stage]) == maxCachedSubjects {

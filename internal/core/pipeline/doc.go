@@ -9,4 +9,7 @@
 // Only drivers that declare Waits get a goroutine and a deadline. Others are plain function calls, so a compiled-in
 // driver that blocks without declaring it cannot be interrupted. A rejection waits for earlier messages, which keeps
 // +OK and -ERR in order.
+//
+// A transform may yield in the middle of a batch. Its results so far are then delivered and freed before it goes on, so
+// no message fails for the size of another's output, and none is shown twice.
 package pipeline

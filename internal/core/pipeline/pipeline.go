@@ -9,8 +9,9 @@ import (
 
 // Pipeline is an immutable, reference-counted list of stages.
 type Pipeline struct {
-	stages   [8][]Stage         // by hook index
-	reads    [8]transform.Parts // by hook index
+	stages   [8][]Stage                 // by hook index
+	reads    [8]transform.Parts         // by hook index
+	tenants  map[string]transform.Hooks // at which each has stages
 	blocks   bool
 	released func()
 	refs     atomic.Int64
@@ -19,12 +20,15 @@ type Pipeline struct {
 // New returns a pipeline with one reference. Stages at the same hook run in the given order. released is called when
 // the last reference is released.
 func New(stages []Stage, released func()) *Pipeline {
-	p := &Pipeline{released: released}
+	p := &Pipeline{released: released, tenants: make(map[string]transform.Hooks)}
 	for _, s := range stages {
 		i := hookIndex(s.Hook)
 		p.stages[i] = append(p.stages[i], s)
 		p.reads[i] |= s.Reads
 		p.blocks = p.blocks || s.Timeout > 0
+		if tenant, _ := s.Tenant(); tenant != "" {
+			p.tenants[tenant] |= s.Hook
+		}
 	}
 	p.refs.Store(1)
 	return p
@@ -38,7 +42,10 @@ func (p *Pipeline) At(hook transform.Hooks) []Stage { return p.stages[hookIndex(
 // Reads returns the message parts that any stage at a hook reads.
 func (p *Pipeline) Reads(hook transform.Hooks) transform.Parts { return p.reads[hookIndex(hook)] }
 
-// Blocks reports whether any stage may block.
+// TenantHooks returns the hooks at which an account has deployed stages.
+func (p *Pipeline) TenantHooks(account string) transform.Hooks { return p.tenants[account] }
+
+// Blocks reports whether any stage has a timeout.
 func (p *Pipeline) Blocks() bool { return p.blocks }
 
 // Acquire adds a reference, and reports false if the last one was already released.

@@ -25,7 +25,8 @@ type Owner interface {
 	Report(stage string, err error)
 }
 
-// Run takes messages through a chain. It belongs to one goroutine, and its outputs are valid until Release.
+// Run takes messages through a chain. It belongs to one goroutine, and its outputs are valid until Discard or
+// Release.
 type Run struct {
 	chain *Chain
 	owner Owner
@@ -39,6 +40,13 @@ type Run struct {
 	selected  []int  // indexes of the items that the current stage applies to
 	calls     []*call
 	usedCalls int
+
+	ctx       context.Context // of Execute
+	outputs   []Item          // of the inputs before done
+	postponed []postponed
+	charges   Charges
+	// The inputs before discarded are freed, those before done have results, and those before end are in this step.
+	discarded, done, end int
 }
 
 // input is the state of one added message.
@@ -48,7 +56,7 @@ type input struct {
 	rejected            bool
 	failed              bool   // a rejection is the failure policy's, and not a transform's verdict
 	stage, reason       string // of the first rejection
-	from, to            int    // its range in items after Execute
+	from, to            int    // its range in outputs
 }
 
 // Item is a message inside a run, or one of its outputs.
@@ -78,7 +86,15 @@ func (r *Run) Release() {
 	clear(r.items)
 	clear(r.next)
 	clear(r.inputs)
-	*r = Run{inputs: r.inputs[:0], items: r.items[:0], next: r.next[:0], selected: r.selected[:0], calls: r.calls}
+	clear(r.outputs)
+	r.charges.Release(len(r.inputs))
+	for _, c := range r.calls[:r.usedCalls] {
+		Recycle(&c.answer)
+	}
+	*r = Run{
+		inputs: r.inputs[:0], items: r.items[:0], next: r.next[:0], outputs: r.outputs[:0], selected: r.selected[:0],
+		calls: r.calls,
+	}
 	runs.Put(r)
 }
 
@@ -94,43 +110,31 @@ func (r *Run) Add(m transform.Message, changed transform.Parts, firstStage, maxO
 	return n
 }
 
-// Execute runs all added messages through the chain.
-func (r *Run) Execute(ctx context.Context) {
-	for stage := range r.chain.stages {
-		if r.selectItems(stage) {
-			r.runStage(ctx, stage)
-		}
-	}
-	n := -1
-	for i := range r.items {
-		for n < r.items[i].input {
-			n++
-			r.inputs[n].from, r.inputs[n].to = i, i
-		}
-		r.inputs[n].to = i + 1
-	}
-}
-
 // Outputs returns the messages that input n became. There are none if it was dropped, or any part rejected.
 func (r *Run) Outputs(n int) []Item {
-	in := &r.inputs[n]
+	in := r.finished(n)
 	if in.rejected {
 		return nil
 	}
-	return r.items[in.from:in.to]
+	return r.outputs[in.from:in.to]
 }
 
 // Rejection reports whether a stage rejected input n or a message made of it.
 func (r *Run) Rejection(n int) (stage, reason string, rejected bool) {
-	in := &r.inputs[n]
+	in := r.finished(n)
 	return in.stage, in.reason, in.rejected
 }
 
 // Failed reports whether input n, or a message made of it, was rejected because a stage had no result for it.
-func (r *Run) Failed(n int) bool { return r.inputs[n].failed }
+func (r *Run) Failed(n int) bool { return r.finished(n).failed }
 
 // Split reports whether input n became several messages, even if only one of them is left.
-func (r *Run) Split(n int) bool { return r.inputs[n].outputs > 1 }
+func (r *Run) Split(n int) bool { return r.finished(n).outputs > 1 }
+
+func (r *Run) finished(n int) *input {
+	r.Finish(n)
+	return &r.inputs[n]
+}
 
 // selectItems finds the items that a stage applies to, and reports whether there are any.
 func (r *Run) selectItems(stage int) bool {
@@ -153,30 +157,52 @@ func (r *Run) selectItems(stage int) bool {
 	return len(r.selected) > 0
 }
 
-// runStage replaces the selected items with the stage's results.
+// runStage replaces the selected items with the stage's results. If the stage yields, or its output grows large, it
+// postpones the inputs that it has not begun.
 func (r *Run) runStage(ctx context.Context, stage int) {
 	s := &r.chain.stages[stage]
 	copied := 0 // items already handled or moved to next
+	size, full := 0, false
 	for selected := r.selected; len(selected) > 0; {
+		batch := selected
+		if full {
+			batch = r.ofInput(selected, r.items[copied-1].input)
+		}
+		if len(batch) == 0 {
+			r.postpone(r.firstOfInput(selected[0]), stage)
+			break
+		}
 		n := 1
 		var answer *transform.Answer
 		if s.Dependence == transform.OnMessage {
-			n = r.batchSize(s, selected)
-			answer = r.callStage(ctx, s, selected[:n])
+			answer, n = r.callStage(ctx, s, batch[:r.batchSize(s, batch)])
+		} else {
+			answer = r.chain.cachedAnswer(ctx, stage, r.items[batch[0]].Subject)
 		}
+		size += answer.Size()
+		full = full || answer.Yielded() || size >= StepBytes
 		for i, j := range selected[:n] {
 			r.next = append(r.next, r.items[copied:j]...)
 			copied = j + 1
-			if answer != nil {
+			if s.Dependence == transform.OnMessage {
 				r.apply(s, &r.items[j], answer.Result(i, 0))
 			} else {
-				r.apply(s, &r.items[j], r.subjectResult(ctx, stage, r.items[j].Subject))
+				r.apply(s, &r.items[j], r.subjectResult(ctx, stage, r.items[j].Subject, answer))
 			}
 		}
 		selected = selected[n:]
 	}
 	r.next = append(r.next, r.items[copied:]...)
 	r.items, r.next = r.next, r.items[:0]
+}
+
+// ofInput returns the leading selected items that belong to an input.
+func (r *Run) ofInput(selected []int, input int) []int {
+	n := 0
+	for n < len(selected) && r.items[selected[n]].input == input {
+		n++
+	}
+	return selected[:n]
 }
 
 // batchSize returns how many of the selected items, from the first on, a stage gets in one call.
@@ -197,8 +223,8 @@ func (r *Run) publisherOf(item int) *transform.Identity {
 	return r.inputs[r.items[item].input].publisher
 }
 
-// callStage calls a transform that depends on whole messages.
-func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.Answer {
+// callStage calls a transform that depends on whole messages. n is how many of the items it has dealt with.
+func (r *Run) callStage(ctx context.Context, s *Stage, items []int) (answer *transform.Answer, n int) {
 	if r.isMarker(items[0]) {
 		s = s.ForMarkers()
 	}
@@ -206,7 +232,7 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.A
 		r.calls = append(r.calls, new(call))
 	}
 	c := r.calls[r.usedCalls]
-	c.answer.Reset()
+	BeginStep(&c.answer)
 	s.ResetBatch(&c.batch, &r.chain.HookPoint)
 	if s.Reads&transform.Publisher != 0 {
 		c.batch.Publisher = r.publisherOf(items[0])
@@ -218,7 +244,7 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.A
 		waitCtx, done, err := r.owner.Wait(c.size())
 		if err != nil {
 			r.owner.Report(s.Name, err)
-			return &c.answer
+			return &c.answer, len(items)
 		}
 		defer done()
 		ctx = waitCtx
@@ -230,16 +256,20 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) *transform.A
 		}
 		timedOut := new(transform.Answer)
 		FailRest(timedOut, len(items), TimedOut)
-		return timedOut
+		return timedOut, len(items)
+	}
+	n = Handled(&c.answer, len(items))
+	err := s.ChargeOutput(&r.charges, r.items[items[n-1]].input+1, c.batch.Messages[:n], &c.answer)
+	if err != nil {
+		r.owner.Report(s.Name, err)
 	}
 	clear(c.batch.Messages)
 	r.usedCalls++
-	return &c.answer
+	return &c.answer, n
 }
 
-// subjectResult picks one of the weighted results that a stage has for a subject.
-func (r *Run) subjectResult(ctx context.Context, stage int, subject []byte) transform.Result {
-	a := r.chain.cachedAnswer(ctx, stage, subject)
+// subjectResult picks one of the weighted results in a stage's answer for a subject.
+func (r *Run) subjectResult(ctx context.Context, stage int, subject []byte, a *transform.Answer) transform.Result {
 	choice := 0
 	if n := a.Alternatives(0); n > 1 {
 		share := rand.IntN(transform.Whole)

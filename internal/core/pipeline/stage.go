@@ -108,9 +108,11 @@ func (s *Stage) invoke(ctx context.Context, c *call) bool {
 }
 
 // size returns the total length of the messages in bytes.
-func (c *call) size() (n int64) {
-	for i := range c.batch.Messages {
-		m := &c.batch.Messages[i]
+func (c *call) size() int64 { return messagesSize(c.batch.Messages) }
+
+func messagesSize(messages []transform.Message) (n int64) {
+	for i := range messages {
+		m := &messages[i]
 		n += int64(len(m.Subject) + len(m.Reply) + len(m.Header) + len(m.Payload))
 	}
 	return n

@@ -51,6 +51,15 @@ func (r *receiver) Overflow() {
 	r.conn().Close(SlowPending)
 }
 
+func (r *receiver) BacklogFull(cause error) {
+	if r.conn().IsClosed() {
+		return
+	}
+	r.countSlowConsumer()
+	r.conn().Noticef("Slow Consumer Detected: the deliver transforms of its account are behind: %v", cause)
+	r.conn().Close(SlowPending)
+}
+
 func (r *receiver) Overdue(b outbox.Backlog) (keep bool) {
 	const format = "Slow Consumer %s: WriteDeadline of %v exceeded with %d chunks of %d total bytes."
 	c, deadline := r.conn(), r.target.Outbox().Limits().Deadline

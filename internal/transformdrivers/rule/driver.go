@@ -48,6 +48,9 @@ func (rs rules) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		if answer.Yield() {
+			break
+		}
 		m := &batch.Messages[i]
 		scope.Bind(m, batch.Publisher)
 		applicable := rs

@@ -123,7 +123,7 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 		return &Error{rest.at, "unknown flags"}
 	}
 	if verdict == verdictFailed {
-		return &FailureError{string(m.Subject)}
+		return &FailureError{reasonOf(&m)}
 	}
 	if verdict != transform.Replaced && (len(r.changes) > 0 || flags&flagMore != 0) {
 		return &Error{rest.at, "replacement message is truncated"}
@@ -161,12 +161,15 @@ func (r *AnswerReader) item(rest *items, a *transform.Answer) error {
 	case transform.Dropped:
 		a.Drop()
 	case transform.Rejected:
-		a.Reject(string(m.Subject))
+		a.Reject(reasonOf(&m))
 	default:
 		return &Error{rest.at, fmt.Sprintf("verdict %d", verdict)}
 	}
 	return nil
 }
+
+// reasonOf returns the text of an item, which a plugin may have made longer than maxReason.
+func reasonOf(m *transform.Message) string { return string(m.Subject[:min(len(m.Subject), maxReason)]) }
 
 // changeable are the message parts that a result can replace.
 const changeable = transform.Subject | transform.Reply | transform.Header | transform.Payload

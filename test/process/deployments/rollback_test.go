@@ -12,8 +12,12 @@ import (
 )
 
 func script(t *testing.T, body string) []byte {
+	return scriptOf(t, "export default (m) => { const o = m.json(); "+body+" }")
+}
+
+func scriptOf(t *testing.T, source string) []byte {
 	path := filepath.Join(t.TempDir(), "main.js")
-	check(t, os.WriteFile(path, []byte("export default (m) => { const o = m.json(); "+body+" }"), 0o600))
+	check(t, os.WriteFile(path, []byte(source), 0o600))
 	code, err := bundle.Build(path)
 	check(t, err)
 	return code

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -129,20 +128,18 @@ func TestEndlessLoopIsThrottledWhileOtherTenantsGoOn(t *testing.T) {
 	p.Kill() // the looping connection is still paying its debt
 }
 
-func TestDeliveriesFailBeyondTheQuota(t *testing.T) {
+func TestDeliveriesWaitBeyondTheQuota(t *testing.T) {
 	t.Parallel()
-	p := startSingle(t, jetStream+"deployments { accounts: APP, max_cpu: 1, rollback_window: 0s }\ndebug: true")
+	p := startSingle(t, jetStream+"deployments { accounts: APP, max_cpu: 1, rollback_window: 0s }")
 	app := p.as("app")
 	app.deploy(api.DeployRequest{Name: "slow", Kind: api.Driver, Driver: "rule", Options: options(
-		`"on": "deliver", "subjects": "big", "config": {"rules": [{"when": "size(json) == 0", "drop": true}]}`)}, nil)
-	app.subscribe("big").SetPendingLimits(1, 1) //nolint:errcheck // the messages do not matter
-	payload := []byte("[" + strings.Repeat("1,", 100_000) + "1]")
-	poll.Until(t, func() error {
+		`"on": "deliver", "subjects": "big", "config": {"rules": [{"when": "size(json) > 0", "payload": "'seen'"}]}`)}, nil)
+	sub := app.subscribe("big")
+	payload := []byte("[" + strings.Repeat("1,", 10_000) + "1]")
+	for !strings.Contains(p.Stderr(), "are throttled account=APP") {
 		check(t, app.conn.Publish("big", payload))
-		check(t, app.conn.FlushTimeout(server.Patience))
-		if !strings.Contains(p.Stderr(), "CPU quota exceeded") {
-			return fmt.Errorf("the quota is not exceeded")
+		if m := next(t, sub); string(m.Data) != "seen" {
+			t.Fatalf("got %.20q", m.Data)
 		}
-		return nil
-	})
+	}
 }

@@ -71,9 +71,16 @@ func (c *Consumer) fillOutbox(now int64) (starved bool) {
 	return starved
 }
 
+// backlogPause is how long a consumer waits for the deliver transforms of its account to catch up.
+const backlogPause = 2 * time.Millisecond
+
 // assign reads up to limit messages from the stream and addresses each to a client.
 func (c *Consumer) assign(limit int, now int64) {
 	if c.selector != nil && c.selector.Waiting() {
+		return
+	}
+	if c.env.Broker.Sessions().Dispatcher().BacklogCongested(c.env.Account) {
+		c.wakeAt(now + int64(backlogPause))
 		return
 	}
 	page := &c.out.Page

@@ -1,0 +1,238 @@
+package delivery
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// A tenant's deliver transforms run on a publisher's goroutine only if that is a connection of the same account. Routes,
+// gateways, services and other accounts' publishers put their messages into the tenant's backlog instead, and never
+// wait for it. A goroutine of that account runs the deliver hook and writes the results.
+
+// Sizes in bytes.
+const (
+	maxBacklog = 64 << 20
+	// minBacklog is what a backlog may hold even if the budget is used up.
+	minBacklog = 1 << 20
+	// consumerBacklog is the size at which the account's own consumers pause.
+	consumerBacklog = 1 << 20
+
+	backlogEntrySize    = 224
+	backlogReceiverSize = 16
+)
+
+var errBacklogFull = fmt.Errorf("the backlog has reached its limit of %d MiB", maxBacklog>>20)
+
+// backlog is the queue of messages that wait for the deliver transforms of one tenant.
+type backlog struct {
+	mu         sync.Mutex // guards all below
+	head, tail *backlogEntry
+	bytes      int64 // of the entries, including those being delivered
+	working    bool  // a goroutine runs worker
+
+	worker *backlogWorker // nil until needed
+}
+
+// backlogEntry is one message for subscribers of one account.
+type backlogEntry struct {
+	next      *backlogEntry
+	memory    []byte // subject, reply, payload and CRLF
+	stored    []byte
+	receivers []backlogReceiver
+
+	subjectSize, replySize, headerSize int
+
+	connection uint64
+	origin     *Account            // in which it was published
+	publisher  *transform.Identity // nil if unknown, or no transform reads it
+}
+
+type backlogReceiver struct{ sub, shadow *Subscription }
+
+func (e *backlogEntry) account() *Account { return e.receivers[0].sub.account }
+
+func (e *backlogEntry) size() int64 {
+	return int64(backlogEntrySize + len(e.memory) + len(e.stored) + len(e.receivers)*backlogReceiverSize)
+}
+
+func (e *backlogEntry) message() Message {
+	payload := e.subjectSize + e.replySize
+	return Message{
+		Account: e.account().name, Subject: e.memory[:e.subjectSize], Reply: e.memory[e.subjectSize:payload],
+		HeaderSize: e.headerSize, Payload: e.memory[payload : len(e.memory)-2], StoredSubject: e.stored,
+		Connection: e.connection,
+	}
+}
+
+// holds reports whether the entry has the content of m under the given subject.
+func (e *backlogEntry) holds(name []byte, m *Message) bool {
+	own := e.message()
+	return bytes.Equal(own.Subject, name) && bytes.Equal(own.Reply, m.Reply) && own.HeaderSize == m.HeaderSize &&
+		bytes.Equal(own.StoredSubject, m.StoredSubject) && bytes.Equal(own.Payload, m.Payload)
+}
+
+// defersTo reports whether the source leaves the deliver hook of a subscription to its account's backlog. That goes
+// on after the transforms are removed, until the subscriber has its earlier messages.
+func (s *Source) defersTo(sub *Subscription) bool {
+	t := sub.target
+	if t.subscriber == nil || s.worker != nil || s.sender != nil && s.account == sub.account {
+		return false
+	}
+	return t.backlogged.Load() > 0 || s.stagesActive() && s.pipeline.TenantHooks(sub.account.name)&transform.OnDeliver != 0
+}
+
+// needsBacklog reports whether m must wait for a transform, or behind other messages for the same client.
+func (s *Source) needsBacklog(d *destination, m *Message) bool {
+	t := d.sub.target
+	switch {
+	case t.backlogged.Load() > 0:
+		return true
+	case !s.stagesActive():
+		return false
+	case t.shifts.Load() != nil, getresponse.IsMark(m.Reply):
+		return true
+	}
+	selected := func(name []byte) bool {
+		return slices.ContainsFunc(s.pipeline.At(transform.OnDeliver), func(stage pipeline.Stage) bool {
+			return stage.Concerns(d.sub.account.name, t.subscriber.Type(), name)
+		})
+	}
+	name := d.localSubject(m)
+	return selected(name) || mqttcopy.AnyOriginal(name, selected) || m.StoredSubject != nil && selected(m.StoredSubject)
+}
+
+// stageForBacklog notes that d is to get m through the backlog. Receivers of the same message share an entry, so that
+// a transform runs once for them.
+func (s *Source) stageForBacklog(d *destination, m *Message) {
+	s.output.write(d.staged) // what has not needed the backlog comes first
+	d.sub.target.backlogged.Add(1)
+	name, receiver := d.localSubject(m), backlogReceiver{d.sub, d.shadow}
+	for _, e := range s.backlogEntries {
+		if e.account() == d.sub.account && e.receivers[len(e.receivers)-1].sub != d.sub && e.holds(name, m) {
+			e.receivers = append(e.receivers, receiver)
+			return
+		}
+	}
+	built := BuildMessage(nil, "", name, m.Reply, m.Header(), m.Body())
+	e := &backlogEntry{
+		memory: built.Subject[:cap(built.Subject)], stored: bytes.Clone(m.StoredSubject),
+		subjectSize: len(name), replySize: len(m.Reply), headerSize: m.HeaderSize,
+		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account,
+	}
+	if s.stagesActive() {
+		e.publisher = s.identity(s.pipeline.Reads(transform.OnDeliver))
+	}
+	s.backlogEntries = append(s.backlogEntries, e)
+}
+
+// flushToBacklogs queues the entries of the current message. Subscribers for whom there is no room are disconnected,
+// like other slow consumers.
+func (s *Source) flushToBacklogs() {
+	for _, e := range s.backlogEntries {
+		err := e.account().backlog.add(s.dispatcher, e)
+		if err == nil {
+			continue
+		}
+		for _, r := range e.receivers {
+			r.sub.target.subscriber.BacklogFull(err)
+			r.sub.target.backlogged.Add(-1)
+		}
+	}
+	s.backlogEntries = emptied(s.backlogEntries)
+}
+
+// BacklogCongested reports whether an account's consumers should pause, because its deliver transforms are behind.
+func (d *Dispatcher) BacklogCongested(account string) bool {
+	p := d.pipeline.Load()
+	if p == nil || p.TenantHooks(account)&transform.OnDeliver == 0 {
+		return false
+	}
+	a := d.ActiveAccount(account)
+	if a == nil {
+		return false
+	}
+	a.backlog.mu.Lock()
+	defer a.backlog.mu.Unlock()
+	return a.backlog.bytes >= consumerBacklog
+}
+
+// add charges and queues an entry, and starts the worker if it rests.
+func (b *backlog) add(d *Dispatcher, e *backlogEntry) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.worker == nil {
+		b.worker = newBacklogWorker(d, e.account())
+	}
+	err := b.chargeLocked(b.worker.budget, e.size())
+	if err != nil {
+		return err
+	}
+	if b.head == nil {
+		b.head = e
+	} else {
+		b.tail.next = e
+	}
+	b.tail = e
+	if !b.working {
+		b.working = true
+		go b.worker.run()
+	}
+	return nil
+}
+
+func (b *backlog) chargeLocked(account *budget.Account, size int64) error {
+	switch {
+	case b.bytes < minBacklog:
+		account.Force(size)
+	case b.bytes+size > maxBacklog:
+		return errBacklogFull
+	default:
+		err := account.Reserve(size)
+		if err != nil {
+			return err
+		}
+	}
+	b.bytes += size
+	return nil
+}
+
+// take appends up to n entries to batch. If there is none, the worker must end.
+func (b *backlog) take(batch []*backlogEntry, n int) []*backlogEntry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.working = b.head != nil
+	for size := int64(0); b.head != nil && len(batch) < n && size < minBacklog; {
+		e := b.head
+		b.head = e.next
+		e.next = nil
+		size += e.size()
+		batch = append(batch, e)
+	}
+	if b.head == nil {
+		b.tail = nil
+	}
+	return batch
+}
+
+// release ends the charge for entries that have been delivered.
+func (b *backlog) release(account *budget.Account, batch []*backlogEntry) {
+	var size int64
+	for _, e := range batch {
+		size += e.size()
+		for _, r := range e.receivers {
+			r.sub.target.backlogged.Add(-1)
+		}
+	}
+	account.Release(size)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bytes -= size
+}

@@ -1,0 +1,64 @@
+package wasm
+
+import (
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+)
+
+// Modules from files share one folder of compiled code. Each deployed module has its own, which is deleted with its
+// last program. A server that stops leaves the folders for its next start.
+
+const (
+	deployedCache = "deployed"
+	// staleCache is how long after its last use a folder is deleted that no program of this process uses, such as that
+	// of a module which was removed while the server was down.
+	staleCache = 7 * 24 * time.Hour
+)
+
+// cacheUsers counts the programs of this process by the folder of their deployed module.
+var cacheUsers = struct {
+	sync.Mutex
+	byDir map[string]int
+}{byDir: make(map[string]int)}
+
+// holdCache returns the folder for the guest's compiled code, or "" for none, and a function that ends its use.
+func (g *guest) holdCache() (dir string, release func()) {
+	switch {
+	case g.cache == "":
+		return "", func() {}
+	case g.digest == "":
+		return filepath.Join(g.cache, "wasm"), func() {}
+	}
+	dir = filepath.Join(g.cache, "wasm", deployedCache, g.digest)
+	cacheUsers.Lock()
+	defer cacheUsers.Unlock()
+	cacheUsers.byDir[dir]++
+	now := time.Now()
+	_ = os.Chtimes(dir, now, now) // it may not exist yet
+	deleteStaleLocked(filepath.Dir(dir))
+	// The delay lets a process end that has closed its transforms in order to stop.
+	return dir, func() { time.AfterFunc(afterlife, func() { releaseCache(dir) }) }
+}
+
+func releaseCache(dir string) {
+	cacheUsers.Lock()
+	defer cacheUsers.Unlock()
+	cacheUsers.byDir[dir]--
+	if cacheUsers.byDir[dir] == 0 {
+		delete(cacheUsers.byDir, dir)
+		_ = os.RemoveAll(dir) // what is left becomes stale
+	}
+}
+
+func deleteStaleLocked(parent string) {
+	entries, _ := os.ReadDir(parent) // it may not exist yet
+	for _, entry := range entries {
+		dir := filepath.Join(parent, entry.Name())
+		info, err := entry.Info()
+		if err == nil && cacheUsers.byDir[dir] == 0 && time.Since(info.ModTime()) > staleCache {
+			_ = os.RemoveAll(dir) // the next compilation tries again
+		}
+	}
+}
