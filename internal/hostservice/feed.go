@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -62,6 +63,8 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 		return err
 	}
 	defer f.service.Close()
+	// The grant is the right to read the bucket as it is stored.
+	w.set.manager.delegate(w.account).ReadOriginals((*delivery.Target)(f.service.Target()))
 	inbox := inboxPrefix + rand.Text()
 	if err := f.service.Subscribe(w.account, inbox, ""); err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/requester"
 )
 
@@ -45,6 +46,10 @@ func (m *Manager) Configure(o *config.Options) {
 
 func (m *Manager) newRequester(name string) *requester.Requester {
 	return &requester.Requester{Broker: m.broker, Name: name, InboxPrefix: inboxPrefix, FailFast: true}
+}
+
+func (m *Manager) delegate(account string) delivery.Delegate {
+	return m.broker().Sessions().Dispatcher().Delegate(account)
 }
 
 func (m *Manager) holdBucket(key bucketSetKey) *bucketSet {

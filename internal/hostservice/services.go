@@ -12,12 +12,18 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // Services are the host services of one generation of a transform. They are safe for concurrent use.
 type Services struct {
+	// Tenant is the account that owns the transform, or empty for one of the operator. Set it before any call.
+	Tenant string
+
 	manager   *Manager
 	transform string
 	grants    config.Grants
@@ -188,18 +194,14 @@ func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 // maxSubject is the longest subject of a request in bytes. It leaves room in a control line of the default size.
 const maxSubject = broker.DefaultMaxControlLine / 2
 
-// reservedPrefixes begin the subjects on which servers trust each other and their own services.
-var reservedPrefixes = []string{"$SYS.", "$NRG.", "$JSC.", "$MQTT.", "$LDS.", "_GR_.", "_STAN."}
-
 // checkSubject returns an error unless the transform may send a request to a subject.
 func (s *Services) checkSubject(name string) error {
 	matches := func(pattern string) bool { return subject.Matches(pattern, name) }
-	begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	unprintable := func(r rune) bool { return r == ' ' || unicode.IsControl(r) }
 	switch {
 	case !slices.ContainsFunc(s.grants.Ask, matches):
 		return fmt.Errorf("%w: the subject %.100q is not in grants.ask", host.ErrNotGranted, name)
-	case slices.ContainsFunc(reservedPrefixes, begins):
+	case delivery.IsProtocolSubject([]byte(name)):
 		return fmt.Errorf("%w: the subject %.100q is reserved", host.ErrNotGranted, name)
 	case len(name) > maxSubject || !subject.ValidPublish(name) || strings.ContainsFunc(name, unprintable):
 		return fmt.Errorf("%.100q is not a valid subject", name)
@@ -218,7 +220,18 @@ func (s *Services) requesterFor(account string) *requester.Requester {
 		s.requesters = make(map[string]*requester.Requester)
 	}
 	if s.requesters[account] == nil {
-		s.requesters[account] = s.manager.newRequester("transform " + s.transform)
+		rq := s.manager.newRequester("transform " + s.transform)
+		rq.ReachesServices = func(name []byte) bool { return !delivery.IsProtocolSubject(name) } // after an import
+		if s.Tenant != "" {
+			rq.Admit = s.admit
+		}
+		s.requesters[account] = rq
 	}
 	return s.requesters[account]
+}
+
+// admit passes a tenant's request through the operator's publish transforms. The tenant's own could loop.
+func (s *Services) admit(ctx context.Context, m transform.Message) (transform.Message, error) {
+	isOwn := func(stage *pipeline.Stage) bool { return strings.HasPrefix(stage.Name, s.Tenant+"/") }
+	return s.manager.delegate(s.Tenant).AdmitRequest(ctx, m, isOwn)
 }

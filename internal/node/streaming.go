@@ -143,7 +143,7 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	if err != nil {
 		return options, err
 	}
-	options.Transforms = streamingTransforms{s.broker.Sessions().Dispatcher(), s.streaming.account}
+	options.Transforms = streamingTransforms{s.broker.Sessions().Dispatcher().Delegate(s.streaming.account)}
 	options.BridgeIsClient = natsconn.IsExternal(options.Network)
 	options.HasPermissions = func() bool { return o.Streaming.NATSURL != "" || s.broker.Sessions().AuthRequired() }
 	if plan.Standby != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // ErrNoResponders is the error of a request that had no receiver.
@@ -27,6 +28,10 @@ type Requester struct {
 	InboxPrefix string
 	// FailFast makes an error of a request without a receiver, and of a reply with a status.
 	FailFast bool
+	// Admit, if set, returns the request to send in place of m.
+	Admit func(ctx context.Context, m transform.Message) (transform.Message, error)
+	// ReachesServices is that of [broker.ServiceOptions].
+	ReachesServices func(subject []byte) bool
 
 	mu      sync.Mutex // guards all below
 	service *broker.Service
@@ -54,7 +59,7 @@ func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, erro
 		return nil, driverError(err)
 	}
 	defer service.Unsubscribe(r.Account, inbox, "") // fails only if the broker is shutting down
-	if err := rq.publish(service, r, inbox); err != nil {
+	if err := rq.publish(ctx, service, r, inbox); err != nil {
 		return nil, driverError(err)
 	}
 	select {
@@ -65,19 +70,25 @@ func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, erro
 	}
 }
 
-func (rq *Requester) publish(service *broker.Service, r *host.Request, inbox string) error {
-	block := headerBlock(r.Header)
-	if !rq.FailFast {
-		return service.Publish(r.Account, r.Subject, inbox, block, r.Body)
+func (rq *Requester) publish(ctx context.Context, service *broker.Service, r *host.Request, inbox string) (err error) {
+	m := transform.Message{Subject: []byte(r.Subject), Header: headerBlock(r.Header), Payload: r.Body}
+	if rq.Admit != nil {
+		m, err = rq.Admit(ctx, m)
+		if err != nil {
+			return err
+		}
 	}
-	if len(block) > 0 && !header.Valid(block) {
+	if !rq.FailFast {
+		return service.Publish(r.Account, string(m.Subject), inbox, m.Header, m.Payload)
+	}
+	if len(m.Header) > 0 && !header.Valid(m.Header) {
 		return errors.New("invalid header")
 	}
-	if size, limit := len(block)+len(r.Body), rq.Broker().MaxPayload(); size > limit {
+	if size, limit := len(m.Header)+len(m.Payload), rq.Broker().MaxPayload(); size > limit {
 		return fmt.Errorf("%w: a request of %d bytes, max_payload is %d", host.ErrLimit, size, limit)
 	}
-	batch := []broker.Outgoing{{Subject: []byte(r.Subject), Reply: []byte(inbox), Header: block, Body: r.Body}}
-	err := service.Send(r.Account, batch)
+	batch := []broker.Outgoing{{Subject: m.Subject, Reply: []byte(inbox), Header: m.Header, Body: m.Payload}}
+	err = service.Send(r.Account, batch)
 	if err == nil && !batch[0].Reached {
 		return ErrNoResponders
 	}
@@ -89,7 +100,9 @@ func (rq *Requester) ensureService() (*broker.Service, error) {
 	rq.mu.Lock()
 	defer rq.mu.Unlock()
 	if rq.service == nil {
-		service, err := rq.Broker().NewService(broker.ServiceOptions{Name: rq.Name, Handle: rq.deliver})
+		service, err := rq.Broker().NewService(broker.ServiceOptions{
+			Name: rq.Name, Handle: rq.deliver, ReachesServices: rq.ReachesServices,
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -66,7 +66,7 @@ func (s *stream) Happened(e engine.Event) {
 		s.Log.Info("The stream can be written again")
 	case e.Kind == engine.Marked:
 		s.refreshUsage() // a marker does not pass Admit
-		if out, _ := s.config.Load().appendRepublished(nil, nil, e.Marker); len(out) > 0 {
+		if out, _ := s.config.Load().appendRepublished(s.Delegate(), nil, nil, e.Marker); len(out) > 0 {
 			s.Send(s.service, out)
 		}
 	}

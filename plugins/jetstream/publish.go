@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -188,7 +189,7 @@ func (p *publisher) committed(batches []*engine.Batch) {
 				tag.committed(m.Outcome.Err)
 			} else if stored := m.Outcome.Time != 0; stored {
 				if config.republishMapping != nil {
-					p.out, p.arena = config.appendRepublished(p.out, p.arena, m)
+					p.out, p.arena = config.appendRepublished(s.Delegate(), p.out, p.arena, m)
 				}
 				if config.AllowSchedules {
 					s.scheduler.Stored(m)
@@ -260,7 +261,7 @@ func (p *publisher) respondToResignation(m *engine.Message, err error) bool {
 // appendRepublished appends the republished form of a stored message to out, if the republish mapping applies to it.
 // The new subject and header are appended to arena.
 func (c *compiledConfig) appendRepublished(
-	out []broker.Outgoing, arena []byte, m *engine.Message,
+	delegate delivery.Delegate, out []broker.Outgoing, arena []byte, m *engine.Message,
 ) ([]broker.Outgoing, []byte) {
 	start := len(arena)
 	arena, ok := c.republishMapping.Append(arena, m.Subject)
@@ -277,6 +278,6 @@ func (c *compiledConfig) appendRepublished(
 		republished.Body = nil
 	}
 	arena = w.End()
-	republished.Header = slices.Clip(arena[start:])
+	republished.Header = delegate.MarkCopy(slices.Clip(arena[start:]), m.Subject, republished.Subject)
 	return append(out, republished), arena
 }

@@ -1,12 +1,15 @@
 package transforms
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -29,12 +32,38 @@ func (t *Transforms) ConsumerStage(account, name string) (stage passage.Stage, r
 	if len(p.Kinds) > 0 {
 		return stage, nil, fmt.Errorf("transform %q is limited to kinds of connections", name)
 	}
+	if err := p.checkNameable(); err != nil {
+		return stage, nil, fmt.Errorf("transform %q %w", name, err)
+	}
 	stage = g.consumerStage(p, t.current.plan)
 	for _, w := range t.watchers {
 		stage = w.instrumentConsumer(stage)
 	}
 	g.Hold()
 	return stage, g.Release, nil
+}
+
+// checkNameable returns an error if a consumer could use the transform's rights on messages that it is not meant for.
+// Whoever creates a consumer chooses its stream, and so the input.
+func (p *planned) checkNameable() error {
+	reachesData := p.Grants != nil && len(p.Grants.KV)+len(p.Grants.Ask) > 0
+	selectsAny := func(pattern string) bool { return strings.Trim(pattern, "*>.") == "" }
+	switch {
+	case !slices.Contains(p.On, config.ConsumerHook) && (p.Grants.Any() || hasSecret(p.settings)):
+		return errors.New("has grants or secret settings, so a consumer can name it only if it has on: consumer")
+	case reachesData && slices.ContainsFunc(p.Subjects, selectsAny):
+		return errors.New("has the grant kv or ask, so a consumer can name it only if its subjects are not all wildcards")
+	}
+	return nil
+}
+
+// hasSecret reports whether a setting is written that is secret, or is a block with such a setting.
+func hasSecret(settings *option.Settings) bool {
+	return settings != nil && slices.ContainsFunc(settings.Table().Options(), func(o *option.Option) bool {
+		block, _ := settings.Value(o.Name).(*option.Settings)
+		blocks, _ := settings.Value(o.Name).([]*option.Settings)
+		return o.Secret && settings.Has(o.Name) || hasSecret(block) || slices.ContainsFunc(blocks, hasSecret)
+	})
 }
 
 func (g *generation) consumerStage(p planned, plan *Plan) passage.Stage {

@@ -31,6 +31,7 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name), shadow: shadow}}
 	g.host.tenant = p.tenant()
 	g.host.Services = t.services.Open(p.Name, p.Grants, shadow)
+	g.host.Services.Tenant = p.tenant()
 	if shadow {
 		g.host.log = g.host.log.With("shadow", true)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -37,8 +38,9 @@ func (p *planned) follows(hook string) bool {
 	return slices.Contains(p.On, deliver) && perSubscriber
 }
 
-// subjectsOf returns the subjects of a sample. For one of MQTT's copies, that includes the original subject.
+// subjectsOf returns the subjects of a sample. For a copy, that includes its origins.
 func subjectsOf(sample *observe.Sample) (subjects [][]byte) {
+	subjects = origin.Of(nil, sample.Input.Header)
 	for _, name := range sample.Subjects() {
 		subjects = append(subjects, []byte(name))
 		subjects = slices.AppendSeq(subjects, mqttcopy.Originals([]byte(name)))

@@ -32,7 +32,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 	for i := range answer.Answered() {
 		for j := range answer.Alternatives(i) {
 			answer.Read(i, j, &r)
-			if err := cmp.Or(s.checkResult(&r), s.checkBypass(batch.Messages[i].Subject, &r)); err != nil {
+			if err := cmp.Or(s.checkResult(&r), s.checkBypass(batch.Hook, &batch.Messages[i], &r)); err != nil {
 				answer.Fail(i, publicReason(err))
 				s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)

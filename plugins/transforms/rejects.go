@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -18,7 +19,7 @@ import (
 
 // The headers of the copy of a rejected message, beside pipeline.RejectedByHeader. Dead letters use the same names.
 const (
-	rejectSubjectHeader = "Trellis-Subject"
+	rejectSubjectHeader = origin.SubjectField
 	rejectReasonHeader  = "Trellis-Reason"
 )
 
@@ -57,8 +58,12 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 func rejectHeader(name string, m *transform.Message, reason string) []byte {
 	w := header.New(nil)
 	for key, value := range header.Fields(m.Header) {
-		if keepsField(string(key)) {
-			w.Add(string(key), strings.ReplaceAll(string(value), "\x00", " "))
+		text := strings.ReplaceAll(string(value), "\x00", " ")
+		switch {
+		case origin.IsField(key): // m is a copy itself
+			w.Add(origin.Field, text)
+		case keepsField(string(key)):
+			w.Add(string(key), text)
 		}
 	}
 	w.AddBytes(rejectSubjectHeader, m.Subject)

@@ -29,11 +29,11 @@ type stage struct {
 	timeout    time.Duration // limit for one call
 	markers    bool          // it gets only markers; see ForMarkers
 
-	// These are set for a tenant's transform. earlier and later are the operator's that it must not get around.
-	earlier, later []*planned
-	hidesSubject   bool // only that check reads the subject
-	budget         *budget.Account
-	callTimeout    time.Duration // of a call without its wait for the budget; 0 for none
+	// These are set for a tenant's transform.
+	neighbours   neighbours
+	hidesSubject bool // only checkBypass reads the subject
+	budget       *budget.Account
+	callTimeout  time.Duration // of a call without its wait for the budget; 0 for none
 }
 
 var _ transform.Transformer = (*stage)(nil)

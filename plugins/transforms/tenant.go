@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -29,17 +30,8 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		public.Rejected = nil
 		s.host.log.Warn("Rejected messages are not copied", "error", err)
 	}
-	switch public.Hook {
-	case transform.OnPublish:
-		s.later = plan.operators(p.tenant(), transform.OnPublish)
-	case transform.OnIngest:
-		s.earlier = plan.operators(p.tenant(), transform.OnPublish)
-		s.later = plan.operators(p.tenant(), transform.OnIngest)
-	}
-	if p.description.Writes&transform.Subject == 0 {
-		s.later = nil
-	}
-	if len(s.earlier)+len(s.later) > 0 && public.Reads&transform.Subject == 0 {
+	s.neighbours = plan.neighboursOf(p, public.Hook)
+	if s.neighbours.guarded && public.Reads&transform.Subject == 0 {
 		s.hidesSubject = true
 		public.Reads |= transform.Subject
 	}
@@ -63,11 +55,15 @@ func skipsProtocol(patterns []string, name []byte) bool {
 	})
 }
 
-// operators returns the operator's transforms that run at a hook in an account.
-func (p *Plan) operators(account string, hook transform.Hooks) (found []*planned) {
+// operators returns the operator's transforms that run at one of the hooks in an account.
+func (p *Plan) operators(account string, hooks transform.Hooks) (found []*planned) {
+	wanted := func(name string) bool {
+		hook, _ := transform.HookNamed(name)
+		return hook&hooks != 0
+	}
 	for i := range p.stages {
 		s := &p.stages[i]
-		if s.tenant() == "" && slices.Contains(s.On, hook.String()) && coversAccount(s.Transform, p.system, account) {
+		if s.tenant() == "" && slices.ContainsFunc(s.On, wanted) && coversAccount(s.Transform, p.system, account) {
 			found = append(found, s)
 		}
 	}
@@ -91,10 +87,14 @@ func (t *Transforms) CheckDeployment(d Deployment) error {
 }
 
 // checkRejects refuses a tenant's rejects_to if the copies would miss a transform of the operator. They pass no publish
-// transform, and may be made before the other transforms of their hook have run.
+// transform, and may be made before the other transforms of their hook have run. Later hooks on the way to
+// receivers select them by their origin.
 func (p *Plan) checkRejects(account string, t *config.Transform) error {
 	if t.RejectsTo == "" {
 		return nil
+	}
+	if delivery.IsProtocolSubject([]byte(t.RejectsTo)) {
+		return fmt.Errorf("rejects_to: %w", delivery.ErrProtocolSubject)
 	}
 	const missed = "the copies on rejects_to would not pass the operator's transform %s"
 	for _, other := range p.operators(account, transform.OnPublish) {
@@ -104,6 +104,9 @@ func (p *Plan) checkRejects(account string, t *config.Transform) error {
 	}
 	for _, name := range t.On {
 		hook, _ := transform.HookNamed(name)
+		if hook == transform.OnPublish {
+			hook |= transform.OnIngest
+		}
 		for _, other := range p.operators(account, hook) {
 			if slices.ContainsFunc(t.Subjects, (&stage{config: other.Transform}).overlaps) {
 				return fmt.Errorf(missed, other.Name)
@@ -121,27 +124,4 @@ func withoutSubjects(batch *transform.Batch) *transform.Batch {
 		blank.Messages[i].Subject = nil
 	}
 	return &blank
-}
-
-// checkBypass refuses a tenant's result that would undo an earlier transform of the operator, or evade a later one.
-func (s *stage) checkBypass(input []byte, r *transform.Result) error {
-	if len(s.earlier)+len(s.later) == 0 {
-		return nil
-	}
-	for n := range r.Messages {
-		output := r.Message(n, transform.Message{Subject: input}).Subject
-		for _, p := range s.earlier {
-			if p.selects(input) || p.selects(output) {
-				return fmt.Errorf("%w: it would change a message after the operator's transform %s",
-					errInvalidResult, p.Name)
-			}
-		}
-		for _, p := range s.later {
-			if !bytes.Equal(input, output) && p.selects(input) && !p.selects(output) {
-				return fmt.Errorf("%w %.100q: the operator's transform %s would not see the message",
-					errInvalidSubject, output, p.Name)
-			}
-		}
-	}
-	return nil
 }

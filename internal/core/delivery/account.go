@@ -31,6 +31,7 @@ type Account struct {
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }
 
+	loggedKept                       atomic.Bool // a stored message was kept from a service
 	loggedLoop, loggedInvalidMapping atomic.Bool
 }
 

@@ -7,6 +7,9 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if getresponse.IsMark(m.Reply) {
 		return s.deliverGet(e, m)
 	}
+	if e.watchesCopies && e.isCopy(m) {
+		return s.deliverCopy(e, m)
+	}
 	if (len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil) && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m)
@@ -42,7 +45,7 @@ func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
 	if m.StoredSubject == nil {
 		return s.deliver(e, m)
 	}
-	if e.hooksApplyTo(s, m.StoredSubject) {
+	if e.mayJoinBatch() && e.hooksApplyToStored(s, m.StoredSubject, m.Header()) {
 		return s.egress.add(e, m)
 	}
 	s.output.endRun()
@@ -59,7 +62,10 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if getresponse.IsMark(m.Reply) {
 		return s.deliverGet(e, m)
 	}
-	if e.hooked || m.StoredSubject != nil && e.hooksApplyTo(s, m.StoredSubject) {
+	if e.isCopy(m) {
+		return s.deliverCopy(e, m)
+	}
+	if e.hooked || m.StoredSubject != nil && e.hooksApplyToStored(s, m.StoredSubject, m.Header()) {
 		return s.egress.add(e, m)
 	}
 	return s.deliverEach(e, m)
@@ -144,6 +150,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
 		s.storedDenied = true
 		return skipDenied
+	case t.service != nil && s.stagesActive() && s.keepsFromService(d, m):
+		return skipDenied
 	}
 	return deliverable
 }
@@ -169,6 +177,9 @@ func (s *Source) send(d *destination, m *Message) bool {
 // sendTransformed is send for a message that has passed the hooks of a receiver on this server.
 func (s *Source) sendTransformed(d *destination, m *Message) bool {
 	sub, last := d.sub, false
+	if d.marksCopies && m.StoredSubject == nil {
+		m = m.withOrigin(m.Subject)
+	}
 	if s.split != nil && sub.takesBundles() {
 		s.holdPart(d, m)
 		return true

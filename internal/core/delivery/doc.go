@@ -11,6 +11,8 @@
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
 // to send from each account's [LocalInterest]. A gateway learns it from [Account.WatchForGateway].
 //
+// Services read and publish for users through a [Delegate].
+//
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,

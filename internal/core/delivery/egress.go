@@ -65,7 +65,7 @@ func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) 
 		out.run.entry, eg.batch = &egressRun, egressBatches.Get().(*egressBatch)
 	}
 	b := eg.batch
-	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m, get: get})
+	b.items = append(b.items, egressItem{batch: b, entry: e, message: *m, get: get, isCopy: e.isCopy(m)})
 	b.bytes += len(m.Payload)
 	if len(b.items) == pipeline.MaxBatch || b.bytes >= pipeline.StepBytes {
 		out.endRun()

@@ -35,6 +35,12 @@ type egressItem struct {
 	get      *getresponse.Response // nil unless the message is the response to a get
 	withheld *withheld.Report      // why a receiver did not get a consumer's delivery, or nil
 	reached  bool                  // a receiver on this server got the message
+	isCopy   bool                  // its header names origins
+}
+
+// skips reports whether h need not run for the message, because the entry has its result.
+func (it *egressItem) skips(h *egressHook) bool {
+	return h.resolved && !it.isCopy && it.storedSubject() == nil
 }
 
 // storedSubject returns the subject under which a stream holds the message, or nil.
@@ -116,7 +122,8 @@ func (b *egressBatch) begin() {
 // execute runs the hooks, one depth after the other. It returns the leading items that have passed them all, which
 // are at least one.
 func (b *egressBatch) execute(eg *egress, items []egressItem) []egressItem {
-	for depth := 0; b.startRuns(eg, items, depth); depth++ {
+	for depth := range maxHookDepth {
+		b.startRuns(eg, items, depth)
 		for _, chain := range b.open {
 			run := chain.run
 			chain.run = nil
@@ -162,18 +169,13 @@ func (b *egressBatch) discard(items []egressItem) {
 	}
 }
 
-// startRuns adds the messages to their hooks of one depth, unless an earlier step has. It reports whether any has hooks
-// there.
-func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) (found bool) {
+// startRuns adds the messages to their hooks of one depth, unless an earlier step has.
+func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) {
 	b.open = b.open[:0]
 	for i := range items {
 		it := &items[i]
 		for _, h := range it.entry.hooks {
-			if h.depth != depth || h.resolved && it.storedSubject() == nil {
-				continue
-			}
-			found = true
-			if it.started > depth {
+			if h.depth != depth || it.started > depth || it.skips(h) {
 				continue
 			}
 			if h.chain.run == nil {
@@ -186,7 +188,6 @@ func (b *egressBatch) startRuns(eg *egress, items []egressItem, depth int) (foun
 		}
 		it.started = max(it.started, depth+1)
 	}
-	return found
 }
 
 // addToHook adds the message, or the outputs of the previous hook, to the run of h.
@@ -198,13 +199,16 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 			m.Subject = presentedSubject(ctx, h.chain.Chain, m.Subject)
 		}
 		n := out.run.Add(m, changed, firstStage, maxOutputs)
+		if h.exported != nil && it.storedSubject() == nil {
+			out.run.SetExported(h.exported)
+		}
 		if out.count == 0 {
 			out.first = n
 		}
 		out.count++
 	}
 	stored := it.storedSubject()
-	if h.previous == nil {
+	if h.previous == nil || it.skips(h.previous) {
 		var m transform.Message
 		it.message.exportParts(allParts, &m)
 		switch m.Subject = h.name; {
@@ -212,6 +216,9 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 			add(it.get.Stored, 0, 0, pipeline.MaxOutputs)
 		case stored != nil:
 			m.Subject = stored
+			add(m, 0, 0, pipeline.MaxOutputs)
+		case it.isCopy:
+			m.Subject = h.local
 			add(m, 0, 0, pipeline.MaxOutputs)
 		case h.renamed:
 			add(m, transform.Subject, h.firstStage, pipeline.MaxOutputs)
@@ -227,6 +234,8 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 		switch {
 		case item.Changed&transform.Subject != 0:
 			m.Subject = h.boundary.translate(m.Subject)
+		case stored == nil && h.previous.resolved:
+			m.Subject = h.local
 		case stored == nil:
 			m.Subject = h.name
 		}

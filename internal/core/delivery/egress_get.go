@@ -1,17 +1,25 @@
 package delivery
 
 import (
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/getresponse"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // deliverGet is deliver for the response to a get. Hooks match and change the stored message in it.
 func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
-	if len(e.hooks) > 0 {
+	if s.stagesActive() {
+		m = s.screenReply(e, m)
+		if len(m.Reply) == 0 {
+			return s.deliver(e, m)
+		}
+	}
+	if e.mayJoinBatch() {
 		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
-		if get == nil && e.hooked || get != nil && e.hooksApplyToGet(s, get.Stored.Subject) {
+		if get == nil && e.hooked || get != nil && e.hooksApplyToStored(s, get.Stored.Subject, get.Stored.Header) {
 			return s.egress.addItem(e, m, get)
 		}
 	}
@@ -19,11 +27,45 @@ func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 	return s.deliverEach(e, m)
 }
 
-// hooksApplyToGet is hooksApplyTo for a message that may be one of MQTT's copies.
-func (e *matchEntry) hooksApplyToGet(s *Source, stored []byte) bool {
-	applies := func(name []byte) bool { return e.hooksApplyTo(s, name) }
-	return applies(stored) || mqttcopy.AnyOriginal(stored, applies)
+// screenReply returns the response to a get as it may be published on the subject of e. A response passes no
+// publish transform, so a requester could use it to put its own message on a subject that one guards.
+//
+// It is refused if the transform names that subject. One that selects everything also selects the inboxes of clients
+// with a prefix of their own, so these responses only lose the headers that it might have vouched for.
+func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
+	if header.HasPrefix(e.subject, "_INBOX.", responsePrefix, "$MQTT.JSA.") {
+		return m
+	}
+	account, stages := e.account(s).name, s.pipeline.At(transform.OnPublish)
+	for i := range stages {
+		stage := &stages[i]
+		if !selects(stage, account, e.subject) {
+			continue
+		}
+		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+		switch {
+		case get == nil:
+			return m
+		case !selects(stage, account, []byte(arbitrarySubject)):
+			report := withheld.NewRejection(stage.Name, "a stored message cannot be sent to this reply subject", true)
+			block, body := get.Refusal(&report)
+			m = s.egress.rebuilt(m, block, body)
+			m.Reply = nil
+			return m
+		case stage.Reads&transform.Publisher != 0 && !selects(stage, account, get.Stored.Subject):
+			stored := get.Stored
+			stored.Header = header.AppendWithout(nil, stored.Header, func(name []byte) bool {
+				return !header.HasPrefix(name, "Nats-", "KV-") && !origin.IsField(name)
+			})
+			block, body := get.With(&stored)
+			m = s.egress.rebuilt(m, block, body)
+		}
+	}
+	return m
 }
+
+// arbitrarySubject is selected only by patterns of wildcards.
+const arbitrarySubject = "-.-.-"
 
 // eachResponse calls send with each response that takes the place of m after the hooks of d.
 func (eg *egress) eachResponse(d *destination, m *Message, send func(*Message, *pipeline.Item)) {

@@ -2,12 +2,17 @@ package delivery
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
+
+// maxHookDepth is the number of hooks before one receiver: export, import and deliver.
+const maxHookDepth = 3
 
 // egressHook holds the export, import or deliver transforms that some receivers of a match entry share. Hooks form
 // chains towards the receivers. They may change the subject that receivers see, but not who receives the message.
@@ -24,7 +29,11 @@ type egressHook struct {
 	local      []byte // the subject by which receivers' permissions judge the messages
 	resolved   bool   // every stage depends only on the subject and is already applied
 	boundary   boundary
+	exported   []byte // the subject before an import, if a stage selects only that; otherwise nil
 }
+
+// isFirst reports whether no hook before h changes the messages that are published on the entry's subject.
+func (h *egressHook) isFirst() bool { return h.previous == nil || h.previous.resolved }
 
 // egressHookID identifies a hook within its entry.
 type egressHookID struct {
@@ -78,18 +87,21 @@ func (e *matchEntry) addHook(h egressHook) *egressHook {
 }
 
 // addAccountHook adds the import or export hook of an account, in which messages have the subject name. It returns
-// nil if that would be the first hook and change nothing.
+// nil if that would be the first hook and has no stages.
 func (e *matchEntry) addAccountHook(
 	s *Source, hook transform.Hooks, a *Account, previous *egressHook, name []byte, b boundary,
 ) *egressHook {
 	at := pipeline.HookPoint{Hook: hook, Account: a.name, Connection: s.connType}
 	chain := s.egress.chainAt(chainID{at, a.importsKey(name, 0)})
 	h := egressHook{chain: chain, previous: previous, name: name, local: name, boundary: b}
-	if previous == nil {
+	if previous == nil && chain.Empty() {
+		return nil
+	}
+	if hook == transform.OnImport && escapesByImport(s.pipeline, hook, a.name, e.subject, name) {
+		h.exported = e.subject
+	} else if h.isFirst() {
 		from, resolved, done := chain.Resolve(s.dispatcher.ctx, name)
-		if done && bytes.Equal(resolved, name) {
-			return nil
-		}
+		h.resolved = done && bytes.Equal(resolved, name)
 		h.startAt(from, resolved)
 	}
 	return e.addHook(h)
@@ -104,6 +116,8 @@ func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
 
 // addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
 func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
+	escapes := d.shadow != nil && escapesByImport(s.pipeline, transform.OnDeliver, d.sub.account.name, e.subject, name)
+	d.marksCopies = escapes && d.sub.target.bundles != nil
 	if d.shadow != nil {
 		stream := d.shadow.shadowOf.stream
 		first := e.addAccountHook(s, transform.OnExport, stream.exporter, nil, e.subject, boundary{})
@@ -119,7 +133,9 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	}
 	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
 	h.name = presentedSubject(s.transformContext(), h.chain.Chain, name)
-	if h.previous == nil {
+	if escapes {
+		h.exported = e.subject
+	} else if h.isFirst() {
 		from, resolved, done := h.chain.Resolve(s.transformContext(), h.name)
 		if h.resolved = done; !done {
 			h.startAt(from, resolved)
@@ -130,10 +146,16 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	d.hook = e.addHook(h)
 }
 
-// hooksApplyTo reports whether the entry's hooks must run for a message with the given StoredSubject.
+// hooksApplyToStored reports whether the entry's hooks must run for a stored message, which may be a copy.
+func (e *matchEntry) hooksApplyToStored(s *Source, stored, block []byte) bool {
+	applies := func(name []byte) bool { return e.hooksApplyTo(s, name) }
+	return applies(stored) || slices.ContainsFunc(origin.Of(stored, block), applies)
+}
+
+// hooksApplyTo reports whether the entry's hooks must run for a message that they select by the given subject.
 func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
 	for _, h := range e.hooks {
-		if h.previous != nil {
+		if !h.isFirst() {
 			return true
 		}
 		if _, resolved, done := h.chain.Resolve(s.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {

@@ -78,6 +78,8 @@ type matchEntry struct {
 	size  int    // approximate bytes of memory
 
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
+	watchesCopies      bool // egress transforms may select a message by its origins
+	createsConsumer    bool // the subjects in a request need authorization
 }
 
 // destination is a subscription as one source sees it.
@@ -91,7 +93,8 @@ type destination struct {
 	prefix []byte     // of MSG lines; see protocol.AppendPrefix
 	count  int64      // messages not yet added to sub.delivered
 
-	deferred bool // its deliver hook is left to the backlog of its account
+	deferred    bool // its deliver hook is left to the backlog of its account
+	marksCopies bool // it is a stream that stores the messages under the subject of an import
 }
 
 // frameGroup is destinations that receive identical bytes.
@@ -109,6 +112,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
+	e.createsConsumer = s.permissions != nil && isConsumerCreation(name)
 	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)
@@ -158,6 +162,10 @@ func (e *matchEntry) final(s *Source) *matchEntry {
 	return nil
 }
 
+// mayJoinBatch reports whether an egress batch may refer to the entry. Even if it is not hooked, that happens for
+// stored messages and copies.
+func (e *matchEntry) mayJoinBatch() bool { return len(e.hooks) > 0 }
+
 // detached moves a scratch entry to its own memory, so that an egress batch can keep referring to it.
 func (e *matchEntry) detached() *matchEntry {
 	moved := *e
@@ -175,6 +183,7 @@ func (e *matchEntry) account(s *Source) *Account {
 
 func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
+	e.watchesCopies = s.egress.active()
 	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
 	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
 	found := &s.matcher.result
@@ -245,7 +254,8 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 	} else if sub.target.framer == nil {
 		d.prefix = e.keepName(protocol.AppendPrefix(e.names, name, sub.key))
 	}
-	if d.deferred || d.sub.needsChecks() || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
+	perMessage := d.deferred || d.marksCopies || d.sub.needsChecks()
+	if perMessage || sub.target == s.own && !s.echo || s.dispatcher.limits.Load().NoStall {
 		e.checked = true
 	}
 	return d

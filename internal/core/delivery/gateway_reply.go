@@ -217,7 +217,8 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 		}
 	}
 	m.Subject, e.returned = name, true
-	if e.build(s, m.Subject); e.hooked {
+	e.build(s, m.Subject)
+	if e.mayJoinBatch() {
 		e = e.detached()
 	}
 	if s.mayTrace(m) {

@@ -5,12 +5,22 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// HookApplies reports whether a transform at a hook point selects a subject. It does not block.
-func (d *Dispatcher) HookApplies(at pipeline.HookPoint, subject []byte) bool {
-	p := d.pipeline.Load()
+// at returns the hook point for a client whose type of connection is unknown.
+func (g Delegate) at(hook transform.Hooks) pipeline.HookPoint {
+	at := pipeline.HookPoint{Hook: hook, Account: g.account}
+	if hook != transform.OnIngest {
+		at.Connection = auth.Standard
+	}
+	return at
+}
+
+// Applies reports whether a transform at a hook selects a subject. It does not block.
+func (g Delegate) Applies(hook transform.Hooks, subject []byte) bool {
+	p, at := g.dispatcher.pipeline.Load(), g.at(hook)
 	return p != nil && slices.ContainsFunc(p.At(at.Hook), func(s pipeline.Stage) bool {
 		return s.Concerns(at.Account, at.Connection, subject)
 	})
@@ -25,13 +35,14 @@ type HookResult struct {
 	Failed bool
 }
 
-// RunHook runs the transforms at a hook point on messages that are not published on a subject. It calls result for
+// Run runs the transforms at a hook on messages that are not published on a subject. It calls result for
 // each message in order; the outputs are valid during that call. connections has the Message.Connection of
-// each, or is nil. RunHook may block.
-func (d *Dispatcher) RunHook(
-	ctx context.Context, at pipeline.HookPoint, batch []transform.Message, connections []uint64,
+// each, or is nil. Run may block.
+func (g Delegate) Run(
+	ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
 	result func(n int, r HookResult),
 ) error {
+	d, at := g.dispatcher, g.at(hook)
 	p := d.acquirePipeline()
 	if p == nil {
 		for n := range batch {

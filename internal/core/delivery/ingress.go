@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -240,6 +241,7 @@ func (q *ingressQueue) apply(it *ingressItem, r *transform.Result, n int) {
 		}
 		if q.publisher.source.leaf != nil {
 			out.Header = pipeline.KeepRejectMark(it.Header(), out.Header)
+			out.Header = origin.Keep(it.Header(), out.Header)
 		}
 		sender, size := q.publisher.source.sender, len(out.Header)+len(out.Payload)
 		if limit := sender.MaxPayload(); limit >= 0 && int64(size) > limit {

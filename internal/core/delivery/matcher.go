@@ -68,7 +68,7 @@ func (mt *matcher) build(c *matchCache, firstStage int, e *matchEntry, subject [
 	}
 	if cached {
 		c.store(e, oldSize)
-	} else if e.hooked {
+	} else if e.mayJoinBatch() {
 		e = e.detached()
 	}
 	return e

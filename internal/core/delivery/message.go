@@ -26,6 +26,7 @@ type Message struct {
 
 	queues      []byte                // the groups that a routed message is for
 	share       share                 // of a routed message
+	schedules   bool                  // it may define a schedule whose subjects need authorization
 	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem           // the results of its egress hooks, once they have run
 	requester   *RequestInfo          // of a request that came through a service import

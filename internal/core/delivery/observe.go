@@ -80,17 +80,18 @@ func (d *Dispatcher) HasDeliverStages() bool {
 
 // Recipient identifies a client for deliver transforms.
 type Recipient struct {
-	Account, User string
-	Type          auth.ConnectionType
+	User string
+	Type auth.ConnectionType
 }
 
-// TransformDeliveries runs the deliver transforms on messages that reach a client without a subscription of its
+// Deliver runs the deliver transforms on messages that reach a client without a subscription of its
 // connection. It calls result for each message in order; the outputs are valid during that call. failed says that a
 // transform gave no result, so that the message should be tried again. It may block.
-func (d *Dispatcher) TransformDeliveries(
+func (g Delegate) Deliver(
 	ctx context.Context, to Recipient, batch []transform.Message,
 	result func(n int, outputs []transform.Message, failed bool),
 ) error {
+	d := g.dispatcher
 	p := d.acquirePipeline()
 	if p == nil {
 		for n := range batch {
@@ -99,7 +100,7 @@ func (d *Dispatcher) TransformDeliveries(
 		return nil
 	}
 	defer p.Release()
-	a, err := d.Account(to.Account)
+	a, err := d.Account(g.account)
 	if err != nil {
 		return err
 	}

@@ -71,6 +71,9 @@ func (p *Publisher) SetModes(acks, inspect bool) { p.acks, p.inspect = acks, ack
 // Publish takes a message with Subject, Reply, HeaderSize, Payload and Tail set. It may change m, but does not keep
 // it. If a transform has to be waited for, it returns Parked, and the caller must call Await before anything else.
 func (p *Publisher) Publish(m *Message) netio.Status {
+	if m.HeaderSize > 0 && p.source.stagesActive() {
+		m = p.source.screenHeader(m)
+	}
 	mt := &p.source.matcher
 	e := mt.lookup(m.Subject)
 	if e.mapping != nil {
@@ -313,20 +316,24 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	}
 }
 
-// needsAuthorization is a quick check whether a publish may be forbidden by its subject or by a reserved reply.
+// needsAuthorization is a quick check whether a publish may be forbidden by its subject, by a reserved reply, or by
+// the subjects that it asks the server to use.
 func needsAuthorization(e *matchEntry, m *Message) bool {
 	reply := m.Reply
-	return e.denied || len(reply) > 0 && (reply[0] == '_' && len(reply) > 1 && reply[1] != 'I' || reply[0] == '$')
+	return e.denied || e.createsConsumer || m.schedules ||
+		len(reply) > 0 && (reply[0] == '_' && len(reply) > 1 && reply[1] != 'I' || reply[0] == '$')
 }
 
 // authorize decides a publish for which needsAuthorization is true, and reports a violation to the sender.
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
-	switch {
+	switch delegated := s.deniedDelegation(e, m); {
 	case e.reserved, e.denied && !s.sender.UseResponse(m.Subject):
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
 	case !s.role().MayReply(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
+	case delegated != nil:
+		s.trace.Refuse(s.sender.DeniedSubject(delegated))
 	default:
 		return true
 	}

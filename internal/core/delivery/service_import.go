@@ -113,14 +113,21 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
 		return false // with another reply subject it would be an ordinary message that no transform has judged
 	}
+	if im.source.keepsFromImport(r, m) {
+		return false
+	}
 	outputs := m.transformed.outputsOf(r.hook)
-	if outputs == nil {
+	if outputs == nil || m.transformed.get != nil {
 		return im.requestOn(r, r.entry, m)
 	}
 	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
 	accepted := true
 	outputs.each(func(item *pipeline.Item) {
-		accepted = im.requestOn(r, r.entryFor(im.source, item.Subject), im.source.egress.apply(m, item)) && accepted
+		e := r.entry
+		if m.StoredSubject == nil { // otherwise the item has that subject, which the import does not cover
+			e = r.entryFor(im.source, item.Subject)
+		}
+		accepted = im.requestOn(r, e, im.source.egress.apply(m, item)) && accepted
 	})
 	return accepted
 }
@@ -159,7 +166,11 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 		response = im.mapResponse(r, m, latency)
 		reply = []byte(response.subject)
 	}
-	block := info.addTo(m.Header(), &s.arena)
+	block := m.Header()
+	if s.egress.active() {
+		block = s.importedBlock(r.service.exporter, m, e.subject)
+	}
+	block = info.addTo(block, &s.arena)
 	request := im.borrow()
 	defer im.giveBack(request)
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
@@ -212,7 +223,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
 	e.buildInScope(s, []byte(r.reply))
 	// An account that imports ">" also imports its inboxes, but a response is no request to the same service.
 	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool { return route.service.Export == r.export })
-	if e.hooked {
+	if e.mayJoinBatch() {
 		e = e.detached()
 	}
 	response := im.borrow()

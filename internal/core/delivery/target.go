@@ -21,6 +21,8 @@ type Target struct {
 	bundles    *bundleKeys // nil unless the target is a stream
 	out        outbox.Outbox
 
+	readsOriginals bool // see Delegate.ReadOriginals
+
 	headers      atomic.Bool
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds

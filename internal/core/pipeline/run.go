@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -67,6 +68,7 @@ type Item struct {
 
 	input      int
 	firstStage int
+	others     *otherSubjects // nil if stages select it only by its own subject
 }
 
 var runs = sync.Pool{New: func() any { return new(Run) }}
@@ -106,7 +108,8 @@ func (r *Run) SetPublisher(p *transform.Identity) { r.publisher = p }
 func (r *Run) Add(m transform.Message, changed transform.Parts, firstStage, maxOutputs int) int {
 	n := len(r.inputs)
 	r.inputs = append(r.inputs, input{publisher: r.publisher, maxOutputs: maxOutputs, outputs: 1})
-	r.items = append(r.items, Item{Message: m, Changed: changed, input: n, firstStage: firstStage})
+	others := r.chain.otherSubjectsOf(&m)
+	r.items = append(r.items, Item{Message: m, Changed: changed, input: n, firstStage: firstStage, others: others})
 	return n
 }
 
@@ -150,7 +153,7 @@ func (r *Run) selectItems(stage int) bool {
 		if last == nil || string(last) != string(item.Subject) {
 			last, applies = item.Subject, s.Concerns(c.Account, c.Connection, item.Subject)
 		}
-		if applies {
+		if applies || item.others != nil && c.otherSubject(s, item) != nil {
 			r.selected = append(r.selected, i)
 		}
 	}
@@ -177,7 +180,7 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 		if s.Dependence == transform.OnMessage {
 			answer, n = r.callStage(ctx, s, batch[:r.batchSize(s, batch)])
 		} else {
-			answer = r.chain.cachedAnswer(ctx, stage, r.items[batch[0]].Subject)
+			answer = r.chain.cachedAnswer(ctx, stage, r.presentedSubject(s, batch[0]))
 		}
 		size += answer.Size()
 		full = full || answer.Yielded() || size >= StepBytes
@@ -187,13 +190,18 @@ func (r *Run) runStage(ctx context.Context, stage int) {
 			if s.Dependence == transform.OnMessage {
 				r.apply(s, &r.items[j], answer.Result(i, 0))
 			} else {
-				r.apply(s, &r.items[j], r.subjectResult(ctx, stage, r.items[j].Subject, answer))
+				r.apply(s, &r.items[j], r.subjectResult(ctx, stage, r.presentedSubject(s, j), answer))
 			}
 		}
 		selected = selected[n:]
 	}
 	r.next = append(r.next, r.items[copied:]...)
 	r.items, r.next = r.next, r.items[:0]
+}
+
+// presentedSubject returns the subject under which a stage sees an item.
+func (r *Run) presentedSubject(s *Stage, item int) []byte {
+	return r.chain.presented(s, &r.items[item]).Subject
 }
 
 // ofInput returns the leading selected items that belong to an input.
@@ -238,7 +246,8 @@ func (r *Run) callStage(ctx context.Context, s *Stage, items []int) (answer *tra
 		c.batch.Publisher = r.publisherOf(items[0])
 	}
 	for _, j := range items {
-		c.batch.Messages = append(c.batch.Messages, r.items[j].Message.Only(s.Reads))
+		m := r.chain.presented(s, &r.items[j])
+		c.batch.Messages = append(c.batch.Messages, m.Only(s.Reads))
 	}
 	if s.Timeout > 0 {
 		waitCtx, done, err := r.owner.Wait(c.size())
@@ -321,6 +330,12 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 		if result.Changes(n)&transform.Header != 0 {
 			next.Header = s.KeepConditions(item.Header, next.Header, result.Messages)
 			next.Header = KeepRejectMark(item.Header, next.Header)
+			if s.Hook != transform.OnDeliver {
+				next.Header = origin.Keep(item.Header, next.Header)
+			}
+		}
+		if result.Changes(n)&transform.Subject != 0 && r.chain.otherSubject(s, item) != nil {
+			keepOwnSubject(item, &next)
 		}
 		if size := len(next.Header) + len(next.Payload); limit >= 0 && int64(size) > limit {
 			r.owner.Report(s.Name, fmt.Errorf("a message of %d bytes exceeds the maximum payload", size))
@@ -344,7 +359,7 @@ func (r *Run) fail(s *Stage, item *Item, reason string) {
 
 func (r *Run) reject(s *Stage, item *Item, reason string) {
 	if s.Rejected != nil && !IsRejectCopy(item.Header) {
-		s.Rejected(r.chain.Account, item.Message, reason)
+		s.Rejected(r.chain.Account, r.chain.presented(s, item), reason)
 	}
 	if in := &r.inputs[item.input]; !in.rejected {
 		in.rejected, in.stage, in.reason = true, s.Name, reason

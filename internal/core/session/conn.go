@@ -44,6 +44,7 @@ type Conn struct {
 	maxPayload   atomic.Int64
 	rtt          atomic.Int64 // nanoseconds
 	lastActivity atomic.Int64 // Unix nanoseconds
+	withdrawn    atomic.Bool  // see Withdrawn
 	evicted      atomic.Bool  // an error is being sent before the close
 	linger       clock.Timer
 	closing      sync.WaitGroup // the call of Close that closes the connection

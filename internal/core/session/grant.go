@@ -75,6 +75,10 @@ func (c *Conn) Grant() (id *auth.Identity, in *account.Account, permissions *aut
 	return g.identity, g.account, g.rules, true
 }
 
+// Withdrawn reports whether the connection was closed because its user has been removed, revoked or moved to another
+// account. Nothing may be published for it any more. Any goroutine may call it.
+func (c *Conn) Withdrawn() bool { return c.withdrawn.Load() }
+
 // Permissions returns the client's compiled permissions, or nil if they allow everything. Any goroutine may call it.
 func (c *Conn) Permissions() *account.Permissions { return c.login.current().permissions }
 

@@ -72,6 +72,7 @@ func (l *login) recheckOnce() (superseded bool) {
 	case verdict.Outcome != auth.Accept || id == nil:
 		l.lockOut(g, verdict)
 	case cmp.Or(id.Account, account.Default) != g.account.Name():
+		c.withdrawn.Store(true)
 		c.Close(ClientClosed)
 	default:
 		return l.regrant(g, id)
@@ -86,6 +87,7 @@ func (l *login) lockOut(g *grant, verdict auth.Verdict) {
 		logf = l.conn.Debugf
 	}
 	LogRefusal(verdict, logf)
+	l.conn.withdrawn.Store(verdict.Reason != auth.TermsChanged && verdict.Reason != auth.Expired)
 	switch {
 	case verdict.Reason == auth.UnknownCredentials && g.hasOwnUser():
 		l.conn.Close(ClientClosed)

@@ -60,6 +60,7 @@ func (m *Manager) RemoveAccounts(removed []*account.Account) {
 	m.reviewLeafs()
 	for _, c := range m.Conns() {
 		if g := c.login.grant.Load(); g != nil && slices.Contains(removed, g.account) {
+			c.withdrawn.Store(true)
 			c.Close(ClientClosed)
 		}
 	}
@@ -81,6 +82,7 @@ func (l *login) review() {
 	switch g := l.grant.Load(); {
 	case g == nil:
 	case !l.conn.manager.settings.Load().TrustedProxies.trusts(g.attempt.Proxy):
+		l.conn.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
 	case !reflect.DeepEqual(g.rules, g.account.Permits(g.identity.Permissions)):
 		l.regrant(g, g.identity)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/jsclient"
 )
 
@@ -94,8 +95,14 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a.service, err = m.config.Broker.NewService(broker.ServiceOptions{
 		Name: "MQTT", MaxPending: inboxSize, Handle: a.handle, Drained: a.flushDirty,
 	})
-	return a, err
+	if err != nil {
+		return a, err
+	}
+	a.delegate().ReadOriginals((*delivery.Target)(a.service.Target()))
+	return a, nil
 }
+
+func (a *account) delegate() delivery.Delegate { return a.manager.dispatcher.Delegate(a.name) }
 
 // prepare subscribes to responses and creates or upgrades the streams, unless they are known to be in place.
 func (a *account) prepare() error {

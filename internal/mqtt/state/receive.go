@@ -199,8 +199,8 @@ func (s *Session) transform(list []*outgoing) ([][]transform.Message, []bool, er
 		batch[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
 	}
 	m := s.account.manager
-	to := delivery.Recipient{Account: s.account.name, User: s.user(), Type: s.conn.Type()}
-	err := m.dispatcher.TransformDeliveries(m.ctx, to, batch, func(n int, outputs []transform.Message, failed bool) {
+	to := delivery.Recipient{User: s.user(), Type: s.conn.Type()}
+	err := s.account.delegate().Deliver(m.ctx, to, batch, func(n int, outputs []transform.Message, failed bool) {
 		failures[n] = failed
 		for _, output := range outputs {
 			results[n] = append(results[n], transform.Message{

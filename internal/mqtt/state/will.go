@@ -68,9 +68,10 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 	return will
 }
 
-// mayPublishWill reports whether the client has a will that its current permissions and payload limit allow.
+// mayPublishWill reports whether the client has a will that its current login, permissions and payload limit
+// allow.
 func (s *Session) mayPublishWill() bool {
-	if s.will == nil {
+	if s.will == nil || s.conn.Withdrawn() {
 		return false
 	}
 	if s.will.subject != nil && !s.conn.CanPublish(s.will.subject) {

@@ -67,11 +67,13 @@ func New(o Options) *Log {
 // closed even if Start fails.
 func (l *Log) Start(grew func()) (err error) {
 	l.grew = grew
-	l.requester, err = natsconn.NewRequester(l.Network, l.ConnName, nil)
+	reading := natsconn.ReadingOriginals(l.Network) // the channel runs the deliver transforms
+	l.requester, err = natsconn.NewRequester(reading, l.ConnName, nil)
 	if err != nil {
 		return err
 	}
-	if l.feed, err = l.Network.Connect(l.ConnName, natsconn.Handler{Handle: l.notified, Drained: grew}); err != nil {
+	l.feed, err = reading.Connect(l.ConnName, natsconn.Handler{Handle: l.notified, Drained: grew})
+	if err != nil {
 		return err
 	}
 	if l.publisher, err = newPublisher(l); err != nil {

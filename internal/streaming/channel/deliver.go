@@ -3,6 +3,7 @@ package channel
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
@@ -254,7 +255,7 @@ func (d *deliverer) addRecords(ctx context.Context, p *page, records []storage.R
 		p.last = records[0].Seq
 		return nil
 	}
-	if d.transformsDeliveries() {
+	if d.transformsDeliveries() || d.transforms != nil && slices.ContainsFunc(records, isCopy) {
 		return d.addTransformed(ctx, p, records)
 	}
 	for i := range records {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -36,6 +37,9 @@ func (c *Channel) transformsDeliveries() bool {
 	return c.transforms != nil && c.transforms.Applies(transform.OnDeliver, []byte(c.name))
 }
 
+// isCopy reports whether transforms may select a record of a bridged stream by the subject that it was copied from.
+func isCopy(r storage.Record) bool { return origin.Present(r.Header) }
+
 // addTransformed fills a page with what the deliver transforms make of records. Those that are dropped or rejected are
 // left out, like messages that a limit has removed. The page ends before a record on which a transform fails, and the
 // error is returned if that is the first.
@@ -43,6 +47,7 @@ func (d *deliverer) addTransformed(ctx context.Context, p *page, records []stora
 	name, batch := []byte(d.name), make([]transform.Message, len(records))
 	for i := range records {
 		batch[i] = transform.Message{Subject: name, Reply: store.Reply(records[i].Header), Payload: records[i].Payload}
+		batch[i].Header = origin.Keep(records[i].Header, nil)
 	}
 	var failure error
 	err := d.transforms.Run(ctx, transform.OnDeliver, batch, nil, func(n int, result Transformed) {

@@ -44,6 +44,7 @@ type Handler struct {
 	Suits func(m *Message) bool
 
 	reachesServices func(subject []byte) bool // see broker.ServiceOptions; set by Confine
+	readsOriginals  bool                      // set by ReadingOriginals
 }
 
 // Publish sends one message, and reports whether it may have had a receiver.

@@ -1,6 +1,9 @@
 package natsconn
 
-import "github.com/trellismq/trellis/core/broker"
+import (
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
+)
 
 // maxPendingBytes bounds the received messages that wait for a handler.
 const maxPendingBytes = 256 << 20
@@ -32,6 +35,9 @@ func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 	service, err := n.broker.NewService(o)
 	if err != nil {
 		return nil, err
+	}
+	if h.readsOriginals {
+		n.broker.Sessions().Dispatcher().Delegate(n.account).ReadOriginals((*delivery.Target)(service.Target()))
 	}
 	return &serviceConn{n, service}, nil
 }

@@ -40,6 +40,17 @@ func (Driver) Describe() transform.Description {
 // NeverPasses tells the host that a message without a result must not pass, because it may have a forged header.
 func (Driver) NeverPasses() {}
 
+// Signatures returns the lines of a header block that a subscriber would take for the driver's field.
+func (Driver) Signatures(settings *option.Settings, block []byte) (lines [][]byte) {
+	s := stamper{name: headerOption.Get(settings)}
+	for line := range bytes.Lines(block) {
+		if s.isForged(line) {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
 // Open implements [transform.Driver].
 func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (transform.Transformer, error) {
 	return &stamper{name: headerOption.Get(settings), value: values[valueOption.Get(settings)]}, nil

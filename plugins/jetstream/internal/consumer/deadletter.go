@@ -14,20 +14,22 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	core "github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// deadLetterKey is the key in a consumer's metadata that names its dead-letter subject.
-const deadLetterKey = "trellis.dead_letter"
+const deadLetterKey = core.DeadLetterKey
 
 // Headers that say where a dead letter comes from and why.
 const (
 	headerDeadStream     = "Trellis-Stream"
-	headerDeadSubject    = "Trellis-Subject"
+	headerDeadSubject    = origin.SubjectField
 	headerDeadSequence   = "Trellis-Sequence"
 	headerDeadConsumer   = "Trellis-Consumer"
 	headerDeadDeliveries = "Trellis-Deliveries"
@@ -61,6 +63,8 @@ func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) err
 		return nil
 	case !subject.ValidPublish(to) || strings.ContainsAny(to, " \t\r\n"):
 		return api.ErrStreamInvalidConfig.With("dead letter subject is not valid")
+	case core.IsProtocolSubject([]byte(to)):
+		return api.ErrStreamInvalidConfig.With("dead letter subject belongs to a protocol of the server")
 	case stream.Captures(to):
 		return api.ErrStreamInvalidConfig.With("dead letter subject belongs to the stream of the consumer")
 	}
@@ -132,8 +136,14 @@ func (d *deadLetters) publish(e engine.Event) error {
 	w.AddUint(headerDeadDeliveries, uint64(e.Attempts))
 	w.Add(headerDeadReason, deadLetterReason(e))
 	w.Add(wire.HeaderMsgID, "dead."+id)
+	delegate := c.env.Delegate()
+	copied := transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}
+	copied, err = delegate.AdmitRequest(c.ctx, copied, delegate.PassedOn(m.Subject))
+	if err != nil {
+		return err
+	}
 	letter := []broker.Outgoing{
-		{Subject: []byte(d.subject), Reply: []byte(wire.InboxPrefix + id), Header: w.End(), Body: m.Payload},
+		{Subject: copied.Subject, Reply: []byte(wire.InboxPrefix + id), Header: copied.Header, Body: copied.Payload},
 	}
 	if err := c.set.service.Send(c.env.Account, letter); err != nil {
 		return err

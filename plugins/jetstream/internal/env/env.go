@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // Server holds the facilities that all streams of a server share.
@@ -30,6 +31,11 @@ type Transforms interface {
 // Now returns the current time in Unix ns.
 func (s *Server) Now() int64 { return s.Clock.Now().UnixNano() }
 
+// DelegateOf returns the delegate that reads and publishes for the users of an account.
+func (s *Server) DelegateOf(account string) delivery.Delegate {
+	return s.Broker.Sessions().Dispatcher().Delegate(account)
+}
+
 // Stream is a Server as seen from one stream.
 type Stream struct {
 	*Server
@@ -47,6 +53,9 @@ func (s *Server) ForStream(account, name string) *Stream {
 func (s *Stream) Budget() *budget.Account {
 	return s.Broker.Sessions().Dispatcher().Budgets().Of(s.Account)
 }
+
+// Delegate returns the delegate of the stream's account. Every copy of a stored message must pass it.
+func (s *Stream) Delegate() delivery.Delegate { return s.DelegateOf(s.Account) }
 
 // Send publishes messages in the stream's account through one of the stream's services. Sending fails only when the
 // service or the account is gone, which is logged and otherwise ignored.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
@@ -96,6 +97,7 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	if err != nil {
 		return nil, fmt.Errorf("copying stream %q: %w", upstream.Name, err)
 	}
+	s.env.Delegate().ReadOriginals((*delivery.Target)(w.service.Target()))
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel
 	go w.run(ctx)

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // retryDelay is how long a schedule waits after its message could not be read or stored.
@@ -175,8 +176,10 @@ func (s *Scheduler) fire(ctx context.Context) {
 	for _, e := range due {
 		if err := s.produce(ctx, e, now, b); errors.Is(err, engine.ErrNotFound) {
 			s.end(e)
+		} else if errors.Is(err, intake.ErrDropped) {
+			s.Committed(e, err)
 		} else if err != nil {
-			s.env.Log.Warn("Failed to read a schedule", "subject", e.subject, "error", err)
+			s.env.Log.Warn("Failed to produce a scheduled message", "subject", e.subject, "error", err)
 			s.requeue(e, now.Add(retryDelay))
 		}
 	}
@@ -207,11 +210,32 @@ func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *eng
 	if e.next = (time.Time{}); d.pattern.repeats() {
 		e.next = d.pattern.next(e.due, now)
 	}
-	m := b.Add([]byte(d.target), d.producedHeader(e.subject, content.Header, e.next), content.Payload, nil)
+	parts, err := s.admit(ctx, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
+	if err != nil {
+		return err
+	}
+	var m *engine.Message
+	for i, part := range parts {
+		m = b.Add(part.Subject, part.Header, part.Payload, nil)
+		m.Continued = i < len(parts)-1
+		m.Expect = engine.Expect{
+			Which: engine.ExpectLastOfSubject, LastOfSubject: e.seq, Filter: b.Keep([]byte(e.subject)),
+		}
+	}
 	m.Tag = e
-	m.Expect = engine.Expect{Which: engine.ExpectLastOfSubject, LastOfSubject: e.seq, Filter: b.Keep([]byte(e.subject))}
 	if e.next.IsZero() {
 		m.Replaces = m.Expect.Filter
 	}
 	return nil
+}
+
+// admit returns the messages to store, at least one, for the copy of content with a new subject and header block.
+func (s *Scheduler) admit(ctx context.Context, content *storage.Record, to, block []byte) ([]transform.Message, error) {
+	delegate := s.env.Delegate()
+	m := transform.Message{Subject: to, Header: delegate.MarkCopy(block, content.Subject, to), Payload: content.Payload}
+	parts, err := delegate.Admit(ctx, m, delegate.PassedOn(content.Subject))
+	if err == nil && len(parts) == 0 {
+		return nil, intake.ErrDropped
+	}
+	return parts, err
 }

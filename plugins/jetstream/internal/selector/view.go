@@ -89,8 +89,8 @@ func (s *Selector) load(ctx context.Context, records []storage.Record, transform
 		}
 	}
 	p := newPass(s.views)
-	to := delivery.Recipient{Account: s.Author.Account, User: s.Author.User, Type: s.connection()}
-	return s.dispatcher().TransformDeliveries(ctx, to, p.batch, p.take)
+	to := delivery.Recipient{User: s.Author.User, Type: s.connection()}
+	return s.env.DelegateOf(s.Author.Account).Deliver(ctx, to, p.batch, p.take)
 }
 
 // dropViews ends a call that load has begun.
@@ -102,8 +102,6 @@ func (s *Selector) dropViews() {
 	s.workspace = nil
 }
 
-func (s *Selector) dispatcher() *delivery.Dispatcher { return s.env.Broker.Sessions().Dispatcher() }
-
 func (s *Selector) connection() auth.ConnectionType {
 	return cmp.Or(s.Author.Connection, auth.Standard)
 }
@@ -111,8 +109,7 @@ func (s *Selector) connection() auth.ConnectionType {
 // passHook takes the views through the export or import transforms of an account.
 func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
 	p := newPass(s.views)
-	at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
-	return s.dispatcher().RunHook(ctx, at, p.batch, nil, func(n int, r delivery.HookResult) {
+	return s.env.DelegateOf(account).Run(ctx, hook, p.batch, nil, func(n int, r delivery.HookResult) {
 		p.take(n, r.Outputs, r.Failed)
 	})
 }

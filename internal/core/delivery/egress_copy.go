@@ -1,0 +1,100 @@
+package delivery
+
+import (
+	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// Users choose the reply subject of a get, the subject of a consumer and that of a copy. Deliver transforms run only
+// for clients, so a service on such a subject would get the original, and might store or quote it.
+
+// deliverCopy is deliver for a message that names its origins. The entry's subject does not tell which hooks apply.
+func (s *Source) deliverCopy(e *matchEntry, m *Message) bool {
+	if e.mayJoinBatch() {
+		return s.egress.add(e, m)
+	}
+	s.output.endRun()
+	return s.deliverEach(e, m)
+}
+
+// isCopy reports whether transforms may select m by an origin.
+func (e *matchEntry) isCopy(m *Message) bool {
+	return m.HeaderSize > 0 && e.watchesCopies && origin.Present(m.Header())
+}
+
+// withOrigin returns a copy of m that names a subject as its latest origin.
+func (m *Message) withOrigin(name []byte) *Message {
+	return m.withBlock(origin.Add(m.Header(), name), m.Body())
+}
+
+// storedIn returns the stored message that m delivers or responds with.
+func storedIn(m *Message) (name, block []byte, found bool) {
+	if !getresponse.IsMark(m.Reply) {
+		return m.StoredSubject, m.Header(), m.StoredSubject != nil
+	}
+	get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+	if get == nil {
+		return nil, nil, false
+	}
+	return get.Stored.Subject, get.Stored.Header, true
+}
+
+// keepsFromService reports whether the service behind d must not get m. A stream may get a copy, whose origins it
+// stores. The pipeline must be active.
+func (s *Source) keepsFromService(d *destination, m *Message) bool {
+	t, account := d.sub.target, d.sub.account.name
+	if t.readsOriginals {
+		return false
+	}
+	isStream := t.bundles != nil
+	name, block, stored := storedIn(m)
+	switch {
+	case !stored && (isStream || m.HeaderSize == 0):
+		return false
+	case selectedAt(s.pipeline, transform.OnDeliver, account, name, block):
+	case isStream && stored && getresponse.IsMark(m.Reply) &&
+		selectedAt(s.pipeline, transform.OnPublish, account, m.Subject, nil):
+	default:
+		return false
+	}
+	s.logKept(m)
+	return true
+}
+
+// keepsFromImport reports whether m is the response to a get that must not become a request to another account.
+func (s *Source) keepsFromImport(r *serviceRoute, m *Message) bool {
+	if !s.stagesActive() || !getresponse.IsMark(m.Reply) {
+		return false
+	}
+	name, block, stored := storedIn(m)
+	selected := func(account string) bool { return selectedAt(s.pipeline, egressHooks, account, name, block) }
+	if !stored || !selected(m.Account) && !selected(r.service.exporter.name) {
+		return false
+	}
+	s.logKept(m)
+	return true
+}
+
+// logKept warns once per account, and then logs for debugging.
+func (s *Source) logKept(m *Message) {
+	logf := s.dispatcher.config.Log.Debugf
+	warned := s.account.loggedKept.Swap(true)
+	if !warned {
+		logf = s.dispatcher.config.Log.Warnf
+	}
+	logf("A stored message was not passed to the stream or service on %.256q in account %q, because it would miss "+
+		"its transforms there; to copy a stream, use a source", m.Subject, s.account.name)
+}
+
+// importedBlock returns the header block with which m becomes a request on a subject of the exporter. The pipeline must
+// be active. A request to a protocol, such as JetStream's, keeps its header: it is no application's message.
+func (s *Source) importedBlock(exporter *Account, m *Message, to []byte) []byte {
+	switch {
+	case m.StoredSubject != nil:
+		return s.dispatcher.Delegate(exporter.name).MarkCopy(m.Header(), m.StoredSubject, to)
+	case len(to) > 0 && to[0] != '$' && escapesByImport(s.pipeline, transform.OnDeliver, exporter.name, m.Subject, to):
+		return origin.Add(m.Header(), m.Subject)
+	}
+	return m.Header()
+}
