@@ -39,18 +39,22 @@ type abortError struct {
 }
 
 func (e *abortError) Error() string {
-	text := "aborted"
-	if e.file != "" {
-		text += fmt.Sprintf(" at %s:%d:%d", e.file, e.line, e.column)
+	if e.message == "" {
+		return e.place()
 	}
-	if e.message != "" {
-		text += ": " + e.message
+	return e.place() + ": " + e.message
+}
+
+func (e *abortError) place() string {
+	if e.file == "" {
+		return "aborted"
 	}
-	return text
+	return fmt.Sprintf("aborted at %s:%d:%d", e.file, e.line, e.column)
 }
 
 func abort(i *instance, stack []uint64) {
-	panic(&abortError{i.utf16String(stack[0]), i.utf16String(stack[1]), uint32(stack[2]), uint32(stack[3])})
+	message := i.seat.redact(i.utf16String(stack[0]))
+	panic(&abortError{message, i.utf16String(stack[1]), uint32(stack[2]), uint32(stack[3])})
 }
 
 func trace(i *instance, stack []uint64) {

@@ -10,6 +10,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm/fuel"
@@ -47,6 +48,7 @@ type instance struct {
 	deadline time.Time       // when it is over; zero until the first is called
 	moment   time.Time       // what time it is for a guest without a clock; zero until it asks
 	line     []byte          // of its output, so far
+	panicked []byte          // what a transform has printed since it began to panic
 	ruling   []byte          // the answer to its last appeal, not yet fetched
 	calling  context.Context // of who calls
 }
@@ -147,6 +149,7 @@ func (i *instance) withRefusal(err error) error {
 func (i *instance) begin(ctx context.Context) {
 	i.deadline, i.moment, i.calling = time.Time{}, time.Time{}, ctx
 	i.charge.refusal = nil
+	i.panicked = nil
 }
 
 // makeRoom returns size bytes of the guest's memory for a question. They are valid until the guest runs.
@@ -214,7 +217,7 @@ func (i *instance) ask(f *export, size int, budget int64) ([]byte, error) {
 func (i *instance) run(f *export, argument uint32) (uint32, error) {
 	i.stack[0] = uint64(argument)
 	if err := f.CallWithStack(i.ctx, i.stack[:]); err != nil {
-		return 0, i.withRefusal(trap(err, i.left()))
+		return 0, i.withRefusal(i.withPanic(trap(err, i.left())))
 	}
 	f.trimStack(i.module)
 	return uint32(i.stack[0]), nil
@@ -238,5 +241,6 @@ func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, 
 	if err != nil {
 		return fmt.Errorf("%s: %w", q.Call, err)
 	}
+	r.Failure = redact.Replace(r.Failure, i.seat.secrets)
 	return nil
 }

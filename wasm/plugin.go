@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -43,7 +44,7 @@ type trouble struct {
 // failed notes that a call has ended an instance.
 func (p *plugin) failed(err error) {
 	p.failures.Add(1)
-	p.trouble.CompareAndSwap(nil, &trouble{time.Now(), err})
+	p.trouble.CompareAndSwap(nil, &trouble{time.Now(), redact.Summarized(err)}) // monitoring shows it
 }
 
 // answered notes that a call went well. It writes nothing while all do.
@@ -127,6 +128,7 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.secrets = settings.Redactor()
 	s.payer = budget.PayerFrom(ctx)
 	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
 	p.loading.Lock()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -186,7 +187,7 @@ func (t scriptTransformer) transformPortion(
 		if i.charge.refusal != nil {
 			reason = i.charge.refusal.Error()
 		}
-		failures.add(answer, reason, i.withRefusal(errors.New(text)))
+		failures.add(answer, reason, i.withRefusal(redact.Quoting(errors.New(text), reason)))
 		return true
 	}
 	answer.Truncate(at)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -30,6 +32,8 @@ type seat struct {
 	grants grants
 	files  reach // nil when none are granted
 	shadow bool  // the guest is in a shadow run, and what it counts is discarded
+	// secrets removes the secret settings from what the guest says. It is nil before the guest has any.
+	secrets *strings.Replacer
 
 	payer     budget.Payer
 	instances atomic.Int64
@@ -70,6 +74,14 @@ func (s *seat) close() error {
 	return s.files.Close()
 }
 
+// redact removes the secret settings from a text of the guest's.
+func (s *seat) redact(text string) string {
+	if s.secrets == nil {
+		return text
+	}
+	return s.secrets.Replace(text)
+}
+
 // log writes a line of the guest's, unless there were too many.
 func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
 	now := time.Now()
@@ -82,7 +94,8 @@ func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
 	s.mu.Unlock()
 	switch {
 	case lines < linesPerSecond:
-		s.host.Log().Log(context.Background(), level, string(bytes.ToValidUTF8(line[:min(len(line), maxLine)], []byte("?"))), attributes...)
+		text := s.redact(string(bytes.ToValidUTF8(line[:min(len(line), maxLine)], []byte("?"))))
+		s.host.Log().Log(context.Background(), level, text, redact.Attributes(attributes, s.secrets)...)
 	case lines == linesPerSecond:
 		s.host.Log().Warn("the module exceeds its log rate limit, dropping lines for one second")
 	}

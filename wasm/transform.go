@@ -228,6 +228,7 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	t.learnOutput(len(b) / n)
 	if err = i.readAnswer(b, n, answer); err != nil {
 		if told := new(frame.FailureError); errors.As(err, &told) {
+			told.Reason = i.seat.redact(told.Reason)
 			return i.metered(err, budget)
 		}
 		return fmt.Errorf("%w: %w", ErrAnswer, err)

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/tetratelabs/wazero/sys"
+
+	"github.com/trellismq/trellis/internal/base/redact"
 )
 
 // What can be wrong with a guest. They come wrapped, with what it was doing.
@@ -32,7 +34,7 @@ func trap(err error, left int64) error {
 	case left < 0:
 		return ErrFuel
 	case errors.As(err, &aborted):
-		return fmt.Errorf("%w: %w", ErrTrap, aborted)
+		return fmt.Errorf("%w: %w", ErrTrap, redact.Quoting(aborted, aborted.place()))
 	case errors.As(err, &exit):
 		return fmt.Errorf("%w: it exited with code %d", ErrTrap, exit.ExitCode())
 	}

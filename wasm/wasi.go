@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/tetratelabs/wazero/sys"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 
@@ -107,12 +110,31 @@ func (i *instance) Write(b []byte) (int, error) {
 
 // say logs the line that is complete, one that the guest's own log has written with its level.
 func (i *instance) say() {
-	if message, level, attributes, ok := artefact.LogLine(string(i.line)); ok {
+	message, level, attributes, ok := artefact.LogLine(string(i.line))
+	switch hasSeenMessages := i.shown.Hook != 0; {
+	case ok:
 		i.seat.log(level, []byte(message), attributes...)
-	} else {
+	case i.panicked != nil || hasSeenMessages && redact.IsPanic(string(i.line)):
+		i.seat.log(slog.LevelDebug, i.line)
+		if len(i.panicked) < maxPanicText {
+			i.panicked = append(append(i.panicked, i.line...), ' ')
+		}
+	default:
 		i.seat.log(slog.LevelInfo, i.line)
 	}
 	i.line = i.line[:0]
+}
+
+// maxPanicText is the size after which no more lines of a panic are added to its error.
+const maxPanicText = 512
+
+// withPanic adds what a transform has printed about its panic to the error of that call.
+func (i *instance) withPanic(err error) error {
+	if i.panicked == nil {
+		return err
+	}
+	text := strings.Join(strings.Fields(strings.ToValidUTF8(i.seat.redact(string(i.panicked)), "?")), " ")
+	return fmt.Errorf("%w: %w", err, redact.Quoting(errors.New(text), "panic"))
 }
 
 func clockTime(i *instance, stack []uint64) {

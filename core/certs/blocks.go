@@ -50,6 +50,9 @@ func tlsBlocks(o *config.Options) []namedBlock {
 	if m := o.MQTT; m != nil && m.Port != 0 {
 		add("mqtt", m.TLS, clientListener)
 	}
+	if c := o.Console; c != nil {
+		add("console", c.TLS, clientListener)
+	}
 	if l := o.LeafNodes; l != nil {
 		add("leafnodes", l.TLS, leafListener)
 		for i, remote := range l.Remotes {

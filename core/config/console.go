@@ -6,8 +6,12 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Console holds the login settings of the web console.
+// Console holds the listener and the login settings of the web console.
 type Console struct {
+	// Listen is the console's own port, which always has logins. Port 0 is off, and -1 any free port.
+	Listen option.Address
+	TLS    *TLS
+	// Login turns logins on for the monitoring port.
 	Login bool
 	// AllowPlainHTTP accepts logins without TLS from other machines.
 	AllowPlainHTTP bool
@@ -19,8 +23,14 @@ type Console struct {
 }
 
 var consoleSchema = option.NewSchema([]option.Binding[*Console]{
+	option.Into(option.Listen("listen").Refused("ConsoleListen").
+		Doc("Address of the console's own port, which needs a login and has no monitoring endpoints."),
+		func(c *Console) *option.Address { return &c.Listen }),
+	option.Into(option.Struct("tls", serverTLS).Permanent("ConsoleTLS").
+		Doc("TLS for the console's own port."),
+		func(c *Console) **TLS { return &c.TLS }),
 	option.Into(option.Switch("login").
-		Doc("Let users log in to the console with their NATS credentials."),
+		Doc("Let users log in on the monitoring port with their NATS credentials."),
 		func(c *Console) *bool { return &c.Login }),
 	option.Into(option.Switch("allow_plain_http").
 		Doc("Accept logins over plain HTTP from anywhere; default: only on loopback."),
@@ -41,7 +51,7 @@ var consoleSchema = option.NewSchema([]option.Binding[*Console]{
 
 var consoleRows = []option.Binding[*Options]{
 	option.Into(option.Struct("console", consoleSchema).
-		Doc("Logins to the web console of the monitoring port. Without them, the console is read-only."),
+		Doc("The web console's own port, and its logins. Without them, it is read-only on the monitoring port."),
 		func(o *Options) **Console { return &o.Console }),
 }
 

@@ -108,7 +108,8 @@ func excused(d option.Difference, old, new *Options) bool {
 			}
 		}
 		return true
-	case "websocket.tls", "mqtt.tls": // if the block is on both sides, only the content of its files differs
+	case "websocket.tls", "mqtt.tls", "console.tls":
+		// If the block is on both sides, only the content of its files differs.
 		return d.Old.(*TLS) != nil && d.New.(*TLS) != nil
 	case "system_account":
 		return old.System.Account == SystemAccount && new.System.Account == ""

@@ -6,6 +6,15 @@ import type { Peer } from "./documents.js";
 export interface Paths {
   session: SessionDocument;
   "cluster/servers": List<Server> & { online: number; connections: number; meta_leader?: string; has_meta: boolean };
+  "cluster/health": ClusterHealth;
+  "cluster/server": Server & { health?: { status: string; error?: string }; warnings?: string[] };
+  "cluster/stream": DirectoryEntry;
+  "cluster/connection": ClusterConnection & {
+    rtt?: string;
+    tls_version?: string;
+    reason?: string;
+    subscriptions_list_detail?: { subject: string; qgroup?: string; sid: string; msgs: number }[];
+  };
   "cluster/streams": List<DirectoryEntry>;
   "cluster/connections": List<ClusterConnection>;
   transforms: List<TransformRow>;
@@ -54,6 +63,8 @@ export interface Identity {
 
 export interface SessionDocument {
   login: boolean;
+  standalone?: boolean;
+  server?: string;
   refusal?: string;
   identity?: Identity;
   domain?: string;
@@ -76,6 +87,7 @@ export interface Action {
   until?: string;
   headers?: [string, string][];
   payload?: string;
+  despite_mask?: boolean;
 }
 
 export interface Message {
@@ -87,6 +99,7 @@ export interface Message {
   payload?: string;
   size: number;
   cut?: boolean;
+  may_be_masked?: boolean;
 }
 
 export interface FollowEvent {
@@ -94,6 +107,14 @@ export interface FollowEvent {
   gap?: boolean;
   message?: Message;
   error?: string;
+}
+
+export interface ClusterHealth {
+  status: "healthy" | "unhealthy" | "unknown" | "responding";
+  online: number;
+  problems?: string[];
+  unchecked?: string[];
+  warnings?: string[];
 }
 
 export interface Server {
@@ -114,7 +135,7 @@ export interface Server {
     slow_consumers: number;
     sent: { msgs: number };
     received: { msgs: number };
-    jetstream: { stats?: { memory: number; storage: number } };
+    jetstream: { stats?: { memory: number; storage: number }; meta: { leader?: string } };
   };
 }
 

@@ -39,10 +39,20 @@ func Register(mux *http.ServeMux, base string, api http.Handler) {
 		mux.Handle("POST "+root+"api/", http.StripPrefix(root+"api", api))
 	}
 	mux.HandleFunc("GET "+root+"{file...}", serveFile)
-	mux.HandleFunc("GET "+strings.TrimSuffix(root, "/"), func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Location", "console/") // relative, so that it works behind a proxy that adds a prefix
-		w.WriteHeader(http.StatusFound)
-	})
+	mux.HandleFunc("GET "+strings.TrimSuffix(root, "/"), redirect)
+}
+
+// Standalone returns the handler of a port that has only the console.
+func Standalone(api http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	Register(mux, "", api)
+	mux.HandleFunc("GET /{$}", redirect)
+	return mux
+}
+
+func redirect(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Location", "console/") // relative, so that it works behind a proxy that adds a prefix
+	w.WriteHeader(http.StatusFound)
 }
 
 func serveFile(w http.ResponseWriter, r *http.Request) {

@@ -1,9 +1,12 @@
-// Package console serves the files of the web console on the monitoring port.
+// Package console serves the files of the web console on the monitoring port, and on its own.
 //
 // The folder web is embedded as it is: plain ES modules, without a build step. The page reads the monitoring
 // endpoints, and after a login the API of package backend, by relative URLs. So this package knows nothing about the
 // server. documents.d.ts and backend.d.ts describe the responses, and package.json and tsconfig.json serve only the
 // type check.
+//
+// The console's own port has a separate router instead of a filter before the monitor's, so that a new monitoring
+// endpoint cannot appear on it.
 //
 // web/lib/uplot holds unchanged files of the uPlot version that package.json names.
 //

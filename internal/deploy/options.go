@@ -56,6 +56,12 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+	if config := merged[configKey]; !bytes.Equal(config, current[configKey]) && config != nil {
+		merged[configKey], err = restoreSecrets(config, current[configKey])
+		if err != nil {
+			return nil, err
+		}
+	}
 	if required := merged["required"]; required != nil && string(required) != "true" {
 		return nil, invalid("a deployed transform is always required: it runs on all servers or on none")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/transforms"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 // deployableDrivers are the compiled-in drivers that are known to read nothing but their inline config.
@@ -109,6 +110,26 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 		}
 	}
 	return opened, nil
+}
+
+// SettingsOf returns the table of a version's config. That of a module is known only while the module is in use.
+func (r *Runtime) SettingsOf(v *api.Version) *option.Table {
+	switch v.Kind {
+	case api.Script: // it declares no options
+		return option.NewTable()
+	case api.Driver:
+		driver, _ := r.Plugins.Transform(&config.Place{Driver: v.Driver}, "", new(option.Report))
+		if driver == nil {
+			return nil
+		}
+		return driver.Describe().Options
+	}
+	for _, plugin := range r.Plugins.InUse() {
+		if plugin.Location == v.Digest && plugin.Manifest.Transform != nil {
+			return plugin.Manifest.Transform.Options
+		}
+	}
+	return nil
 }
 
 // OpenUnavailable implements rollout.Runtime.

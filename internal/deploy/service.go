@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 const (
@@ -29,6 +30,8 @@ type Options struct {
 	// Manager returns an error if the server cannot hold deployments.
 	Manager func() (*rollout.Manager, error)
 	Log     *slog.Logger
+	// SettingsOf returns the table of a version's config, or nil if that is unknown.
+	SettingsOf func(*api.Version) *option.Table
 	// Observe serves a user's request for the status, the log lines or the samples of transforms.
 	Observe func(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error)
 }
@@ -193,6 +196,7 @@ func (s *Service) respond(to *requester, response api.Response, err error) {
 	if err != nil && !errors.As(err, &response.Error) {
 		response.Error = &api.Error{Code: api.Invalid, Description: err.Error()}
 	}
+	s.hideSecrets(&response)
 	s.publish(to.Account, to.reply, &response)
 }
 
@@ -213,7 +217,7 @@ func withoutConfig(v *api.Version) *api.Version {
 		return nil
 	}
 	bare := *v
-	bare.Options, _ = mergeMembers(v.Options, api.Options{"config": nil}, false) // the key is valid
+	bare.Options, _ = mergeMembers(v.Options, api.Options{configKey: nil}, false) // the key is valid
 	return &bare
 }
 

@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/interpreter"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -115,7 +116,7 @@ func (s *Scope) evaluate(p *Program) (ref.Val, error) {
 	if s.cost > s.limit {
 		return nil, ErrCostLimit
 	}
-	return nil, errors.New(printable(err.Error()))
+	return nil, redact.Quoting(errors.New(printable(err.Error())), "the expression has failed")
 }
 
 // printable shortens an error text that may quote a message, and removes its control characters.

@@ -102,7 +102,7 @@ func (n *Node) newComponents() []Component {
 		list = append(list, c)
 	}
 	// The WebSocket listener needs MQTT at once. That can start without JetStream, as it is only a client of the API.
-	return append(list, mqttComponent(n), consoleComponent(n), storeMoveComponent(n))
+	return append(list, mqttComponent(n), consoleListenerComponent(n), consoleComponent(n), storeMoveComponent(n))
 }
 
 func (c *Component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }

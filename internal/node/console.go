@@ -30,12 +30,13 @@ func consoleLoginEnabled(o *config.Options) bool { return o.Console != nil && o.
 
 func consoleComponent(n *Node) Component {
 	h := &consoleHost{Node: n}
-	return Component{Name: "console", Enabled: consoleLoginEnabled, Start: h.start, Stop: h.stop}
+	enabled := func(o *config.Options) bool { return consoleLoginEnabled(o) || consoleListenerEnabled(o) }
+	return Component{Name: "console", Enabled: enabled, Start: h.start, Stop: h.stop}
 }
 
 func (h *consoleHost) start(_ context.Context, o *config.Options) error {
-	if o.Monitoring.Port == 0 && o.Monitoring.TLSPort == 0 {
-		h.log.Warnf("The console's logins are on, but it has no port: set https or http")
+	if o.Monitoring.Port == 0 && o.Monitoring.TLSPort == 0 && !consoleListenerEnabled(o) {
+		h.log.Warnf("The console's logins are on, but it has no port: set listen, https or http")
 	}
 	if h.events == nil {
 		events, err := h.broker.NewService(broker.ServiceOptions{Name: "console", Handle: func(*broker.Message) {}})
@@ -59,7 +60,7 @@ func (h *consoleHost) stop(context.Context) {
 	}
 }
 
-// serveConsoleAPI passes a request to the current backend.
+// serveConsoleAPI passes a request on the monitoring port to the current backend.
 func (n *Node) serveConsoleAPI(w http.ResponseWriter, r *http.Request) {
 	switch b := n.console.Load(); {
 	case !consoleLoginEnabled(n.Options()):

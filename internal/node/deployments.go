@@ -234,7 +234,8 @@ func (d *deployments) routedInDomain() (names []string) {
 
 func (d *deployments) startService(context.Context, *config.Options) error {
 	service, err := deploy.Start(deploy.Options{
-		Broker: d.broker, Policy: d.policy.Load, Manager: d.currentManager, Log: host.NewLog(d.log),
+		SettingsOf: (&deploy.Runtime{Plugins: d.plugins}).SettingsOf,
+		Broker:     d.broker, Policy: d.policy.Load, Manager: d.currentManager, Log: host.NewLog(d.log),
 		Observe: pluginControl{d.Node}.observeFor,
 	})
 	d.service.Store(service)

@@ -54,6 +54,9 @@ func validate(o, active *config.Options) error {
 	if err := validateWebSocket(o); err != nil {
 		return err
 	}
+	if err := validateConsole(o, active); err != nil {
+		return err
+	}
 	if err := validateExtension(o, active); err != nil {
 		return err
 	}

@@ -19,6 +19,11 @@ type directoryRequest struct {
 	Limit  int `json:"limit"`
 	// Search is a part of the account's or the stream's name, in any letter case.
 	Search string `json:"search"`
+	// Account and Stream are whole names, and select one stream.
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+	// Offline selects the streams that have an offline server.
+	Offline bool `json:"offline"`
 }
 
 // directoryResponse is one page, ordered by account and name.
@@ -42,7 +47,7 @@ type directoryEntry struct {
 // directoryPage collects one page from the sorted streams of one account after the other.
 type directoryPage[S any] struct {
 	api.Page
-	search  string
+	request directoryRequest
 	streams []S
 }
 
@@ -50,14 +55,25 @@ func newDirectoryPage[S any](r *request) (*directoryPage[S], error) {
 	var body directoryRequest
 	err := r.decodeOptional(&body)
 	page := api.Page{Offset: max(body.Offset, 0), Limit: pageLimit(body.Limit, infosPerPage)}
-	return &directoryPage[S]{Page: page, search: strings.ToLower(body.Search)}, err
+	body.Search = strings.ToLower(body.Search)
+	return &directoryPage[S]{Page: page, request: body}, err
 }
 
 // add counts the streams that match, and keeps those on the page.
-func (p *directoryPage[S]) add(account string, index *nameindex.Index[S]) {
-	streams := index.Items()
-	if !strings.Contains(strings.ToLower(account), p.search) {
-		streams = index.Select("", p.search)
+func (p *directoryPage[S]) add(account string, index *nameindex.Index[S], hasOfflineServer func(S) bool) {
+	q := &p.request
+	var streams []S
+	switch {
+	case q.Account != "" && q.Account != account:
+	case q.Stream != "":
+		streams = index.Named(q.Stream)
+	case strings.Contains(strings.ToLower(account), q.Search):
+		streams = index.Items()
+	default:
+		streams = index.Select("", q.Search)
+	}
+	if q.Offline {
+		streams = slices.DeleteFunc(slices.Clone(streams), func(s S) bool { return !hasOfflineServer(s) })
 	}
 	from := min(max(p.Offset-p.Total, 0), len(streams))
 	to := min(from+p.Limit-len(p.streams), len(streams))
@@ -72,7 +88,7 @@ func (r *request) listAllStreams(response *directoryResponse) error {
 		return err
 	}
 	for _, a := range r.js.sortedAccounts() {
-		page.add(a.name, a.nameIndex())
+		page.add(a.name, a.nameIndex(), func(namedStream) bool { return false })
 	}
 	response.Page = page.Page
 	for _, named := range page.streams {
@@ -91,8 +107,11 @@ func (r *request) listAllAssigned(response *directoryResponse) error {
 		return err
 	}
 	c := r.js.cluster
+	hasOfflineServer := func(a *meta.Assignment) bool {
+		return slices.ContainsFunc(a.Holders(), func(server string) bool { return !c.online(server) })
+	}
 	for _, account := range c.Meta.Accounts() {
-		page.add(account, c.Meta.Index(account))
+		page.add(account, c.Meta.Index(account), hasOfflineServer)
 	}
 	ctx, cancel := context.WithTimeout(r, listTimeout)
 	defer cancel()

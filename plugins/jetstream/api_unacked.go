@@ -15,6 +15,8 @@ type unackedRequest struct {
 	Seq   uint64 `json:"seq"` // the lowest stream sequence
 	Limit int    `json:"limit"`
 	Only  string `json:"only"` // a key of unackedSelections
+	// AckSubjects asks for the subject that acknowledges each message.
+	AckSubjects bool `json:"ack_subjects"`
 }
 
 type unackedResponse struct {
@@ -29,6 +31,7 @@ type unackedMessage struct {
 	LastDelivery time.Time `json:"last_delivery"`
 	State        string    `json:"state"`
 	Blocks       int       `json:"blocks,omitempty"`
+	AckSubject   string    `json:"ack_subject,omitempty"`
 }
 
 var unackedSelections = map[string]func(engine.DeliveryStatus) bool{
@@ -51,7 +54,8 @@ func (r *request) listUnacked(response *unackedResponse) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.consumer(); err != nil {
+	served, err := r.consumer()
+	if err != nil {
 		return err
 	}
 	c := s.engine.Consumer(r.arg(1))
@@ -65,9 +69,13 @@ func (r *request) listUnacked(response *unackedResponse) error {
 		found = found[:limit]
 	}
 	for _, m := range found {
-		response.Messages = append(response.Messages, unackedMessage{
+		entry := unackedMessage{
 			Seq: m.Seq, Deliveries: m.Deliveries, LastDelivery: m.Time.UTC(), State: m.State, Blocks: m.Blocks,
-		})
+		}
+		if body.AckSubjects {
+			entry.AckSubject = served.AckSubject(r, m.Seq)
+		}
+		response.Messages = append(response.Messages, entry)
 	}
 	return nil
 }

@@ -1,8 +1,10 @@
 package jetstream
 
 import (
+	"errors"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -95,11 +97,25 @@ func (a *account) report(d Detail) AccountReport {
 	return r
 }
 
+// reportUpstream leaves out why a transform has rejected a message, which may quote it. The info may be nil.
+func reportUpstream(info *api.SourceInfo) *api.SourceInfo {
+	if info == nil || info.Error == nil {
+		return info
+	}
+	shown, failure := *info, *info.Error
+	failure.Description = redact.Rejection(errors.New(failure.Description))
+	shown.Error = &failure
+	return &shown
+}
+
 func (s *stream) report(d Detail) StreamReport {
 	info := s.info()
 	r := StreamReport{
 		Name: s.Name, Created: info.Created, Cluster: &api.ClusterInfo{Leader: s.Broker.Name()}, State: info.State,
-		Mirror: info.Mirror, Sources: info.Sources,
+		Mirror: reportUpstream(info.Mirror),
+	}
+	for _, source := range info.Sources {
+		r.Sources = append(r.Sources, reportUpstream(source))
 	}
 	if d.Configurations {
 		r.Config = &info.Config

@@ -3,18 +3,14 @@ package monitor
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"strconv"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/httpserver"
 )
-
-// headerTimeout is how long a request may take to say what it wants.
-const headerTimeout = 5 * time.Second
 
 // ListenOptions say where monitoring is served.
 type ListenOptions struct {
@@ -31,11 +27,7 @@ type ListenOptions struct {
 }
 
 // Listener serves a monitor over HTTP until it is closed.
-type Listener struct {
-	server http.Server
-	net    net.Listener
-	ended  chan struct{}
-}
+type Listener struct{ server *httpserver.Server }
 
 // Listen opens the port and serves.
 func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
@@ -47,36 +39,17 @@ func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("can't listen to the monitor port: %w", err)
 	}
-	if o.TLS != nil {
-		l = tls.NewListener(l, o.TLS)
-	}
-	listener := &Listener{
-		server: http.Server{
-			Handler: m.handler(o.BasePath, o.ConsoleAPI), ReadHeaderTimeout: headerTimeout,
-			MaxHeaderBytes: http.DefaultMaxHeaderBytes, ErrorLog: logTo(o.Errorf),
-		},
-		net: l, ended: make(chan struct{}),
-	}
-	go func() {
-		defer close(listener.ended)
-		if err := listener.server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			o.Errorf("Error serving monitoring: %v", err)
-		}
-	}()
-	return listener, nil
+	handler := m.handler(o.BasePath, o.ConsoleAPI)
+	options := httpserver.Options{Name: "Monitoring", Handler: handler, TLS: o.TLS, Errorf: o.Errorf}
+	return &Listener{httpserver.Serve(l, options)}, nil
 }
 
 // Addr is where the listener listens.
-func (l *Listener) Addr() net.Addr { return l.net.Addr() }
+func (l *Listener) Addr() net.Addr { return l.server.Addr() }
 
 // Port is the port in use.
-func (l *Listener) Port() int { return l.net.Addr().(*net.TCPAddr).Port }
+func (l *Listener) Port() int { return l.Addr().(*net.TCPAddr).Port }
 
 // Close takes no more requests, lets those that are under way end until ctx does,
 // and returns when nothing of the listener is left.
-func (l *Listener) Close(ctx context.Context) {
-	if err := l.server.Shutdown(ctx); err != nil {
-		l.server.Close() // its error is that of the listener, closed already
-	}
-	<-l.ended
-}
+func (l *Listener) Close(ctx context.Context) { l.server.Close(ctx) }

@@ -43,7 +43,8 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	if err != nil {
 		return auth.Verdict{}, err
 	}
-	return proto.DecodeVerdict(answer)
+	verdict, err := proto.DecodeVerdict(answer)
+	return verdict, a.opening.privacy.hide(err)
 }
 
 // Resolve implements auth.Accounts.
@@ -54,7 +55,7 @@ func (a *authenticator) Resolve(ctx context.Context, account string) (*auth.Acco
 	if err != nil {
 		return nil, err
 	}
-	return proto.DecodeAccount(answer.GetAccount()), proto.DecodeFailure(answer.GetFailure())
+	return proto.DecodeAccount(answer.GetAccount()), a.opening.decodeFailure(answer.GetFailure())
 }
 
 // Document implements auth.Accounts.
@@ -65,7 +66,7 @@ func (a *authenticator) Document(ctx context.Context, account string) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	return answer.GetDocument(), proto.DecodeFailure(answer.GetFailure())
+	return answer.GetDocument(), a.opening.decodeFailure(answer.GetFailure())
 }
 
 // Save implements auth.Accounts.
@@ -76,7 +77,8 @@ func (a *authenticator) Save(ctx context.Context, account string, document []byt
 	if err != nil {
 		return auth.Saved{}, err
 	}
-	return auth.Saved{Account: answer.GetAccount(), Skipped: answer.GetSkipped(), Changed: answer.GetChanged()}, proto.DecodeFailure(answer.GetFailure())
+	saved := auth.Saved{Account: answer.GetAccount(), Skipped: answer.GetSkipped(), Changed: answer.GetChanged()}
+	return saved, a.opening.decodeFailure(answer.GetFailure())
 }
 
 // List implements auth.Accounts.
@@ -93,7 +95,7 @@ func (a *authenticator) List(ctx context.Context) ([]auth.Kept, error) {
 		copy(one.Sum[:], kept.GetSum())
 		list = append(list, one)
 	}
-	return list, proto.DecodeFailure(answer.GetFailure())
+	return list, a.opening.decodeFailure(answer.GetFailure())
 }
 
 // Delete implements auth.Accounts.
@@ -104,7 +106,8 @@ func (a *authenticator) Delete(ctx context.Context, request []byte) (auth.Delete
 	if err != nil {
 		return auth.Deleted{}, err
 	}
-	return auth.Deleted{By: answer.GetBy(), Accounts: answer.GetAccounts(), Failed: int(answer.GetFailed())}, proto.DecodeFailure(answer.GetFailure())
+	deleted := auth.Deleted{By: answer.GetBy(), Accounts: answer.GetAccounts(), Failed: int(answer.GetFailed())}
+	return deleted, a.opening.decodeFailure(answer.GetFailure())
 }
 
 // Tick implements auth.Ticker.
@@ -116,7 +119,7 @@ func (a *authenticator) Tick(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return proto.DecodeFailure(answer.GetFailure())
+	return a.opening.decodeFailure(answer.GetFailure())
 }
 
 // Close implements auth.Authenticator.

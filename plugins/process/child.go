@@ -45,9 +45,9 @@ func newChild(start context.Context, p *program, environment []string, sockets s
 	read, write := io.Pipe()
 	c := &child{
 		command: exec.Command(p.path, p.args...), limits: p.limits, log: p.log, line: read, sockets: sockets,
-		stderr: &output{log: p.log}, start: start, exited: make(chan struct{}),
+		stderr: p.newOutput(), start: start, exited: make(chan struct{}),
 	}
-	c.stdout = &handshake{to: write, rest: &output{log: p.log}}
+	c.stdout = &handshake{to: write, rest: p.newOutput()}
 	c.command.Env = environment
 	c.command.Stdout, c.command.Stderr = c.stdout, c.stderr
 	c.command.WaitDelay = time.Second // for what its own children hold open

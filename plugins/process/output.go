@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 
@@ -16,12 +17,14 @@ const maxLine = 8 << 10
 // output is what a process prints on one of its streams: a line in the log for each line,
 // with its level and attributes if it is one of JSON.
 type output struct {
-	log *slog.Logger
+	log     *slog.Logger
+	privacy *privacy // may be nil
 
-	mu     sync.Mutex // guards all below
-	begun  []byte     // a line without its end
-	dying  bool       // what follows is the trace of a panic
-	remark string     // the line that says best why the process ended
+	mu      sync.Mutex // guards all below
+	begun   []byte     // a line without its end
+	dying   bool       // what follows is the trace of a panic
+	quoting bool       // what follows is the text of a transform's panic
+	remark  string     // the line that says best why the process ended
 }
 
 // Write implements io.Writer.
@@ -56,11 +59,15 @@ func (o *output) line() {
 	if line == "" {
 		return
 	}
+	line = o.privacy.redact(line)
 	if strings.HasPrefix(line, "{") {
 		if message, level, attributes, ok := artefact.LogLine(line); ok {
 			o.log.Log(context.Background(), level, message, attributes...)
 			return
 		}
+	}
+	if o.privacy.hasMessages() && o.withhold(line) {
+		return
 	}
 	if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") {
 		o.dying, o.remark = true, line
@@ -69,6 +76,25 @@ func (o *output) line() {
 		o.log.Error(line)
 		return
 	}
-	o.remark = line
+	if !o.privacy.hasMessages() { // monitoring shows the remark
+		o.remark = line
+	}
 	o.log.Info(line)
+}
+
+// withhold reports whether a line belongs to the text of a panic, which may quote a message. Only the debug log has it.
+func (o *output) withhold(line string) bool {
+	switch {
+	case redact.IsPanic(line):
+		o.dying = true
+		o.quoting = true
+		o.remark = "panic"
+		o.log.Error("The plugin has panicked; the debug log shows the text")
+	case strings.HasPrefix(line, "goroutine ") || line == "stack backtrace:":
+		o.quoting = false
+	}
+	if o.quoting {
+		o.log.Debug(line)
+	}
+	return o.quoting
 }

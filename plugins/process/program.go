@@ -28,7 +28,10 @@ type program struct {
 	limits  limits
 	timeout time.Duration // to start
 	log     *slog.Logger
+	privacy *privacy
 }
+
+func (p *program) newOutput() *output { return &output{log: p.log, privacy: p.privacy} }
 
 // limits of one process; zero is none.
 type limits struct {
@@ -65,7 +68,7 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 			return process, err
 		},
 		TLSConfig: tls, SkipHostEnv: true, StartTimeout: p.timeout, Logger: hclog.NewNullLogger(),
-		SyncStdout: &output{log: p.log}, SyncStderr: &output{log: p.log},
+		SyncStdout: p.newOutput(), SyncStderr: p.newOutput(),
 		GRPCDialOptions: dialOptions(), UnixSocketConfig: &goplugin.UnixSocketConfig{TempDir: socketParent()},
 	})
 	conn, err := dispense(client)

@@ -103,6 +103,7 @@ func newProgram(a *artefact.Artefact) *program {
 	p := &program{
 		path: a.Location, args: argsOption.Get(a.Settings), env: envOption.Get(a.Settings),
 		timeout: startOption.Get(a.Settings), log: a.Log,
+		privacy: &privacy{redactors: []*strings.Replacer{a.Settings.Redactor()}},
 		check: func() error {
 			if a.Sum == (artefact.Sum{}) {
 				return nil

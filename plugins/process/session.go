@@ -28,6 +28,7 @@ type opening struct {
 	contract string
 	settings option.JSON
 	host     host.Host
+	privacy  *privacy
 }
 
 // session is a driver that is open in a plugin.
@@ -108,15 +109,21 @@ func (o *opening) refused(opened *pluginpb.Opened) error {
 	if len(opened.GetComplaints()) > 0 {
 		var report option.Report
 		for _, c := range opened.GetComplaints() {
-			report.Errorf(o.settings.Locate(option.Position{Line: int(c.GetLine())}), "%s", c.GetText())
+			at := o.settings.Locate(option.Position{Line: int(c.GetLine())})
+			report.Errorf(at, "%s", o.privacy.redact(c.GetText()))
 		}
 		return &RefusedError{report.Err()}
 	}
 	var found frame.Reply
 	if len(opened.GetOpening()) > 0 && frame.ReadReply(opened.GetOpening(), frame.Open, &found) == nil && found.Failure != nil {
-		return &RefusedError{found.Failure}
+		return &RefusedError{o.privacy.hide(found.Failure)}
 	}
-	return &RefusedError{proto.DecodeFailure(opened.GetFailure())}
+	return &RefusedError{o.decodeFailure(opened.GetFailure())}
+}
+
+// decodeFailure returns the plugin's error without its secrets, or nil.
+func (o *opening) decodeFailure(m *pluginpb.Failure) error {
+	return o.privacy.hide(proto.DecodeFailure(m))
 }
 
 func (s *session) send(m *pluginpb.FromBroker) error {

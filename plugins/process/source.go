@@ -70,11 +70,12 @@ func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
 
 // open opens a driver of the plugin.
 func (p *source) open(ctx context.Context, contract string, settings *option.Settings, h host.Host) (*supervisor, error) {
-	o := &opening{contract: contract, settings: option.WriteJSON(settings.Written()), host: h}
+	where, private := forDriver(p.place, settings.Redactor())
+	o := &opening{contract: contract, settings: option.WriteJSON(settings.Written()), host: h, privacy: private}
 	if !utf8.Valid(o.settings.Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
-	s, err := supervise(ctx, p.place, o, p.pace, p.log)
+	s, err := supervise(ctx, where, o, p.pace, p.log)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.place, err)
 	}

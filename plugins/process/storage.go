@@ -123,7 +123,7 @@ func (s *store) Sync(ctx context.Context) error {
 	if err != nil {
 		return stoppedBy(told(ctx, err))
 	}
-	return reply.Failure
+	return s.opening.privacy.hide(reply.Failure)
 }
 
 // Reopen implements storage.Store.
@@ -147,7 +147,7 @@ func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {
 	}
 	err = told(ctx, err)
 	if err == nil {
-		err = reply.Failure
+		err = s.opening.privacy.hide(reply.Failure)
 	}
 	if err != nil {
 		return storage.Opening{}, err
@@ -212,7 +212,7 @@ func (s *store) ask(ctx context.Context, question *frame.Question, reply *frame.
 	if err := frame.ReadReply(answer.GetFrame(), question.Call, reply); err != nil {
 		return err
 	}
-	return reply.Failure
+	return s.opening.privacy.hide(reply.Failure)
 }
 
 // askIn asks the store in one session only. Errors are as gRPC has them.

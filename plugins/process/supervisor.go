@@ -331,7 +331,7 @@ func call[T any](ctx context.Context, s *supervisor, made func(context.Context, 
 			break
 		}
 	}
-	return answer, told(ctx, err)
+	return answer, s.opening.privacy.hide(told(ctx, err))
 }
 
 // passed reports whether the deadline of a context is over, which the context itself may not have noticed yet.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
@@ -98,15 +99,20 @@ func (t *transformer) askSession(
 	question := questions.Get().(*[]byte)
 	defer questions.Put(question)
 	*question = frame.AppendBatch((*question)[:0], batch)
+	private := t.opening.privacy
+	if !private.hasMessages() {
+		private.messages.Store(true)
+	}
 	reply, err := l.ask(ctx, *question, grace)
 	if grace > 0 && err != nil && passed(ctx) && !errors.Is(err, errLate) {
 		return false, errStuck
 	}
 	if err != nil {
-		return current.failure(ctx, err)
+		lost, err = current.failure(ctx, err)
+		return lost, private.hide(err)
 	}
 	current.served.Store(true)
-	return false, new(frame.AnswerReader).Read(reply, answer)
+	return false, private.hide(new(frame.AnswerReader).Read(reply, answer))
 }
 
 // failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not
@@ -116,7 +122,11 @@ func (s *session) failure(ctx context.Context, err error) (lost bool, reported e
 	if lost && status.Code(err) == codes.Canceled {
 		return true, errExited
 	}
-	return lost, told(ctx, err)
+	reported = told(ctx, err)
+	if _, fromPlugin := status.FromError(err); fromPlugin && !lost && !errors.Is(reported, context.DeadlineExceeded) {
+		reported = redact.Quoting(reported, "the call has failed")
+	}
+	return lost, reported
 }
 
 // lane returns one of the lanes of a session.

@@ -41,7 +41,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 		i.search(answered, n, err)
 	}
 	if i.err != nil {
-		s.host.log.Error("messages without a result", "error", i.err)
+		s.host.log.Error("messages without a result", "error", s.logReason(i.err))
 	}
 	return i.err
 }
@@ -49,7 +49,7 @@ func (s *stage) isolate(ctx context.Context, batch *transform.Batch, answer *tra
 // search bisects the messages in [from, to), which are known to fail together with the error why.
 func (i *isolation) search(from, to int, why error) {
 	if to-from == 1 {
-		i.stats.quarantine(i.host.log, i.host.Now(), i.batch, &i.batch.Messages[from], why)
+		i.quarantine(i.batch, &i.batch.Messages[from], why)
 		pipeline.FailRest(i.answer, to, publicReason(why))
 		return
 	}
@@ -95,7 +95,7 @@ func (s *stage) quarantineSkipped(batch *transform.Batch, answer *transform.Answ
 		if r.Verdict != transform.Unanswered {
 			continue
 		}
-		s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], errorOf(err, i))
+		s.quarantine(batch, &batch.Messages[i], errorOf(err, i))
 		if len(r.Reason()) == 0 {
 			answer.Fail(i, publicReason(err))
 		}

@@ -107,7 +107,7 @@ func (s *stage) answerMarker(
 	default:
 		err = cmp.Or(err, errInvalidResult)
 		s.stats.failures.Add(1)
-		s.stats.quarantine(s.host.log, s.host.Now(), batch, m, errorOf(err, 0))
+		s.quarantine(batch, m, errorOf(err, 0))
 		pipeline.FailRest(answer, answer.Answered()+1, cmp.Or(string(r.Reason()), publicReason(err)))
 	}
 	return nil

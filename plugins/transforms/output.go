@@ -34,7 +34,7 @@ func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) er
 			answer.Read(i, j, &r)
 			if err := cmp.Or(s.checkResult(&r), s.checkBypass(batch.Hook, &batch.Messages[i], &r)); err != nil {
 				answer.Fail(i, publicReason(err))
-				s.stats.quarantine(s.host.log, s.host.Now(), batch, &batch.Messages[i], err)
+				s.quarantine(batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)
 				break
 			}

@@ -40,7 +40,14 @@ func (q *Quarantined) size() int {
 
 // quarantine keeps a message that made the transformer fail. The log line identifies it by its digest, and omits its
 // header and payload.
-func (l *stats) quarantine(log *slog.Logger, now time.Time, b *transform.Batch, m *transform.Message, why error) {
+func (s *stage) quarantine(b *transform.Batch, m *transform.Message, why error) {
+	s.stats.quarantine(s.host.log, s.host.Now(), b, m, why, s.logReason(why))
+}
+
+// quarantine keeps a message with the whole error, and logs only logged.
+func (l *stats) quarantine(
+	log *slog.Logger, now time.Time, b *transform.Batch, m *transform.Message, why error, logged string,
+) {
 	digest := sha256.New()
 	digest.Write(m.Header)
 	digest.Write(m.Payload)
@@ -58,7 +65,7 @@ func (l *stats) quarantine(log *slog.Logger, now time.Time, b *transform.Batch, 
 		l.suppressed++
 		return
 	}
-	log.Error("transform failed on a message", "error", why, "on", q.On, "subject", q.Subject,
+	log.Error("transform failed on a message", "error", logged, "on", q.On, "subject", q.Subject,
 		"bytes", len(m.Header)+len(m.Payload), "sha256", q.SHA256[:16], "others", l.suppressed)
 	l.lastLogged = now
 	l.suppressed = 0

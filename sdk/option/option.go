@@ -114,6 +114,9 @@ func (o *Option) Read(n *Node) (value any, ok bool) {
 func (o *Option) check(n *Node) (value any, ok bool) {
 	before := n.errorCount()
 	value = o.read(n)
+	if o.Secret {
+		n.redactErrors(before)
+	}
 	return value, n.errorCount() == before
 }
 

@@ -156,7 +156,7 @@ func shown(v *option.Value, undescribed bool) string {
 	return redactURLs(text)
 }
 
-// blanked returns a copy of a value without its texts.
+// blanked returns a copy of a value without its texts and numbers.
 func blanked(v *option.Value) *option.Value {
 	c := *v
 	c.List, c.Fields = nil, nil
@@ -167,7 +167,7 @@ func blanked(v *option.Value) *option.Value {
 		field.Value = blanked(field.Value)
 		c.Fields = append(c.Fields, field)
 	}
-	if c.Kind == option.String || c.Variable != nil { // a variable that reads as a number may be a password
+	if c.Kind == option.String || c.Kind == option.Int || c.Kind == option.Float || c.Variable != nil {
 		c.Kind, c.Text = option.String, option.Redacted
 	}
 	return &c

@@ -36,6 +36,15 @@ func (x *Index[T]) Select(prefix, part string) []T {
 	return x.search(from, to, len(strings.ToLower(prefix)), strings.ToLower(part))
 }
 
+// Named returns the item with a name, or none.
+func (x *Index[T]) Named(name string) []T {
+	found := x.Select(name, "")
+	if len(found) == 0 || x.name(found[0]) != name {
+		return nil
+	}
+	return found[:1]
+}
+
 func (x *Index[T]) withPrefix(prefix string) (from, to int) {
 	from = sort.Search(len(x.items), func(i int) bool { return prefix == "" || x.name(x.items[i]) >= prefix })
 	rest := x.items[from:]

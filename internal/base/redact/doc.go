@@ -1,2 +1,2 @@
-// Package redact removes secrets from texts that are logged or shown.
+// Package redact removes secrets, and quotations of messages, from texts that are logged or shown.
 package redact

@@ -28,6 +28,8 @@ func actions() map[string]action {
 		"delete_key": deleteKey,
 		"pause":      pause,
 		"resume":     resume,
+		"skip":       skip,
+		"reset":      reset,
 		"resend":     resend,
 		"purge":      purge,
 		"step_down":  stepDown,
@@ -56,7 +58,7 @@ func publish(r *request, a *actionRequest) (string, error) {
 func checkHeader(name, value string) error {
 	illegal := func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`"(),/:;<=>?@[\]{}`, r) }
 	if name == "" || strings.ContainsFunc(name, illegal) || strings.ContainsAny(value, "\r\n\x00") {
-		return invalid("the header %.100q is invalid", name+": "+value)
+		return invalid("the header %.100q has an invalid name or value", name)
 	}
 	return nil
 }
@@ -99,6 +101,10 @@ func storeIn(r *request, stream string, m *nats.Msg) (string, error) {
 }
 
 func putKey(r *request, a *actionRequest) (string, error) {
+	if a.Seq != 0 && !a.DespiteMask && r.mayBeMasked(kvSubject(a.Bucket, a.Key)) {
+		return "", failure(http.StatusConflict, "a transform may mask this value, so an edit could store the mask; "+
+			"nothing was written. Open the key again, and enter the whole new value")
+	}
 	ack, err := writeKey(r, a, &nats.Msg{Header: nats.Header{}, Data: a.Payload})
 	return fmt.Sprintf("Stored as revision %d.", ack.Seq), err
 }
@@ -177,6 +183,10 @@ func resend(r *request, a *actionRequest) (string, error) {
 	}
 	if err := checkLiteral("subject", subject); err != nil {
 		return "", err
+	}
+	if !a.DespiteMask && r.mayBeMasked(dead.Subject, subject) {
+		return "", failure(http.StatusConflict, "a transform may mask this dead letter, so this could store the "+
+			"mask; nothing was sent. Load the page again")
 	}
 	m := &nats.Msg{Subject: subject, Header: nats.Header{}, Data: dead.Data}
 	for name, value := range header.Fields(dead.Header) {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/redact"
 )
 
 const (
@@ -42,7 +44,7 @@ type Target struct {
 	Key       string `json:"key,omitempty"`
 	Transform string `json:"transform,omitempty"`
 	Owner     string `json:"owner,omitempty"`
-	// Seq is a dead letter's sequence, or the revision of a key that an edit replaces.
+	// Seq is a message's sequence, or the revision of a key that an edit replaces.
 	Seq     uint64    `json:"seq,omitempty"`
 	Keep    uint64    `json:"keep,omitempty"`
 	Version uint64    `json:"version,omitempty"`
@@ -63,6 +65,8 @@ type actionRequest struct {
 	Target
 	Headers [][2]string `json:"headers"`
 	Payload []byte      `json:"payload"`
+	// DespiteMask confirms a write although the user may have seen only a masked form of the message.
+	DespiteMask bool `json:"despite_mask"`
 }
 
 // action changes something as the session's user, and returns a sentence that says what it did.
@@ -91,7 +95,7 @@ func (b *Backend) audited(name string, perform action) func(http.ResponseWriter,
 			Domain: r.conn.Domain(),
 		}
 		if err != nil {
-			event.Error = fmt.Sprintf("%.*v", maxSubject, err)
+			event.Error = fmt.Sprintf("%.*s", maxSubject, redact.Rejection(err))
 			b.host.Audit(event)
 			return err
 		}

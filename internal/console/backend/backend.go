@@ -21,6 +21,8 @@ type Host interface {
 	HasSystemLeafNodes() bool
 	// Budget returns the budget of an account.
 	Budget(account string) *budget.Account
+	// MayTransform reports whether a stored message may reach a client of an account in another form.
+	MayTransform(account, subject string) bool
 	// Settings returns the current settings.
 	Settings() Settings
 	// Audit logs and publishes an event.
@@ -81,6 +83,10 @@ func New(host Host, clock clock.Clock) *Backend {
 func documents() map[string]func(*request) (any, error) {
 	return map[string]func(*request) (any, error){
 		"/cluster/servers":     listServers,
+		"/cluster/health":      describeHealth,
+		"/cluster/server":      describeServer,
+		"/cluster/stream":      describeAnyStream,
+		"/cluster/connection":  describeConnection,
 		"/cluster/streams":     listAllStreams,
 		"/cluster/connections": listConnections,
 		"/transforms":          listTransforms,
@@ -110,6 +116,16 @@ func (b *Backend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	b.mux.ServeHTTP(w, r)
 }
+
+// standaloneKey marks the context of a request on a port without monitoring endpoints.
+type standaloneKey struct{}
+
+// ServeStandalone is ServeHTTP on a port without monitoring endpoints. It tells the page not to ask for them.
+func (b *Backend) ServeStandalone(w http.ResponseWriter, r *http.Request) {
+	b.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), standaloneKey{}, true)))
+}
+
+func isStandalone(r *http.Request) bool { return r.Context().Value(standaloneKey{}) != nil }
 
 // ServeDisabled responds in place of a backend while logins are off.
 func ServeDisabled(w http.ResponseWriter, r *http.Request) {

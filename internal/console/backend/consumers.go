@@ -36,12 +36,17 @@ func listConsumers(r *request) (any, error) {
 
 // consumerInfo reads the consumer that the parameters name.
 func consumerInfo(r *request) (*api.ConsumerInfo, error) {
-	operation := "CONSUMER.INFO." + r.name("stream") + "." + r.name("consumer")
+	stream, consumer := r.name("stream"), r.name("consumer")
 	if r.problem != nil {
 		return nil, r.problem
 	}
+	return readConsumer(r, stream, consumer)
+}
+
+// readConsumer reads a consumer. The names must be valid.
+func readConsumer(r *request, stream, consumer string) (*api.ConsumerInfo, error) {
 	var response api.ConsumerResponse
-	if err := r.conn.JetStream(r, operation, nil, &response); err != nil {
+	if err := r.conn.JetStream(r, "CONSUMER.INFO."+stream+"."+consumer, nil, &response); err != nil {
 		return nil, err
 	}
 	if response.ConsumerInfo == nil || response.Config == nil {
@@ -150,8 +155,10 @@ func listDeadLetters(r *request) (any, error) {
 		if field(deadStreamHeader) != info.Stream || field(deadConsumerHeader) != info.Name {
 			return nil, nil
 		}
+		shown := newMessage(m, previewSize)
+		shown.MayBeMasked = r.mayBeMasked(to, m.Subject, field(deadSubjectHeader))
 		return &deadLetter{
-			message: newMessage(m, previewSize), Stream: holders.Streams[0], Reason: field(deadReasonHeader),
+			message: shown, Stream: holders.Streams[0], Reason: field(deadReasonHeader),
 			OriginalSubject: field(deadSubjectHeader), OriginalSeq: field(deadSequenceHeader),
 			Deliveries: field(deadDeliveriesHeader),
 		}, nil

@@ -31,7 +31,7 @@ func checkTransport(r *http.Request, s Settings) error {
 		return nil
 	}
 	return failure(http.StatusForbidden,
-		"logins over plain HTTP work only on localhost; serve monitoring with https, or set allow_plain_http")
+		"logins over plain HTTP work only on localhost; use console.tls or https, or set allow_plain_http")
 }
 
 func namesLoopback(hostPort string) bool {

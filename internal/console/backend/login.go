@@ -269,6 +269,6 @@ func (l *logins) finish(w http.ResponseWriter, r *http.Request, a *attempt) erro
 		l.sessions.end(earlier)
 	}
 	http.SetCookie(w, sessionCookie(r, a.session.id))
-	respond(w, http.StatusOK, a.session.document())
+	respond(w, http.StatusOK, a.session.document(r))
 	return nil
 }

@@ -31,6 +31,8 @@ type message struct {
 	// Size is that of the whole payload. Cut is set if some of the payload or the headers is left out.
 	Size int  `json:"size"`
 	Cut  bool `json:"cut,omitempty"`
+	// MayBeMasked is set if the stored message may differ. It is determined only where an action can write it back.
+	MayBeMasked bool `json:"may_be_masked,omitempty"`
 }
 
 // newMessage copies up to limit bytes of the headers, and of the payload.

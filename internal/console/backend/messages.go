@@ -3,6 +3,7 @@ package backend
 import (
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/console/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -57,7 +58,16 @@ func describeMessage(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newMessage(m, detailSize), nil
+	shown := newMessage(m, detailSize)
+	shown.MayBeMasked = r.mayBeMasked(m.Subject)
+	return shown, nil
+}
+
+// mayBeMasked reports whether the user may see a message on one of some subjects in another form than it is stored.
+// The transforms of another domain are unknown.
+func (r *request) mayBeMasked(subjects ...string) bool {
+	transformed := func(subject string) bool { return r.host.MayTransform(r.identity.Account, subject) }
+	return r.conn.Domain() != "" || slices.ContainsFunc(subjects, transformed)
 }
 
 func downloadMessage(w http.ResponseWriter, r *request) error {

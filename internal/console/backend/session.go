@@ -208,24 +208,28 @@ func (b *Backend) sessionOf(r *http.Request) *session {
 // sessionDocument tells the page whether it can log in, and who has.
 type sessionDocument struct {
 	Login bool `json:"login"`
+	// Standalone is set on a port without monitoring endpoints.
+	Standalone bool `json:"standalone,omitempty"`
 	// Refusal says why no login can succeed, so that the page asks for no credentials.
 	Refusal   string    `json:"refusal,omitempty"`
 	Identity  *Identity `json:"identity,omitempty"`
+	Server    string    `json:"server,omitempty"`
 	Domain    string    `json:"domain,omitempty"`
 	CSRFToken string    `json:"csrf_token,omitempty"`
 	Expires   time.Time `json:"expires,omitzero"`
 }
 
-func (s *session) document() sessionDocument {
+func (s *session) document(r *http.Request) sessionDocument {
 	return sessionDocument{
 		Login: true, Identity: &s.identity, Domain: s.conn.Domain(), CSRFToken: s.csrf, Expires: s.expires.UTC(),
+		Standalone: isStandalone(r), Server: s.conn.NATS().ConnectedServerName(),
 	}
 }
 
 func (b *Backend) describeSession(w http.ResponseWriter, r *http.Request) error {
-	document := sessionDocument{Login: true}
+	document := sessionDocument{Login: true, Standalone: isStandalone(r)}
 	if s := b.sessionOf(r); s != nil {
-		document = s.document()
+		document = s.document(r)
 	} else if err := checkLoginPossible(r, b.host.Settings()); err != nil {
 		document.Refusal = err.Error()
 	}
@@ -238,6 +242,6 @@ func (b *Backend) logout(w http.ResponseWriter, r *request) error {
 	cookie := sessionCookie(r.http, "")
 	cookie.MaxAge = -1
 	http.SetCookie(w, cookie)
-	respond(w, http.StatusOK, sessionDocument{Login: true})
+	respond(w, http.StatusOK, sessionDocument{Login: true, Standalone: isStandalone(r.http)})
 	return nil
 }

@@ -9,7 +9,7 @@ import { showToast } from "./page.js";
 import { fromBase64, fromHex, payloadSummary, textOf, toBase64, toHex } from "./payload.js";
 import { messageOf } from "./session.js";
 
-/** @import {ConsumerInfo, DeadLetter, Deployment, StreamInfo} from "../backend.js" */
+/** @import {ConsumerInfo, DeadLetter, Deployment, Message, StreamInfo} from "../backend.js" */
 /** @import {Values} from "./forms.js" */
 
 /** @type {[minutes: string, text: string][]} */
@@ -18,11 +18,12 @@ const pauses = [["60", "1 hour"], ["10", "10 minutes"], ["1440", "1 day"], ["100
 /**
  * @param {string} label
  * @param {Uint8Array} initial shown in hexadecimal unless a text field would keep it unchanged
+ * @param {boolean} required
  */
-function payloadFields(label, initial = new Uint8Array()) {
+function payloadFields(label, initial = new Uint8Array(), required = false) {
   const text = initial.includes(13) ? undefined : textOf(initial);
   return [
-    textArea(label, "payload", text ?? toHex(initial), { rows: 7 }),
+    textArea(label, "payload", text ?? toHex(initial), { rows: 7, required }),
     select("Written as", "encoding", [["text", "Text"], ["hex", "Hexadecimal"]], text === undefined ? "hex" : "text"),
   ];
 }
@@ -82,26 +83,27 @@ export function publish(suggestion, stream) {
  * @param {string} bucket
  * @param {string} key empty for a new one
  * @param {number} revision that the new value replaces
- * @param {Uint8Array} [value]
- * @param {string} [note]
+ * @param {{value?: Uint8Array, note?: string, masked?: boolean}} start a note says why there is no value
  */
-function putKey(bucket, key, revision, value, note) {
+function putKey(bucket, key, revision, { value, note, masked } = {}) {
   ask({
     title: key ? "Edit a key" : "Add a key",
     action: "put_key",
     verb: "Save",
     fields: [
       !key && field("Key", "key", "", { required: true }),
-      note && h("p.second", {}, note),
-      payloadFields("Value", value),
+      note && h("p.notice.warn", {}, note),
+      payloadFields("Value", value, Boolean(note)),
     ],
     confirmation(values) {
       const { payload, shown } = payloadOf(values);
       const name = key || values.key.trim();
+      const hidden = masked ? " The parts of the value that you cannot see are replaced too." : "";
+      const replaces = `This replaces revision ${revision}, unless the key has changed since.${hidden}`;
       return {
-        body: { bucket, key: name, seq: revision, payload },
+        body: { bucket, key: name, seq: revision, payload, despite_mask: masked },
         facts: [["Bucket", bucket], ["Key", code(name)], ["New value", shown]],
-        effect: key ? `This replaces revision ${revision}, unless the key has changed since.` : "This creates the key.",
+        effect: key ? replaces : "This creates the key.",
       };
     },
   });
@@ -110,6 +112,12 @@ function putKey(bucket, key, revision, value, note) {
 /** @param {string} bucket */
 export function addKey(bucket) {
   putKey(bucket, "", 0);
+}
+
+/** @param {Message} message */
+function startOfEdit({ may_be_masked: masked, cut, payload }) {
+  if (masked) return { masked, note: "A transform may mask the value that you see. Enter the whole new value." };
+  return cut ? { note: "The value is too large to edit here. Enter a new one." } : { value: fromBase64(payload) };
 }
 
 /**
@@ -121,8 +129,7 @@ export function addKey(bucket) {
 export async function editKey(bucket, key, revision) {
   try {
     const message = await read("message", { stream: `KV_${bucket}`, seq: revision });
-    if (message.cut) putKey(bucket, key, revision, undefined, "The value is too large to edit here. Enter a new one.");
-    else putKey(bucket, key, revision, fromBase64(message.payload));
+    putKey(bucket, key, revision, startOfEdit(message));
   } catch (error) {
     showToast({ text: sentence(messageOf(error)), tone: "bad" });
   }
@@ -179,16 +186,66 @@ export function resume({ stream_name: stream, name: consumer }) {
   });
 }
 
+/**
+ * @param {ConsumerInfo} info
+ * @param {number} seq
+ */
+export function skip({ stream_name: stream, name: consumer, config }, seq) {
+  const fate = config.metadata?.["trellis.dead_letter"]
+    ? "It becomes a dead letter."
+    : "A work queue or an interest stream may then delete it.";
+  ask({
+    title: "Skip a message",
+    action: "skip",
+    verb: "Skip",
+    danger: true,
+    confirmation: () => ({
+      body: { stream, consumer, seq },
+      facts: [["Stream", stream], ["Consumer", consumer], ["Message", String(seq)]],
+      effect: `The consumer does not deliver this message again. ${fate}`,
+    }),
+  });
+}
+
+/** @param {ConsumerInfo} info */
+export function reset({ stream_name: stream, name: consumer, ack_floor: { stream_seq: floor } }) {
+  const number = { required: true, inputmode: "numeric", pattern: "[1-9]\\d{0,14}" };
+  ask({
+    title: "Reset a consumer's position",
+    action: "reset",
+    verb: "Reset",
+    danger: true,
+    fields: field("Continue at sequence", "seq", String(floor + 1), number),
+    confirmation(values) {
+      const seq = Number(values.seq);
+      const skipped = " Earlier ones are never delivered, and a work queue or an interest stream may delete them.";
+      const again = "Messages from there on are delivered, also those that are already acknowledged.";
+      return {
+        body: { stream, consumer, seq },
+        facts: [
+          ["Stream", stream],
+          ["Consumer", consumer],
+          ["Acknowledged up to", count(floor)],
+          ["Continue at", count(seq)],
+        ],
+        effect: seq > floor + 1 ? again + skipped : again,
+      };
+    },
+  });
+}
+
 /** @param {DeadLetter} letter */
-export function resend({ stream, seq, original_subject: subject, reason }) {
+export function resend({ stream, seq, original_subject: subject, reason, may_be_masked: masked }) {
+  const warning = masked ? "A transform may mask what you see, and the mask would be stored. " : "";
   ask({
     title: "Send a dead letter again",
     action: "resend",
     verb: "Send again",
+    danger: masked,
     confirmation: () => ({
-      body: { stream, seq, subject },
+      body: { stream, seq, subject, despite_mask: masked },
       facts: [["Dead letter", `${seq} of ${stream}`], ["To", code(subject)], ["Reason", reason]],
-      effect: "It is published as you see it, for all consumers of its subject. The dead letter stays.",
+      effect: `${warning}It is published as you see it, for all consumers of its subject. The dead letter stays.`,
     }),
   });
 }

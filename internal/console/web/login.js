@@ -4,14 +4,19 @@ import { post, read, RequestError } from "./backend.js";
 import { maxFileSize, openCredentials } from "./nkeys.js";
 import { page } from "./page.js";
 import { toBase64 } from "./payload.js";
+import { messageOf } from "./session.js";
 
 /** @import {Action, SessionDocument} from "../backend.js" */
+
+const pollMilliseconds = 10_000;
 
 class Login {
   /** @type {SessionDocument | undefined} undefined until the server has responded */
   state;
   /** Whether the latest session has ended without a logout. */
   ended = false;
+  /** @type {string | undefined} why the latest poll has failed */
+  failure;
   /** Counts the changes of state, so that a slow poll cannot undo a login. */
   #changes = 0;
   #polling = false;
@@ -20,14 +25,25 @@ class Login {
     return this.state?.identity;
   }
 
-  /** Asks for the session, unless logins are known to be off. A failure changes nothing. */
+  /** Whether the page is on the console's own port, which has no monitoring endpoints. */
+  get standalone() {
+    return Boolean(this.state?.standalone);
+  }
+
+  /** Asks for the session, unless logins are known to be off. A failure keeps the state. */
   async poll() {
     if (this.state?.login === false || this.#polling) return;
     this.#polling = true;
     const changes = this.#changes;
-    const next = await read("session").catch((error) => {
-      return error instanceof RequestError && error.status === 404 ? { login: false } : undefined;
-    });
+    /** @type {SessionDocument | undefined} */
+    let next;
+    try {
+      next = await read("session", {}, AbortSignal.timeout(pollMilliseconds));
+      this.failure = undefined;
+    } catch (error) {
+      if (error instanceof RequestError && error.status === 404) next = { login: false };
+      else this.failure = messageOf(error);
+    }
     this.#polling = false;
     if (!next || changes !== this.#changes || JSON.stringify(next) === JSON.stringify(this.state)) return;
     this.ended = Boolean(this.identity);
@@ -52,7 +68,7 @@ class Login {
 
   async logOut() {
     const next = await post("logout", {}, this.state?.csrf_token).catch((error) => {
-      if (error instanceof RequestError && error.status === 401) return { login: true };
+      if (error instanceof RequestError && error.status === 401) return { login: true, standalone: this.standalone };
       throw error;
     });
     this.ended = false;

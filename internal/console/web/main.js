@@ -2,12 +2,13 @@
 
 import { closeDialogs } from "./dialog.js";
 import { printable, render } from "./dom.js";
+import { clusterCheck } from "./health.js";
 import { Loader } from "./loader.js";
 import { login } from "./login.js";
 import { page, showToast } from "./page.js";
-import { currentRoute } from "./route.js";
+import { currentRoute, linkTo } from "./route.js";
 import { messageOf, Session } from "./session.js";
-import { focusHeading, shell } from "./shell.js";
+import { failureOf, focusHeading, shell } from "./shell.js";
 import { findView } from "./views/index.js";
 
 /** @import {Child} from "./dom.js" */
@@ -33,7 +34,7 @@ let timer = 0;
 function draw() {
   const shown = "open" in view ? { content: loader.drawing?.(), error: loader.error } : { content, error };
   render(root, shell({ session, view, ...shown, paused, togglePause, dismissRestart }));
-  const server = session.failure ? "Unreachable" : session.varz?.server_name;
+  const server = failureOf(session) ? "Unreachable" : (session.varz?.server_name ?? login.state?.server);
   document.title = printable([view.title, server, "Trellis"].filter(Boolean).join(" · "));
 }
 
@@ -55,20 +56,32 @@ function loadUserView() {
   if ("open" in view) void loader.load(view);
 }
 
+/** Leaves a view that reads the monitoring endpoints, if the port has none. */
+function leaveMonitoringView() {
+  if (login.standalone && !("open" in view)) location.replace(linkTo("login"));
+}
+
+async function refreshMonitoring() {
+  const varz = await session.poll();
+  if (!varz || document.hidden) return;
+  // It visits every stream, so the view does not wait for it.
+  const health = login.identity?.system ? undefined : session.checkHealth();
+  await loadView(varz);
+  draw();
+  await health;
+}
+
 async function refresh() {
   repeat = running;
   if (running) return;
   running = true;
   clearTimeout(timer);
   try {
-    void login.poll();
-    const varz = await session.poll();
-    if (varz && !document.hidden) {
-      const health = session.checkHealth(); // it visits every stream, so the view does not wait for it
-      await loadView(varz);
-      draw();
-      await health;
-    }
+    const polled = login.poll();
+    if (!login.state || login.standalone) await polled; // the first response says which kind of port this is
+    if (login.identity?.system && !document.hidden) void clusterCheck.refresh();
+    if (login.standalone) leaveMonitoringView();
+    else await refreshMonitoring();
     draw();
   } finally {
     running = false;
@@ -117,6 +130,8 @@ page.addEventListener("action", () => {
 // Nothing that one user has seen stays on the page for the next.
 page.addEventListener("login", () => {
   loader.clear();
+  clusterCheck.clear();
+  if (login.identity?.system) void clusterCheck.refresh();
   closeDialogs();
   showToast(undefined);
   loadUserView();

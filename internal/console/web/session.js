@@ -7,6 +7,7 @@ import { History, Rates } from "./rates.js";
 
 /** A health check visits every stream, so it is repeated less often than /varz. */
 const healthMilliseconds = 6000;
+const healthLifetimeMilliseconds = 20_000;
 
 /** @param {unknown} error */
 export function messageOf(error) {
@@ -16,15 +17,21 @@ export function messageOf(error) {
 export class Session {
   /** @type {Varz | undefined} the latest that was received */
   varz;
-  /** @type {Healthz | undefined} */
-  health;
   /** @type {string | undefined} why the latest request for /varz failed */
   failure;
   /** @type {{before: Varz, after: Varz} | undefined} the latest change of the server's ID, until it is dismissed */
   restart;
   history = new History();
   rates = new Rates();
+  /** @type {Healthz | undefined} */
+  #health;
   #healthDue = 0;
+  #healthReceivedAt = 0;
+
+  /** The result of the latest health check, unless it is too old. */
+  get health() {
+    return performance.now() - this.#healthReceivedAt < healthLifetimeMilliseconds ? this.#health : undefined;
+  }
 
   /** Reads /varz, and returns undefined if the server cannot be reached. */
   async poll() {
@@ -48,11 +55,12 @@ export class Session {
   async checkHealth() {
     if (performance.now() < this.#healthDue) return;
     this.#healthDue = performance.now() + healthMilliseconds;
-    this.health = await get("healthz").catch((error) => ({ status: "error", error: messageOf(error) }));
+    this.#health = await get("healthz").catch((error) => ({ status: "error", error: messageOf(error) }));
+    this.#healthReceivedAt = performance.now();
   }
 
   #interrupt() {
     this.history.interrupt();
-    [this.rates, this.health, this.#healthDue] = [new Rates(), undefined, 0];
+    [this.rates, this.#health, this.#healthDue] = [new Rates(), undefined, 0];
   }
 }

@@ -1,8 +1,9 @@
 // The frame around every view: navigation, the server's status, and notices.
 
 import { h } from "./dom.js";
-import { clock, plural, sentence, uptime } from "./format.js";
+import { clock, count, plural, sentence, uptime } from "./format.js";
 import { button } from "./forms.js";
+import { clusterCheck } from "./health.js";
 import { login } from "./login.js";
 import { showToast, toast } from "./page.js";
 import { linkTo } from "./route.js";
@@ -28,21 +29,23 @@ const maxWarnings = 3;
  * @param {() => void} state.dismissRestart
  */
 export function shell({ session, view, content, error, paused, togglePause, dismissRestart }) {
-  const { varz, failure } = session;
+  const { varz } = session;
+  const failure = failureOf(session);
   const cluster = varz?.cluster.name && [" · cluster ", name(varz.cluster.name)];
-  const about = varz && [name(varz.server_name), cluster, ` · up ${uptime(varz.uptime)}`];
+  const server = name(varz?.server_name ?? login.state?.server ?? "");
+  const about = [server, cluster, varz && ` · up ${uptime(varz.uptime)}`];
   const header = h(
     "header.top",
     {},
     h("h1", { tabindex: -1 }, view.title),
     h("div.about", {}, about),
     h("div.status", { role: "status" }, status(session, paused)),
-    h("button.button", { onclick: togglePause }, paused ? "Resume" : "Pause"),
+    h("button.button", { onclick: togglePause }, paused ? "Unfreeze" : "Freeze view"),
   );
   const notices = [
     failure && unreachable(session),
     restarted(session, dismissRestart),
-    healthNotices(session),
+    login.identity?.system ? !failure && clusterNotices() : healthNotices(session),
     !failure && error && notice("bad", "This view could not be loaded.", `${error}.`),
   ];
   const stale = (failure || error) && "stale";
@@ -60,6 +63,14 @@ export function shell({ session, view, content, error, paused, togglePause, dism
   ];
 }
 
+/**
+ * Returns why the server cannot be reached, if it cannot.
+ * @param {Session} session
+ */
+export function failureOf(session) {
+  return login.standalone ? login.failure : session.failure;
+}
+
 function toastNotice() {
   if (!toast) return null;
   return h("div.notice", { class: toast.tone }, h("p", {}, toast.text), button("Dismiss", () => showToast(undefined)));
@@ -67,6 +78,14 @@ function toastNotice() {
 
 export function focusHeading() {
   document.querySelector("h1")?.focus();
+}
+
+/**
+ * Scrolls to a link of the navigation, which is one row on a phone.
+ * @param {HTMLElement} link
+ */
+function reveal(link) {
+  requestAnimationFrame(() => link.parentElement?.scrollTo({ left: link.offsetLeft - innerWidth / 3 }));
 }
 
 /** @param {View | UserView} current */
@@ -77,20 +96,21 @@ function navigation(current) {
       .filter(([, view]) => !view.parent)
       .map(([id, view]) => {
         const active = view === current || id === current.parent;
-        return h("a", { key: id, href: linkTo(id), "aria-current": active && "page" }, view.title);
+        const attributes = { key: id, href: linkTo(id), "aria-current": active && "page" };
+        return h("a", { ...attributes, sync: active && reveal }, view.title);
       });
   const { identity } = login;
   const userLinks = identity && [
     h("div.group", {}, identity.system ? "Cluster" : "Account"),
     links([...userViews].filter(([, view]) => view.offeredTo(identity))),
-    h("div.group", {}, "This server"),
   ];
+  const serverLinks = !login.standalone && [identity && h("div.group", {}, "This server"), links([...views])];
   return h(
     "aside.side",
     {},
     h("div.brand", {}, h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Trellis"),
     login.state?.login && h("div.user", { key: "user", tabindex: -1 }, userBox()),
-    h("nav", { "aria-label": "Views" }, userLinks, links([...views])),
+    h("nav", { "aria-label": "Views" }, userLinks, serverLinks),
   );
 }
 
@@ -107,11 +127,23 @@ function userBox() {
  * @param {Session} session
  * @param {boolean} paused
  */
-function status({ failure, health }, paused) {
-  if (failure) return badge("Unreachable", "bad");
-  if (paused) return badge("Paused", "warn");
-  if (!health) return badge("Connecting");
-  return health.status === "ok" ? badge("Healthy", "ok") : badge("Unhealthy", "bad");
+function status(session, paused) {
+  if (failureOf(session)) return badge("Unreachable", "bad");
+  if (paused) return badge("Frozen", "warn");
+  if (login.identity?.system) return clusterStatus();
+  if (login.standalone) return badge(login.identity ? "Connected" : "Not logged in");
+  const { health, varz } = session;
+  if (!health) return badge("Checking");
+  if (health.status !== "ok") return badge("Unhealthy", "bad");
+  return badge(varz?.cluster.name ? "Server healthy" : "Healthy", "ok");
+}
+
+function clusterStatus() {
+  const health = clusterCheck.current;
+  if (!health) return badge("Checking");
+  if (health.status === "healthy") return badge(health.online > 1 ? "Cluster healthy" : "Healthy", "ok");
+  if (health.status === "responding") return badge(`${plural(health.online, "server")} up`);
+  return health.status === "unhealthy" ? badge("Unhealthy", "bad") : badge("Health unknown", "warn");
 }
 
 /**
@@ -125,9 +157,10 @@ function notice(tone, title, text, action) {
 }
 
 /** @param {Session} session */
-function unreachable({ failure, varz }) {
+function unreachable(session) {
+  const { varz } = session;
   const shown = varz ? ` The figures below are from ${clock(varz.now)}.` : "";
-  return notice("bad", "The server is unreachable:", `${failure}.${shown} The console keeps trying.`);
+  return notice("bad", "The server is unreachable:", `${failureOf(session)}.${shown} The console keeps trying.`);
 }
 
 /**
@@ -159,5 +192,19 @@ function healthNotices({ health }) {
     health.status !== "ok" && notice("bad", "The health check fails:", health.error ?? health.status),
     warnings.slice(0, maxWarnings).map((text) => notice("warn", "Warning:", text)),
     more > 0 && notice("warn", `${plural(more, "more warning")}:`, "see /healthz."),
+  ];
+}
+
+function clusterNotices() {
+  const { problems = [], unchecked = [], warnings = [] } = clusterCheck.current ?? {};
+  /** @param {string[]} texts */
+  const summary = (texts) => {
+    const more = texts.length > maxWarnings ? [`${count(texts.length - maxWarnings)} more`] : [];
+    return [...texts.slice(0, maxWarnings), ...more].map(sentence).join(" ");
+  };
+  return [
+    problems.length > 0 && notice("bad", "The health check fails.", summary(problems)),
+    unchecked.length > 0 && notice("warn", "The health check is incomplete.", summary(unchecked)),
+    warnings.map((text) => notice("warn", "Warning:", text)),
   ];
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -117,7 +118,13 @@ func (in *input) parse(p []byte) (used int, status netio.Status) {
 	return used, netio.More
 }
 
-func excerpt(p []byte) []byte { return redact(p[:min(len(p), excerptSize)]) }
+// excerpt returns the start of the input's first line. A payload may follow that.
+func excerpt(p []byte) []byte {
+	if end := bytes.IndexByte(p, '\n'); end >= 0 {
+		p = p[:end+1]
+	}
+	return redact(p[:min(len(p), excerptSize)])
+}
 
 // reject closes the connection after a parse error at the start of p.
 func (in *input) reject(err error, p []byte) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/netio"
 )
 
@@ -167,7 +168,7 @@ func (in *inbound) respondLocked(op *operation) {
 	case errors.Is(op.err, ErrQuota):
 		op.reason = QuotaExceeded
 	case op.err != nil:
-		s.conn.Errorf("JetStream failed a pipelined QoS1/2 operation (pi=%d): %v", op.id, op.err)
+		s.conn.Errorf("JetStream failed a pipelined QoS1/2 operation (pi=%d): %s", op.id, redact.Rejection(op.err))
 		op.reason = Unspecified
 	}
 	if op.final || op.kind == PubRec && op.err != nil {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/mqtt/property"
@@ -175,7 +176,8 @@ func (in *inbound) retainLocked(op *operation, subject, block, payload []byte, q
 	s.requestLocked("MS", retainedPrefix, subject, block, payload, func(_ []byte, err error) {
 		a.retained.endWrite()
 		if err != nil {
-			s.conn.Errorf("unable to store retained message for account %q, subject %q: %v", a.name, name, err)
+			s.conn.Errorf("unable to store retained message for account %q, subject %q: %s",
+				a.name, name, redact.Rejection(err))
 		}
 		in.completeLocked(op, err)
 	})

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/jsclient"
@@ -236,7 +237,7 @@ func (s *Session) failLocked(err error) {
 	}
 	s.writeLocked()
 	s.failed = true
-	s.conn.Errorf("%v", err)
+	s.conn.Errorf("%s", redact.Rejection(err))
 	go s.client.Disconnect(err)
 }
 

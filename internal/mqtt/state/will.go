@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 )
@@ -101,7 +102,7 @@ func (a *account) publishWill(w *storedWill) {
 			errs = append(errs, a.store(messagePrefix+m.Subject, stored, m.Payload))
 		}
 		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-			a.warnf("Unable to publish the will on %q in account %q: %v", name, a.name, errs[i])
+			a.warnf("Unable to publish the will on %q in account %q: %s", name, a.name, redact.Rejection(errs[i]))
 		}
 	}
 }

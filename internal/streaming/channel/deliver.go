@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -239,7 +240,7 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 		err = nil
 	}
 	if err != nil && !d.failing && ctx.Err() == nil {
-		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%v)", d.name, from, err))
+		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%s)", d.name, from, redact.Rejection(err)))
 	}
 	d.now = d.shared.Clock.Now().UnixNano()
 	if err != nil {

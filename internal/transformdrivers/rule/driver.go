@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/host"
@@ -70,7 +71,7 @@ func (rs rules) apply(scope *expression.Scope, m *transform.Message, answer *tra
 	for i := range rs {
 		applied, err := rs[i].apply(scope, m, answer)
 		if err != nil {
-			return fmt.Errorf("rule %d: %w", i+1, err)
+			return redact.Checked(fmt.Errorf("rule %d: %w", i+1, err))
 		}
 		if applied {
 			return nil

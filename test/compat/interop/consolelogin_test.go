@@ -46,7 +46,7 @@ func TestConsoleLoginsInChromium(t *testing.T) {
 }
 
 // loginSite is the JetStream cluster n1 to n3, and the server "jwt" in operator mode. The entries "creds" and "seed" of
-// its URLs are the paths of files with keys.
+// its URLs are the paths of files with keys, and "NAME-own" is a server's console port.
 type loginSite struct {
 	*consoleSite
 	app *nats.Conn
@@ -81,6 +81,8 @@ func startLoginSite(t *testing.T) *loginSite {
 			}
 			transforms: [{name: mask, driver: rule, on: deliver, subjects: "orders.>", config: {rules: [
 				{when: 'has(header.Card)', headers: {Card: '"****"'}}
+			]}}, {name: values, driver: rule, on: deliver, subjects: "$KV.settings.card", config: {rules: [
+				{payload: '"****"'}
 			]}}]`, route, strings.Join(routes, `", "nats://`), markup, key.Public))
 	}
 	operator := realm.New(t)
@@ -97,13 +99,15 @@ func startLoginSite(t *testing.T) *loginSite {
 func (s *loginSite) addServer(name, base, config string) {
 	monitor := freeport.Addr(s.t)
 	s.urls[name] = "http://" + monitor + base
+	own := freeport.Addr(s.t)
+	s.urls[name+"-own"] = "http://" + own
 	s.options[name] = server.Options{Dir: s.t.TempDir(), Listen: freeport.Addr(s.t), Config: fmt.Sprintf(`
 		server_name: %s
 		http: %q
 		http_base_path: %q
-		console { login: true }
+		console { login: true, listen: %q }
 		authorization { timeout: 60 }
-		%s`, name, monitor, base, config)}
+		%s`, name, monitor, base, own, config)}
 	s.start(name)
 }
 
@@ -170,6 +174,7 @@ func (s *loginSite) addBuckets() {
 	s.must(err)
 	for _, entry := range [][2]string{
 		{"limits.eu", `{"max":100}`}, {"limits.eu", `{"max":9007199254740993}`}, {"banner", markup},
+		{"card", "4111"},
 		{"logo", "\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00\x01\x00\x00\x00\x01\x00\x08\x06"},
 	} {
 		_, err = kv.PutString(ctx, entry[0], entry[1])

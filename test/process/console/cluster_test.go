@@ -70,7 +70,12 @@ func TestCluster(t *testing.T) {
 	searchesStreams(t, nc, app)
 	keepsTotalsCurrent(t, sites, nc)
 
+	showsDetails(t, nc, admin, app)
+	admin.eventually("cluster/health", `"status":"healthy"`, `"online":3`)
+
 	sites[2].Kill()
+	admin.eventually("cluster/health", `"status":"unhealthy"`, "Offline servers: n3", "R1", "R3")
+	admin.eventually("cluster/server?server=n3", `{"server":{"name":"n3"},"warnings":["Server n3: offline"]}`)
 	admin.eventually("cluster/servers", `"total":3`, `"online":2`, `{"server":{"name":"n3"}}`)
 	admin.eventually("cluster/streams?search=R1", `"offline_servers":["n3"]`)
 	admin.eventually("cluster/streams?search=R3", `"offline_servers":["n3"]`, `"leader":"n`, `"offline":true`)
@@ -87,6 +92,23 @@ func showsServersAndStreams(t *testing.T, sites []*site, app *browser) {
 			`"replicas":[{"name":"n`, `"current":true`)
 	}
 	app.eventually("messages?stream=R1", `"seq":1`)
+}
+
+func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
+	id, err := nc.GetClientID()
+	must(t, err)
+	for path, text := range map[string]string{
+		"cluster/server?server=n2":                          `"health":{"status":"ok"}`,
+		"cluster/stream?account=SHOP&stream=R1":             `"servers":["n3"]`,
+		fmt.Sprint("cluster/connection?server=n3&cid=", id): `"subject":"_INBOX.`,
+	} {
+		admin.eventually(path, text)
+		app.get("%s", path).is(http.StatusForbidden)
+	}
+	admin.get("cluster/server?server=n4").is(http.StatusNotFound)
+	admin.get("cluster/stream?account=SHOP&stream=R").is(http.StatusNotFound)
+	admin.get("cluster/stream?account=OTHER&stream=R1").is(http.StatusNotFound)
+	admin.get("cluster/connection?server=n3&cid=1000000").is(http.StatusNotFound)
 }
 
 func searchesStreams(t *testing.T, nc *nats.Conn, app *browser) {

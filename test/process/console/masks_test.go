@@ -62,3 +62,34 @@ func TestMasksHoldForKeysObjectsDeadLettersAndRetainedMessages(t *testing.T) {
 		t.Fatalf("the download has %s", r.body)
 	}
 }
+
+func TestAMaskIsNotWrittenBackWithoutAConfirmation(t *testing.T) {
+	t.Parallel()
+	s := start(t, accounts("")+loginOn+`transforms: [{
+		name: mask, driver: rule, on: deliver, subjects: [dead, "$KV.b.card"]
+		config: {rules: [{payload: '{"card": "****"}'}]}
+	}]`)
+	b, nc := s.login("app"), s.client("app")
+	_, err := jetStream(t, nc).CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "b"})
+	must(t, err)
+	request(t, nc, "$KV.b.card", cardInClear)
+	request(t, nc, "$KV.b.open", "1")
+	b.get("message?stream=KV_b&seq=1").ok(`"may_be_masked":true`)
+	equal(t, "flag", strings.Contains(string(b.get("message?stream=KV_b&seq=2").ok().body), "masked"), false)
+
+	edit := object{"bucket": "b", "key": "card", "seq": 1, "payload": []byte(cardMasked)}
+	b.act("put_key", edit).is(http.StatusConflict, "could store the mask")
+	b.get("stream?stream=KV_b").ok(`"last_seq":2`)
+	edit["despite_mask"] = true
+	b.act("put_key", edit).ok("revision 3")
+	b.act("put_key", object{"bucket": "b", "key": "open", "seq": 2, "payload": []byte("2")}).ok("revision 4")
+
+	addStream(t, nc, "S", `"subjects": ["s"]`)
+	addStream(t, nc, "DEAD", `"subjects": ["dead"]`)
+	addConsumer(t, nc, "S", "c", `"metadata": {"trellis.dead_letter": "dead"}`)
+	request(t, nc, "s", cardInClear)
+	pull(t, nc, "S.c", "+TERM")
+	b.eventually("dead-letters?stream=S&consumer=c", `"may_be_masked":true`)
+	b.act("resend", object{"stream": "DEAD", "seq": 1, "subject": "s"}).is(http.StatusConflict, "could store the mask")
+	b.get("stream?stream=S").ok(`"last_seq":1`)
+}

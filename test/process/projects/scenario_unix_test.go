@@ -277,7 +277,7 @@ func ownTransform(t *testing.T, dir *howto.Dir) {
 		t.Fatal(line.Raw)
 	}
 	refused(order, "rejected by tenant")
-	s.WaitFor(`SHOP.orders.new is missing from its list`)
+	s.WaitFor("error=invalid subject: the option emit")
 
 	edit(t, folder, "driver/tenant.go", "var order map[string]any", "for len(m.Payload) > 0 {\n}\nvar order map[string]any")
 	trellis(t, folder, "plugin", "reload", "--socket", "tenant.sock", "tenant")

@@ -6,7 +6,7 @@ import { h } from "../dom.js";
 import { bytes, count, localTime, plural } from "../format.js";
 import { button, field, queryForm, select } from "../forms.js";
 import { downloadLink, formatChoice, jsonBlock, messageBody, messageList } from "../messages.js";
-import { reload } from "../page.js";
+import { redraw, reload } from "../page.js";
 import { linkTo } from "../route.js";
 import { problem, scanned } from "../scan.js";
 import { messageOf } from "../session.js";
@@ -42,14 +42,20 @@ function searchForm({ subject, filter, from, time, order }) {
  */
 async function messagesTab(context, stream) {
   const { subject, filter, from, time, order } = context.params;
+  let folded = !(subject || filter || from || time || order); // only a phone hides the form
+  const toggle = () => {
+    folded = !folded;
+    redraw();
+  };
+  const formButton = () => h("button.button.phone", { onclick: toggle, "aria-expanded": String(!folded) }, "Find…");
   const list = await scanned(context, {
     path: "messages",
     query: { stream, subject, filter, seq: from, time, order },
     rows: (rows) => messageList("Messages", rows.map((message) => ({ key: message.seq ?? 0, message, stream }))),
     none: subject || filter || from || time ? "No message matches" : "The stream has no messages",
-    controls: () => [formatChoice(), button("Refresh", reload)],
+    controls: () => [formatChoice(), button("Refresh", reload), formButton()],
   });
-  return () => h("section.card", { key: "messages" }, searchForm(context.params), list());
+  return () => h("section.card", { key: "messages", class: folded && "folded" }, searchForm(context.params), list());
 }
 
 /** @param {ConsumerInfo} c */

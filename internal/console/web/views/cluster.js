@@ -5,6 +5,7 @@ import { read } from "../backend.js";
 import { h } from "../dom.js";
 import { address, bytes, compact, count, elapsed, percent, rate, unknown, uptime } from "../format.js";
 import { button } from "../forms.js";
+import { linkTo } from "../route.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
 import { badge, card, empty, name, stack, tiles, warnings } from "../widgets.js";
 import { typeOf } from "./connections.js";
@@ -14,8 +15,13 @@ import { replica } from "./streams.js";
 /** @import {Column} from "../table.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
 
+/** @param {string} server */
+export function serverLink(server) {
+  return name(server, linkTo("server", { server }));
+}
+
 /** @param {Server["server"]} server */
-function placeOf({ cluster, domain }) {
+export function placeOf({ cluster, domain }) {
   return [cluster, domain && `domain ${domain}`].filter(Boolean).join(" · ");
 }
 
@@ -38,7 +44,7 @@ export async function servers({ signal, rates }) {
   const stored = figure(({ jetstream: { stats } }) => (stats ? bytes(stats.memory + stats.storage) : "off"));
   /** @type {Column<Server>[]} */
   const columns = [
-    { title: "Server", cell: ({ server }) => stack(name(server.name), name(placeOf(server))) },
+    { title: "Server", cell: ({ server }) => stack(serverLink(server.name), name(placeOf(server))) },
     { title: "State", cell: state },
     { title: "Connections", numeric: true, cell: figure((z) => count(z.connections)) },
     { title: "Messages in", numeric: true, optional: true, cell: flow("received") },
@@ -76,7 +82,7 @@ export function replicasOf({ cluster }) {
 }
 
 /** @param {DirectoryEntry} s */
-function health({ info, offline, servers: all, offline_servers: down = [] }) {
+export function replication({ info, offline, servers: all, offline_servers: down = [] }) {
   if (offline || down.length === all.length) return h("span.badge.bad", { title: offline }, "offline");
   if (all.length === 1) return info ? badge("not replicated") : badge("no response", "bad");
   if (!info?.cluster?.leader) return badge("no leader", "bad");
@@ -85,7 +91,7 @@ function health({ info, offline, servers: all, offline_servers: down = [] }) {
 }
 
 /** @param {DirectoryEntry} s */
-function placement({ info, servers: all, offline_servers: down = [] }) {
+export function placement({ info, servers: all, offline_servers: down = [] }) {
   if (info?.cluster?.leader) return replicasOf(info);
   return all.map((server) => (down.includes(server) ? replica(server, "offline", "bad") : replica(server)));
 }
@@ -103,10 +109,12 @@ function mostLag({ info }) {
  */
 export async function allStreams({ params: { search }, signal }) {
   const page = await paged(({ offset }) => read("cluster/streams", { offset, search }, signal));
+  /** @param {DirectoryEntry} s */
+  const link = (s) => linkTo("any-stream", { account: s.account, stream: s.name });
   /** @type {Column<DirectoryEntry>[]} */
   const columns = [
-    { title: "Stream", cell: (s) => stack(name(s.name), name(s.account)) },
-    { title: "Replication", cell: health },
+    { title: "Stream", cell: (s) => stack(name(s.name, link(s)), name(s.account)) },
+    { title: "Replication", cell: replication },
     { title: "Leader and replicas", cell: placement },
     { title: "Replica lag", numeric: true, cell: mostLag },
     { title: "Messages", numeric: true, cell: (s) => count(s.info?.state.messages) },
@@ -121,13 +129,15 @@ export async function allStreams({ params: { search }, signal }) {
   return () => content;
 }
 
+/** @param {ClusterConnection} c */
+function clientLink(c) {
+  return name(c.mqtt_client || c.name || `Connection ${c.cid}`, linkTo("client", { server: c.server, cid: c.cid }));
+}
+
 /** @type {Column<ClusterConnection>[]} */
 const connectionColumns = [
-  {
-    title: "Client",
-    cell: (c) => stack(name(c.mqtt_client || c.name || `Connection ${c.cid}`), `#${c.cid} · ${address(c.ip, c.port)}`),
-  },
-  { title: "Server", sort: "server", cell: (c) => name(c.server) },
+  { title: "Client", cell: (c) => stack(clientLink(c), `#${c.cid} · ${address(c.ip, c.port)}`) },
+  { title: "Server", sort: "server", cell: (c) => serverLink(c.server) },
   { title: "Account", cell: (c) => stack(name(c.account ?? "$G"), name(c.authorized_user ?? "")) },
   { title: "Type", optional: true, cell: (c) => stack(typeOf(c), name([c.lang, c.version].join(" ").trim())) },
   { title: "Pending", numeric: true, sort: "pending", cell: (c) => bytes(c.pending_bytes) },

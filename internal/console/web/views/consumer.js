@@ -1,6 +1,6 @@
 // One consumer of the account, with what keeps it from making progress.
 
-import { pause, resend, resume } from "../actions.js";
+import { pause, resend, reset, resume, skip } from "../actions.js";
 import { read } from "../backend.js";
 import { h } from "../dom.js";
 import { count, date, duration, moment, plural } from "../format.js";
@@ -45,22 +45,25 @@ function keyOf(message, orderBy) {
 }
 
 /**
- * @param {string} stream
+ * @param {ConsumerInfo} info
  * @param {Unacked} entry
  * @returns {Row}
  */
-function unackedRow(stream, { stream_seq: seq, deliveries, last_delivery: time, state, blocks, message }) {
+function unackedRow(info, { stream_seq: seq, deliveries, last_delivery: time, state, blocks, message }) {
   return {
     key: seq,
     message: message ?? { seq, time, subject: "", size: 0 },
-    stream: message && stream,
+    stream: message && info.stream_name,
     title: message ? undefined : "(not readable)",
     badges: [
       deliveries > 1 && badge(`${count(deliveries)} deliveries`, "warn"),
       blocks ? badge(`blocks ${count(blocks)}`, "warn") : null,
       states.has(state) && badge(states.get(state) ?? ""),
     ],
-    actions: h("span.second", {}, `Last delivered ${moment(time)}`),
+    actions: [
+      h("span.second", {}, `Last delivered ${moment(time)}`),
+      state !== "dead_letter" && button("Skip…", () => skip(info, seq), true),
+    ],
   };
 }
 
@@ -68,12 +71,13 @@ function unackedRow(stream, { stream_seq: seq, deliveries, last_delivery: time, 
  * @param {UserContext} context
  * @param {ConsumerInfo} info
  */
-function pending(context, { stream_name: stream, name: consumer }) {
+function pending(context, info) {
+  const { stream_name: stream, name: consumer } = info;
   const { only } = context.params;
   return scanned(context, {
     path: "unacked",
     query: { stream, consumer, only },
-    rows: (rows) => messageList("Pending messages", rows.map((entry) => unackedRow(stream, entry))),
+    rows: (rows) => messageList("Pending messages", rows.map((entry) => unackedRow(info, entry))),
     none: only ? "No pending message was redelivered" : "No message waits for an acknowledgement",
     controls: () => [
       h("h2", {}, "Pending messages"),
@@ -88,11 +92,12 @@ function pending(context, { stream_name: stream, name: consumer }) {
  * @param {ConsumerInfo} info
  * @param {string} orderBy
  */
-function blockedKeys(context, { stream_name: stream, name: consumer }, orderBy) {
+function blockedKeys(context, info, orderBy) {
+  const { stream_name: stream, name: consumer } = info;
   /** @param {Unacked} entry */
   const row = (entry) => {
     const key = entry.message && keyOf(entry.message, orderBy);
-    return { ...unackedRow(stream, entry), title: key ?? "(not readable)" };
+    return { ...unackedRow(info, entry), title: key ?? "(not readable)" };
   };
   return scanned(context, {
     path: "unacked",
@@ -194,7 +199,10 @@ export async function consumer(context) {
       back: [stream, linkTo("browse", { stream, tab: "consumers" })],
       title: info.name,
       note: [`${kindOf(info)} `, info.paused && badge(`paused until ${date(until)}`, "warn")],
-      actions: button(info.paused ? "Resume delivery…" : "Pause delivery…", () => (info.paused ? resume : pause)(info)),
+      actions: [
+        info.paused ? button("Resume delivery…", () => resume(info)) : button("Pause delivery…", () => pause(info)),
+        button("Reset position…", () => reset(info), true),
+      ],
     }),
     warnings(stalled ? [`The consumer cannot deliver: ${stalled}`] : []),
     figures(info),

@@ -4,6 +4,7 @@ import { connection, connections, slowConsumers } from "./connections.js";
 import { consumer } from "./consumer.js";
 import { consumers } from "./consumers.js";
 import { accountStreams, keyBuckets, objectBuckets } from "./data.js";
+import { clusterConnection, clusterServer, clusterStream } from "./details.js";
 import { bucket, keyHistory } from "./keys.js";
 import { live } from "./live.js";
 import { afterLogin } from "./login.js";
@@ -73,6 +74,9 @@ export const userViews = new Map([
   ["servers", { ...system, title: "Servers", open: servers, refreshSeconds: 2 }],
   ["all-streams", { ...system, title: "All streams", open: allStreams, refreshSeconds: 2 }],
   ["all-connections", { ...system, title: "All connections", open: allConnections, refreshSeconds: 2 }],
+  ["server", { ...system, title: "Server", open: clusterServer, parent: "servers", refreshSeconds: 5 }],
+  ["any-stream", { ...system, title: "Stream", open: clusterStream, parent: "all-streams", refreshSeconds: 2 }],
+  ["client", { ...system, title: "Connection", open: clusterConnection, parent: "all-connections", refreshSeconds: 5 }],
   ["data", { ...account, title: "Messages", open: accountStreams, refreshSeconds: 10 }],
   ["browse", { ...account, title: "Messages", open: browse, parent: "data" }],
   ["message", { ...account, title: "Message", open: message, parent: "data" }],

@@ -9,6 +9,7 @@ import { problem } from "../scan.js";
 import { messageOf } from "../session.js";
 import { paged, table } from "../table.js";
 import { badge, card, empty, facts, faults, heading, name, stack, warnings } from "../widgets.js";
+import { serverLink } from "./cluster.js";
 
 /** @import {Change, Counts, Deployment, TransformOnServer, TransformRow, Version} from "../../backend.js" */
 /** @import {Query} from "../api.js" */
@@ -75,7 +76,7 @@ function stateOn({ error, plugin, counts }) {
 
 /** @type {Column<TransformOnServer>[]} */
 const serverColumns = [
-  { title: "Server", cell: (s) => name(s.server) },
+  { title: "Server", cell: (s) => serverLink(s.server) },
   { title: "State", cell: stateOn },
   { title: "Version", cell: ({ plugin }) => name(String(plugin?.deployed ?? plugin?.version ?? unknown)) },
   ...countColumns,

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	core "github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -186,7 +187,7 @@ func (s *Set) handleDeadLetterAck(m *broker.Message) {
 		if now := s.env.Now(); ack.Error != nil && now-c.deadLetters.warnedAt >= int64(deadLetterRetry) {
 			c.deadLetters.warnedAt = now
 			s.env.Log.Warn("A stream rejects dead letters",
-				"consumer", c.name, "destination", ack.Stream, "error", ack.Error)
+				"consumer", c.name, "destination", ack.Stream, "error", redact.Rejection(ack.Error))
 		}
 		return
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -163,7 +164,7 @@ func (t *Tag) Committed(err error) {
 		previous := w.rejection.Swap(reason)
 		if (previous == nil || *previous != *reason) && !wire.LeadershipEnded(err) {
 			w.env.Log.Warn("Copying is paused because the stream rejects a message",
-				"upstream", w.upstream.Name, "sequence", t.offset.Seq, "error", reason)
+				"upstream", w.upstream.Name, "sequence", t.offset.Seq, "error", redact.Rejection(reason))
 		}
 		t.session.fail(errRejected)
 	}

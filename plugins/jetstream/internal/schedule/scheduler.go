@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -89,7 +90,7 @@ func (s *Scheduler) Committed(e *Entry, err error) {
 		s.requeue(e, e.next)
 	default:
 		if !wire.LeadershipEnded(err) {
-			s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", err)
+			s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", redact.Rejection(err))
 		}
 		s.requeue(e, s.env.Clock.Now().Add(retryDelay))
 	}

@@ -104,8 +104,24 @@ async function browsesByKeyboard(page) {
   await act(page, button(message(page, "card declined"), "Send again…"), undefined, "Send again");
   await see(page, ".toast", "Stored as message 61 of stream ORDERS");
 
+  assert.equal(await page.getByRole("button", { name: /^Pause/ }).count(), 1);
+  const stuck = page.locator("[aria-label='Blocked keys'] details", { hasText: "orders.us.bob" });
+  await stuck.locator("summary").click();
+  await act(page, button(stuck, "Skip…"), undefined, "Skip");
+  await see(page, ".toast", "Skipped message 2.");
+  await message(page, "skipped in the console").waitFor();
+  await act(page, button(page, "Reset position…"), { seq: "50" }, "Reset");
+  await see(page, ".toast", "continues at message 50");
+
   await link(page, "Key-value").click();
   await link(page, "settings").click();
+  await message(page, "card").locator("summary").click();
+  await button(message(page, "card"), "Edit…").click();
+  await see(page, "dialog", "A transform may mask");
+  assert.equal(await page.locator("dialog [name=payload]").inputValue(), "");
+  await button(page.getByRole("dialog"), "Cancel").click();
+  await act(page, button(message(page, "card"), "Edit…"), { payload: "5500" }, "Save");
+  await see(page, ".toast", "Stored as revision");
   await message(page, "limits.eu").locator("summary").click();
   await link(message(page, "limits.eu"), "History").click();
   await see(page, "pre div", '"max": 9007199254740993');
@@ -151,8 +167,38 @@ async function keepsMarkupAsText(page) {
   await see(page, ".heading", "2 messages");
 }
 
+/** Requires that a page asks for nothing but the console's files and API. */
+const withoutMonitoring = (steps) => async (page) => {
+  const others = [];
+  page.on("request", (request) => /\/console\/|favicon/.test(request.url()) || others.push(request.url()));
+  await steps(page);
+  assert.deepEqual(others, []);
+};
+
+async function servesATenantOnAPhone(page) {
+  await go(page, "n1-own", "streams");
+  await logIn(page, "app");
+  await seeRow(page, "ORDERS");
+  await see(page, "[role=status]", "Connected");
+  assert.equal(await link(page, "Topology").count(), 0);
+  await picture(page, "own-port");
+  await page.setViewportSize({ width: 360, height: 640 });
+  await link(page, "ORDERS").click();
+  const first = page.locator("details.message").first();
+  const { y, height } = await first.boundingBox();
+  assert.ok(y + height <= 640, `the first message ends at ${y + height}`);
+  await screenshot(page, "login-own-stream");
+  await button(page, "Find…").click();
+  await field(page, "Subject").fill("orders.eu.cyd");
+  await button(page, "Search").click();
+  await message(page, "orders.us").waitFor({ state: "detached" });
+  await button(page, "Log out").click();
+  await field(page, "Password").waitFor();
+  await see(page, "[role=status]", "Not logged in");
+}
+
 async function confinesARestrictedUser(page) {
-  await go(page, "n1", "data");
+  await go(page, "n1-own", "data");
   await logIn(page, "clerk");
   await see(page, "[role=alert]", 'Permissions Violation for Publish to "$JS.API.STREAM.NAMES"');
   await picture(page, "restricted");
@@ -161,11 +207,11 @@ async function confinesARestrictedUser(page) {
   await button(page, "Open").click();
   await see(page, "[role=alert]", "$JS.API.STREAM.MSG.GET.PAYMENTS");
   assert.doesNotMatch(await page.textContent("main"), /confidential/);
-  await go(page, "n1", "live", { subject: "payments.>" });
+  await go(page, "n1-own", "live", { subject: "payments.>" });
   await see(page, "[role=alert]", "Permissions Violation for Subscription");
-  await go(page, "n1", "servers");
+  await go(page, "n1-own", "servers");
   await see(page, ".empty", "not for your account");
-  await go(page, "n1", "browse", { stream: "ORDERS" });
+  await go(page, "n1-own", "browse", { stream: "ORDERS" });
   await message(page, "Card****").waitFor();
   assert.doesNotMatch(await page.textContent("main"), /4111/);
   await act(page, button(page, "Purge…"), {}, "Purge");
@@ -231,15 +277,22 @@ async function parsesAnyInput(page) {
   assert.deepEqual(faults, []);
 }
 
-async function showsTheClusterAndItsFailures(page) {
-  await go(page, "n1", "login");
+async function showsTheCluster(page) {
+  await go(page, "n1-own", "login");
   await logIn(page, "admin");
+  await see(page, "[role=status]", "Cluster healthy");
   await see(page, ".tile", "3 of 3");
   await seeRow(page, "meta leader");
   await picture(page, "servers");
+  await link(page, "n2").click();
+  await see(page, ".heading", /n2healthy/);
+  await picture(page, "server");
   await link(page, "All connections").click();
   for (const texts of [["storefront", "n1"], ["checkout", "n2"], [markup, "n3"]]) await seeRow(page, ...texts);
   await picture(page, "connections");
+  await link(page, "checkout").click();
+  await seeRow(page, "_INBOX.");
+  await picture(page, "connection");
   await link(page, "Transforms").click();
   await seeRow(page, "mask", "Configured");
   await picture(page, "transforms");
@@ -254,7 +307,12 @@ async function showsTheClusterAndItsFailures(page) {
   await seeRow(page, markupName, "leader");
   await order("kill n3");
   await seeRow(page, "ORDERS", "degraded", "leader", "n3 offline");
+  await see(page, "[role=status]", "Unhealthy");
+  await see(page, "[role=alert]", /Offline servers: n3.*SHOP > /);
   await picture(page, "all-streams");
+  await link(page, "ORDERS").click();
+  await see(page, ".facts", "n3 offline");
+  await picture(page, "any-stream");
   await link(page, "Servers").click();
   await seeRow(page, "n3", "offline");
   await order("kill n1");
@@ -266,9 +324,10 @@ async function showsTheClusterAndItsFailures(page) {
 await run(async () => {
   await check("browses and acts by keyboard", "n1", desktop, browsesByKeyboard);
   await check("keeps markup as text", "n1", desktop, keepsMarkupAsText);
-  await check("confines a restricted user, until it is removed", "n1", desktop, confinesARestrictedUser);
+  await check("serves a tenant on a phone", "n1-own", desktop, withoutMonitoring(servesATenantOnAPhone));
+  await check("confines a user until it is removed", "n1-own", desktop, withoutMonitoring(confinesARestrictedUser));
   await check("logs in with a creds file", "jwt", desktop, logsInWith("jwt", urls.creds));
   await check("logs in with a seed file", "n2", desktop, logsInWith("n2", urls.seed));
   await check("parses any input", "jwt", desktop, parsesAnyInput);
-  await check("shows the cluster and its failures", "n1", desktop, showsTheClusterAndItsFailures);
+  await check("shows the cluster and its failures", "n1-own", desktop, withoutMonitoring(showsTheCluster));
 });

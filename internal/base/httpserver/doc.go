@@ -1,0 +1,2 @@
+// Package httpserver runs the server's HTTP listeners.
+package httpserver

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// MayTransform implements [backend.Host].
+func (h *consoleHost) MayTransform(account, subject string) bool {
+	sessions, o := h.broker.Sessions(), h.Options()
+	dispatcher := sessions.Dispatcher()
+	applies := func(hook transform.Hooks, account string) bool {
+		at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
+		return dispatcher.HookApplies(at, []byte(subject))
+	}
+	if applies(transform.OnDeliver, account) || applies(transform.OnImport, account) {
+		return true
+	}
+	for _, exporter := range dispatcher.ActiveAccounts() { // the account may import another's JetStream API
+		if name := exporter.Name(); name != account && applies(transform.OnExport, name) {
+			return true
+		}
+	}
+	// The stream may be behind a leaf node connection, where the transforms are unknown.
+	usesRemoteStreams := !jetStreamEnabled(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0
+	return usesRemoteStreams && sessions.LeafCount(account) > 0
+}
