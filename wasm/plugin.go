@@ -119,6 +119,7 @@ func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *op
 		return nil, err
 	}
 	o.contract, o.settings = contract, encoded
+	o.seat.secrets = settings.Redactor()
 	return o, nil
 }
 
@@ -128,7 +129,6 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.secrets = settings.Redactor()
 	s.payer = budget.PayerFrom(ctx)
 	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
 	p.loading.Lock()

@@ -100,6 +100,7 @@ var spelled = []struct {
 		storage = {}
 		transforms = []
 		deployments = {}
+		budgets = {}
 		console = {}
 		jetstream = {}
 		store_dir/storedir = d
@@ -443,6 +444,10 @@ var spelled = []struct {
 		required = false`},
 	{"transforms: [ { name: n, on: publish, subjects: s, %s } ]", `
 		script = s.ts`},
+	{"budgets { %s }", `
+		max_memory = 1GB
+		max_cpu = 50
+		accounts = { A: { max_memory: 1MB } }`},
 	{"console { %s }", `
 		login = true
 		allow_plain_http = true

@@ -121,8 +121,8 @@ func TestToken(t *testing.T) {
 	runtimes.LargeGuest(t)
 	dir := t.TempDir()
 	module, configuration := filepath.Join(dir, "token.wasm"), filepath.Join(dir, "token.conf")
-	program := gotool.Program{Package: "./examples/guests/token"}
-	if err := program.Guest().Build(module); err != nil {
+	token := gotool.Program{Package: "./examples/guests/token"}
+	if err := token.Guest().Build(module); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile("token/token.conf")

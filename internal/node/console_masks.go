@@ -1,18 +1,13 @@
 package node
 
-import (
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/sdk/transform"
-)
+import "github.com/trellismq/trellis/sdk/transform"
 
 // MayTransform implements [backend.Host].
 func (h *consoleHost) MayTransform(account, subject string) bool {
 	sessions, o := h.broker.Sessions(), h.Options()
 	dispatcher := sessions.Dispatcher()
 	applies := func(hook transform.Hooks, account string) bool {
-		at := pipeline.HookPoint{Hook: hook, Account: account, Connection: auth.Standard}
-		return dispatcher.HookApplies(at, []byte(subject))
+		return dispatcher.Delegate(account).Applies(hook, []byte(subject))
 	}
 	if applies(transform.OnDeliver, account) || applies(transform.OnImport, account) {
 		return true

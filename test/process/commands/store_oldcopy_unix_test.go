@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	mainStore = "main { driver: file, dir: main }"
-	liteStore = "lite { driver: sqlite, file: lite.db }"
+	fileBlock   = "main { driver: file, dir: main }"
+	sqliteBlock = "lite { driver: sqlite, file: lite.db }"
 )
 
-func withStores(first string, stores ...string) string {
+func withDefault(first string, stores ...string) string {
 	text := plainJetStream + "storage {\ndefault: " + first
 	for _, s := range stores {
 		text += "\n" + s
@@ -27,7 +27,7 @@ func withStores(first string, stores ...string) string {
 // newMigrated returns a stopped server whose streams OLD and GONE were migrated from main to lite.
 func newMigrated(t *testing.T) *swap {
 	t.Helper()
-	s := newSwap(t, withStores("main", mainStore, liteStore))
+	s := newSwap(t, withDefault("main", fileBlock, sqliteBlock))
 	s.create("GONE")
 	_, err := s.js.CreateConsumer(t.Context(), "OLD", jetstream.ConsumerConfig{Durable: "gone"})
 	s.check(err)
@@ -62,7 +62,7 @@ func (s *swap) refusedStart(config string, wants ...string) {
 
 func TestWhatWasDeletedDoesNotReturnFromAnOldCopy(t *testing.T) {
 	t.Parallel()
-	both := withStores("main", mainStore, liteStore)
+	both := withDefault("main", fileBlock, sqliteBlock)
 	t.Run("at a restart, without the catalogue, or when the old store is used again", func(t *testing.T) {
 		t.Parallel()
 		s := newMigrated(t)
@@ -76,18 +76,18 @@ func TestWhatWasDeletedDoesNotReturnFromAnOldCopy(t *testing.T) {
 	t.Run("by migrating again, or back", func(t *testing.T) {
 		t.Parallel()
 		s := newMigrated(t)
-		s.deleteGone(withStores("lite", liteStore))
+		s.deleteGone(withDefault("lite", sqliteBlock))
 		s.write(t, "server.conf", both)
 		s.migrate("main", "lite").expect(t, fails, `the current data is in store "lite"`)
 		s.migrate("lite", "main").expect(t, succeeds)
-		s.expectStillGone(withStores("main", mainStore), "OLD")
+		s.expectStillGone(withDefault("main", fileBlock), "OLD")
 	})
 	t.Run("by migrating back to a copy that an earlier release has not marked", func(t *testing.T) {
 		t.Parallel()
 		s := newMigrated(t)
 		s.migrate("lite", "main").expect(t, succeeds)
 		statement(t, s.path("lite.db"), fmt.Sprintf("DELETE FROM documents WHERE name = x'%x'", "trellis.successor"))
-		s.deleteGone(withStores("main", mainStore))
+		s.deleteGone(withDefault("main", fileBlock))
 		s.write(t, "server.conf", both)
 		s.migrate("main", "lite").expect(t, succeeds)
 		s.expectStillGone(both, "OLD")
@@ -98,8 +98,8 @@ func TestAnOldCopyServesAgainOnlyAfterARepair(t *testing.T) {
 	t.Parallel()
 	s := newMigrated(t)
 	s.migrate("main", "lite").expect(t, succeeds) // repeating it changes nothing
-	s.deleteGone(withStores("lite", mainStore, liteStore))
-	alone := withStores("main", mainStore)
+	s.deleteGone(withDefault("lite", fileBlock, sqliteBlock))
+	alone := withDefault("main", fileBlock)
 	s.refusedStart(alone, "only the old copy", "trellis store repair")
 	s.store(t, "repair").expect(t, fails, "becomes current", "use --yes")
 	s.store(t, "repair", "--yes").expect(t, succeeds, "becomes current")
@@ -109,12 +109,12 @@ func TestAnOldCopyServesAgainOnlyAfterARepair(t *testing.T) {
 
 func TestAChangedDriverIsRefusedWithTheWayToMoveItsData(t *testing.T) {
 	t.Parallel()
-	s := newSwap(t, withStores("main", mainStore))
+	s := newSwap(t, withDefault("main", fileBlock))
 	s.Stop()
-	s.refusedStart(withStores("main", "main { driver: sqlite, file: main.db }"),
+	s.refusedStart(withDefault("main", "main { driver: sqlite, file: main.db }"),
 		"trellis store move --from main --to NEW", "trellis store migrate -c CONFIG --from main --to NEW")
-	s.write(t, "server.conf", withStores("lite", mainStore, liteStore))
+	s.write(t, "server.conf", withDefault("lite", fileBlock, sqliteBlock))
 	s.migrate("main", "lite").expect(t, succeeds)
-	s.start(withStores("lite", liteStore))
+	s.start(withDefault("lite", sqliteBlock))
 	s.expect("OLD")
 }
