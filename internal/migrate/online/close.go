@@ -1,6 +1,7 @@
 package online
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,6 +25,8 @@ const closureKey = "trellis.closed"
 type closure struct {
 	Subjects []string `json:"subjects"`
 	Origin   string   `json:"origin"`
+	// PausedUntil is the deadline that the stream's consumers were given. The first release did not record it.
+	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// RolledBack marks a stream of the new side. It is Replaceable if it has not stored any message of its own.
 	RolledBack  bool `json:"rolled_back,omitempty"`
 	Replaceable bool `json:"replaceable,omitempty"`
@@ -37,7 +40,7 @@ func (s *streamInfo) takesWrites() bool { return len(s.config.Subjects) > 0 && !
 
 // close takes the subjects from a stream and records that in one update. mark, if not nil, completes the record.
 func (c *client) close(ctx context.Context, s *streamInfo, mark func(*closure)) error {
-	record := closure{Subjects: s.subjects(), Origin: s.origin()}
+	record := closure{Subjects: s.subjects(), Origin: s.origin(), PausedUntil: pausedUntil()}
 	if s.closure != nil {
 		record = *s.closure
 	}
@@ -113,10 +116,18 @@ func sleep(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// pausedUntil is the deadline by which a pause of this command is recognized.
-func pausedUntil() time.Time { return time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC) }
+// pausedUntil is the deadline by which a pause of this command is recognized. No user would choose it.
+func pausedUntil() time.Time { return time.Date(2200, time.March, 17, 9, 41, 23, 0, time.UTC) }
 
-func (i *consumerInfo) pausedByMigration() bool { return i.config.PauseUntil.Equal(pausedUntil()) }
+// isMigrationPause reports whether a deadline of one of the stream's consumers was set by a migration.
+func (s *streamInfo) isMigrationPause(deadline time.Time) bool {
+	record := cmp.Or(s.closure, s.reopened)
+	byFirstRelease := record != nil && record.PausedUntil.IsZero()
+	return deadline.Equal(pausedUntil()) || byFirstRelease && deadline.Equal(firstReleasePause())
+}
+
+// firstReleasePause is the deadline that the first release set, and that users choose too.
+func firstReleasePause() time.Time { return time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // needsPause reports whether a consumer delivers to clients. That of a mirror or source does not.
 func (i *consumerInfo) needsPause() bool {
@@ -133,7 +144,7 @@ func (c *client) pause(ctx context.Context, stream string, i *consumerInfo) erro
 
 // resume undoes pause.
 func (c *client) resume(ctx context.Context, stream string, i *consumerInfo) error {
-	if !i.pausedByMigration() {
+	if !i.pausedByMigration {
 		return nil
 	}
 	return c.setPause(ctx, stream, i.Name, nil)

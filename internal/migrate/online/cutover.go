@@ -46,8 +46,8 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	for _, c := range m.copies() {
 		c.wasClosed = c.original.closure != nil
 	}
-	// An open copy may have moved earlier by itself. Beside a closed original, it shows an interrupted step 5.
-	m.committed = m.anyCopy(isOpened) && m.anyCopy(func(c *streamCopy) bool { return !c.opened && !c.original.isOpen() })
+	earlier := slices.DeleteFunc(m.copies(), func(c *streamCopy) bool { return !c.opened })
+	m.committed = len(earlier) > 0 && m.wasInterrupted()
 	pause, err := m.switchOver(ctx)
 	m.committed = m.committed || m.anyCopy(func(c *streamCopy) bool { return c.opened && c.closed && !c.wasClosed })
 	if err != nil && !m.committed {
@@ -56,7 +56,7 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	if err != nil {
 		return m.explain(err)
 	}
-	if err := m.tidy(ctx); err != nil {
+	if err := m.tidy(ctx, earlier); err != nil {
 		return err
 	}
 	m.reportResult(pause)
@@ -65,14 +65,16 @@ func (m *Migration) Cutover(ctx context.Context) error {
 
 func isOpened(c *streamCopy) bool { return c.opened }
 
+// wasInterrupted reports whether the streams that are still to move have been closed by an earlier command. If not, the
+// open copies have moved by themselves.
+func (m *Migration) wasInterrupted() bool {
+	return m.anyCopy(func(c *streamCopy) bool { return !c.opened && c.wasClosed }) ||
+		!m.anyCopy(func(c *streamCopy) bool { return !c.opened && c.original.isOpen() })
+}
+
 // confirmOpen ends a cutover that has found every copy open.
 func (m *Migration) confirmOpen(ctx context.Context) error {
-	err := m.persist(ctx, func(ctx context.Context) error {
-		return eachCopy(m.copies(), func(c *streamCopy) error { return c.checkPaused(ctx) })
-	})
-	if err == nil {
-		err = m.tidy(ctx)
-	}
+	err := m.tidy(ctx, m.copies())
 	if err == nil {
 		m.report("The new side is open already.")
 	}
@@ -91,8 +93,13 @@ func (c *streamCopy) checkPaused(ctx context.Context) error {
 	return err
 }
 
-func (m *Migration) tidy(ctx context.Context) error {
-	if err := m.eachAccount(ctx, (*account).tidy); err != nil {
+// tidy ends a cutover. It also checks the consumers of the streams that an earlier command has moved.
+func (m *Migration) tidy(ctx context.Context, earlier []*streamCopy) error {
+	tidying := m.eachAccount(ctx, (*account).tidy)
+	checking := m.persist(ctx, func(ctx context.Context) error {
+		return eachCopy(earlier, func(c *streamCopy) error { return c.checkPaused(ctx) })
+	})
+	if err := errors.Join(tidying, checking); err != nil {
 		return fmt.Errorf("the new side is open, but: %w", err)
 	}
 	return nil

@@ -235,7 +235,7 @@ func (c *streamCopy) finish(ctx context.Context, live bool) (err error) {
 	}
 	c.prepared = c.prepared && c.original.State.Consumers == c.preparedCount
 	if !c.prepared {
-		c.consumers, err = c.account.from.consumers(ctx, c.original)
+		c.consumers, err = c.pausedConsumers(ctx)
 	}
 	if err != nil {
 		return err
@@ -274,6 +274,19 @@ func (c *streamCopy) finish(ctx context.Context, live bool) (err error) {
 			return nil
 		}
 	}
+}
+
+// pausedConsumers lists the original's consumers. It pauses those that have been created or resumed during the cutover.
+func (c *streamCopy) pausedConsumers(ctx context.Context) ([]*consumerInfo, error) {
+	from := c.account.from
+	consumers, err := from.consumers(ctx, c.original)
+	if err != nil || !c.account.canPause || !slices.ContainsFunc(consumers, (*consumerInfo).needsPause) {
+		return consumers, err
+	}
+	if err := each(consumers, func(i *consumerInfo) error { return from.pause(ctx, c.name, i) }); err != nil {
+		return nil, err
+	}
+	return from.consumers(ctx, c.original)
 }
 
 // checkSize compares the sizes of an exact copy and its original. It finds what the checksums cannot: that the old side

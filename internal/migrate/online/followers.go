@@ -25,6 +25,8 @@ const (
 	clockSkew = time.Second
 	// sourceHeaderSize is about what a source adds to a message.
 	sourceHeaderSize = 256
+	// The metadata with these prefixes names the stream for which a server has made a consumer.
+	sourceMetadata, mirrorMetadata = "_nats.src.", "_nats.mirror."
 )
 
 // link is a mirror or one source of a stream.
@@ -329,11 +331,22 @@ func (l *link) unknown() error {
 
 // ownsConsumer reports whether a consumer of the upstream is the one that the old side has made for the link.
 func (l *link) ownsConsumer(i *consumerInfo) bool {
-	prefix := "_nats.src."
+	prefix := sourceMetadata
 	if l.isMirror() {
-		prefix = "_nats.mirror."
+		prefix = mirrorMetadata
 	}
 	a, metadata := l.follower.account, i.config.Metadata
 	return i.config.Sourcing && l.origin.Consumer == nil && metadata[prefix+"stream"] == l.follower.name &&
 		metadata[prefix+"acc"] == cmp.Or(a.name, metadata[prefix+"acc"]) && metadata[prefix+"domain"] == a.domains[0]
+}
+
+// follower names the stream for which a server has made the consumer, and reports whether there is one in a domain.
+func (i *consumerInfo) follower(domain string) (name string, ok bool) {
+	metadata := i.config.Metadata
+	for _, prefix := range []string{sourceMetadata, mirrorMetadata} {
+		if stream := metadata[prefix+"stream"]; i.config.Sourcing && stream != "" && metadata[prefix+"domain"] == domain {
+			return fmt.Sprintf("stream %q of account %q", stream, metadata[prefix+"acc"]), true
+		}
+	}
+	return "", false
 }

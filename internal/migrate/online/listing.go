@@ -244,8 +244,9 @@ type consumerInfo struct {
 	NumPending     uint64                   `json:"num_pending"`
 	Cluster        *struct{ Leader string } `json:"cluster"`
 
-	config      api.ConsumerConfig
-	unsupported error
+	config            api.ConsumerConfig
+	unsupported       error
+	pausedByMigration bool
 }
 
 // isOrdered reports whether the configuration is that of an ordered consumer, such as a watcher's.
@@ -280,6 +281,7 @@ func (c *client) consumers(ctx context.Context, s *streamInfo) (kept []*consumer
 		info := l.found[name]
 		info.unsupported = decodeStrictly(info.Raw, &info.config)
 		info.config.Name = name
+		info.pausedByMigration = s.isMigrationPause(info.config.PauseUntil)
 		if !info.config.Direct && !info.isOrdered() {
 			kept = append(kept, info)
 		}

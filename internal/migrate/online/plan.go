@@ -46,9 +46,10 @@ type StreamPlan struct {
 	// Status is "to copy", "copying", "closed", "moved" or "cannot move".
 	Status string `json:"status"`
 
-	problem error
-	notes   []string
-	demand  demand
+	problem   error
+	notes     []string
+	demand    demand
+	consumers []*consumerInfo
 }
 
 // Two values of StreamPlan.Status.
@@ -100,6 +101,7 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 	}
 	for i, c := range originals {
 		c.opened = streams[i].Status == statusMoved
+		c.consumers = streams[i].consumers
 	}
 	t, err := m.survey(ctx, originals)
 	if err != nil {
@@ -107,7 +109,7 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 	}
 	known := len(p.Problems)
 	p.Problems = append(p.Problems, serverShortages(streams)...)
-	for _, problem := range t.problems() {
+	for _, problem := range append(t.problems(), t.abandonedFollowers()...) {
 		streams[slices.Index(originals, problem.stream)].Status = statusBlocked
 		p.Problems = append(p.Problems, problem.Error())
 	}
@@ -122,6 +124,10 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 		default:
 			p.Notes = append(p.Notes, fmt.Sprintf("%s: its upstream %q does not move", l.follower, l.origin.Name))
 		}
+	}
+	for _, l := range t.excludedLinks() {
+		p.Notes = append(p.Notes, fmt.Sprintf("%s: it is excluded, and on the old side gets no more messages from %s",
+			l.follower, l.upstream))
 	}
 	return nil
 }
@@ -172,8 +178,24 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 		}
 		p.problems = append(p.problems, fmt.Sprintf("%s: it is offline: %s", a.describe(name), reason))
 	}
+	if len(originals.found)+len(originals.absent) == 0 {
+		p.problems = append(p.problems, a.strandedCopies(existing)...)
+	}
 	a.planAccount(p, room)
 	return p, passing
+}
+
+// strandedCopies names the copies in an account whose old side has no streams. They are not deleted as other orphans
+// are, because --from may be wrong.
+func (a *account) strandedCopies(existing *listing[*streamInfo]) (problems []string) {
+	for _, name := range slices.Sorted(maps.Keys(existing.found)) {
+		isCopy := existing.found[name].config.Metadata[transfer.OriginKey] != ""
+		if isCopy && !slices.Contains(a.migration.options.Exclude, name) {
+			problems = append(problems, a.describe(name)+": the new side has a copy of it, but the old side has no "+
+				"streams to move: check --from, or delete the copy")
+		}
+	}
+	return problems
 }
 
 // planStream fills in the plan of a stream, and returns why it cannot move.
@@ -195,6 +217,7 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 		return err
 	}
 	p.Consumers = len(consumers)
+	p.consumers = consumers
 	state, err := a.to.stateOf(ctx, p.Name)
 	if err != nil {
 		return err
@@ -214,6 +237,12 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	}
 	if s.config.NoAck {
 		p.notes = append(p.notes, "it has no_ack, so its publishers cannot tell that it is closed")
+	}
+	for _, i := range consumers {
+		if until := i.config.PauseUntil; until.After(time.Now()) && until.Before(firstReleasePause()) {
+			p.notes = append(p.notes, fmt.Sprintf("its consumer %q is paused until %s, and then resumes on both sides",
+				i.Name, until.Format(time.RFC3339)))
+		}
 	}
 	p.demand = a.demandOf(p, s, existing.found[p.Name])
 	if err := checkOverlap(config, existing); err != nil {

@@ -17,7 +17,7 @@ const consumerOverhead = 512
 func (i *consumerInfo) migrated() *api.ConsumerInfo {
 	config := i.config
 	config.Metadata = ownMetadata(config.Metadata)
-	if i.pausedByMigration() {
+	if i.pausedByMigration {
 		config.PauseUntil = time.Time{}
 	}
 	return &api.ConsumerInfo{
@@ -55,7 +55,7 @@ func (m *Migration) prepareEarly(ctx context.Context) error {
 		}
 		consumers, err := a.from.consumers(ctx, c.original)
 		mayMove := func(i *consumerInfo) bool {
-			return !i.pausedByMigration() || i.NumAckPending > 0 || i.Delivered.Stream > c.state.Last
+			return !i.pausedByMigration || i.NumAckPending > 0 || i.Delivered.Stream > c.state.Last
 		}
 		if err != nil || len(consumers) != c.original.State.Consumers || slices.ContainsFunc(consumers, mayMove) {
 			return err

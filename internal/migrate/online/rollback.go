@@ -66,7 +66,12 @@ func (m *Migration) reopen(ctx context.Context) error {
 	return errors.Join(err, eachCopy(originals, func(c *streamCopy) error {
 		from := c.account.from
 		consumers, err := from.consumers(ctx, c.original)
-		return errors.Join(err, each(consumers, func(i *consumerInfo) error { return from.resume(ctx, c.name, i) }))
+		return errors.Join(err, each(consumers, func(i *consumerInfo) error {
+			if !i.pausedByMigration && i.config.PauseUntil.Equal(firstReleasePause()) {
+				m.warn("%s: the consumer %q stays paused: resume it if an earlier version has paused it", c, i.Name)
+			}
+			return from.resume(ctx, c.name, i)
+		}))
 	}))
 }
 

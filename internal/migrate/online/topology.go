@@ -208,6 +208,45 @@ func (t *topology) problems() (all []problem) {
 	return all
 }
 
+// excludedLinks returns the links of excluded streams to upstreams in their account that are still to move.
+func (t *topology) excludedLinks() (all []*link) {
+	for _, c := range t.excluded {
+		for i, u := range c.original.config.Origins() {
+			l := &link{follower: c, index: i, origin: u}
+			t.connect(l, c.account)
+			if l.prefix() == "" && l.moves && !l.upstream.opened && !c.original.config.Sealed {
+				all = append(all, l)
+			}
+		}
+	}
+	return all
+}
+
+// abandonedFollowers returns a problem for each work queue or interest stream that would move without a stream that
+// copies it. What it keeps for that one would be lost, or never released. The streams must have their consumers.
+func (t *topology) abandonedFollowers() (all []problem) {
+	followers := make(map[*streamCopy]string)
+	for _, c := range t.streams {
+		for _, i := range c.consumers {
+			name, isLocal := i.follower(c.account.domains[0])
+			owns := func(l *link) bool { return l.upstream == c && l.ownsConsumer(i) }
+			if isLocal && !slices.ContainsFunc(t.links, owns) {
+				followers[c] = fmt.Sprintf("%s, through the consumer %q,", name, i.Name)
+			}
+		}
+	}
+	for _, l := range t.excludedLinks() {
+		followers[l.upstream] = l.follower.String()
+	}
+	for _, c := range t.streams {
+		if name := followers[c]; name != "" && !c.opened && c.original.config.Retention != api.LimitsRetention {
+			all = append(all, problem{c, name + " copies it and does not move, but each message goes to one side only: " +
+				"move the two together, or remove that mirror or source and its consumer"})
+		}
+	}
+	return all
+}
+
 // problem is why a stream cannot move.
 type problem struct {
 	stream *streamCopy

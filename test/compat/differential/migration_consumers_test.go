@@ -75,8 +75,10 @@ func TestAnInactiveThresholdWaitsForTheClientsToMove(t *testing.T) {
 	shop.api("CONSUMER.CREATE.I.kept", `{"stream_name":"I","config":{"name":"kept","ack_policy":"none",`+
 		`"deliver_subject":%q,"pause_until":"2100-01-01T00:00:00Z"%s}}`, onOldSide.Subject, brief)
 	shop.publish("i", 2)
-	migrate(t, "cutover --yes", m.as("shop"), 0)
+	migrate(t, "cutover --yes", m.as("shop"), 0, `"kept" is paused until 2100`)
 
+	_, before := m.tenants("shop")
+	before.api("CONSUMER.PAUSE.I.kept", "") // an operator's change is not the arrival of a client
 	moved := m.restartNew()
 	isGone := func(info any) bool { return field(info, "error") != missing }
 	moved.consumer("I", "witness", brief) // its end shows that the threshold has passed
@@ -89,11 +91,40 @@ func TestAnInactiveThresholdWaitsForTheClientsToMove(t *testing.T) {
 	moved.requireState("I", 2, 2)
 
 	deliveries := natsgo.Subscribe(t, moved.nc, onOldSide.Subject)
-	moved.api("CONSUMER.PAUSE.I.kept", "")
 	for range 2 {
 		_, err := deliveries.NextMsg(server.Patience)
 		moved.must(err)
 	}
 	moved.must(deliveries.Unsubscribe())
 	moved.await("CONSUMER.NAMES.I", "", func(names any) bool { return number(names, "total") == 0 })
+}
+
+func TestAUsersOwnPauseSurvivesACutoverAndARollback(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	if m.minor() == 10 {
+		t.Skip("the old side cannot pause consumers")
+	}
+	shop.api("CONSUMER.PAUSE.B.reader", `{"pause_until":%q}`, distantFuture)
+	for i, side := range []tenant{moved, shop} {
+		command := []string{"cutover --yes", "rollback"}[i]
+		migrate(t, command, m.as("shop"), 0)
+		if until := field(side.api("CONSUMER.INFO.B.reader", ""), "config", "pause_until"); until != distantFuture {
+			t.Errorf("after %s, the consumer is paused until %v", command, until)
+		}
+	}
+}
+
+func TestRollbackUndoesACutoverOfTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	m, shop, _ := twoStreams(t)
+	if m.minor() == 10 {
+		t.Skip("the old side cannot pause consumers")
+	}
+	shop.api("CONSUMER.PAUSE.B.reader", `{"pause_until":"2200-01-01T00:00:00Z"}`)
+	shop.api("STREAM.UPDATE.B", `{"name":"B","subjects":["_MIGRATED.B.is.closed.for.writes"],`+
+		`"metadata":{"trellis.closed":%q}}`, `{"subjects":["b.>"],"origin":"x"}`)
+	migrate(t, "rollback", m.as("shop"), 0)
+	shop.send("b.a", "")
+	shop.requireNext("B", "reader", 1)
 }

@@ -126,6 +126,7 @@ func TestFinishedJobsFromAnotherAccountDoNotRunAgain(t *testing.T) {
 			if c.retention != "limits" {
 				bank.await("CONSUMER.NAMES.U", "", func(names any) bool { return number(names, "total") == 1 })
 				migrate(t, "cutover --yes", m.as("shop"), 1, `stream "W": its upstream "U" does not move`)
+				migrate(t, "cutover --yes", m.as("bank"), 1, `stream "U": stream "W" of account "SHOP", through`)
 			}
 			bank.sendAll("u.a", "1 2 3")
 			shop.requirePayloads("W", "worker", "1", "2", "3")
@@ -195,6 +196,7 @@ func TestPlanRefusesToPartStreamsThatFeedEachOther(t *testing.T) {
 		"AUDIT":  `stream "ORDERS": it republishes into stream "AUDIT", which stays`,
 		"ORDERS": `stream "AUDIT": stream "ORDERS" republishes into it`,
 		"JOBS":   `stream "COPY": its upstream "JOBS" does not move`,
+		"COPY":   `stream "JOBS": stream "COPY" copies it and does not move`,
 	} {
 		migrate(t, "cutover --yes --exclude "+excluded, m.as("shop"), 1, problem, "nothing was changed")
 	}

@@ -11,6 +11,7 @@ func TestAFailedCutoverLeavesAnEarlierMoveAlone(t *testing.T) {
 	t.Parallel()
 	m, shop, moved := twoStreams(t)
 	migrate(t, "cutover --yes --exclude B", m.as("shop"), 0)
+	shop.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"B"}}`) // it takes no writes, and yet is not closed
 	for _, command := range []string{"cutover --yes --exclude A", "cutover --yes"} {
 		migrate(t, command, m.as("noprepare"), 1, "The old side is open again")
 		shop.requireClosed("a.a")
@@ -58,4 +59,14 @@ func TestRollbackNamesWhatOnlyTheNewSideHas(t *testing.T) {
 	moved.stream("A", "")
 	migrate(t, "rollback", m.as("shop"), 0, `stream "LATER" exists only on the new side`,
 		`stream "B": the consumer "second" exists only on the new side`, `stream "A" is another stream on the new side`)
+}
+
+func TestCutoverRefusesCopiesOfAnOldSideWithoutStreams(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	migrate(t, "sync --once", m.as("shop"), 0)
+	shop.api("STREAM.DELETE.A", "")
+	shop.api("STREAM.DELETE.B", "")
+	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "A": the new side has a copy of it`, "check --from")
+	moved.requireState("A", 3, 3)
 }

@@ -35,7 +35,22 @@ var movedDifferences = newDifferenceTable(
 		operation: "consumer .*|invalid request", path: `.*num_redelivered`,
 		reason: "Delivery counts start over.",
 	},
+	knownDifference{
+		operation: "consumer .*|invalid request", path: `.*config\.(pause_until|metadata\._nats\.req\.level)`,
+		when:   pauseHasEnded,
+		reason: "The deadline of a pause that has ended is not kept.",
+	},
+	knownDifference{
+		operation: "stream .*|invalid request", path: `.*sources\.\d+\.seq`, when: trellisIsHigher,
+		reason: "A source's position moves past the messages that its filter leaves out.",
+	},
 )
+
+func pauseHasEnded(d difference) bool {
+	config, _, _ := strings.Cut(d.path, ".config.")
+	until := field(d.responses.reference, append(strings.Split(config, "."), "config", "pause_until")...)
+	return strings.HasPrefix(fmt.Sprint(until), "2001-")
+}
 
 // createRetainingStream creates a work queue or an interest stream, with a consumer that soon gives messages up.
 func createRetainingStream(g *generator) {
@@ -64,6 +79,9 @@ func TestMigratedTwin(t *testing.T) {
 				w.migrate("sync --once")
 			}
 			w.steps(changes, 5+w.IntN(stepsBeforeMove/2-5))
+			for len(w.state.streams) == 0 {
+				createStream(w.generator)
+			}
 			w.move()
 			w.steps(operations, stepsAfterMove)
 			w.drainAll()
@@ -219,6 +237,8 @@ func (w *twins) drain(a tenant, path string) (seqs []uint64) {
 		for m, err := deliveries.NextMsg(0); err == nil; m, err = deliveries.NextMsg(0) {
 			if m.Reply != "" {
 				seqs = append(seqs, number(strings.Split(m.Reply, ".")[5]))
+			}
+			if m.Reply != "" && field(info, "config", "ack_policy") != "none" {
 				_, err := a.nc.Request(m.Reply, nil, server.Patience)
 				a.must(err)
 			}

@@ -66,7 +66,11 @@ func (c *Consumer) reconfigure(
 		return false, err
 	}
 	stored := &storedConfig{Created: c.created, Config: *config, Author: author}
-	committed, err = c.engine.UpdateIfChanged(ctx, c.set.engineSettings(stored), stored.encode())
+	settings := c.set.engineSettings(stored)
+	if c.keptUntil.Load() != 0 {
+		settings.KeptUntil = c.engine.Settings().KeptUntil
+	}
+	committed, err = c.engine.UpdateIfChanged(ctx, settings, stored.encode())
 	if err != nil {
 		return false, err
 	}
@@ -78,7 +82,7 @@ func (c *Consumer) reconfigure(
 	c.call(func() {
 		c.applyConfig(config)
 		c.applySelection(config, author, admitted)
-		c.touch()
+		c.activeAt.Store(c.env.Now()) // unlike touch, this goes on waiting for a migrated consumer's first client
 		c.updateBound()
 	})
 	c.set.reindex(c, old)
