@@ -352,6 +352,7 @@ var spelled = []struct {
 		max_memory_store/max_mem_store/max_mem = 1GB
 		max_file_store/max_file = "1G"
 		domain = d
+		found_with_all = true
 		key/ek/encryption_key = k
 		prev_key/prev_ek/prev_encryption_key = k
 		cipher = aes
