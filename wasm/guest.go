@@ -55,7 +55,7 @@ type guest struct {
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
 	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures)}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
-	payer := budget.PayerFrom(ctx)
+	payer := budget.From[budget.Payer](ctx)
 	var err error
 	g.cost, err = admit(module, payer)
 	if err != nil {

@@ -129,7 +129,7 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.payer = budget.PayerFrom(ctx)
+	s.payer = budget.From[budget.Payer](ctx)
 	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
 	p.loading.Lock()
 	defer p.loading.Unlock()

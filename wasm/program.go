@@ -41,7 +41,7 @@ func (g *guest) compile(ctx context.Context) (*program, error) {
 
 // compileModule is compile for one of the guest's metered modules.
 func (g *guest) compileModule(ctx context.Context, module []byte, short bool) (*program, error) {
-	payer := budget.PayerFrom(ctx)
+	payer := budget.From[budget.Payer](ctx)
 	lease := payer.NewLease()
 	err := lease.Take(g.cost.Module + g.cost.Code)
 	if err != nil {

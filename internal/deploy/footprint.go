@@ -17,7 +17,7 @@ type sizedDriver interface {
 	Reserve(ctx context.Context, config *option.Value, lease *budget.Lease) error
 }
 
-// reserve charges a tenant's budget for a compiled-in driver. The caller releases the lease, which may be nil.
+// reserve charges the tenant in ctx for a compiled-in driver. The caller releases the lease, which may be nil.
 func (r *Runtime) reserve(ctx context.Context, c *rollout.Candidate, t *config.Transform) (*budget.Lease, error) {
 	if c.Owner == "" || c.Version.Kind != api.Driver || t.Config == nil {
 		return nil, nil
@@ -27,15 +27,10 @@ func (r *Runtime) reserve(ctx context.Context, c *rollout.Candidate, t *config.T
 	if !isSized {
 		return nil, nil
 	}
-	account := r.Budgets.Of(c.Owner)
-	if c.Committed {
-		lease := account.NewForcedLease()
-		_ = driver.Reserve(ctx, t.Config, lease) // if it fails, so does opening
-		return lease, nil
-	}
-	lease := account.NewLease()
-	err := account.Run(func() error { return driver.Reserve(ctx, t.Config, lease) })
-	if err == nil {
+	payer := budget.From[budget.Payer](ctx)
+	lease := payer.NewLease()
+	err := payer.Run(func() error { return driver.Reserve(ctx, t.Config, lease) })
+	if err == nil || payer.Committed { // if that is invalid, opening fails
 		return lease, nil
 	}
 	lease.Release()

@@ -89,12 +89,12 @@ func (r *Runtime) Open(ctx context.Context, c *rollout.Candidate) (rollout.Insta
 			return nil, invalid("the script is not a bundle: %v", err)
 		}
 	}
+	if c.Owner != "" {
+		ctx = budget.With(ctx, budget.Payer{Account: r.Budgets.Of(c.Owner), Committed: c.Committed})
+	}
 	lease, err := r.reserve(ctx, c, t)
 	if err != nil {
 		return nil, err
-	}
-	if c.Owner != "" {
-		ctx = budget.WithPayer(ctx, budget.Payer{Account: r.Budgets.Of(c.Owner), Committed: c.Committed})
 	}
 	drivers := host.InMemory{Plugins: r.Plugins, Content: string(c.Module), Context: ctx}
 	deployed, err := r.Transforms.OpenDeployed(ctx, deploymentOf(c, t), drivers)

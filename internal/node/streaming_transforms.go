@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -20,11 +21,16 @@ func (t streamingTransforms) Run(
 	ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
 	result func(int, channel.Transformed),
 ) error {
-	return t.delegate.Run(ctx, hook, batch, connections, func(n int, r delivery.HookResult) {
+	copies := t.delegate.NewLease()
+	defer copies.Release()
+	take := func(n int, r pipeline.Result) bool {
 		transformed := channel.Transformed{Messages: r.Outputs, Failed: r.Failed}
 		if r.Stage != "" {
 			transformed.Refusal = fmt.Errorf("rejected by %s: %s", r.Stage, r.Reason)
 		}
 		result(n, transformed)
-	})
+		return hook != transform.OnDeliver || !r.Full // a page of deliveries may end early
+	}
+	b := delivery.Batch{Messages: batch, Connections: connections, Copies: copies, Result: take}
+	return t.delegate.Run(ctx, hook, b)
 }

@@ -101,7 +101,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		e.clock = clock.System()
 	}
 	e.indexCache = cmp.Or(o.indexCache, pagecache.From(ctx))
-	e.budgets = budget.From(ctx)
+	e.budgets = budget.From[*budget.Table](ctx)
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
 	e.ctx, e.cancel = context.WithCancel(context.Background())

@@ -44,8 +44,8 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 			err = fmt.Errorf("%s: transform %s: %w", p.Pos, p.Name, err)
 		}
 	}()
-	if p.tenant() != "" && budget.PayerFrom(ctx).Account == nil {
-		ctx = budget.WithPayer(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
+	if p.tenant() != "" && budget.From[budget.Payer](ctx).Account == nil {
+		ctx = budget.With(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
 	}
 	g.transformer, err = p.driver.Open(ctx, p.settings, g.host)
 	if err == nil && g.transformer == nil {

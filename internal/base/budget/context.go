@@ -2,15 +2,18 @@ package budget
 
 import "context"
 
-type contextKey struct{}
+// Carried is what a context takes to a package whose public interface cannot name it.
+type Carried interface{ *Table | Payer }
 
-// With returns a context that carries a table, for a package whose public options cannot name one.
-func With(ctx context.Context, t *Table) context.Context {
-	return context.WithValue(ctx, contextKey{}, t)
+type contextKey[T Carried] struct{}
+
+// With returns a context that carries a table or a payer.
+func With[T Carried](ctx context.Context, value T) context.Context {
+	return context.WithValue(ctx, contextKey[T]{}, value)
 }
 
-// From returns the table that ctx carries, or nil.
-func From(ctx context.Context) *Table {
-	t, _ := ctx.Value(contextKey{}).(*Table)
-	return t
+// From returns the table or payer that ctx carries, or the zero value, which has no limits.
+func From[T Carried](ctx context.Context) T {
+	value, _ := ctx.Value(contextKey[T]{}).(T)
+	return value
 }

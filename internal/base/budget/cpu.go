@@ -55,6 +55,10 @@ func (a *Account) Run(work func() error) error {
 	if debt > burst {
 		return &CPUError{Account: a.name, Debt: debt}
 	}
+	return a.charged(work)
+}
+
+func (a *Account) charged(work func() error) error {
 	began := time.Now()
 	err := work()
 	a.Charge(time.Since(began))

@@ -13,9 +13,6 @@ type Lease struct {
 // NewLease returns an empty lease that is refused memory past the limit.
 func (a *Account) NewLease() *Lease { return &Lease{account: a} }
 
-// NewForcedLease returns an empty lease that is never refused. It is for what has been accepted before.
-func (a *Account) NewForcedLease() *Lease { return &Lease{account: a, forced: true} }
-
 // MayRefuse reports whether the lease is for new work, which limits may turn away.
 func (l *Lease) MayRefuse() bool { return l != nil && !l.forced }
 
@@ -36,11 +33,16 @@ func (l *Lease) Take(bytes int64) error {
 	return nil
 }
 
-// Return gives back a part of what was taken.
+// Return gives back a part of what was taken, unless Release has.
 func (l *Lease) Return(bytes int64) {
-	if l != nil {
-		l.bytes.Add(-bytes)
-		l.account.Release(bytes)
+	for l != nil && bytes > 0 {
+		held := l.bytes.Load()
+		bytes = min(bytes, held)
+		returned := l.bytes.CompareAndSwap(held, held-bytes)
+		if returned {
+			l.account.Release(bytes)
+			return
+		}
 	}
 }
 

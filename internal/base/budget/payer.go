@@ -2,37 +2,26 @@ package budget
 
 import (
 	"context"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// Payer says who pays for loading a transform. The zero Payer is the operator, who has no budget.
+// Payer says who pays for loading a transform or a filter. The zero Payer is the operator, who has no budget.
 type Payer struct {
 	Account *Account
 	// Committed is set for a version that has been accepted before, which the budget must not refuse.
 	Committed bool
 }
 
-type payerKey struct{}
+// NewLease returns an empty lease. That of committed work is forced: it is never refused.
+func (p Payer) NewLease() *Lease { return &Lease{account: p.Account, forced: p.Committed} }
 
-// WithPayer returns a context that carries a payer to a runtime, whose public interface cannot name one.
-func WithPayer(ctx context.Context, p Payer) context.Context {
-	return context.WithValue(ctx, payerKey{}, p)
-}
-
-// PayerFrom returns the payer that ctx carries, or the zero Payer.
-func PayerFrom(ctx context.Context) Payer {
-	p, _ := ctx.Value(payerKey{}).(Payer)
-	return p
-}
-
-// NewLease returns an empty lease, which is forced for a committed version.
-func (p Payer) NewLease() *Lease {
+// Run is [Account.Run], except that it does not refuse committed work.
+func (p Payer) Run(work func() error) error {
 	if p.Committed {
-		return p.Account.NewForcedLease()
+		return p.Account.charged(work)
 	}
-	return p.Account.NewLease()
+	return p.Account.Run(work)
 }
 
 // MaxMemory returns the account's limit in bytes, or 0 for none.
@@ -63,8 +52,5 @@ func (p Payer) Compile(ctx context.Context, scratch int64, work func() error) er
 	scratch = min(scratch, a.Spare())
 	a.Force(scratch)
 	defer a.Release(scratch)
-	began := time.Now()
-	err := work()
-	a.Charge(time.Since(began))
-	return err
+	return a.charged(work)
 }

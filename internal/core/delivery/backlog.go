@@ -8,7 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/getresponse"
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -25,7 +25,7 @@ const (
 	// consumerBacklog is the size at which the account's own consumers pause.
 	consumerBacklog = 1 << 20
 
-	backlogEntrySize    = 224
+	backlogEntrySize    = 248
 	backlogReceiverSize = 16
 )
 
@@ -46,6 +46,7 @@ type backlogEntry struct {
 	next      *backlogEntry
 	memory    []byte // subject, reply, payload and CRLF
 	stored    []byte
+	exported  []byte // see exportedSubject
 	receivers []backlogReceiver
 
 	subjectSize, replySize, headerSize int
@@ -60,7 +61,8 @@ type backlogReceiver struct{ sub, shadow *Subscription }
 func (e *backlogEntry) account() *Account { return e.receivers[0].sub.account }
 
 func (e *backlogEntry) size() int64 {
-	return int64(backlogEntrySize + len(e.memory) + len(e.stored) + len(e.receivers)*backlogReceiverSize)
+	content := len(e.memory) + len(e.stored) + len(e.exported)
+	return int64(backlogEntrySize + content + len(e.receivers)*backlogReceiverSize)
 }
 
 func (e *backlogEntry) message() Message {
@@ -101,12 +103,22 @@ func (s *Source) needsBacklog(d *destination, m *Message) bool {
 		return true
 	}
 	selected := func(name []byte) bool {
-		return slices.ContainsFunc(s.pipeline.At(transform.OnDeliver), func(stage pipeline.Stage) bool {
+		return name != nil && slices.ContainsFunc(s.pipeline.At(transform.OnDeliver), func(stage pipeline.Stage) bool {
 			return stage.Concerns(d.sub.account.name, t.subscriber.Type(), name)
 		})
 	}
 	name := d.localSubject(m)
-	return selected(name) || mqttcopy.AnyOriginal(name, selected) || m.StoredSubject != nil && selected(m.StoredSubject)
+	return selected(name) || selected(m.StoredSubject) || selected(d.exportedSubject(m)) ||
+		slices.ContainsFunc(origin.Of(name, m.Header()), selected) ||
+		slices.ContainsFunc(origin.Of(m.StoredSubject, nil), selected)
+}
+
+// exportedSubject returns the subject of m in the exporting account if d imports it under another, or else nil.
+func (d *destination) exportedSubject(m *Message) []byte {
+	if d.shadow == nil || m.isStored() || bytes.Equal(d.localSubject(m), m.Subject) {
+		return nil
+	}
+	return m.Subject
 }
 
 // stageForBacklog notes that d is to get m through the backlog. Receivers of the same message share an entry, so that
@@ -114,16 +126,17 @@ func (s *Source) needsBacklog(d *destination, m *Message) bool {
 func (s *Source) stageForBacklog(d *destination, m *Message) {
 	s.output.write(d.staged) // what has not needed the backlog comes first
 	d.sub.target.backlogged.Add(1)
-	name, receiver := d.localSubject(m), backlogReceiver{d.sub, d.shadow}
+	name, exported, receiver := d.localSubject(m), d.exportedSubject(m), backlogReceiver{d.sub, d.shadow}
 	for _, e := range s.backlogEntries {
-		if e.account() == d.sub.account && e.receivers[len(e.receivers)-1].sub != d.sub && e.holds(name, m) {
+		if e.account() == d.sub.account && e.receivers[len(e.receivers)-1].sub != d.sub && e.holds(name, m) &&
+			bytes.Equal(e.exported, exported) {
 			e.receivers = append(e.receivers, receiver)
 			return
 		}
 	}
 	built := BuildMessage(nil, "", name, m.Reply, m.Header(), m.Body())
 	e := &backlogEntry{
-		memory: built.Subject[:cap(built.Subject)], stored: bytes.Clone(m.StoredSubject),
+		memory: built.Subject[:cap(built.Subject)], stored: bytes.Clone(m.StoredSubject), exported: bytes.Clone(exported),
 		subjectSize: len(name), replySize: len(m.Reply), headerSize: m.HeaderSize,
 		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account,
 	}

@@ -23,6 +23,7 @@ type backlogWorker struct {
 	batch     []*backlogEntry
 	batchSize int
 	publisher *transform.Identity // of the messages that the source holds
+	exported  []byte              // of the entry for which match runs
 }
 
 func newBacklogWorker(d *Dispatcher, a *Account) *backlogWorker {
@@ -59,7 +60,7 @@ func (w *backlogWorker) deliver(batch []*backlogEntry) {
 	s.Begin()
 	defer s.End()
 	var match *matchEntry
-	var receivers []backlogReceiver // of match
+	var matched *backlogEntry
 	for _, e := range batch {
 		if s.dispatcher.ctx.Err() != nil { // the pipeline may be gone
 			return
@@ -70,8 +71,10 @@ func (w *backlogWorker) deliver(batch []*backlogEntry) {
 			w.publisher = e.publisher
 		}
 		m := e.message()
-		if match == nil || !bytes.Equal(match.subject, m.Subject) || !slices.Equal(receivers, e.receivers) {
-			match, receivers = w.match(m.Subject, e.receivers), e.receivers
+		if match == nil || !bytes.Equal(match.subject, m.Subject) || !bytes.Equal(matched.exported, e.exported) ||
+			!slices.Equal(matched.receivers, e.receivers) {
+			match = w.match(m.Subject, e)
+			matched = e
 		}
 		if len(match.plain) > 0 {
 			s.deliverStored(match, &m)
@@ -80,9 +83,11 @@ func (w *backlogWorker) deliver(batch []*backlogEntry) {
 }
 
 // match returns an entry that leads to those receivers which still subscribe.
-func (w *backlogWorker) match(name []byte, receivers []backlogReceiver) *matchEntry {
-	e := &matchEntry{subject: name, checked: true}
-	for _, r := range receivers {
+func (w *backlogWorker) match(name []byte, from *backlogEntry) *matchEntry {
+	e := &matchEntry{subject: name, checked: true, watchesCopies: w.source.egress.active()}
+	w.exported = from.exported
+	defer func() { w.exported = nil }()
+	for _, r := range from.receivers {
 		if r.sub.closed.Load() || r.sub.target.closed.Load() {
 			continue
 		}

@@ -28,6 +28,11 @@ func (m *Message) withOrigin(name []byte) *Message {
 	return m.withBlock(origin.Add(m.Header(), name), m.Body())
 }
 
+// isStored reports whether m brings a message from a stream. A StoredSubject alone may come from an egress hook.
+func (m *Message) isStored() bool {
+	return getresponse.IsMark(m.Reply) || m.StoredSubject != nil && isConsumerDelivery(m)
+}
+
 // storedIn returns the stored message that m delivers or responds with.
 func storedIn(m *Message) (name, block []byte, found bool) {
 	if !getresponse.IsMark(m.Reply) {

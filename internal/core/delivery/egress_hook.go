@@ -114,9 +114,21 @@ func (e *matchEntry) addServiceHooks(s *Source, r *serviceRoute, a *Account) {
 		boundary{rewriting: r.service.Rewriting, toExporter: true})
 }
 
+// exportedTo returns the subject that the messages for d have in the exporting account, or nil if d does not import.
+func (e *matchEntry) exportedTo(s *Source, d *destination) []byte {
+	switch {
+	case s.worker != nil:
+		return s.worker.exported
+	case d.shadow != nil:
+		return e.subject
+	}
+	return nil
+}
+
 // addSubscriberHooks adds the hooks before d, whose account knows the subject as name.
 func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) {
-	escapes := d.shadow != nil && escapesByImport(s.pipeline, transform.OnDeliver, d.sub.account.name, e.subject, name)
+	exported := e.exportedTo(s, d)
+	escapes := exported != nil && escapesByImport(s.pipeline, transform.OnDeliver, d.sub.account.name, exported, name)
 	d.marksCopies = escapes && d.sub.target.bundles != nil
 	if d.shadow != nil {
 		stream := d.shadow.shadowOf.stream
@@ -134,7 +146,7 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 	h := egressHook{chain: s.egress.chainAt(chainID{HookPoint: at}), previous: d.hook, name: name, local: name}
 	h.name = presentedSubject(s.transformContext(), h.chain.Chain, name)
 	if escapes {
-		h.exported = e.subject
+		h.exported = exported
 	} else if h.isFirst() {
 		from, resolved, done := h.chain.Resolve(s.transformContext(), h.name)
 		if h.resolved = done; !done {
@@ -155,7 +167,7 @@ func (e *matchEntry) hooksApplyToStored(s *Source, stored, block []byte) bool {
 // hooksApplyTo reports whether the entry's hooks must run for a message that they select by the given subject.
 func (e *matchEntry) hooksApplyTo(s *Source, stored []byte) bool {
 	for _, h := range e.hooks {
-		if !h.isFirst() {
+		if !h.isFirst() || h.exported != nil {
 			return true
 		}
 		if _, resolved, done := h.chain.Resolve(s.dispatcher.ctx, stored); !done || !bytes.Equal(resolved, stored) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -26,28 +27,43 @@ func (g Delegate) Applies(hook transform.Hooks, subject []byte) bool {
 	})
 }
 
-// HookResult is what the transforms at a hook point have made of one message.
-type HookResult struct {
-	Outputs []transform.Message
-	// Stage is the transform that has rejected the message or a part of it, or "".
-	Stage, Reason string
-	// Failed means that the rejection is for lack of a result.
-	Failed bool
+// NewLease returns an empty lease from the account's budget, for copies of the outputs of Run or Deliver.
+func (g Delegate) NewLease() *budget.Lease { return g.dispatcher.Budgets().Of(g.account).NewLease() }
+
+// Batch is messages for the transforms at one hook, and the receiver of their results.
+type Batch struct {
+	Messages []transform.Message
+	// Connections has the Message.Connection of each message, or is nil.
+	Connections []uint64
+	// Copies pays for the outputs that Result keeps; see [pipeline.Run.Results].
+	Copies *budget.Lease
+	// Result is called for each message in order, until it returns false.
+	Result func(n int, r pipeline.Result) bool
 }
 
-// Run runs the transforms at a hook on messages that are not published on a subject. It calls result for
-// each message in order; the outputs are valid during that call. connections has the Message.Connection of
-// each, or is nil. Run may block.
-func (g Delegate) Run(
-	ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
-	result func(n int, r HookResult),
-) error {
-	d, at := g.dispatcher, g.at(hook)
+// Run runs the transforms at a hook on messages that are not published on a subject. It may block.
+func (g Delegate) Run(ctx context.Context, hook transform.Hooks, b Batch) error {
+	return g.run(ctx, g.at(hook), b)
+}
+
+// Recipient identifies a client for deliver transforms.
+type Recipient struct {
+	User string
+	Type auth.ConnectionType
+}
+
+// Deliver runs the deliver transforms on messages that reach a client without a subscription of its connection. It may
+// block.
+func (g Delegate) Deliver(ctx context.Context, to Recipient, b Batch) error {
+	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: g.account, Connection: to.Type, Subscriber: to.User}
+	return g.run(ctx, at, b)
+}
+
+func (g Delegate) run(ctx context.Context, at pipeline.HookPoint, b Batch) error {
+	d := g.dispatcher
 	p := d.acquirePipeline()
 	if p == nil {
-		for n := range batch {
-			result(n, HookResult{Outputs: batch[n : n+1 : n+1]})
-		}
+		b.passUnchanged()
 		return nil
 	}
 	defer p.Release()
@@ -55,25 +71,36 @@ func (g Delegate) Run(
 	if err != nil {
 		return err
 	}
-	run := pipeline.NewRun(pipeline.NewChain(p, at), &ingestOwner{d, a})
+	reads := p.Reads(at.Hook)
+	if reads&transform.Subscriber == 0 {
+		at.Subscriber = ""
+	}
+	chain := pipeline.NewChain(p, at)
+	run := pipeline.NewRun(chain, &ingestOwner{d, a})
 	defer run.Release()
-	for n, m := range batch {
-		run.SetPublisher(d.publisherAt(p.Reads(at.Hook), connections, n))
+	for n, m := range b.Messages {
+		if at.Hook == transform.OnDeliver {
+			m.Subject = presentedSubject(ctx, chain, m.Subject)
+		}
+		run.SetPublisher(d.publisherAt(reads, b.Connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
 	}
 	run.Execute(ctx)
-	var r HookResult
-	for n := range batch {
-		r.Outputs = r.Outputs[:0]
-		for _, item := range run.Outputs(n) {
-			r.Outputs = append(r.Outputs, item.Message)
-		}
-		r.Stage, r.Reason, _ = run.Rejection(n)
-		r.Failed = run.Failed(n)
+	for n, r := range run.Results(b.Messages, b.Copies) {
 		if r.Stage != "" {
-			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
+			d.logRejection(b.Messages[n].Subject, r.Stage, r.Reason)
 		}
-		result(n, r)
+		if !b.Result(n, r) {
+			break
+		}
 	}
 	return nil
+}
+
+func (b *Batch) passUnchanged() {
+	for n := range b.Messages {
+		if !b.Result(n, pipeline.Result{Outputs: b.Messages[n : n+1 : n+1]}) {
+			return
+		}
+	}
 }

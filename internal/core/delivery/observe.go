@@ -1,11 +1,7 @@
 package delivery
 
 import (
-	"context"
-
 	"github.com/trellismq/trellis/internal/core/netio"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -76,59 +72,4 @@ func (s *Source) reportRefusal() {
 func (d *Dispatcher) HasDeliverStages() bool {
 	p := d.pipeline.Load()
 	return p != nil && len(p.At(transform.OnDeliver)) > 0
-}
-
-// Recipient identifies a client for deliver transforms.
-type Recipient struct {
-	User string
-	Type auth.ConnectionType
-}
-
-// Deliver runs the deliver transforms on messages that reach a client without a subscription of its
-// connection. It calls result for each message in order; the outputs are valid during that call. failed says that a
-// transform gave no result, so that the message should be tried again. It may block.
-func (g Delegate) Deliver(
-	ctx context.Context, to Recipient, batch []transform.Message,
-	result func(n int, outputs []transform.Message, failed bool),
-) error {
-	d := g.dispatcher
-	p := d.acquirePipeline()
-	if p == nil {
-		for n := range batch {
-			result(n, batch[n:n+1:n+1], false)
-		}
-		return nil
-	}
-	defer p.Release()
-	a, err := d.Account(g.account)
-	if err != nil {
-		return err
-	}
-	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: a.name, Connection: to.Type}
-	if p.Reads(transform.OnDeliver)&transform.Subscriber != 0 {
-		at.Subscriber = to.User
-	}
-	chain := pipeline.NewChain(p, at)
-	var outputs []transform.Message
-	for first := 0; first < len(batch); first += pipeline.MaxBatch {
-		part := batch[first:min(first+pipeline.MaxBatch, len(batch))]
-		run := pipeline.NewRun(chain, &ingestOwner{d, a})
-		for _, m := range part {
-			m.Subject = presentedSubject(ctx, chain, m.Subject)
-			run.Add(m, 0, 0, pipeline.MaxOutputs)
-		}
-		run.Execute(ctx)
-		for n := range part {
-			outputs = outputs[:0]
-			for _, item := range run.Outputs(n) {
-				outputs = append(outputs, item.Message)
-				if item.Changed&transform.Subject == 0 {
-					outputs[len(outputs)-1].Subject = part[n].Subject
-				}
-			}
-			result(first+n, outputs, run.Failed(n))
-		}
-		run.Release()
-	}
-	return nil
 }

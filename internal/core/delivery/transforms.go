@@ -142,20 +142,11 @@ func (d *Dispatcher) Ingest(
 		defer cancel()
 	}
 	run.Execute(ctx)
-	var outputs []transform.Message
-	for n := range batch {
-		if !run.Ready(n) {
-			run.Discard(n)
+	for n, r := range run.Results(batch, nil) { // the stream's window bounds the copies
+		if r.Stage != "" {
+			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
 		}
-		outputs = outputs[:0]
-		for _, item := range run.Outputs(n) {
-			outputs = append(outputs, item.Message)
-		}
-		stage, reason, rejected := run.Rejection(n)
-		if rejected {
-			d.logRejection(batch[n].Subject, stage, reason)
-		}
-		result(n, outputs, stage, reason)
+		result(n, r.Outputs, r.Stage, r.Reason)
 	}
 	return nil
 }

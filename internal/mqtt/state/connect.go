@@ -219,6 +219,7 @@ func (s *Session) finish(d Disconnection) error {
 	s.awaitLocked(func() bool { return false })
 	next, held := s.record.clone(), s.in.mayHold
 	if s.out != nil {
+		s.out.copies.Release()
 		s.out.suspendLocked(next)
 	}
 	s.mu.Unlock()

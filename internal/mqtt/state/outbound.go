@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
 )
 
@@ -48,6 +49,7 @@ type outgoing struct {
 	journal  uint64 // the sequence of its record in the outgoing stream, or 0
 	order    uint64 // of its first transmission
 	sentAt   time.Time
+	charged  int64 // bytes of outbound.copies
 }
 
 func (o *outgoing) judgedSubject() []byte {
@@ -80,11 +82,12 @@ type outbound struct {
 
 	untransformed []*outgoing // wait for deliver transforms
 	transforming  bool
-	retained      []*outgoing // wait for Start
-	queue         []*outgoing // wait for the window
-	pausedAt      int         // length of queue when the deliveries were paused
-	sending       []*outgoing // admitted and not yet written, in order
-	releases      []*outgoing // PUBREC has arrived and PUBREL is not yet written, in order
+	copies        *budget.Lease // pays for the outputs of deliver transforms; nil until needed
+	retained      []*outgoing   // wait for Start
+	queue         []*outgoing   // wait for the window
+	pausedAt      int           // length of queue when the deliveries were paused
+	sending       []*outgoing   // admitted and not yet written, in order
+	releases      []*outgoing   // PUBREC has arrived and PUBREL is not yet written, in order
 	byID          map[uint16]*outgoing
 	byOrigin      map[origin]*outgoing
 	admitted      int
@@ -236,6 +239,8 @@ func (out *outbound) journalLocked(o *outgoing) {
 func (out *outbound) finishLocked(o *outgoing) {
 	s := out.session
 	o.phase = finished
+	out.copies.Return(o.charged)
+	o.charged = 0
 	if o.ack != "" {
 		s.batchLocked().publish(o.ack, ackDone)
 	}

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/mqtt/property"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -162,57 +165,75 @@ func (out *outbound) transformQueued() {
 	s := out.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	copies := out.copiesLocked()
 	for len(out.untransformed) > 0 && s.activeLocked() {
 		list := out.untransformed
 		out.untransformed = nil
 		s.mu.Unlock()
-		results, failed, err := s.transform(list)
+		results, err := s.transform(list, copies)
 		s.mu.Lock()
 		if err != nil {
 			s.failLocked(err)
 			break
 		}
-		for i, o := range list {
-			switch {
-			case o.phase == finished:
-			case len(results[i]) == 0 && failed[i]:
-				o.ack = "" // the consumer delivers it again after its ack wait
-				out.finishLocked(o)
-			case len(results[i]) == 0:
-				out.finishLocked(o)
-			default:
-				out.queue = append(out.queue, o.split(results[i])...)
-			}
+		for i, r := range results {
+			out.queueTransformedLocked(list[i], r)
 		}
+		out.untransformed = slices.Concat(list[len(results):], out.untransformed)
 		s.flushLocked()
+	}
+	if !s.activeLocked() {
+		copies.Release()
 	}
 	out.transforming = false
 	out.countRecoveredLocked(origin{})
 	s.flushLocked()
 }
 
-// transform returns copies of what the deliver transforms make of each message, and on which they failed.
-func (s *Session) transform(list []*outgoing) ([][]transform.Message, []bool, error) {
-	failures := make([]bool, len(list))
-	batch, results := make([]transform.Message, len(list)), make([][]transform.Message, len(list))
+func (out *outbound) copiesLocked() *budget.Lease {
+	if out.copies == nil {
+		out.copies = out.session.account.delegate().NewLease()
+	}
+	return out.copies
+}
+
+func (out *outbound) queueTransformedLocked(o *outgoing, r pipeline.Result) {
+	switch {
+	case o.phase == finished:
+		out.copies.Return(r.Charged)
+	case len(r.Outputs) == 0 && r.Failed:
+		o.ack = "" // the consumer delivers it again after its ack wait
+		out.finishLocked(o)
+	case len(r.Outputs) == 0:
+		out.finishLocked(o)
+	default:
+		o.charged = r.Charged
+		out.queue = append(out.queue, o.split(r.Outputs)...)
+	}
+}
+
+// transform returns copies of what the deliver transforms make of the first messages, which are at least one.
+func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []pipeline.Result, err error) {
+	b := delivery.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
 	for i, o := range list {
-		batch[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
+		b.Messages[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
 	}
-	m := s.account.manager
-	to := delivery.Recipient{User: s.user(), Type: s.conn.Type()}
-	err := s.account.delegate().Deliver(m.ctx, to, batch, func(n int, outputs []transform.Message, failed bool) {
-		failures[n] = failed
-		for _, output := range outputs {
-			results[n] = append(results[n], transform.Message{
-				Subject: bytes.Clone(output.Subject), Header: bytes.Clone(output.Header),
-				Payload: bytes.Clone(output.Payload),
-			})
+	b.Result = func(_ int, r pipeline.Result) bool {
+		r.Outputs = slices.Clone(r.Outputs)
+		for i, m := range r.Outputs {
+			r.Outputs[i] = transform.Message{
+				Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+			}
 		}
-	})
-	if err != nil {
-		return nil, nil, fmt.Errorf("running deliver transforms: %w", err)
+		results = append(results, r)
+		return !r.Full
 	}
-	return results, failures, nil
+	to := delivery.Recipient{User: s.user(), Type: s.conn.Type()}
+	err = s.account.delegate().Deliver(s.account.manager.ctx, to, b)
+	if err != nil {
+		return nil, fmt.Errorf("running deliver transforms: %w", err)
+	}
+	return results, nil
 }
 
 // split returns one delivery for each output of a transform. The last is o, which acknowledges the original.

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/mqtt/topic"
@@ -105,10 +106,30 @@ func (subs *subscriptions) retainedFor(
 	if len(list) == 0 || !m.dispatcher.HasDeliverStages() {
 		return list, nil
 	}
-	results, _, err := s.transform(list)
-	var transformed []*outgoing
-	for i, outputs := range results {
-		transformed = append(transformed, list[i].split(outputs)...)
+	return s.transformRetained(list)
+}
+
+// transformRetained returns what the deliver transforms make of retained messages. Nothing would repeat one of those,
+// so it fails if the budget has no memory for all.
+func (s *Session) transformRetained(list []*outgoing) (transformed []*outgoing, err error) {
+	out := s.ensureOutbound()
+	s.mu.Lock()
+	copies := out.copiesLocked()
+	s.mu.Unlock()
+	var charged int64
+	for len(list) > 0 {
+		results, err := s.transform(list, copies)
+		for i, r := range results {
+			err = cmp.Or(err, r.Refusal)
+			charged += r.Charged
+			list[i].charged = r.Charged
+			transformed = append(transformed, list[i].split(r.Outputs)...)
+		}
+		if err != nil {
+			copies.Return(charged)
+			return nil, err
+		}
+		list = list[len(results):]
 	}
-	return transformed, err
+	return transformed, nil
 }

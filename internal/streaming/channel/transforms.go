@@ -14,8 +14,8 @@ import (
 type Transforms interface {
 	// Applies reports whether a transform at a hook selects a channel. It does not block.
 	Applies(hook transform.Hooks, channel []byte) bool
-	// Run calls result for each message in order, unless it returns an error. It may block. connections has the ID
-	// of the NATS connection that published each message, or is nil.
+	// Run calls result for each message in order, unless it returns an error. On deliver, it ends early if the results
+	// are large. It may block. connections has the ID of the NATS connection that published each message, or is nil.
 	Run(
 		ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
 		result func(n int, r Transformed),

@@ -83,6 +83,9 @@ func (c *Consumer) assign(limit int, now int64) {
 		c.wakeAt(now + int64(backlogPause))
 		return
 	}
+	if c.selector != nil {
+		defer c.selector.Forget()
+	}
 	page := &c.out.Page
 	page.Tentative = true
 	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
@@ -98,7 +101,6 @@ func (c *Consumer) assign(limit int, now int64) {
 	assign := c.assignOne
 	if c.selector != nil {
 		assign, c.stalled = c.assignSelected, false
-		defer c.selector.Forget()
 	}
 	if len(page.Deliveries) > 0 {
 		c.deliveredAt = now

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"strconv"
@@ -165,7 +166,7 @@ func (c *Consumer) assignParts(d engine.Delivery, outcome selector.Outcome, now 
 // selectionInfo describes a consumer with a selector.
 func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo {
 	info := selectionCounts(state)
-	if err := c.selector.Check(); err != nil {
+	if err := cmp.Or(c.selector.Check(), c.selector.Refusal()); err != nil {
 		info.Stalled = err.Error()
 	}
 	if err := c.selector.Unfunded(); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
@@ -174,7 +175,12 @@ func (s *Scheduler) fire(ctx context.Context) {
 		return
 	}
 	b := intake.NewBatch()
+	submit := func() { s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true }) }
 	for _, e := range due {
+		if len(b.Messages) >= pipeline.MaxBatch || intake.Size(b) >= pipeline.StepBytes { // sources may be large
+			submit()
+			b = intake.NewBatch()
+		}
 		if err := s.produce(ctx, e, now, b); errors.Is(err, engine.ErrNotFound) {
 			s.end(e)
 		} else if errors.Is(err, intake.ErrDropped) {
@@ -184,7 +190,7 @@ func (s *Scheduler) fire(ctx context.Context) {
 			s.requeue(e, now.Add(retryDelay))
 		}
 	}
-	s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true })
+	submit()
 }
 
 // produce adds the message of one schedule to a batch. It is stored only if the schedule is still the last message on

@@ -118,7 +118,7 @@ func (s *Selector) needsCompiling() bool {
 // filter is invalid.
 func (s *Selector) compileStored() *expression.Program {
 	f := &s.filter
-	lease := f.account.NewForcedLease()
+	lease := budget.Payer{Account: f.account, Committed: true}.NewLease()
 	program, err := expression.CompileConditionWithin(s.Spec.Filter, lease)
 	if err != nil {
 		lease.Release()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/maphash"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -28,6 +29,9 @@ type Selector struct {
 
 	*workspace                    // of the current call
 	outcomes   map[uint64]Outcome // by sequence
+
+	copies  map[string]*budget.Lease // by account; see leaseOf
+	refusal error                    // by the budget, in the last call
 }
 
 // Outcome says what must happen to a selected message instead of its plain delivery.
@@ -43,7 +47,10 @@ type Outcome struct {
 // New returns the selector for a spec. It compiles nothing yet. If [Selector.Check] fails, the selector lets nothing be
 // delivered. The caller closes it.
 func New(e *env.Stream, spec Spec, author Author) *Selector {
-	s := &Selector{Spec: spec, Author: author, env: e, seed: maphash.MakeSeed(), outcomes: make(map[uint64]Outcome)}
+	s := &Selector{
+		Spec: spec, Author: author, env: e, seed: maphash.MakeSeed(),
+		outcomes: make(map[uint64]Outcome), copies: make(map[string]*budget.Lease),
+	}
 	if spec.Filter != "" {
 		s.filter.account = e.Budget()
 	}
@@ -95,14 +102,14 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 	if s.Spec.Filter == "" && s.Spec.Transform == "" {
 		return n, nil
 	}
-	views := s.views[:n]
+	s.views = s.views[:n]
 	if s.Spec.Transform != "" {
-		if err := s.reshape(ctx, views); err != nil {
+		if err := s.reshape(ctx); err != nil {
 			return 0, err
 		}
 	}
-	for i := range views {
-		switch v := &views[i]; {
+	for i := range s.views {
+		switch v := &s.views[i]; {
 		case v.failed || v.rejection != "" && !s.SkipsRejected:
 			s.outcomes[records[i].Seq] = Outcome{Rejection: v.rejection, Failed: v.failed}
 		case len(v.parts) == 0 || v.rejection != "":
@@ -111,18 +118,35 @@ func (s *Selector) Select(ctx context.Context, records []storage.Record, verdict
 			s.outcomes[records[i].Seq] = Outcome{Parts: v.parts}
 		}
 	}
-	return n, nil
+	return len(s.views), nil
 }
 
 // SetKeys implements [engine.Selector].
 func (s *Selector) SetKeys(ctx context.Context, records []storage.Record, verdicts []engine.Verdict) error {
-	defer s.dropViews()
-	if err := s.load(ctx, records, s.key.header != ""); err != nil {
-		return err
+	for done := 0; done < len(records); {
+		n, err := s.setFirstKeys(ctx, records[done:], verdicts[done:])
+		if err != nil {
+			return err
+		}
+		done += n
 	}
-	s.setKeys(verdicts)
 	return nil
 }
+
+// setFirstKeys sets the keys of the first n records, which are at least one.
+func (s *Selector) setFirstKeys(ctx context.Context, records []storage.Record, to []engine.Verdict) (n int, err error) {
+	defer s.Forget()
+	defer s.dropViews()
+	err = s.load(ctx, records, s.key.header != "")
+	if err != nil {
+		return 0, err
+	}
+	s.setKeys(to[:len(s.views)])
+	return len(s.views), nil
+}
+
+// Refusal returns an error if the last call has failed because the budget has no memory for the outputs of transforms.
+func (s *Selector) Refusal() error { return s.refusal }
 
 // Outcome returns what the last Select has decided about a message, or false if that is delivered as it is stored.
 func (s *Selector) Outcome(seq uint64) (Outcome, bool) {
@@ -131,7 +155,12 @@ func (s *Selector) Outcome(seq uint64) (Outcome, bool) {
 }
 
 // Forget releases the outcomes.
-func (s *Selector) Forget() { clear(s.outcomes) }
+func (s *Selector) Forget() {
+	clear(s.outcomes)
+	for _, lease := range s.copies {
+		lease.Release()
+	}
+}
 
 // setKeys gives the verdicts their keys. Hashes bound the memory per key, and two keys that collide are only ordered
 // more strictly than needed.

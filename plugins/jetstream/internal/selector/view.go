@@ -1,7 +1,6 @@
 package selector
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -12,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -63,8 +61,10 @@ type workspace struct {
 var workspaces = sync.Pool{New: func() any { return new(workspace) }}
 
 // load sets the inputs and the views for some records. Without transformed, the views are the stored messages.
+// Large outputs end the views early, but not before the first.
 func (s *Selector) load(ctx context.Context, records []storage.Record, transformed bool) error {
 	s.workspace = workspaces.Get().(*workspace)
+	s.refusal = nil
 	if s.invalid != nil {
 		return s.invalid
 	}
@@ -88,15 +88,16 @@ func (s *Selector) load(ctx context.Context, records []storage.Record, transform
 			return err
 		}
 	}
-	p := newPass(s.views)
 	to := delivery.Recipient{User: s.Author.User, Type: s.connection()}
-	return s.env.DelegateOf(s.Author.Account).Deliver(ctx, to, p.batch, p.take)
+	return s.pass(s.Author.Account, false, func(b delivery.Batch) error {
+		return s.env.DelegateOf(s.Author.Account).Deliver(ctx, to, b)
+	})
 }
 
 // dropViews ends a call that load has begun.
 func (s *Selector) dropViews() {
 	clear(s.inputs)
-	clear(s.views)
+	clear(s.views[:len(s.inputs)])
 	s.inputs, s.views = s.inputs[:0], s.views[:0]
 	workspaces.Put(s.workspace)
 	s.workspace = nil
@@ -108,10 +109,7 @@ func (s *Selector) connection() auth.ConnectionType {
 
 // passHook takes the views through the export or import transforms of an account.
 func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account string) error {
-	p := newPass(s.views)
-	return s.env.DelegateOf(account).Run(ctx, hook, p.batch, nil, func(n int, r delivery.HookResult) {
-		p.take(n, r.Outputs, r.Failed)
-	})
+	return s.pass(account, false, func(b delivery.Batch) error { return s.env.DelegateOf(account).Run(ctx, hook, b) })
 }
 
 // stage returns the consumer's transform as it is installed now.
@@ -126,8 +124,8 @@ func (s *Selector) stage() (stage passage.Stage, release func(), err error) {
 	return stage, release, nil
 }
 
-// reshape takes views through the consumer's transform.
-func (s *Selector) reshape(ctx context.Context, views []view) error {
+// reshape takes the views through the consumer's transform.
+func (s *Selector) reshape(ctx context.Context) error {
 	stage, release, err := s.stage()
 	if err != nil {
 		return err
@@ -140,23 +138,18 @@ func (s *Selector) reshape(ctx context.Context, views []view) error {
 	chain := pipeline.NewChain(pipeline.New([]pipeline.Stage{pipeline.Stage(stage)}, nil), at)
 	run := pipeline.NewRun(chain, runOwner{ctx, s.env})
 	defer run.Release()
-	p := newPass(views)
-	for _, m := range p.batch {
-		run.Add(m, 0, 0, pipeline.MaxOutputs)
-	}
-	run.Execute(ctx)
-	var outputs []transform.Message
-	for n := range p.batch {
-		outputs = outputs[:0]
-		for _, item := range run.Outputs(n) {
-			outputs = append(outputs, item.Message)
+	return s.pass(s.env.Account, true, func(b delivery.Batch) error {
+		for _, m := range b.Messages {
+			run.Add(m, 0, 0, pipeline.MaxOutputs)
 		}
-		p.take(n, outputs, run.Failed(n))
-		if by, reason, rejected := run.Rejection(n); rejected && !run.Failed(n) {
-			p.owners[n].rejection = withheld.NewRejection(by, reason, false).Reason
+		run.Execute(ctx)
+		for n, r := range run.Results(b.Messages, b.Copies) {
+			if !b.Result(n, r) {
+				break
+			}
 		}
-	}
-	return ctx.Err()
+		return ctx.Err()
+	})
 }
 
 // runOwner implements [pipeline.Owner] for a consumer's transform. A consumer makes one call at a time, so the bytes
@@ -172,48 +165,4 @@ func (o runOwner) Wait(int64) (context.Context, func(), error) { return o.ctx, f
 
 func (o runOwner) Report(stage string, err error) {
 	o.env.Log.Error("A consumer's transform has failed", "transform", stage, "error", err)
-}
-
-// pass replaces the parts of some views with the results of transforms.
-type pass struct {
-	batch  []transform.Message
-	owners []*view // of each message in batch
-}
-
-// newPass moves the parts of the views into a batch.
-func newPass(views []view) *pass {
-	p := &pass{batch: make([]transform.Message, 0, len(views)), owners: make([]*view, 0, len(views))}
-	for i := range views {
-		v := &views[i]
-		for _, m := range v.parts {
-			p.batch = append(p.batch, m)
-			p.owners = append(p.owners, v)
-		}
-		v.parts, v.changed = nil, false
-	}
-	return p
-}
-
-// take adds the outputs for message n of the batch to its view. It copies the bytes that transforms have written.
-func (p *pass) take(n int, outputs []transform.Message, failed bool) {
-	v, in := p.owners[n], &p.batch[n]
-	v.failed = v.failed || failed
-	if v.failed {
-		v.parts = nil
-		return
-	}
-	v.changed = v.changed || len(outputs) != 1
-	keep := func(out, original []byte) []byte {
-		if bytes.Equal(out, original) {
-			return original
-		}
-		v.changed = true
-		return bytes.Clone(out)
-	}
-	for _, m := range outputs {
-		v.parts = append(v.parts, transform.Message{
-			Subject: keep(m.Subject, in.Subject), Header: keep(m.Header, in.Header),
-			Payload: keep(m.Payload, in.Payload),
-		})
-	}
 }
