@@ -5,12 +5,14 @@ package expression_test
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/proptest"
@@ -250,5 +252,31 @@ func BenchmarkCondition(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+//nolint:paralleltest // it measures the heap
+func TestLeaseCoversTheMemoryOfPrograms(t *testing.T) {
+	const copies = 4
+	liveHeap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	for _, element := range []string{`1`, `[]`, `json.a`, `!true`, `{1:1}`, `tokens.map(a,a)`, `"a".matches("a")`} {
+		source := "[" + strings.Repeat(element+",", (expression.MaxLength-2)/(len(element)+1)) + "]"
+		if _, err := expression.CompilePayload(source); err != nil { // the parser keeps what it learns
+			t.Fatalf("%s: %v", element, err)
+		}
+		var budgets budget.Table
+		programs, before := make([]*expression.Program, copies), liveHeap()
+		for i := range programs {
+			programs[i], _ = expression.CompilePayloadWithin(source, budgets.Of("A").NewLease())
+		}
+		if used, charged := liveHeap()-before, budgets.Usage()["A"].Memory; used > charged {
+			t.Errorf("a list of %s takes %d bytes, and %d are charged", element, used/copies, charged/copies)
+		}
+		runtime.KeepAlive(programs)
 	}
 }

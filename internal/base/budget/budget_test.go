@@ -1,8 +1,12 @@
 package budget
 
 import (
+	"context"
 	"errors"
 	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -59,6 +63,80 @@ func TestWorkPastTheShareIsPaidForByWaiting(t *testing.T) {
 		time.Sleep(account.Debt())
 		if got := account.Debt(); got != 0 {
 			t.Errorf("the debt after waiting is %v", got)
+		}
+	})
+}
+
+func TestLeaseReturnsItsMemoryOnce(t *testing.T) {
+	t.Parallel()
+	table := limited(Limits{Memory: 100})
+	lease := table.Of("A").NewLease()
+	if lease.Take(70) != nil || !IsRefusal(lease.Take(70)) {
+		t.Fatal("the lease does not keep to the limit")
+	}
+	lease.Release()
+	lease.Return(70)
+	committed := Payer{Account: table.Of("A"), Committed: true}.NewLease()
+	if err := committed.Take(500); err != nil || table.Usage()["A"].Memory != 500 {
+		t.Fatalf("committed work gets %v with %+v", err, table.Usage())
+	}
+	if err := committed.Confirm(); !IsRefusal(err) || table.Usage()["A"].Memory != 0 {
+		t.Errorf("confirming it gives %v with %+v", err, table.Usage())
+	}
+}
+
+func TestWorkersOfOneAccountShareItsCPUInTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const length, slice = time.Minute, 10 * time.Millisecond
+		table := limited(Limits{CPU: 25})
+		ctx, cancel := context.WithTimeout(t.Context(), length)
+		defer cancel()
+		turns := make([]int, 10)
+		var running atomic.Int64
+		var workers sync.WaitGroup
+		for i := range turns {
+			workers.Go(func() {
+				for ctx.Err() == nil {
+					turn, err := table.Of("A").AwaitTurn(ctx)
+					if err != nil {
+						return
+					}
+					others := running.Add(1) - 1
+					if others > 0 {
+						t.Error("two turns run at once")
+					}
+					time.Sleep(slice)
+					turns[i]++
+					running.Add(-1)
+					turn.End()
+				}
+			})
+		}
+		time.Sleep(length / 2)
+		if turn := table.Of("B").NewTurn(nil); !turn.Begin() {
+			t.Error("another account has to wait")
+		}
+		workers.Wait()
+		if used := table.Usage()["A"].CPUTime; used < length/4 || used > length/4+burst {
+			t.Errorf("the account has used %v of %v", used, length)
+		}
+		if slices.Max(turns)-slices.Min(turns) > 1 {
+			t.Errorf("the workers have had %v turns", turns)
+		}
+	})
+}
+
+func TestWorkThatCannotWaitIsRefusedInDebt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		account, work := limited(Limits{CPU: 10}).Of("A"), func() error { return nil }
+		account.Charge(time.Second)
+		if err := account.Run(work); !errors.As(err, new(*CPUError)) {
+			t.Errorf("new work gets %v", err)
+		}
+		if err := (Payer{Account: account, Committed: true}).Run(work); err != nil {
+			t.Errorf("committed work gets %v", err)
 		}
 	})
 }

@@ -108,11 +108,12 @@ func TestBacklogKeepsTheOrderAcrossSubjectsAndARemoval(t *testing.T) {
 		}
 	}
 
-	payloads := append(numbered("slow", 256), "after")
-	other.publishAll("shared.selected", payloads[:256])
+	slow := testsize.Pick(16, 256)
+	payloads := append(numbered("slow", slow), "after")
+	other.publishAll("shared.selected", payloads[:slow])
 	_, err := app.Remove(t.Context(), api.Request{Name: "deliver"})
 	check(t, err)
-	other.publishAll("shared.selected", payloads[256:])
+	other.publishAll("shared.selected", payloads[slow:])
 	for _, want := range payloads {
 		if m := next(t, subs[0]); string(m.Data) != want {
 			t.Fatalf("got %q, want %q", m.Data, want)
@@ -186,5 +187,54 @@ func TestConsumersKeepThePaceOfTheirTenantsDeliverScript(t *testing.T) {
 			t.Fatalf("message %d is %.20q with %+v, %v", n, m.Data, metadata, err)
 		}
 		sequence++
+	}
+}
+
+func TestOperatorsMaskHoldsBehindTheBacklog(t *testing.T) {
+	t.Parallel()
+	p := newProcess(t, "n1", jetStream+block+`transforms: [
+	  { name: mask, driver: rule, on: deliver, subjects: "orders.>", config: { rules: [ { payload: '"masked"' } ] } }
+	  { name: rename, driver: rule, on: import, subjects: "from.orders.renamed", emit: ">",
+	    config: { rules: [ { subject: '"from.elsewhere"' } ] } }
+	]`)
+	p.options.Config = strings.NewReplacer(
+		"APP { ", `APP { imports: [ { stream: { account: OTHER, subject: "orders.>" }, prefix: from } ], `,
+		"OTHER { ", `OTHER { exports: [ { stream: "orders.>" } ], `,
+	).Replace(p.options.Config)
+	p.start()
+	app, other := p.as("app"), p.as("other")
+	app.deploy(scriptOn("deliver", "own"), scriptOf(t, busy))
+	expectMasked := func(what string, sub *nats.Subscription) {
+		t.Helper()
+		if m := next(t, sub); string(m.Data) != "masked" {
+			t.Errorf("%s arrives as %q", what, m.Data)
+		}
+	}
+
+	imported := app.subscribe("from.>")
+	for _, subject := range []string{"orders.new", "orders.renamed"} {
+		other.publishAll(subject, []string{"secret"})
+		expectMasked("the import of "+subject, imported)
+	}
+
+	js, republished := app.jetStream(), app.subscribe("republished")
+	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
+		Name: "S", Subjects: []string{"orders.>", "copy", "timer"}, AllowMsgSchedules: true, AllowDirect: true,
+		RePublish: &jetstream.RePublish{Source: "copy", Destination: "republished"},
+	})
+	check(t, err)
+	_, err = js.Publish(t.Context(), "orders.new", []byte("secret"))
+	check(t, err)
+	_, err = js.PublishMsg(t.Context(), &nats.Msg{Subject: "timer", Header: nats.Header{
+		"Nats-Schedule":        {"@at 2001-01-01T00:00:00Z"},
+		"Nats-Schedule-Source": {"orders.new"}, "Nats-Schedule-Target": {"copy"},
+	}})
+	check(t, err)
+	expectMasked("a republished copy", republished)
+	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "C0", FilterSubject: "copy"})
+	check(t, err)
+	expectMasked("a consumer's copy", app.pull(0, 1))
+	if m, err := stream.GetLastMsgForSubject(t.Context(), "copy"); err != nil || string(m.Data) != "masked" {
+		t.Errorf("a get of the copy returns %v, %v", m, err)
 	}
 }

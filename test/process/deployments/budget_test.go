@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/costly"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -37,7 +38,9 @@ func expectWithinCap(all ...*process) {
 }
 
 // charged returns the memory in the budget of the account APP.
-func (p *process) charged() int64 {
+func (p *process) charged() int64 { return p.budget().Memory }
+
+func (p *process) budget() *monitor.AccountBudget {
 	p.t.Helper()
 	sys := p.as("sys").conn
 	defer sys.Close()
@@ -46,14 +49,14 @@ func (p *process) charged() int64 {
 	check(p.t, err)
 	var response struct {
 		Data struct {
-			Account struct{ Budget *struct{ Memory int64 } } `json:"account_detail"`
+			Account struct{ Budget *monitor.AccountBudget } `json:"account_detail"`
 		}
 	}
 	check(p.t, json.Unmarshal(m.Data, &response))
 	if response.Data.Account.Budget == nil {
 		p.t.Fatalf("no budget in %s", m.Data)
 	}
-	return response.Data.Account.Budget.Memory
+	return response.Data.Account.Budget
 }
 
 func (p *process) awaitEmptyBudget() {
@@ -189,11 +192,12 @@ const inflate = `export default m => {
 
 func TestLargeOutputsOfABatchAreHandledInSteps(t *testing.T) {
 	t.Parallel()
-	messages := testsize.Pick(160, 2560)
+	messages := testsize.Pick(30, 2560)
 	for _, hook := range []string{"publish", "deliver", "ingest"} {
 		t.Run(hook, func(t *testing.T) {
 			t.Parallel()
-			p := startSingle(t, jetStream+"deployments { accounts: [APP], rollback_window: 0s }\nbudgets { max_cpu: -1 }")
+			p := startSingle(t, jetStream+"deployments { accounts: [APP], rollback_window: 0s }\n"+
+				fmt.Sprintf("budgets { max_cpu: -1, max_memory: %dMB }", testsize.Pick(96, 256)))
 			app := p.as("app")
 			app.deploy(scriptOn(hook, "orders.new"), scriptOf(t, inflate))
 			subject := "orders.new"
