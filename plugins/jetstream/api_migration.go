@@ -90,7 +90,8 @@ func (js *JetStream) roomFor(account string, c *api.StreamConfig) (all []transfe
 	if limit < 0 || js.isTiered(c) {
 		return nil
 	}
-	return []transfer.Room{{Unreserved: limit - js.reserved[c.Storage].Load(), Unused: limit - js.localUsage(c.Storage)}}
+	reserved, used := js.reserved[c.Storage].Load(), js.localUsage(c.Storage)
+	return []transfer.Room{{Unreserved: limit - reserved, Unused: limit - used}}
 }
 
 // checkPlacement returns an error if the cluster has too few servers for a stream, whether they are online or not.
@@ -201,7 +202,11 @@ func (s *stream) storeMigratedConsumers(ctx context.Context, from *transfer.Prep
 	changes.SetLimit(consumersAtOnce)
 	givenUpTo := s.givenUpTo(from.Settled)
 	for _, c := range from.Consumers {
-		changes.Go(func() error { return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, givenUpTo)) })
+		last := givenUpTo
+		if from.Settled != nil && !transfer.MayHaveGivenUp(c) {
+			last = from.Settled.Floor // what lies above is kept for slower consumers
+		}
+		changes.Go(func() error { return consumer.About(c.Name, s.consumers.StoreMigrated(ctx, c, last)) })
 	}
 	for _, f := range from.Followers {
 		changes.Go(func() error {

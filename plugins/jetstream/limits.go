@@ -3,6 +3,7 @@ package jetstream
 import (
 	"cmp"
 
+	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -85,6 +86,11 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 		exceeded = api.ErrMemoryResourcesExceeded
 	}
 	wanted := max(c.MaxBytes, 1)
+	// A stream without max_bytes needs room only at its creation, which for a migrated one was on another system.
+	exists := !joinsTier || c.Metadata[transfer.OriginKey] != ""
+	if exists && accountStorageLimit(&limits, c.Storage) > 0 {
+		wanted = max(c.MaxBytes, 0)
+	}
 	if a.js.cluster != nil {
 		wanted = chargedBytes(wanted, c.Replicas, a.limits.Load().Tiers != nil)
 	}

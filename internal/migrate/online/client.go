@@ -119,8 +119,8 @@ func (c *client) call(ctx context.Context, endpoint string, body any, into api.A
 	return c.callWithin(ctx, requestTimeout, endpoint, body, into)
 }
 
-// callLarge is call for a response that is expected to have some bytes. A lost connection may mean that such an estimate
-// was too low.
+// callLarge is call for a response that is expected to have some bytes. A lost connection may mean that such an
+// estimate was too low.
 func (c *client) callLarge(ctx context.Context, bytes uint64, endpoint string, body any, into api.Answer) error {
 	weight := int64(min(bytes, responseBudget))
 	if at := c.disconnectedAt.Load(); at != nil && time.Since(*at) < cautionTime {

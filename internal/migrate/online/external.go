@@ -161,7 +161,8 @@ func (l *link) externalTail(ctx context.Context) (uint64, error) {
 	inbox := from.conn.NewInbox()
 	config := api.ConsumerConfig{
 		Description: "trellis migrate", Direct: true, DeliverSubject: inbox, AckPolicy: api.AckNone,
-		DeliverPolicy: api.DeliverLast, FilterSubjects: l.filters(), InactiveThreshold: readerLinger, MemoryStorage: true,
+		DeliverPolicy: api.DeliverLast, FilterSubjects: l.filters(),
+		InactiveThreshold: readerLinger, MemoryStorage: true,
 	}
 	name := strings.TrimPrefix(inbox, nats.InboxPrefix)
 	if len(config.FilterSubjects) == 1 {

@@ -50,7 +50,9 @@ func (m *Migration) finish(ctx context.Context) error {
 			return nil
 		}
 		unflushed := func(c *streamCopy) bool { return !c.flushed }
-		next := slices.IndexFunc(stages, func(stage []*streamCopy) bool { return slices.ContainsFunc(stage, unflushed) })
+		next := slices.IndexFunc(stages, func(stage []*streamCopy) bool {
+			return slices.ContainsFunc(stage, unflushed)
+		})
 		streams, isLast := t.streams, next < 0 || next == len(stages)-1
 		if !isLast {
 			streams = stages[next]
@@ -102,7 +104,9 @@ func (m *Migration) complete(ctx context.Context, t *topology, streams []*stream
 		return false, err
 	}
 	// What a follower stores later would be republished into a closed stream.
-	patient := slices.ContainsFunc(t.feeds, func(f feed) bool { return slices.Contains(streams, f.from) && !f.from.flushed })
+	patient := slices.ContainsFunc(t.feeds, func(f feed) bool {
+		return slices.Contains(streams, f.from) && !f.from.flushed
+	})
 	settled, waited := true, time.Since(began)
 	for _, l := range links {
 		if l.doubt != "" && waited > doubtTime && time.Since(l.follower.changedAt) > doubtTime {
@@ -120,7 +124,9 @@ func (l *link) isAmong(origins []*api.StreamSource) bool {
 }
 
 func (t *topology) linksOf(followers []*streamCopy) []*link {
-	return slices.DeleteFunc(slices.Clone(t.links), func(l *link) bool { return !slices.Contains(followers, l.follower) })
+	return slices.DeleteFunc(slices.Clone(t.links), func(l *link) bool {
+		return !slices.Contains(followers, l.follower)
+	})
 }
 
 // examineAll examines links concurrently, but those of one follower in turn.
@@ -167,8 +173,9 @@ func (t *topology) flush(ctx context.Context, streams []*streamCopy) error {
 func (t *topology) prepare(ctx context.Context) error {
 	for _, f := range t.feeds {
 		if c := f.from; c.flushed && !c.opened && c.original.State.LastSeq > c.flushedTo {
-			return finalf("%s: it has stored messages from sequence %d on by itself, and has republished them while %s was "+
-				"closed: try again when no schedule or delete marker is due", c, c.flushedTo+1, f.into)
+			return finalf("%s: it has stored messages from sequence %d on by itself, and has republished them "+
+				"while %s was closed: try again when no schedule or delete marker is due",
+				c, c.flushedTo+1, f.into)
 		}
 	}
 	for _, l := range t.links {

@@ -88,7 +88,8 @@ func (l *link) report(follower *streamInfo) *api.SourceInfo {
 		return follower.Mirror
 	}
 	for _, s := range follower.Sources {
-		if labelOf(s.Name, s.External) == l.label() && slices.Equal(filtersOf(s.FilterSubject, s.Transforms), l.filters()) {
+		sameFilters := slices.Equal(filtersOf(s.FilterSubject, s.Transforms), l.filters())
+		if labelOf(s.Name, s.External) == l.label() && sameFilters {
 			return s
 		}
 	}
@@ -262,13 +263,15 @@ func (l *link) hasPassed(ctx context.Context, upstream *streamInfo, position uin
 	}
 	for _, i := range consumers {
 		named := l.origin.Consumer != nil && l.origin.Consumer.Name == i.Name
-		sameFilters := slices.Equal(i.config.Filters(), l.filters()) || len(i.config.Filters()) == 0 && l.filters()[0] == ">"
+		sameFilters := slices.Equal(i.config.Filters(), l.filters()) ||
+			len(i.config.Filters()) == 0 && l.filters()[0] == ">"
 		if named || l.ownsConsumer(i) && sameFilters {
 			return passed || last.seq <= i.AckFloor.Stream, nil
 		}
 	}
 	// Without a durable consumer, a message leaves the upstream before the follower has stored it.
-	quiet := upstream.State.Messages == l.upstream.original.State.Messages && time.Since(l.upstream.changedAt) > inFlightTime
+	quiet := upstream.State.Messages == l.upstream.original.State.Messages &&
+		time.Since(l.upstream.changedAt) > inFlightTime
 	return passed && quiet, nil
 }
 
@@ -324,8 +327,8 @@ func (l *link) whyNotIdle(follower, upstream *streamInfo, last tail) string {
 
 // unknown returns the error for a link whose offset has stayed in doubt.
 func (l *link) unknown() error {
-	return finalf("%s: its newest messages are gone, and %s, so its position in the source %q is unknown: let it catch up "+
-		"and make room in it, or stop its consumers until it holds a new message of that source",
+	return finalf("%s: its newest messages are gone, and %s, so its position in the source %q is unknown: "+
+		"let it catch up and make room in it, or stop its consumers until it holds a new message of that source",
 		l.follower, l.doubt, l.origin.Name)
 }
 
@@ -344,7 +347,8 @@ func (l *link) ownsConsumer(i *consumerInfo) bool {
 func (i *consumerInfo) follower(domain string) (name string, ok bool) {
 	metadata := i.config.Metadata
 	for _, prefix := range []string{sourceMetadata, mirrorMetadata} {
-		if stream := metadata[prefix+"stream"]; i.config.Sourcing && stream != "" && metadata[prefix+"domain"] == domain {
+		stream := metadata[prefix+"stream"]
+		if i.config.Sourcing && stream != "" && metadata[prefix+"domain"] == domain {
 			return fmt.Sprintf("stream %q of account %q", stream, metadata[prefix+"acc"]), true
 		}
 	}

@@ -118,8 +118,8 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 		switch {
 		case l.moves, l.follower.opened:
 		case l.prefix() != "":
-			p.Notes = append(p.Notes, fmt.Sprintf("%s: it goes on copying the external stream %q on both sides. The new "+
-				"side needs the same link, and the two compete if that is a work queue or an interest stream",
+			p.Notes = append(p.Notes, fmt.Sprintf("%s: it goes on copying the external stream %q on both sides. "+
+				"The new side needs the same link, and the two compete if that is a work queue or an interest stream",
 				l.follower, l.origin.Name))
 		default:
 			p.Notes = append(p.Notes, fmt.Sprintf("%s: its upstream %q does not move", l.follower, l.origin.Name))
@@ -244,6 +244,11 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 				i.Name, until.Format(time.RFC3339)))
 		}
 	}
+	if s.config.Retention == api.InterestRetention && len(consumers) > 1 &&
+		slices.ContainsFunc(consumers, (*consumerInfo).mayHaveGivenUp) {
+		p.notes = append(p.notes, "servers do not tell which messages have reached max_deliver, so those that only "+
+			"some consumers have finished may stay until limits remove them: let the other consumers catch up first")
+	}
 	p.demand = a.demandOf(p, s, existing.found[p.Name])
 	if err := checkOverlap(config, existing); err != nil {
 		return err
@@ -308,7 +313,8 @@ func (a *account) checkOnTarget(
 			return finalf("the new side cannot place its %d replicas: %w; see --replicas and --drop-placement",
 				config.Replicas, refusal)
 		case errors.As(err, &refusal) && !errors.Is(err, api.ErrClusterNotAvailable):
-			return finalf("the new side refuses it: %w", refusal)
+			return finalf("the new side refuses it: %w; change that setting on the old side, or that limit on the "+
+				"new one", refusal)
 		case err != nil:
 			return err
 		}

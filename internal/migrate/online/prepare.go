@@ -27,6 +27,12 @@ func (i *consumerInfo) migrated() *api.ConsumerInfo {
 	}
 }
 
+// needsWholeCopy reports whether the new side checks the consumer's start against its number of pending messages.
+func (i *consumerInfo) needsWholeCopy() bool {
+	policy := i.config.DeliverPolicy
+	return policy == api.DeliverLastPerSubject || policy == api.DeliverByStartTime && i.Delivered.Stream == 0
+}
+
 // inGroups divides consumers into groups that fit a request. There is at least one group.
 func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
 	groups, size := [][]*consumerInfo{nil}, 0
@@ -55,7 +61,8 @@ func (m *Migration) prepareEarly(ctx context.Context) error {
 		}
 		consumers, err := a.from.consumers(ctx, c.original)
 		mayMove := func(i *consumerInfo) bool {
-			return !i.pausedByMigration || i.NumAckPending > 0 || i.Delivered.Stream > c.state.Last
+			return !i.pausedByMigration || i.NumAckPending > 0 || i.Delivered.Stream > c.state.Last ||
+				i.needsWholeCopy()
 		}
 		if err != nil || len(consumers) != c.original.State.Consumers || slices.ContainsFunc(consumers, mayMove) {
 			return err
@@ -131,19 +138,24 @@ func (c *streamCopy) linkRequest(links []*link) (*transfer.PrepareRequest, []*co
 	return request, consumers
 }
 
+func (i *consumerInfo) mayHaveGivenUp() bool { return transfer.MayHaveGivenUp(i.migrated()) }
+
 // settled sums up the consumers, if the stream may retain messages that some of them have given up.
 func (c *streamCopy) settled() *transfer.Settled {
 	all := &transfer.Settled{Floor: c.state.Last}
-	var uncounted bool
+	var needed, uncounted bool
 	for _, i := range c.consumers {
 		all.Floor = min(all.Floor, i.AckFloor.Stream)
-		all.Redelivered += i.NumRedelivered
-		uncounted = uncounted || i.config.MaxDeliver == 1 && i.config.AckPolicy != api.AckNone
+		needed = needed || i.NumRedelivered > 0 || i.mayHaveGivenUp()
+		if i.mayHaveGivenUp() {
+			all.Redelivered += i.NumRedelivered
+			uncounted = uncounted || i.config.MaxDeliver == 1
+		}
 	}
 	if uncounted {
 		all.Redelivered = -1
 	}
-	if all.Redelivered == 0 || c.original.config.Retention == api.LimitsRetention {
+	if !needed || c.original.config.Retention == api.LimitsRetention {
 		return nil
 	}
 	return all

@@ -81,7 +81,9 @@ func (m *Migration) closeCopies(ctx context.Context) error {
 	reachable := slices.DeleteFunc(slices.Clone(originals), func(c *streamCopy) bool { return c.account.to == nil })
 	stages, _ := newTopology(reachable, nil).stages()
 	for _, stage := range stages {
-		err = errors.Join(err, eachCopy(stage, func(c *streamCopy) error { return c.account.closeCopy(ctx, c.original) }))
+		err = errors.Join(err, eachCopy(stage, func(c *streamCopy) error {
+			return c.account.closeCopy(ctx, c.original)
+		}))
 	}
 	if err != nil {
 		return err
@@ -169,7 +171,8 @@ func (a *account) reportNewConsumers(ctx context.Context, original *streamInfo, 
 	}
 	for _, i := range consumers {
 		if !i.config.Sourcing && !slices.ContainsFunc(old, func(o *consumerInfo) bool { return o.Name == i.Name }) {
-			a.migration.warn("%s: the consumer %q exists only on the new side", a.describe(original.config.Name), i.Name)
+			a.migration.warn("%s: the consumer %q exists only on the new side",
+				a.describe(original.config.Name), i.Name)
 		}
 	}
 	return nil

@@ -64,8 +64,8 @@ func shortages(streams []*StreamPlan, u *api.Usage, where string, times func(*St
 		needed := max(float64(used)+moreUsed, float64(reserved)+moreReserved)
 		if limit >= 0 && moreUsed+moreReserved > 0 && needed > float64(limit) {
 			all = append(all, fmt.Sprintf("the streams use or reserve %s of %s storage%s, and the new side allows %s: "+
-				"raise the account's limit, or lower max_bytes", bytesize.Format(uint64(min(needed, 1<<63))), storage, where,
-				bytesize.Format(uint64(limit))))
+				"raise the account's limit, or lower max_bytes",
+				bytesize.Format(uint64(min(needed, 1<<63))), storage, where, bytesize.Format(uint64(limit))))
 		}
 	}
 	check("file", u.Limits.MaxStorage, u.Storage, u.ReservedStorage)
@@ -101,9 +101,9 @@ func serverShortages(streams []*StreamPlan) (all []string) {
 		}
 		for _, s := range left {
 			s.Status = statusBlocked
-			all = append(all, fmt.Sprintf("%s: beside the other streams, the new side's servers have no room for the %s "+
-				"that it uses or reserves: raise their limit of %s storage, or lower max_bytes", s.demand.description,
-				bytesize.Format(uint64(max(s.demand.reserved, s.demand.bytes))), storage))
+			all = append(all, fmt.Sprintf("%s: beside the other streams, the new side's servers have no room for "+
+				"the %s that it uses or reserves: raise their limit of %s storage, or lower max_bytes",
+				s.demand.description, bytesize.Format(uint64(max(s.demand.reserved, s.demand.bytes))), storage))
 		}
 	}
 	return all

@@ -240,8 +240,8 @@ func (t *topology) abandonedFollowers() (all []problem) {
 	}
 	for _, c := range t.streams {
 		if name := followers[c]; name != "" && !c.opened && c.original.config.Retention != api.LimitsRetention {
-			all = append(all, problem{c, name + " copies it and does not move, but each message goes to one side only: " +
-				"move the two together, or remove that mirror or source and its consumer"})
+			all = append(all, problem{c, name + " copies it and does not move, but each message goes to one side " +
+				"only: move the two together, or remove that mirror or source and its consumer"})
 		}
 	}
 	return all
@@ -268,12 +268,14 @@ func (l *link) problem() string {
 	}
 	switch {
 	case l.external.doubt != nil:
-		return fmt.Sprintf("its external upstream %q may be the stream of that name which moves too, and that cannot be "+
-			"checked (%v): let the user request %q, or let the other account's user subscribe to %q", l.origin.Name,
-			l.external.doubt, prefixed(l.prefix(), "STREAM.INFO."+l.origin.Name), apiPrefix+"CONSUMER.CREATE.>")
+		return fmt.Sprintf("its external upstream %q may be the stream of that name which moves too, and that "+
+			"cannot be checked (%v): let the user request %q, or let the other account's user subscribe to %q",
+			l.origin.Name, l.external.doubt, prefixed(l.prefix(), "STREAM.INFO."+l.origin.Name),
+			apiPrefix+"CONSUMER.CREATE.>")
 	case !l.moves && (retains || l.origin.Consumer != nil && l.prefix() != "") && !l.follower.original.config.Sealed:
 		return fmt.Sprintf("its upstream %q does not move, and gives each message to one side only: move the two "+
-			"together, or stop its publishers, let it drain, and remove the source for the time of the move", l.origin.Name)
+			"together, or stop its publishers, let it drain, and remove the source for the time of the move",
+			l.origin.Name)
 	}
 	return ""
 }

@@ -26,7 +26,7 @@ type CheckRequest struct {
 // CheckResponse answers a CheckRequest.
 type CheckResponse struct {
 	api.Response
-	// Room has an entry for each server, in a fixed order. It is empty if no limit of the servers applies to the stream.
+	// Room has an entry for each server, in a fixed order. It is empty if the servers have no limit for the stream.
 	Room []Room `json:"room,omitempty"`
 }
 
@@ -72,8 +72,23 @@ type PrepareRequest struct {
 
 // Settled sums up all consumers of a stream.
 type Settled struct {
-	Floor       uint64 `json:"floor"`       // the lowest ack floor
-	Redelivered int    `json:"redelivered"` // the sum of num_redelivered, which includes given-up messages; -1: unknown
+	Floor uint64 `json:"floor"` // the lowest ack floor
+	// Redelivered is the sum of num_redelivered of those that may have given messages up, or -1 if unknown.
+	Redelivered int `json:"redelivered"`
+}
+
+// MayHaveGivenUp reports whether a consumer's info allows that messages have reached its max_deliver. They stay in
+// num_redelivered, unless they had a single delivery.
+func MayHaveGivenUp(i *api.ConsumerInfo) bool {
+	switch limit := i.Config.MaxDeliver; {
+	case i.Config.AckPolicy == api.AckNone:
+		return false
+	case limit == 1:
+		return i.Delivered.Consumer > 0 || i.NumRedelivered > 0
+	case limit > 1:
+		return i.NumRedelivered > 0
+	}
+	return i.NumRedelivered > i.NumAckPending // it has had a limit
 }
 
 // Follower is a mirror or source on an interest or work queue stream. It gets its durable consumer before the stream

@@ -42,6 +42,21 @@ func TestMessagesThatWereGivenUpSurviveAMoveAndARestart(t *testing.T) {
 	})
 }
 
+func TestARedeliveryDoesNotPinTheBacklogOfASlowerConsumer(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	shop.stream("I", `,"retention":"interest"`)
+	shop.consumer("I", "fast", "")
+	shop.consumer("I", "slow", "")
+	shop.publish("i", 3)
+	shop.fetch("I", "fast", ack, ack, nak, leave)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.requireNext("I", "fast", 3)
+	moved.requireNext("I", "slow", 1, 2, 3)
+	moved.awaitMessages("I", 0, 3)
+}
+
 func TestLastPerSubjectKeepsItsSelection(t *testing.T) {
 	t.Parallel()
 	fromBoth(t, func(t *testing.T, oldProgram string) {
@@ -62,6 +77,19 @@ func TestLastPerSubjectKeepsItsSelection(t *testing.T) {
 		moved.requireNext("S", "unread", 1, 5, 7, 8, 9)
 		moved.requireNext("S", "begun", 5, 7, 8, 9)
 		moved.requireNext("S", "busy", 1, 5, 7, 8, 9)
+	})
+}
+
+func TestAConsumerWithAFutureStartTimeKeepsItsMessages(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, moved := m.tenants("shop")
+		shop.stream("I", `,"retention":"interest"`)
+		shop.consumer("I", "early", fmt.Sprintf(`,"deliver_policy":"by_start_time","opt_start_time":%q`, distantFuture))
+		shop.publish("i", 2)
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		moved.requireNext("I", "early", 1, 2)
 	})
 }
 

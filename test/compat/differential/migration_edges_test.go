@@ -174,8 +174,10 @@ func TestPlanAddsUpWhatAllStreamsReserve(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ limits, accounts, problem string }{
 		"server": {"max_file_store: 10MB", migrationAccounts, "servers have no room"},
-		"account": {"", strings.Replace(migrationAccounts, "SHOP { jetstream: enabled", "SHOP { jetstream {max_file: 10MB}", 1),
-			"raise the account's limit"},
+		"account": {
+			"", strings.Replace(migrationAccounts, "SHOP { jetstream: enabled", "SHOP { jetstream {max_file: 10MB}", 1),
+			"raise the account's limit",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -184,7 +186,9 @@ func TestPlanAddsUpWhatAllStreamsReserve(t *testing.T) {
 				old: server.Start(t, server.Options{
 					Program: referenceBinary, Config: "jetstream { store_dir: store }" + migrationAccounts,
 				}),
-				new: server.Start(t, server.Options{Config: "jetstream { store_dir: store\n" + c.limits + "}" + c.accounts}),
+				new: server.Start(t, server.Options{
+					Config: "jetstream { store_dir: store\n" + c.limits + "}" + c.accounts,
+				}),
 			}
 			shop, moved := m.tenants("shop")
 			shop.stream("A", `,"max_bytes":6000000`)
@@ -201,4 +205,21 @@ func TestPlanAddsUpWhatAllStreamsReserve(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnAccountThatHasReservedItsWholeLimitMoves(t *testing.T) {
+	t.Parallel()
+	config := "jetstream { store_dir: store }" +
+		strings.Replace(migrationAccounts, "SHOP { jetstream: enabled", "SHOP { jetstream {max_file: 3000}", 1)
+	m := move{
+		T:   t,
+		old: server.Start(t, server.Options{Program: referenceBinary, Config: config}),
+		new: server.Start(t, server.Options{Config: config}),
+	}
+	shop, moved := m.tenants("shop")
+	shop.stream("UNBOUNDED", "")
+	shop.stream("ALL", `,"max_bytes":3000`)
+	migrate(t, "sync --once --exclude UNBOUNDED", m.as("shop"), 0)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.send("unbounded.a", "")
 }

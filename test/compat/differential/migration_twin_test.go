@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -41,6 +42,11 @@ var movedDifferences = newDifferenceTable(
 		reason: "The deadline of a pause that has ended is not kept.",
 	},
 	knownDifference{
+		operation: "count of unasked message", path: `\$JS.EVENT.ADVISORY.CONSUMER.PAUSE.*"paused":false.*`,
+		when:   trellisIsLower,
+		reason: "Likewise, so removing that deadline is no change.",
+	},
+	knownDifference{
 		operation: "stream .*|invalid request", path: `.*sources\.\d+\.seq`, when: trellisIsHigher,
 		reason: "A source's position moves past the messages that its filter leaves out.",
 	},
@@ -60,7 +66,11 @@ func createRetainingStream(g *generator) {
 		c["retention"] = pick(g, "interest", "interest", "workqueue")
 		g.call(api("stream create", "STREAM.CREATE."+name, c))
 	}
-	c := object{"durable_name": "impatient", "ack_policy": "explicit", "ack_wait": decades, "max_deliver": pick(g, 1, 2)}
+	c := object{"durable_name": "impatient", "ack_policy": "explicit", "ack_wait": decades}
+	c["max_deliver"] = pick(g, 1, 2)
+	if g.unsafeRefilter(name, "impatient", c) {
+		return
+	}
 	g.call(api("consumer create", "CONSUMER.CREATE."+name+".impatient", object{"stream_name": name, "config": c}))
 }
 
@@ -79,9 +89,7 @@ func TestMigratedTwin(t *testing.T) {
 				w.migrate("sync --once")
 			}
 			w.steps(changes, 5+w.IntN(stepsBeforeMove/2-5))
-			for len(w.state.streams) == 0 {
-				createStream(w.generator)
-			}
+			w.avoidRefusals()
 			w.move()
 			w.steps(operations, stepsAfterMove)
 			w.drainAll()
@@ -133,14 +141,31 @@ func (w *twins) connect(s *server.Server) tenant {
 	return tenant{w.t, natsgo.Connect(w.t, w.url(s), nats.NoReconnect())}
 }
 
-func (w *twins) migrate(command string) {
+func (w *twins) migrate(command string) string {
 	w.record("migrate %s", command)
 	if w.new == nil {
 		w.new = server.Start(w.t, server.Options{Config: config})
 	}
 	flags := []string{"--from", w.url(w.targets[1].server), "--to", w.url(w.new)}
-	if output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput(); err != nil {
+	output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput()
+	if err != nil {
 		w.fail(fmt.Errorf("%w:\n%s", err, output))
+	}
+	return string(output)
+}
+
+// avoidRefusals applies the remedies for what a cutover rightly refuses: an old side without streams, and a stream with
+// more consumers than its limit.
+func (w *twins) avoidRefusals() {
+	for len(w.state.streams) == 0 {
+		createStream(w.generator)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.state.streams)) {
+		s := w.state.streams[name]
+		if limit := number(s.config, "max_consumers"); limit > 0 && uint64(len(s.consumers)) > limit {
+			s.config["max_consumers"] = -1
+			w.change(w.account, api("stream update", "STREAM.UPDATE."+name, s.config))
+		}
 	}
 }
 
@@ -150,7 +175,7 @@ func (w *twins) move() {
 	w.old = twin.server
 	old := w.connect(w.old)
 	w.republished = natsgo.Subscribe(w.t, old.nc, republishPrefix+".>")
-	w.migrate("cutover --yes")
+	output := w.migrate("cutover --yes")
 	w.leftBehind = positions(old)
 
 	w.disconnect()
@@ -162,6 +187,9 @@ func (w *twins) move() {
 		w.disconnect()
 	}
 	w.settleInFlight()
+	for _, note := range retainsMore.FindAllStringSubmatch(output, -1) {
+		w.retire(note[1])
+	}
 	for _, target := range w.targets {
 		w.connectTo(target)
 	}
@@ -187,7 +215,9 @@ func (w *twins) settleInFlight() {
 			w.record("drain %s, which has unacknowledged messages above %d and up to %d", path, floor, delivered)
 			want := append(w.acknowledgeAbove(reference, path, floor), w.drain(reference, path)...)
 			got := w.drain(moved, path)
-			unexpected := func(seq uint64) bool { return !slices.Contains(want, seq) && (seq <= floor || seq > delivered) }
+			unexpected := func(seq uint64) bool {
+				return !slices.Contains(want, seq) && (seq <= floor || seq > delivered)
+			}
 			lost := func(seq uint64) bool { return !slices.Contains(got, seq) }
 			if slices.ContainsFunc(got, unexpected) || slices.ContainsFunc(want, lost) {
 				w.fail(fmt.Errorf("%s: Trellis delivers %v, nats-server %v", path, got, want))
@@ -198,6 +228,42 @@ func (w *twins) settleInFlight() {
 	}
 	w.deliveries = nil
 	clear(w.received)
+}
+
+// retainsMore matches the note about a stream that may keep finished messages.
+var retainsMore = regexp.MustCompile(`stream "(\w+)": servers do not tell which messages have reached max_deliver`)
+
+// retire drains and deletes a stream that may keep more messages on Trellis. It must not keep fewer.
+func (w *twins) retire(stream string) {
+	w.record("drain and delete %s", stream)
+	reference, moved := w.connect(w.targets[0].server), w.connect(w.targets[1].server)
+	info := reference.try(apiPrefix+"STREAM.INFO."+stream, "")
+	if field(info, "error") != missing { // it was in memory
+		return
+	}
+	for _, name := range list(reference.api("CONSUMER.NAMES."+stream, ""), "consumers") {
+		w.drainBoth(reference, moved, fmt.Sprint(stream, ".", name))
+	}
+	has := func(a tenant, seq uint64) bool {
+		return field(a.try(apiPrefix+"STREAM.MSG.GET."+stream, encode(object{"seq": seq})), "message") != missing
+	}
+	for seq := number(info, "state", "first_seq"); seq <= number(info, "state", "last_seq"); seq++ {
+		w.eventually(func() error {
+			if has(reference, seq) && !has(moved, seq) {
+				return fmt.Errorf("only nats-server keeps message %d of %s", seq, stream)
+			}
+			return nil
+		})
+	}
+	reference.api("STREAM.DELETE."+stream, "")
+	moved.api("STREAM.DELETE."+stream, "")
+}
+
+// drainBoth requires a consumer to deliver the same rest on both servers.
+func (w *twins) drainBoth(reference, moved tenant, path string) {
+	if got, want := w.drain(moved, path), w.drain(reference, path); !slices.Equal(got, want) {
+		w.fail(fmt.Errorf("%s: Trellis delivers %v, nats-server %v", path, got, want))
+	}
 }
 
 // acknowledgeAbove acknowledges a consumer's deliveries above a sequence, and returns those that were outstanding.
@@ -231,7 +297,8 @@ func (w *twins) drain(a tenant, path string) (seqs []uint64) {
 	defer func() { a.must(deliveries.Unsubscribe()) }()
 	w.eventually(func() error {
 		if !isPush {
-			a.must(a.nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+path, inbox, []byte(`{"batch":2,"no_wait":true}`)))
+			body := []byte(`{"batch":2,"no_wait":true}`)
+			a.must(a.nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+path, inbox, body))
 		}
 		info := a.api("CONSUMER.INFO."+path, "")
 		for m, err := deliveries.NextMsg(0); err == nil; m, err = deliveries.NextMsg(0) {
@@ -264,10 +331,7 @@ func (w *twins) drainAll() {
 	reference, moved := w.connect(w.targets[0].server), w.connect(w.targets[1].server)
 	for name, s := range w.state.streams {
 		for consumer := range s.consumers {
-			path := name + "." + consumer
-			if got, want := w.drain(moved, path), w.drain(reference, path); !slices.Equal(got, want) {
-				w.fail(fmt.Errorf("%s: Trellis delivers %v, nats-server %v", path, got, want))
-			}
+			w.drainBoth(reference, moved, name+"."+consumer)
 		}
 	}
 	w.converge()

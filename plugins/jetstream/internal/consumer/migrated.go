@@ -96,8 +96,14 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUp
 	}
 	namesStart := settings.Start == engine.StartAtSequence || settings.Start == engine.StartAtTime
 	if namesStart && from.Delivered.Stream == 0 {
-		_, err := stream.AddConsumer(ctx, from.Name, settings, stored.encode())
-		return err
+		added, err := stream.AddConsumer(ctx, from.Name, settings, stored.encode())
+		if err != nil || settings.Start == engine.StartAtSequence || added.State().Remaining >= from.NumPending {
+			return err
+		}
+		// Its start time was in the future, so it has started with the first message after its creation.
+		if err := added.Delete(ctx); err != nil {
+			return err
+		}
 	}
 	state := migratedState(stream, from, &settings)
 	state.Unsettled = append(givenUp(stream, from, &settings, &state, givenUpTo), state.Unsettled...)
@@ -121,8 +127,8 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUp
 	return err
 }
 
-// givenUp returns the messages that a consumer may have given up at max_deliver, and for which an interest or work queue
-// stream is still waiting. Servers do not tell their sequences, so these are all that are left below its state.
+// givenUp returns the messages that a consumer may have given up at max_deliver, and for which an interest or work
+// queue stream is still waiting. Servers do not tell their sequences, so these are all that are left below its state.
 func givenUp(
 	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings, state *engine.ConsumerBackup,
 	last uint64,
