@@ -165,7 +165,7 @@ func (r *request) prepareMigrated(response *transfer.Response) error {
 		return err
 	}
 	err = s.whileClosed(func() error {
-		err := s.consumers.CheckMigrated(body.Consumers, body.Replace)
+		err := s.consumers.CheckMigrated(body.Consumers, len(body.Followers), body.Replace)
 		if err != nil {
 			return err
 		}

@@ -84,7 +84,9 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 		}
 		h.BatchID = nil // the reply subject takes precedence
 	}
-	added.Refusals[engine.OnArrival] = rejection
+	if rejection != nil {
+		added.Refusals[engine.OnArrival] = rejection
+	}
 	p.stream.validate(config.StreamConfig, added, &h, intake.Published)
 	if fast {
 		p.fast.Add(added, config.NoAck)

@@ -17,7 +17,9 @@ func (s *stream) trace(m *broker.Message) *broker.StreamTrace {
 	candidate := new(engine.Batch).Add(m.Subject, m.Header(), m.Body(), m.Reply)
 	var h wire.PublishHeaders
 	config.normalize(candidate, &h)
-	candidate.Refusals[engine.OnArrival] = checkMessage(config.StreamConfig, candidate, &h, intake.Published)
+	if candidate.Refusals[engine.OnArrival] == nil {
+		candidate.Refusals[engine.OnArrival] = checkMessage(config.StreamConfig, candidate, &h, intake.Published)
+	}
 	applyHeaders(config.StreamConfig, candidate, &h)
 	wanted, err := s.engine.Preview(candidate)
 	if err != nil {

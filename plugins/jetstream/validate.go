@@ -25,9 +25,17 @@ const (
 )
 
 // normalize applies the stream's subject transform, parses the headers into h and strips those that are never stored.
+// It rejects a message whose subject would become too long, also when it is republished.
 func (c *compiledConfig) normalize(m *engine.Message, h *wire.PublishHeaders) {
-	if mapped, ok := c.inputMapping.Append(nil, m.Subject); ok {
-		m.Subject = mapped
+	err := c.inputMapping.Check(m.Subject)
+	if err == nil {
+		if mapped, ok := c.inputMapping.Append(nil, m.Subject); ok {
+			m.Subject = mapped
+		}
+		err = c.republishMapping.Check(m.Subject)
+	}
+	if err != nil {
+		m.Refusals[engine.OnArrival] = err
 	}
 	if len(m.Header) > 0 {
 		if h.Parse(m.Header); h.HasTransient {

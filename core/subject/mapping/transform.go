@@ -73,9 +73,12 @@ func (t *Transform) Random() bool {
 // mostTokens is how many tokens of a subject need no memory of their own.
 const mostTokens = 32
 
+// maxResult is the length in bytes at which a result is given up. No store takes a longer subject.
+const maxResult = 1 << 16
+
 // Append appends to dst what name becomes. Name has to match the source. The
 // result may be a subject that nobody can receive: a split can leave an empty
-// token.
+// token, and a result that passes 64 KiB ends early, in one.
 func (t *Transform) Append(dst, name []byte) []byte {
 	var space [mostTokens][]byte
 	tokens := space[:0]
@@ -84,9 +87,13 @@ func (t *Transform) Append(dst, name []byte) []byte {
 		token, rest, more = bytes.Cut(rest, []byte{'.'})
 		tokens = append(tokens, token)
 	}
+	start := len(dst)
 	for i := range t.steps {
 		if i > 0 {
 			dst = append(dst, '.')
+		}
+		if len(dst)-start > maxResult {
+			return dst
 		}
 		dst = t.steps[i].append(dst, name, tokens)
 	}

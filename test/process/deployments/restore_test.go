@@ -3,6 +3,7 @@ package deployments
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -159,6 +160,9 @@ func TestRestoreObeysTheLimitsOfItsStreamAndAccount(t *testing.T) {
 			}
 			_, err = prepare(2, 1, nil)
 			expectFailure(t, err, "maximum consumers")
+			followers := slices.Repeat([]transfer.Follower{{Stream: "F", Origin: api.StreamSource{Name: "S"}}}, 10_000)
+			_, err = app.restore(transfer.Prepare, encode(t, transfer.PrepareRequest{Followers: followers}))
+			expectFailure(t, err, "at most 1024 mirrors and sources")
 			p.awaitEmptyBudget()
 		})
 	}

@@ -37,6 +37,7 @@ func (b *Atomic) stage(m *engine.Message) (staged *engine.Message, h wire.Publis
 		})
 	}
 	staged = b.messages.Add(m.Subject, block, m.Body, nil)
+	staged.Refusals[engine.OnArrival] = m.Refusals[engine.OnArrival]
 	b.bytes += len(m.Subject) + len(block) + len(m.Body) + intake.MessageOverhead
 	h.Parse(staged.Header)
 	if len(h.ExpectedLastMsgID) > 0 {

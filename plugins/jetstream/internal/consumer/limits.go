@@ -2,11 +2,18 @@ package consumer
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
+
+// maxCopiedFollowers is how many consumers of mirrors and sources a migration may add to a stream beside max_consumers.
+const maxCopiedFollowers = 1024
+
+var errFollowers = api.ErrConsumerCreate.With(
+	fmt.Sprintf("a stream with max_consumers can be restored with at most %d mirrors and sources", maxCopiedFollowers))
 
 // CheckTogether returns an error unless a stream may have all of these consumers, whose configurations are resolved.
 func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
@@ -15,15 +22,19 @@ func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
 
 // checkCount returns an error if the stream or the account allows fewer consumers than these.
 func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
-	total, byTier := 0, make(map[int]int)
+	total, followers, byTier := 0, 0, make(map[int]int)
+	streamLimit := stream.Config().MaxConsumers
 	for _, config := range configs {
+		tier, tierLimit := stream.ConsumerTier(config.Replicas)
 		if !ordinary(config) {
+			followers++
+			if followers > maxCopiedFollowers && (streamLimit > 0 || tierLimit > 0) {
+				return errFollowers
+			}
 			continue
 		}
-		tier, tierLimit := stream.ConsumerTier(config.Replicas)
 		total++
 		byTier[tier]++
-		streamLimit := stream.Config().MaxConsumers
 		if streamLimit > 0 && total > streamLimit || tierLimit > 0 && byTier[tier] > tierLimit {
 			return api.ErrMaximumConsumersLimit
 		}

@@ -32,8 +32,8 @@ func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error
 }
 
 // CheckMigrated resolves the consumers that are to be added to a closed copy, and returns an error unless the limits
-// have room for them. With replace, the stored ones do not count.
-func (s *Set) CheckMigrated(added []*api.ConsumerInfo, replace bool) error {
+// have room for them and for so many followers. With replace, the stored ones do not count.
+func (s *Set) CheckMigrated(added []*api.ConsumerInfo, followers int, replace bool) error {
 	byName := make(map[string]*api.ConsumerConfig)
 	if !replace {
 		byName = s.storedConfigs()
@@ -52,7 +52,8 @@ func (s *Set) CheckMigrated(added []*api.ConsumerInfo, replace bool) error {
 		defer admitted.Close() // all of them must fit together
 		byName[from.Name] = config
 	}
-	return CheckTogether(s.stream, slices.Collect(maps.Values(byName)))
+	configs := slices.Repeat([]*api.ConsumerConfig{{Sourcing: true}}, followers)
+	return CheckTogether(s.stream, slices.AppendSeq(configs, maps.Values(byName)))
 }
 
 // storedConfigs returns, by name, the readable configurations of the engine's consumers.

@@ -1,15 +1,27 @@
 package intake
 
 import (
+	"math"
+	"strings"
+
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
+// A mapping may turn a subject of n bytes into one of maxAdded + n*maxFactor, so that it cannot multiply the memory of
+// a batch, nor a chain of sources that of a message.
+const maxAdded, maxFactor = 1024, 4
+
+// ErrLongSubject rejects a message whose subject a mapping would make too long.
+var ErrLongSubject = api.ErrStreamStoreFailed.With(
+	"the mapped subject is longer than 1024 bytes plus 4 times the original, or than 65535 bytes")
+
 // Mapping is a compiled subject transform of a stream configuration. A nil Mapping changes no subject.
 type Mapping struct {
 	source      string
 	destination *mapping.Transform
+	copies      int // at most so many tokens of the destination come from the subject
 }
 
 // NewMapping compiles a subject transform. It returns nil for one that is nil or has no destination.
@@ -18,7 +30,24 @@ func NewMapping(t *api.SubjectTransform) (*Mapping, error) {
 	if destination == nil || err != nil {
 		return nil, err
 	}
-	return &Mapping{source: t.From(), destination: destination}, nil
+	copies := strings.Count(t.Destination, "$") + strings.Count(t.Destination, "{{") + strings.Count(t.Destination, ">")
+	return &Mapping{source: t.From(), destination: destination, copies: copies}, nil
+}
+
+// Check returns [ErrLongSubject] if Append must not be used for a subject.
+func (m *Mapping) Check(name []byte) error {
+	if m == nil {
+		return nil
+	}
+	limit := int64(min(maxAdded+len(name)*maxFactor, math.MaxUint16))
+	// A function at most doubles a token, and no number is longer than the call that yields it.
+	if int64(len(m.destination.Destination()))+2*int64(m.copies)*int64(len(name)) <= limit {
+		return nil
+	}
+	if mapped, _ := m.Append(nil, name); int64(len(mapped)) > limit {
+		return ErrLongSubject
+	}
+	return nil
 }
 
 // Append appends the mapped subject. If the mapping does not apply to name, it returns dst and false.

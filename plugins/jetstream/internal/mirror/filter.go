@@ -44,15 +44,19 @@ func filterSubjects(u *api.StreamSource) (subjects []string) {
 	return subjects
 }
 
-// mapSubject applies the first filter that matches a subject of the upstream.
-func mapSubject(filters []filter, name []byte) []byte {
+// mapSubject applies the first filter that matches a subject of the upstream. After an error it returns name.
+func mapSubject(filters []filter, name []byte) ([]byte, error) {
 	for i := range filters {
 		if f := &filters[i]; subject.Matches(f.source, name) {
+			err := f.mapping.Check(name)
+			if err != nil {
+				return name, err
+			}
 			if mapped, ok := f.mapping.Append(nil, name); ok {
-				return mapped
+				return mapped, nil
 			}
 			break
 		}
 	}
-	return name
+	return name, nil
 }

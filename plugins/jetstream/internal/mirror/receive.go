@@ -93,9 +93,10 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	if w.batch == nil {
 		w.batch = intake.NewBatch()
 	}
-	name := mapSubject(w.filters, m.Subject)
+	name, refusal := mapSubject(w.filters, m.Subject)
 	block := w.env.Delegate().MarkCopy(w.copyHeader(m, at.StreamSeq, s.identity), m.Subject, name)
 	copied := w.batch.Add(name, block, m.Body(), nil)
+	copied.Refusals[engine.OnArrival] = refusal
 	tag := &Tag{
 		worker: w, session: s, offset: engine.SourceOffset{Name: w.offsetName, Identity: s.identity, Seq: at.StreamSeq},
 		pending: at.Pending, mapped: !bytes.Equal(copied.Subject, m.Subject),

@@ -1,0 +1,127 @@
+package deployments
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
+)
+
+func TestStreamsRejectSubjectsThatTheirMappingsMultiply(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream)
+	app, ctx := p.as("app"), t.Context()
+	js, long := app.jetStream(), strings.Repeat("x", 3900)
+	multiplied := "out" + strings.Repeat(".{{wildcard(1)}}", 45_000)
+	for _, config := range []jetstream.StreamConfig{
+		{Name: "R", RePublish: &jetstream.RePublish{Source: "R.*", Destination: multiplied}},
+		{Name: "T", SubjectTransform: &jetstream.SubjectTransformConfig{Source: "T.*", Destination: multiplied}},
+	} {
+		config.Subjects, config.AllowAtomicPublish = []string{config.Name + ".*"}, true
+		_, err := js.CreateStream(ctx, config)
+		check(t, err)
+		for range 40 {
+			_, err = js.Publish(ctx, config.Name+"."+long, nil)
+			expectFailure(t, err, "the mapped subject is longer")
+		}
+		_, err = js.PublishMsg(ctx, &nats.Msg{Subject: config.Name + "." + long, Header: nats.Header{
+			"Nats-Batch-Id": {"b"}, "Nats-Batch-Sequence": {"1"}, "Nats-Batch-Commit": {"1"},
+		}})
+		expectFailure(t, err, "the mapped subject is longer")
+	}
+
+	twice := &jetstream.SubjectTransformConfig{Source: "U.*", Destination: "U.$1.$1"}
+	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "U", Subjects: []string{"U.*"}, SubjectTransform: twice})
+	check(t, err)
+	_, err = js.Publish(ctx, "U."+long[:1000], nil)
+	check(t, err)
+	_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Sources: []*jetstream.StreamSource{{
+		Name: "U", SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: "U.*.*", Destination: multiplied}},
+	}}})
+	check(t, err)
+	if line := p.WaitFor("Copying is paused"); !strings.Contains(line.Text, "the mapped subject is longer") {
+		t.Errorf("the log says %v", line)
+	}
+	expectWithinCap(p)
+}
+
+func TestSchedulesThatAreDueTogetherAreStoredInSteps(t *testing.T) {
+	t.Parallel()
+	schedules := testsize.Pick(40, 10_000)
+	p := startSingle(t, jetStream)
+	app, ctx := p.as("app"), t.Context()
+	js := app.jetStream()
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{
+		Name: "S", Subjects: []string{"s.>"}, AllowMsgSchedules: true, MaxMsgsPerSubject: 1,
+		Storage: jetstream.MemoryStorage,
+	})
+	check(t, err)
+	_, err = js.Publish(ctx, "s.source", make([]byte, 1_000_000))
+	check(t, err)
+	due := "@at " + time.Now().Add(testsize.Pick(time.Second, 5*time.Second)).UTC().Format(time.RFC3339)
+	for n := range schedules {
+		check(t, app.conn.PublishMsg(&nats.Msg{Subject: fmt.Sprint("s.timer.", n), Header: nats.Header{
+			"Nats-Schedule": {due}, "Nats-Schedule-Source": {"s.source"}, "Nats-Schedule-Target": {"s.copy"},
+		}}))
+	}
+	for part := range 10 { // each has the time of one wait
+		poll.Until(t, func() error {
+			info, err := stream.Info(ctx)
+			if err == nil && info.State.LastSeq < uint64(1+schedules+(part+1)*schedules/10) {
+				return fmt.Errorf("the last sequence is %d", info.State.LastSeq)
+			}
+			return err
+		})
+	}
+	expectWithinCap(p)
+}
+
+func TestCountersAndStateAreChargedUntilTheirTransformIsRemoved(t *testing.T) {
+	t.Parallel()
+	for grant, store := range map[string]string{
+		`"counters": true`: `ctx.increment(key + n++)`, `"state": "16MB"`: `ctx.state.set(key + n++, "x")`,
+	} {
+		t.Run(grant, func(t *testing.T) {
+			t.Parallel()
+			p := startSingle(t, jetStream+"budgets { max_memory: 8MB, max_cpu: -1 }\n"+
+				"deployments { accounts: [APP], rollback_window: 0s, max_grants { counters: true, state: 16MB } }")
+			app := p.as("app")
+			script := scriptOf(t, `let n = 0; const key = "k".repeat(1000);
+				export default (m, ctx) => {
+					try { for (let i = 0; i < 1000; i++) `+store+`; } catch (e) { return { text: "full" }; }
+				}`)
+			for round := range testsize.Pick(1, 100) {
+				request := with(scriptOn("publish", "orders.>"), `"grants": {`+grant+`}`)
+				request.Name = fmt.Sprint("round", round)
+				app.deploy(request, script)
+				sub := app.subscribe("orders.new")
+				for stored := 0; ; stored++ {
+					app.publishAll("orders.new", []string{"x"})
+					m, err := sub.NextMsg(server.Patience)
+					if err != nil || stored > 8 {
+						t.Fatalf("after %d MB: %v", stored, err)
+					}
+					if string(m.Data) == "full" {
+						break
+					}
+				}
+				if used := p.charged(); used < 7<<20 {
+					t.Errorf("it is full at %d bytes", used)
+				}
+				check(t, sub.Unsubscribe())
+				_, err := app.Remove(t.Context(), api.Request{Name: request.Name})
+				check(t, err)
+				p.awaitEmptyBudget()
+			}
+			expectWithinCap(p)
+		})
+	}
+}
