@@ -130,6 +130,7 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 		return nil, err
 	}
 	s.payer = budget.From[budget.Payer](ctx)
+	s.stateLease = s.payer.Account.NewLease()
 	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
 	p.loading.Lock()
 	defer p.loading.Unlock()
@@ -200,6 +201,7 @@ func (o *opened) close() error {
 	}
 	o.mu.Unlock() // status takes this lock while it holds the plugin's
 	o.lease.Release()
+	o.seat.stateLease.Release()
 	o.plugin.forget(o)
 	return o.seat.close()
 }

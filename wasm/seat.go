@@ -35,9 +35,10 @@ type seat struct {
 	// secrets removes the secret settings from what the guest says. It is nil before the guest has any.
 	secrets *strings.Replacer
 
-	payer     budget.Payer
-	instances atomic.Int64
-	serving   atomic.Bool // the transform has been opened
+	payer      budget.Payer
+	stateLease *budget.Lease // pays for state
+	instances  atomic.Int64
+	serving    atomic.Bool // the transform has been opened
 
 	mu     sync.Mutex // guards all below
 	state  map[string][]byte

@@ -21,7 +21,8 @@ func stateGet(i *instance, stack []uint64) {
 	stack[0] = uint64(len(value))
 }
 
-// statePut gives a key another value; an empty one removes it. It returns 1, or 0 when the granted memory is full.
+// statePut gives a key another value; an empty one removes it. It returns 1, or 0 when the granted memory or
+// the tenant's budget is full.
 func statePut(i *instance, stack []uint64) {
 	s, key, value := i.seat, i.piece(stack[0], stack[1]), i.piece(stack[2], stack[3])
 	const overhead = 64 // what an entry takes beside its bytes
@@ -34,6 +35,7 @@ func statePut(i *instance, stack []uint64) {
 	}
 	if len(value) == 0 {
 		delete(s.state, string(key))
+		s.stateLease.Return(s.size - size)
 		s.size, stack[0] = size, 1
 		return
 	}
@@ -42,6 +44,12 @@ func statePut(i *instance, stack []uint64) {
 		stack[0] = 0
 		return
 	}
+	refusal := s.stateLease.Take(max(size-s.size, 0))
+	if refusal != nil {
+		stack[0] = 0
+		return
+	}
+	s.stateLease.Return(max(s.size-size, 0))
 	s.state[string(key)] = bytes.Clone(value)
 	s.size, stack[0] = size, 1
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -25,12 +26,25 @@ type counters struct {
 	byAccount sync.Map // of *counterTable
 }
 
-func (c *counters) of(account string) *counterTable {
+// of returns the table of an account. A new one is charged to payer, which may be nil.
+func (c *counters) of(account string, payer *budget.Account) *counterTable {
 	table, ok := c.byAccount.Load(account)
 	if !ok {
-		table, _ = c.byAccount.LoadOrStore(account, &counterTable{byKey: make(map[string]*counter)})
+		created := &counterTable{byKey: make(map[string]*counter), lease: payer.NewLease()}
+		table, _ = c.byAccount.LoadOrStore(account, created)
 	}
 	return table.(*counterTable)
+}
+
+// free drops all counters, and returns their memory to the budget.
+func (c *counters) free() {
+	for _, table := range c.byAccount.Range {
+		t := table.(*counterTable)
+		t.mu.Lock()
+		t.byKey = nil
+		t.lease.Release()
+		t.mu.Unlock()
+	}
 }
 
 type counter struct {
@@ -42,8 +56,9 @@ func (c *counter) expired(now time.Time) bool { return !c.expires.IsZero() && !n
 
 // counterTable has the counters of one transform in one account.
 type counterTable struct {
-	mu         sync.Mutex // guards all below
-	byKey      map[string]*counter
+	mu         sync.Mutex          // guards all below
+	byKey      map[string]*counter // nil once it is freed
+	lease      *budget.Lease
 	bytes      int
 	swept      time.Time
 	sweptBytes int // what the last sweep has left
@@ -58,6 +73,9 @@ func (t *counterTable) increment(key string, delta int64, ttl time.Duration, now
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.byKey == nil {
+		return 0, host.ErrClosed
+	}
 	c := t.byKey[key]
 	if c == nil || c.expired(now) {
 		var err error
@@ -86,6 +104,13 @@ func (t *counterTable) createLocked(key string, ttl time.Duration, now time.Time
 	if t.bytes+size > maxCounterBytes {
 		return nil, fmt.Errorf("%w: the counters of the account fill their %d MiB", host.ErrLimit, maxCounterBytes>>20)
 	}
+	err := t.lease.Take(int64(size))
+	if err != nil {
+		if now.Sub(t.swept) >= sweepInterval { // which may make room for the next
+			t.sweepLocked(now)
+		}
+		return nil, fmt.Errorf("%w: %w", host.ErrLimit, err)
+	}
 	c := new(counter)
 	if ttl > 0 {
 		c.expires = now.Add(ttl)
@@ -99,6 +124,7 @@ func (t *counterTable) removeLocked(key string) {
 	if t.byKey[key] != nil {
 		delete(t.byKey, key)
 		t.bytes -= len(key) + counterOverhead
+		t.lease.Return(int64(len(key) + counterOverhead))
 	}
 }
 

@@ -16,7 +16,7 @@ var start = time.Unix(1_000_000, 0)
 
 func TestCounterExpiresFromItsCreation(t *testing.T) {
 	t.Parallel()
-	table := new(counters).of("A")
+	table := new(counters).of("A", nil)
 	for i, want := range []int64{1, 2, 3, 1, 2} {
 		got, err := table.increment("n", 1, 3*time.Second, start.Add(time.Duration(i)*time.Second))
 		if got != want || err != nil {
@@ -27,7 +27,7 @@ func TestCounterExpiresFromItsCreation(t *testing.T) {
 
 func TestCounterRefusesToOverflow(t *testing.T) {
 	t.Parallel()
-	table := new(counters).of("A")
+	table := new(counters).of("A", nil)
 	for key, edge := range map[string]int64{"up": math.MaxInt64, "down": math.MinInt64} {
 		_, _ = table.increment(key, edge, 0, start)
 		if _, err := table.increment(key, edge/2, 0, start); !errors.Is(err, host.ErrLimit) {
@@ -42,7 +42,7 @@ func TestCounterRefusesToOverflow(t *testing.T) {
 func TestFullCountersRefuseNewKeysUntilSomeExpire(t *testing.T) {
 	t.Parallel()
 	all := new(counters)
-	table := all.of("A")
+	table := all.of("A", nil)
 	var err error
 	for n := 0; err == nil; n++ {
 		_, err = table.increment(strconv.Itoa(n), 1, time.Minute, start)
@@ -53,7 +53,7 @@ func TestFullCountersRefuseNewKeysUntilSomeExpire(t *testing.T) {
 	if got, err := table.increment("0", 1, time.Minute, start); got != 2 {
 		t.Errorf("an existing counter: %d, %v", got, err)
 	}
-	if got, err := all.of("B").increment("new", 1, 0, start); got != 1 {
+	if got, err := all.of("B", nil).increment("new", 1, 0, start); got != 1 {
 		t.Errorf("another account: %d, %v", got, err)
 	}
 	if got, err := table.increment("new", 1, 0, start.Add(time.Minute)); got != 1 || len(table.byKey) != 1 {

@@ -96,5 +96,6 @@ func (m *Manager) releaseCounters(transform string) {
 	c.users--
 	if c.users == 0 {
 		delete(m.counters, transform)
+		c.free()
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/requester"
@@ -23,6 +24,8 @@ import (
 type Services struct {
 	// Tenant is the account that owns the transform, or empty for one of the operator. Set it before any call.
 	Tenant string
+	// Budget is that of the tenant, or nil. It pays for the counters. Set it before any call.
+	Budget *budget.Account
 
 	manager   *Manager
 	transform string
@@ -113,7 +116,10 @@ func (s *Services) Close() {
 	for _, set := range s.buckets {
 		s.manager.releaseBucket(set)
 	}
-	if s.counters != nil && !s.shadow {
+	switch {
+	case s.counters != nil && s.shadow:
+		s.counters.free()
+	case s.counters != nil:
 		s.manager.releaseCounters(s.transform)
 	}
 }
@@ -162,7 +168,7 @@ func (s *Services) Increment(ctx context.Context, key string, delta int64, ttl t
 	if err != nil {
 		return 0, err
 	}
-	return s.counters.of(account).increment(key, delta, ttl, s.manager.now())
+	return s.counters.of(account, s.Budget).increment(key, delta, ttl, s.manager.now())
 }
 
 // Ask implements [host.Speaker].

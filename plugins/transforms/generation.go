@@ -47,6 +47,9 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 	if p.tenant() != "" && budget.From[budget.Payer](ctx).Account == nil {
 		ctx = budget.With(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
 	}
+	if p.tenant() != "" {
+		g.host.Services.Budget = budget.From[budget.Payer](ctx).Account
+	}
 	g.transformer, err = p.driver.Open(ctx, p.settings, g.host)
 	if err == nil && g.transformer == nil {
 		err = errors.New("the driver's Open returned nil")
