@@ -26,6 +26,10 @@ func valid(t *testing.T, runtime wazero.Runtime, source []byte) bool {
 // before. The first matters to those who load modules, the second keeps guests from the counter.
 func judge(t *testing.T, runtime wazero.Runtime, source []byte) {
 	t.Helper()
+	cost, estimateErr := fuel.Estimate(source, 1<<30)
+	if estimateErr != nil && !errors.As(estimateErr, new(*fuel.Error)) || cost.Peak() < 0 || cost.Peak() > 1<<30 {
+		t.Fatalf("the estimate is %+v, %v for %x", cost, estimateErr, source)
+	}
 	metered, err := fuel.Meter(source, 1000)
 	if err != nil {
 		var refusal *fuel.Error

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -203,8 +204,10 @@ func TestLargeOutputsOfABatchAreHandledInSteps(t *testing.T) {
 			subject := "orders.new"
 			if hook == "ingest" {
 				subject = "stored"
-				stream := `{"name":"S","subjects":["orders.new"],"max_msgs":1,"republish":{"src":">","dest":"stored"}}`
-				_, err := app.conn.Request("$JS.API.STREAM.CREATE.S", []byte(stream), server.Patience)
+				_, err := app.jetStream().CreateStream(t.Context(), jetstream.StreamConfig{
+					Name: "S", Subjects: []string{"orders.new"}, MaxMsgs: 1,
+					RePublish: &jetstream.RePublish{Source: "orders.new", Destination: subject},
+				})
 				check(t, err)
 			}
 			sub := p.as("app").subscribe(subject)
