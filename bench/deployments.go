@@ -43,6 +43,8 @@ func (o options) deployRows() []deployRow {
 		{"tenant's transform, against a configured one", "CPU µs per message", 1.05, costBy(mapperUser, benchPassword)},
 		{"1 MB to three servers, against compiling it", "ms", 10, rolloutAgainst(deploySuite.compileInServer)},
 		{"1 MB to three servers, against wazero alone", "ms", 0, rolloutAgainst(deploySuite.compileInWazero)},
+		{"another account beside a slow script, against a flood", "p99 µs", 3, deploySuite.besideScript},
+		{"another account beside costly filters, against a flood", "p99 µs", 3, deploySuite.besideFilters},
 	}, func(r deployRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
@@ -96,11 +98,17 @@ type deploySuite struct {
 	dir     string
 }
 
-// command runs "trellis plugin deploy" for a stamp module.
-func (s deploySuite) command(ctx context.Context, addr address, user, password, module string) error {
-	output, err := exec.CommandContext(ctx, s.program.path, "plugin", "deploy",
-		"--server", addr.String(), "--user", user, "--password", password, "--on", "publish",
-		"--subjects", transformed, "--config", `{"version": 1}`, "bench", module).CombinedOutput()
+// stampArguments are those of "trellis plugin deploy" for a stamp module.
+func stampArguments(module string) []string {
+	return []string{"--on", "publish", "--config", `{"version": 1}`, "bench", module}
+}
+
+// command runs "trellis plugin deploy" for the transformed subject.
+func (s deploySuite) command(ctx context.Context, addr address, user, password string, arguments ...string) error {
+	common := []string{
+		"plugin", "deploy", "--server", addr.String(), "--user", user, "--password", password, "--subjects", transformed,
+	}
+	output, err := exec.CommandContext(ctx, s.program.path, append(common, arguments...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("plugin deploy: %w: %s", err, strings.TrimSpace(string(output)))
 	}
@@ -116,7 +124,7 @@ func (s deploySuite) cost(ctx context.Context, user, password string) (configure
 		return 0, 0, err
 	}
 	byCommand := scenario{streams: durable, start: func(l *load, g generator) error {
-		if err := s.command(ctx, l.addr, user, password, stampModule); err != nil {
+		if err := s.command(ctx, l.addr, user, password, stampArguments(stampModule)...); err != nil {
 			return err
 		}
 		return flood(l, g)
@@ -148,20 +156,21 @@ func (s deploySuite) rollout(ctx context.Context, reference compiler) (compiling
 		return 0, 0, err
 	}
 	defer d.stop()
-	if err := s.awaitDeployable(ctx, d.servers[0].addr); err != nil {
+	err = s.awaitCommand(ctx, d.servers[0].addr, "admin", "admin", stampArguments(stampModule)...)
+	if err != nil {
 		return 0, 0, fmt.Errorf("%w\n%s", err, d.logTail())
 	}
-	began := time.Now()
-	err = s.command(ctx, d.servers[0].addr, "admin", "admin", path)
+	began := time.Now() // the measured command is an upgrade
+	err = s.command(ctx, d.servers[0].addr, "admin", "admin", stampArguments(path)...)
 	return compileTime.Seconds() * 1000, time.Since(began).Seconds() * 1000, err
 }
 
-// awaitDeployable deploys a small module as soon as a new cluster accepts one. The measured command is an upgrade.
-func (s deploySuite) awaitDeployable(ctx context.Context, addr address) error {
+// awaitCommand deploys as soon as a new cluster accepts that.
+func (s deploySuite) awaitCommand(ctx context.Context, addr address, user, password string, arguments ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
-		err := s.command(ctx, addr, "admin", "admin", stampModule)
+		err := s.command(ctx, addr, user, password, arguments...)
 		if err == nil || pause(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
