@@ -94,7 +94,7 @@ func (b *bootstrap) advance(ctx context.Context) {
 		var founders []consensus.Member
 		founders, err = chooseFounders(statuses, linked, time.Since(b.started) >= majorityAfter)
 		if err == nil {
-			err = b.propose(ctx, proposal{randomID(b.random), founders})
+			err = b.propose(ctx, proposal{randomID(b.random), founders, offeringServers(statuses)})
 		}
 	}
 	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {
@@ -194,6 +194,7 @@ func (b *bootstrap) join(ctx context.Context, cluster ID) error {
 	next := identity{Cluster: cluster}
 	if promise := b.currentIdentity().Promise; promise.Cluster == cluster {
 		next.Founders = promise.Founders
+		next.Bringing = promise.Bringing
 	}
 	if err := b.saveIdentity(ctx, next); err != nil {
 		return err
@@ -239,7 +240,7 @@ func (b *bootstrap) propose(ctx context.Context, p proposal) error {
 	if err != nil {
 		return err
 	}
-	if err := b.saveIdentity(ctx, identity{Cluster: p.Cluster, Founders: p.Founders}); err != nil {
+	if err := b.saveIdentity(ctx, identity{Cluster: p.Cluster, Founders: p.Founders, Bringing: p.Bringing}); err != nil {
 		return err
 	}
 	b.log.Info("Founding a JetStream cluster", "cluster_id", p.Cluster, "servers", len(p.Founders))

@@ -78,7 +78,7 @@ type Cluster struct {
 	leader       string
 	current      bool
 	removed      bool
-	offering     bool          // the server has started without a cluster, and has not offered its streams yet
+	offering     bool          // the server may be awaited, and has not offered its streams since its start
 	released     map[ID]uint64 // not yet reported to the leader
 	usage        usageReports
 	watchers     map[*watcher]struct{}
@@ -111,7 +111,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Self.Incarnation = incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
 	if err = c.loadIdentity(ctx); err == nil {
-		c.setOffering(o.HasStreams && c.ID() == ID{})
+		c.setOffering(o.HasStreams && c.identity.mayBringStreams())
 		err = c.openGroup(ctx)
 	}
 	if err != nil {

@@ -18,6 +18,8 @@ type identity struct {
 	Cluster ID     `json:"cluster_id,omitzero"`
 	// Founders is set if this server is one of them.
 	Founders []consensus.Member `json:"founders,omitempty"`
+	// Bringing are the founders that had streams. It is set with Founders.
+	Bringing []string `json:"bringing,omitempty"`
 	// Observer is set if the cluster is that of this server's hub.
 	Observer bool `json:"observer,omitempty"`
 	// Promise is the only proposal that a server without a cluster ID may take part in.
@@ -30,6 +32,7 @@ type identity struct {
 type proposal struct {
 	Cluster  ID                 `json:"cluster_id"`
 	Founders []consensus.Member `json:"founders"`
+	Bringing []string           `json:"bringing,omitempty"`
 }
 
 func (c *Cluster) loadIdentity(ctx context.Context) error {

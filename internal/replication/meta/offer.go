@@ -1,6 +1,13 @@
 package meta
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
+
+// A founder may bring the streams that it had as a single server. The cluster creates no stream until it has offered
+// them for adoption: a client that creates its stream whenever it connects would put an empty one in their place. The
+// proposal names these founders, and the first leader copies the names to the log, so the wait outlasts any restart.
 
 // Offered says that this server has offered all its streams for adoption.
 func (c *Cluster) Offered() { c.setOffering(false) }
@@ -14,13 +21,42 @@ func (c *Cluster) setOffering(offering bool) {
 	}
 }
 
-// checkOffers delays new streams while a founder brings its own. A client that creates its stream whenever it connects
-// would otherwise put an empty one in the place of its data.
-func (s *step) checkOffers() error {
-	for name, p := range s.peers {
-		if p.member && p.Offering {
-			return fmt.Errorf("%w: server %q is still bringing its streams into the new cluster", ErrNoLeader, name)
+// mayBringStreams reports whether the server may be, or become, a founder for whose streams the cluster waits.
+func (id *identity) mayBringStreams() bool {
+	return id.Cluster == ID{} || slices.Contains(id.Bringing, id.Server)
+}
+
+// offeringServers returns the servers that have streams to offer, in sorted order.
+func offeringServers(statuses map[string]status) (names []string) {
+	for name, s := range statuses {
+		if s.Offering {
+			names = append(names, name)
 		}
 	}
-	return nil
+	slices.Sort(names)
+	return names
+}
+
+// awaitedLocked returns the founders that have neither offered their streams nor been removed.
+func (c *Cluster) awaitedLocked() []string {
+	awaited := c.state.cluster.Awaited
+	if c.state.cluster.Revision == 0 {
+		awaited = c.identity.Bringing
+	}
+	return slices.DeleteFunc(slices.Clone(awaited), func(name string) bool {
+		p, record := c.peers[name], c.state.servers[name]
+		return p != nil && p.member && !p.Offering || record != nil && record.Removed
+	})
+}
+
+// checkOffers refuses a new stream while a founder is awaited.
+func (s *step) checkOffers() error {
+	switch {
+	case len(s.awaited) == 0:
+		return nil
+	case s.online(s.awaited[0]):
+		return fmt.Errorf("%w: server %q is still bringing its streams into the new cluster", ErrNoLeader, s.awaited[0])
+	}
+	return fmt.Errorf("%w: server %q has stopped while bringing its streams into the new cluster: start it again, "+
+		"with an empty directory if its data is lost", ErrNoLeader, s.awaited[0])
 }

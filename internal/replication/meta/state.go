@@ -27,6 +27,8 @@ type clusterRecord struct {
 	Revision uint64 `json:"revision"`
 	// Series are the stream IDs that the cluster has issued.
 	Series []series `json:"series,omitempty"`
+	// Awaited are the founders whose streams must be adopted before any is created.
+	Awaited []string `json:"awaited,omitempty"`
 }
 
 // Ownership names the server that has a shared store open.

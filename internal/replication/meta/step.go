@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
@@ -30,6 +31,7 @@ type step struct {
 	revision uint64
 	level    int
 	series   []series
+	awaited  []string // see clusterRecord
 
 	generation uint64 // of the meta group
 	random     func() uint64
@@ -154,16 +156,17 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	s := &step{
 		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, now: time.Now(),
 		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1), series: c.state.cluster.Series,
-		generation: generation, random: c.random,
+		awaited: c.awaitedLocked(), generation: generation, random: c.random,
 	}
 	err := decide(s)
 	if err != nil {
 		s.ops = nil
 	}
-	if len(s.ops) > 0 || err == nil && s.level != s.cluster.Level {
+	changed := s.level != s.cluster.Level || !slices.Equal(s.awaited, s.cluster.Awaited)
+	if len(s.ops) > 0 || err == nil && changed {
 		ops := s.ops
 		s.ops = nil
-		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision, Series: s.series})
+		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision, Series: s.series, Awaited: s.awaited})
 		s.ops = append(s.ops, ops...)
 	}
 	return s, err

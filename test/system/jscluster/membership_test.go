@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -187,10 +188,22 @@ func testEvacuationMovesAllStreams(t *testing.T) {
 }
 
 func TestNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
-	vnet.Test(t, testNewServersWaitForTheSingleServerThatHasTheStreams)
+	vnet.Test(t, func(t *testing.T) { growIntoCluster(t, func(*testcluster.Server) {}) })
 }
 
-func testNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
+func TestNewClusterWaitsForAFounderThatStopsBeforeItsStreamsAreAdopted(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		growIntoCluster(t, func(s *testcluster.Server) {
+			s.Log.Await("Founding a JetStream cluster")
+			s.Stop()
+			time.Sleep(10 * time.Second)
+			s.Start()
+		})
+	})
+}
+
+// growIntoCluster adds two servers to a single one, which is passed to restarted once it has the new configuration.
+func growIntoCluster(t *testing.T, restarted func(*testcluster.Server)) {
 	const streams = 20
 	c := reserveCluster(t, 3)
 	single := virtual.Start(t, nil, server.Options{Config: c.Servers[0].Settings.Config})
@@ -229,6 +242,7 @@ func testNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
 	}
 	single.Stop()
 	c.Servers[0].Start()
+	restarted(c.Servers[0])
 	creators.Wait()
 	c.awaitHealthy()
 	for i := range streams {
