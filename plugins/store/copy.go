@@ -20,7 +20,11 @@ func (s *Store) CopyTo(ctx context.Context, c *Catalogue, to *Store, transfer fu
 		return err
 	}
 	source, _ := s.revealingSession()
-	if err := transfer(withoutDocuments{source, [][]byte{incarnationKey}}); err != nil {
+	err := transfer(withoutDocuments{source, [][]byte{incarnationKey}})
+	if err != nil && s.Successor() != "" {
+		return fmt.Errorf("%w (%w)", s.oldCopyError(), err)
+	}
+	if err != nil {
 		return err
 	}
 	if err := s.passIncarnation(ctx, to); err != nil {

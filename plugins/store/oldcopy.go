@@ -87,6 +87,10 @@ func (s *Store) deleteOldCopy(ctx context.Context) error {
 	if s.Successor() == "" {
 		return nil
 	}
+	if s.mayBeLastCopy.Load() {
+		return fmt.Errorf("store %q holds an old copy, which may be the last, because its successor %q was empty at "+
+			"the start. If nothing is missing, stop the server and delete the data of %q", s.name, s.Successor(), s.name)
+	}
 	s.log.Warn("Deleting the old copy that a migration has left, because its store is used again",
 		"store", s.name, "current", s.Successor())
 	if err := deleteFrom(ctx, s, s); err != nil {
@@ -129,7 +133,7 @@ func (s *Store) oldCopyError() error {
 }
 
 // checkOldCopies refuses a configuration in which an old copy may be the only one: the first write would delete it.
-func (c *change) checkOldCopies(catalogue *Catalogue) error {
+func (c *change) checkOldCopies(ctx context.Context, catalogue *Catalogue) error {
 	for _, planned := range c.plan.Stores {
 		old := c.store(planned.Name)
 		if old == nil || old.Successor() == "" {
@@ -149,8 +153,24 @@ func (c *change) checkOldCopies(catalogue *Catalogue) error {
 		case current.Successor() != "" || len(catalogue.In(old.name)) > 0:
 			return fmt.Errorf("the migration between stores %q and %q was interrupted: run `%s`",
 				old.name, old.Successor(), c.plan.migrateCommand(old.name, old.Successor()))
+		case c.opened[old.name] != nil:
+			if err := old.keepIfEmpty(ctx, current); err != nil {
+				return err
+			}
 		}
 	}
+	return nil
+}
+
+// keepIfEmpty protects an old copy whose successor is empty. That may be a new store in the place of a lost one.
+func (s *Store) keepIfEmpty(ctx context.Context, successor *Store) error {
+	logs, err := successor.allLogs(ctx)
+	if err != nil || len(logs) > 0 {
+		return err
+	}
+	s.mayBeLastCopy.Store(true)
+	s.log.Warn("The store to which data was migrated is empty, so the old copy is kept, and its store takes no writes",
+		"store", s.name, "current", successor.name)
 	return nil
 }
 

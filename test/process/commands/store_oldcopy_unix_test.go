@@ -107,6 +107,24 @@ func TestAnOldCopyServesAgainOnlyAfterARepair(t *testing.T) {
 	s.expect("OLD", "GONE")
 }
 
+func TestAnOldCopyIsKeptIfItsSuccessorIsLost(t *testing.T) {
+	t.Parallel()
+	s := newMigrated(t)
+	s.check(os.Remove(s.path("data/trellis.catalogue")))
+	s.check(os.Remove(s.path("lite.db")))
+	s.start(withDefault("main", fileBlock, sqliteBlock))
+	s.WaitForAt("WRN", "the old copy is kept")
+	if _, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "NEW"}); err == nil {
+		t.Error("a stream was created in the place of the last copy")
+	}
+	s.Stop()
+	alone := withDefault("main", fileBlock)
+	s.write(t, "server.conf", alone)
+	s.store(t, "repair", "--yes").expect(t, succeeds, "becomes current")
+	s.start(alone)
+	s.expect("OLD", "GONE")
+}
+
 func TestAChangedDriverIsRefusedWithTheWayToMoveItsData(t *testing.T) {
 	t.Parallel()
 	s := newSwap(t, withDefault("main", fileBlock))

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
@@ -128,8 +129,9 @@ func testStoppedClusterCopiesBetweenConfiguredStoresAndBack(t *testing.T) {
 			s.Stop()
 			s.Settings.Config = plain[s.Name] +
 				fmt.Sprintf("storage { main { driver: file, dir: %q } }\n", filepath.Join(dir, s.Name))
-			s.Start()
-			s.Log.Await(`store "lite" is not configured`)
+			if err := s.TryStart(); err == nil || !strings.Contains(err.Error(), `current data is in store "lite"`) {
+				t.Fatalf("the start with only the old copy: %v", err)
+			}
 			useStore(s, "lite")
 		}
 		for _, s := range c.Servers {
