@@ -27,6 +27,11 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 		}
 	}
 	c.Holders = s.holders(inv, q.From)
+	copied, err := list(ctx, target)
+	if err != nil {
+		return nil, err
+	}
+	c.measure(inv, copied, q)
 	if !c.Configured {
 		return c, nil
 	}
@@ -34,11 +39,6 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	if source == nil || target == nil {
 		return c, nil
 	}
-	copied, err := list(ctx, target)
-	if err != nil {
-		return nil, err
-	}
-	c.measure(inv, copied, q)
 	c.Room = s.room(target)
 	c.Notes = s.notes(inv, source, target)
 	return c, nil
@@ -120,6 +120,13 @@ func (s *Server) notes(inv *inventory, source, target *store.Store) (notes []str
 	if contains(source.Path(), s.Dir) {
 		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also has the server's other state",
 			source.Name()))
+	}
+	for _, status := range s.Stores.Statuses() {
+		other := s.Stores.Store(status.Name)
+		if other != nil && other != source && contains(source.Path(), other.Path()) {
+			notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also has the data of store %q",
+				source.Name(), status.Name))
+		}
 	}
 	return notes
 }

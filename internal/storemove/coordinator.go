@@ -139,7 +139,8 @@ func (c *Coordinator) ask(ctx context.Context, q Request) ([]Report, error) {
 
 // silentServers describes the servers whose report is missing, although one of the others expects it.
 func silentServers(reports []Report, q Request) (silent silenceError) {
-	answered, members, nodes := make(map[string]bool), []string(nil), []string(nil)
+	answered := make(map[string]bool)
+	var members, nodes []string
 	for _, r := range reports {
 		answered["server "+r.Server] = true
 		answered["node "+r.Node] = true
@@ -309,7 +310,7 @@ func roomOf(c *Contents) string {
 }
 
 func (c *Coordinator) verdict(reports []Report) Result {
-	result := Result{Failures: c.failures}
+	result := Result{Incomplete: len(c.failures) > 0, Failures: c.failures}
 	for _, r := range reports {
 		result.Incomplete = result.Incomplete || r.Contents.Items > 0
 		for _, holder := range r.Contents.Holders {

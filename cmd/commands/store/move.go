@@ -23,8 +23,8 @@ const (
 	progressLineInterval = 5 * time.Second
 )
 
-var errMoveNotServed = errors.New("no response: use the admin socket or a user of the system account; " +
-	"a server of an older release must be upgraded first")
+var errMoveNotServed = errors.New("no response: the server is starting or of an older release, or the " +
+	"connection is neither to the admin socket nor as a user of the system account")
 
 func moveCommand() *cli.Command {
 	return &cli.Command{

@@ -50,7 +50,7 @@ func TestServerStartsWholeWithoutTheStoreThatWasMoved(t *testing.T) {
 	s.move("main", "lite").expect(t, stillHeld, "moved 2 items", "Do not remove", "`default`")
 	repeatRequests()
 	s.Reload(withStores(mainStore+liteStore+"default: lite") + deployments)
-	if r := s.move("main", "lite").expect(t, succeeds, removable); strings.Contains(r.stdout, "moved") {
+	if r := s.move("main", "lite").expect(t, succeeds, removable); strings.Contains(r.stdout, ": moved") {
 		t.Errorf("something has returned to the old store:\n%s", r.stdout)
 	}
 
@@ -59,7 +59,7 @@ func TestServerStartsWholeWithoutTheStoreThatWasMoved(t *testing.T) {
 	s.start(withStores(liteStore+"default: lite") + deployments)
 	repeatRequests()
 	s.expect("OLD", "SECOND")
-	run(t, "plugin", "list", "-s", s.URL("")).expect(t, succeeds, "redact")
+	run(t, "plugin", "history", "-s", s.URL(""), "redact").expect(t, succeeds, "Current: version 1")
 	for _, line := range s.Log() {
 		if strings.Contains(line.Text, "offline") {
 			t.Error(line.Text)
@@ -78,6 +78,14 @@ func TestStoreMoveLeavesTheImplicitStore(t *testing.T) {
 	s.Kill()
 	s.start(withSocket + liteBlock)
 	s.expect("NEW")
+}
+
+func TestStoreMoveSaysThatTheTargetLiesInTheOldDirectory(t *testing.T) {
+	t.Parallel()
+	const nested = "lite { driver: sqlite, file: main/lite.db }, "
+	s := newSwap(t, withStores(mainStore+"default: main"))
+	s.Reload(withStores(mainStore + nested + "default: lite"))
+	s.move("main", "lite").expect(t, succeeds, `keep the directory of store "main", which also has the data of store`)
 }
 
 func TestStoreMoveTakesTheStreamsOfARemovedAccount(t *testing.T) {
