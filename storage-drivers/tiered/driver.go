@@ -132,11 +132,14 @@ func (d *Driver) Open(
 	return s, opening, nil
 }
 
+// credentialReloader is a compiled-in object driver that can change its credentials.
+type credentialReloader interface {
+	ReloadCredentials(context.Context, *option.Settings) (commit func(), err error)
+}
+
 // ReloadCredentials passes a reload on to an object driver that has credentials.
 func (s *store) ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error) {
-	reloader, ok := s.bucket.driver.(interface {
-		ReloadCredentials(context.Context, *option.Settings) (func(), error)
-	})
+	reloader, ok := s.bucket.driver.(credentialReloader)
 	if !ok {
 		return func() {}, nil
 	}

@@ -81,7 +81,11 @@ func ConnectionString(settings *option.Settings) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("dsn_file: %w", err)
 	}
-	return strings.TrimSpace(string(text)), nil
+	dsn = strings.TrimSpace(string(text))
+	if dsn == "" {
+		return "", fmt.Errorf("dsn_file %q is empty", file)
+	}
+	return dsn, nil
 }
 
 // Configure is the part of a configuration that the common options make.

@@ -12,6 +12,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+type credentialReloader interface {
+	ReloadCredentials(context.Context, *option.Settings) (commit func(), err error)
+}
+
 // Rotation describes a change of the user with which a store connects.
 type Rotation struct {
 	Old, New string // connection strings
@@ -39,10 +43,8 @@ func Rotate(t *testing.T, driver storage.Driver, r Rotation) {
 		t.Fatal(err)
 	}
 	defer store.Close(context.Background())
-	reloader := store.(interface {
-		ReloadCredentials(context.Context, *option.Settings) (func(), error)
-	})
-	for _, dsn := range r.Refused {
+	reloader := store.(credentialReloader)
+	for _, dsn := range append([]string{"\n"}, r.Refused...) {
 		save(dsn)
 		if _, err := reloader.ReloadCredentials(t.Context(), settings); err == nil {
 			t.Errorf("the reload has accepted %q", dsn)
