@@ -6,8 +6,8 @@ import (
 )
 
 // SleepOwnTime waits until the process has computed or been idle for d. The time in which it waits for a processor does
-// not count, so a watchdog that uses it is not tripped by a busy machine. It reports false if done is closed first. Call
-// it outside the bubble.
+// not count, so a watchdog that uses it is not tripped by a busy machine. It reports false if done is closed first.
+// Call it outside the bubble.
 func SleepOwnTime(d time.Duration, done <-chan struct{}) bool {
 	const step = 100 * time.Millisecond
 	for d > 0 {

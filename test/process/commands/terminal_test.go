@@ -50,7 +50,9 @@ func (c command) openWith(t *testing.T, prepare func(term *terminal, device *os.
 		t.Fatal(err)
 	}
 	term.tty = tty
-	term.cmd.Stdin, term.cmd.Stdout, term.cmd.Stderr = device, device, device
+	term.cmd.Stdin = device
+	term.cmd.Stdout = device
+	term.cmd.Stderr = device
 	term.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 	prepare(term, device)
 	if err := term.cmd.Start(); err != nil {

@@ -47,11 +47,16 @@ var importRules = []importRule{
 	{folder: "internal/requester", ours: []string{"core", "sdk", "internal/base"}},
 	{folder: "internal/hostservice", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/jsclient", "internal/requester",
+		"internal/core/delivery", "internal/core/pipeline",
 	}},
 	{folder: "internal/jsclient", ours: []string{"core", "plugins/jetstream/api", "internal/base"}},
 	{folder: "internal/streaming", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk",
-		"internal/base", "internal/jsclient", "internal/replication",
+		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/jsclient", "internal/replication",
+	}},
+	{folder: "internal/storemove", ours: []string{
+		"plugins/engine", "plugins/store", "sdk",
+		"internal/base", "internal/deploy/rollout", "internal/replication", "internal/streaming",
 	}},
 	{folder: "internal/mqtt", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/jsclient",
@@ -67,7 +72,7 @@ var importRules = []importRule{
 	}},
 	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
 	{folder: "wasm/fuel", standard: true},
-	{folder: "wasm", ours: []string{"sdk"}},
+	{folder: "wasm", ours: []string{"sdk", "internal/base"}},
 	{folder: "storage-drivers", ours: []string{"sdk", "internal/base"}},
 	{folder: "auth-drivers", ours: []string{"sdk", "internal/base"}},
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
