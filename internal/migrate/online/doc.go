@@ -23,9 +23,25 @@
 // limits make sources drop messages. Messages that were queued before the update are still stored, so a publish that is
 // certain to be rejected follows them through the queue, and its error names the final sequence.
 //
-// Mirrors and sources cannot be stopped without losing their position. Within an account they come to rest when their
-// upstreams are closed. One with an external upstream goes on, and its copy continues from wherever it was taken.
+// Republishing does not repeat what a closed stream has missed. So streams are closed in stages, along the flow of
+// their messages, and opened in the reverse order; see topology.stages.
 //
-// The first request that opens a copy is the commit point. A failure before it reopens the old side. After it, both
-// sides could take messages under the same sequences, so only the operator decides to go back.
+// # What is still to come
+//
+// After a move, clients must get what they would have got without it. Equal contents do not prove that. Where the
+// command cannot know, it refuses and names a remedy; see topology.problems.
+//
+// Mirrors and sources cannot be stopped without losing their position. They come to rest when their upstreams are
+// closed, in any of the given accounts. One whose upstream stays goes on, and its copy continues from wherever it was
+// taken. The lag that nats-server reports can be two messages short, so a position comes from the newest source header.
+// If that message is gone, the follower must be seen idle, and with room, after the upstream's last message.
+//
+// A consumer's info has counts, but no sequences. The new side therefore errs towards redelivering and retaining.
+// TestMigratedTwin in test/compat/differential compares the result with a server that was not moved.
+//
+// # Commit point
+//
+// The first request that opens a copy is the commit point. A failure before it reopens the old side, but for the
+// streams that have moved earlier. After it, both sides could take messages under the same sequences, so only the
+// operator decides to go back.
 package online
