@@ -28,7 +28,8 @@ func (s *stream) checkMigrated(m *transfer.Message) error {
 	case len(m.Payload) > limit || size > limit+maxHeaderSize: // a source adds a header
 		return fmt.Errorf("has %d bytes, and max_payload is %d", size, limit)
 	case streamLimit > 0 && (len(m.Payload) > streamLimit || size-serverHeaderSize > streamLimit):
-		return fmt.Errorf("has %d bytes, and the stream's max_msg_size is %d", size, streamLimit)
+		return fmt.Errorf("has %d bytes, and the stream's max_msg_size is %d: raise that for the move",
+			size, streamLimit)
 	}
 	return nil
 }

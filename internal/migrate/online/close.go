@@ -142,12 +142,13 @@ func (c *client) pause(ctx context.Context, stream string, i *consumerInfo) erro
 	return c.setPause(context.WithoutCancel(ctx), stream, i.Name, &api.ConsumerPauseRequest{PauseUntil: pausedUntil()})
 }
 
-// resume undoes pause.
+// resume undoes pause and liftThreshold.
 func (c *client) resume(ctx context.Context, stream string, i *consumerInfo) error {
+	err := c.restoreThreshold(ctx, stream, i)
 	if !i.pausedByMigration {
-		return nil
+		return err
 	}
-	return c.setPause(ctx, stream, i.Name, nil)
+	return errors.Join(err, c.setPause(ctx, stream, i.Name, nil))
 }
 
 func (c *client) setPause(ctx context.Context, stream, consumer string, request any) error {

@@ -151,14 +151,17 @@ func (m *Migration) checkTargets(ctx context.Context) error {
 		if !able {
 			return errors.New("the new side does not take migrations: --to must name Trellis of this version or later")
 		}
-		if len(m.accounts) == 1 {
-			break
-		}
 		name := a.to.accountName(ctx)
+		a.newName = name
 		if name != "" && names[name] {
 			return fmt.Errorf("two users of the new side belong to the account %q", name)
 		}
 		names[name] = true
+		isOther := func(other *account) bool { return other != a && other.name == name }
+		if name != "" && slices.ContainsFunc(m.accounts, isOther) {
+			return fmt.Errorf("the account %q would move into the account %q, whose streams move too: give the users "+
+				"of the two sides in the same order", a.name, name)
+		}
 	}
 	return nil
 }

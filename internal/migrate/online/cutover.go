@@ -40,11 +40,11 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	if err != nil {
 		return m.explain(err)
 	}
-	if m.anyCopy(isOpened) && !m.anyCopy(func(c *streamCopy) bool { return !c.opened }) {
-		return m.confirmOpen(ctx)
-	}
 	for _, c := range m.copies() {
 		c.wasClosed = c.original.closure != nil
+	}
+	if m.anyCopy(isOpened) && !m.anyCopy(func(c *streamCopy) bool { return !c.opened }) {
+		return m.confirmOpen(ctx)
 	}
 	earlier := slices.DeleteFunc(m.copies(), func(c *streamCopy) bool { return !c.opened })
 	m.committed = len(earlier) > 0 && m.wasInterrupted()
@@ -96,6 +96,9 @@ func (c *streamCopy) checkPaused(ctx context.Context) error {
 // tidy ends a cutover. It also checks the consumers of the streams that an earlier command has moved.
 func (m *Migration) tidy(ctx context.Context, earlier []*streamCopy) error {
 	tidying := m.eachAccount(ctx, (*account).tidy)
+	if err := eachCopy(m.copies(), func(c *streamCopy) error { return c.preserve(ctx) }); err != nil {
+		m.warn("The old side may not stay as a rollback needs it: %v", err)
+	}
 	checking := m.persist(ctx, func(ctx context.Context) error {
 		return eachCopy(earlier, func(c *streamCopy) error { return c.checkPaused(ctx) })
 	})
@@ -103,6 +106,31 @@ func (m *Migration) tidy(ctx context.Context, earlier []*streamCopy) error {
 		return fmt.Errorf("the new side is open, but: %w", err)
 	}
 	return nil
+}
+
+// preserve keeps a moved original as it is. It marks one that had no subjects to close, so that a later cutover knows
+// that it has moved, and lifts the thresholds of its consumers.
+func (c *streamCopy) preserve(ctx context.Context) error {
+	from := c.account.from
+	expires := func(i *consumerInfo) bool { return i.config.InactiveThreshold > 0 }
+	needsMark := !c.original.takesWrites() && c.original.closure == nil
+	if !needsMark && !c.wasClosed && !slices.ContainsFunc(c.consumers, expires) {
+		return nil
+	}
+	s, err := from.info(ctx, c.name)
+	if err == nil && needsMark && !s.takesWrites() {
+		err = from.close(ctx, s, nil)
+	}
+	if err != nil {
+		return err
+	}
+	consumers, err := from.consumers(ctx, s)
+	return errors.Join(err, each(consumers, func(i *consumerInfo) error {
+		if err := from.liftThreshold(ctx, c.name, i); err != nil {
+			return fmt.Errorf("the consumer %q will end at its inactive_threshold: %w", i.Name, err)
+		}
+		return nil
+	}))
 }
 
 // approach copies until little is left.
@@ -161,6 +189,9 @@ func (m *Migration) switchOver(ctx context.Context) (pause time.Duration, err er
 		return 0, err
 	}
 	if err := m.persist(ctx, m.awaitOffsets); err != nil {
+		return 0, err
+	}
+	if err := m.eachAccount(ctx, (*account).checkAllGivenUp); err != nil {
 		return 0, err
 	}
 	if err := m.persist(ctx, m.prepareEarly); err != nil {

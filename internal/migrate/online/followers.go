@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -50,6 +51,7 @@ type link struct {
 type tail struct {
 	seq      uint64 // 0 if there is none
 	time     time.Time
+	id       string    // its Nats-Msg-Id, if that is known
 	seenAt   time.Time // when it was first found to be the last
 	follower uint64    // the follower's last sequence then
 }
@@ -179,6 +181,9 @@ func (l *link) investigate(ctx context.Context) (err error) {
 	unchanged := now.State.LastSeq == f.state.Last
 	obstacle, notIdle := l.obstacle(now), l.whyNotIdle(now, upstream, last)
 	idle := obstacle == "" && notIdle == ""
+	report := l.report(now)
+	mayHaveDropped := unchanged && obstacle == "" && report != nil && report.Lag == 0 &&
+		last.id != "" && !l.isMirror() && now.config.Window > 0
 	l.offset = position
 	l.rests = unchanged && (passed || idle || obstacle != "")
 	switch {
@@ -186,11 +191,14 @@ func (l *link) investigate(ctx context.Context) (err error) {
 		l.prove(upstream.State.LastSeq)
 	case unchanged && passed:
 		l.prove(position)
-	case exact: // it counts for more than a reported lag
-	case unchanged && idle:
+	case exact && !mayHaveDropped: // it counts for more than a reported lag
+	case unchanged && idle && (!exact || f.hasRecentID(last.id)):
 		l.prove(max(position, last.seq))
 	default:
 		l.doubt = cmp.Or(obstacle, notIdle, "it keeps taking messages")
+		if exact {
+			l.doubt = "it may have dropped the upstream's last message as a duplicate"
+		}
 		l.hopeful = l.moves && obstacle == "" && (!unchanged || last.follower != f.state.Last)
 	}
 	if l.moves && !l.upstream.opened {
@@ -242,7 +250,7 @@ func (l *link) ownTail(ctx context.Context) (last tail, err error) {
 			return last, err
 		}
 		if err == nil && m.Seq > last.seq {
-			last.seq, last.time = m.Seq, time.Unix(0, m.Time)
+			last = tail{seq: m.Seq, time: time.Unix(0, m.Time), id: string(header.Get(m.Header, "Nats-Msg-Id"))}
 		}
 	}
 	return last, nil
@@ -319,7 +327,8 @@ func (l *link) whyNotIdle(follower, upstream *streamInfo, last tail) string {
 	if upstream != nil && upstream.leader() != follower.leader() {
 		stored = stored.Add(clockSkew)
 	}
-	if follower.State.LastTime.After(time.Unix(0, 0)) && stored.Before(last.time) {
+	isDuplicate := l.follower.hasRecentID(last.id)
+	if follower.State.LastTime.After(time.Unix(0, 0)) && stored.Before(last.time) && !isDuplicate {
 		return "it has stored nothing since the upstream's last message"
 	}
 	return ""
@@ -327,9 +336,9 @@ func (l *link) whyNotIdle(follower, upstream *streamInfo, last tail) string {
 
 // unknown returns the error for a link whose offset has stayed in doubt.
 func (l *link) unknown() error {
-	return finalf("%s: its newest messages are gone, and %s, so its position in the source %q is unknown: "+
+	return finalf("%s: its position in the source %q is unknown, because no message shows it and %s: "+
 		"let it catch up and make room in it, or stop its consumers until it holds a new message of that source",
-		l.follower, l.doubt, l.origin.Name)
+		l.follower, l.origin.Name, l.doubt)
 }
 
 // ownsConsumer reports whether a consumer of the upstream is the one that the old side has made for the link.

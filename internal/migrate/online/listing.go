@@ -247,6 +247,7 @@ type consumerInfo struct {
 	config            api.ConsumerConfig
 	unsupported       error
 	pausedByMigration bool
+	thresholdLifted   bool // config has the original one
 }
 
 // isOrdered reports whether the configuration is that of an ordered consumer, such as a watcher's.
@@ -281,6 +282,7 @@ func (c *client) consumers(ctx context.Context, s *streamInfo) (kept []*consumer
 		info := l.found[name]
 		info.unsupported = decodeStrictly(info.Raw, &info.config)
 		info.config.Name = name
+		info.decodeThreshold()
 		info.pausedByMigration = s.isMigrationPause(info.config.PauseUntil)
 		if !info.config.Direct && !info.isOrdered() {
 			kept = append(kept, info)

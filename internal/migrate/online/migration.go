@@ -157,7 +157,7 @@ func (m *Migration) copies() (all []*streamCopy) {
 type account struct {
 	migration *Migration
 	name      string // on the old side; empty if that does not tell it
-	newName   string // on the new side; see identifyTarget
+	newName   string // on the new side; if that does not tell it, see identifyTarget
 	from, to  *client
 	canPause  bool
 	domains   [2]string // of the old and the new side

@@ -8,8 +8,12 @@ import (
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 )
 
-// maxRepublishers bounds the names that are remembered from the headers of one stream.
-const maxRepublishers = 1 << 10
+const (
+	// maxRepublishers bounds the names that are remembered from the headers of one stream.
+	maxRepublishers = 1 << 10
+	// recentIDs is how many of its newest message IDs are remembered, at least, of a stream with sources.
+	recentIDs = 1 << 12
+)
 
 // observations are what the messages of an original have told about it. They outlast the messages.
 type observations struct {
@@ -19,7 +23,8 @@ type observations struct {
 	sourced      map[string]sourcePosition // by the key in the newest Nats-Stream-Source header of each source
 	proven       map[string]sourcePosition // by link; see [link.examine]
 	tails        map[string]tail           // by link
-	republishers map[string]bool           // the names in Nats-Stream headers
+	republishers map[string]bool           // the names in the Nats-Stream headers of republished messages
+	ids          [2]map[string]bool        // the newest message IDs, and those before them
 
 	largest int // bytes of a message
 	rollups bool
@@ -62,18 +67,32 @@ func (c *streamCopy) observe(m *transfer.Message) {
 		return
 	}
 	c.rollups = c.rollups || len(header.Get(m.Header, "Nats-Rollup")) > 0
-	name := header.Get(m.Header, "Nats-Stream")
-	if len(name) > 0 && !c.republishers[string(name)] && len(c.republishers) < maxRepublishers {
+	name, source := header.Get(m.Header, "Nats-Stream"), header.Get(m.Header, "Nats-Stream-Source")
+	republished := len(name) > 0 && len(source) == 0 && len(header.Get(m.Header, "Nats-Last-Sequence")) > 0
+	if republished && !c.republishers[string(name)] && len(c.republishers) < maxRepublishers {
 		put(&c.republishers, string(name), true)
 	}
 	if len(c.original.config.Sources) == 0 {
 		return
 	}
-	key, seq, ok := parseSourceHeader(header.Get(m.Header, "Nats-Stream-Source"))
+	if id := header.Get(m.Header, "Nats-Msg-Id"); len(id) > 0 {
+		c.noteID(string(id))
+	}
+	key, seq, ok := parseSourceHeader(source)
 	if ok && c.sourced[key].seq <= m.Seq {
 		put(&c.sourced, key, sourcePosition{m.Seq, seq, m.Time})
 	}
 }
+
+func (o *observations) noteID(id string) {
+	if len(o.ids[0]) >= recentIDs {
+		o.ids = [2]map[string]bool{nil, o.ids[0]}
+	}
+	put(&o.ids[0], id, true)
+}
+
+// hasRecentID reports whether one of the stream's newest messages has had an ID.
+func (o *observations) hasRecentID(id string) bool { return o.ids[0][id] || o.ids[1][id] }
 
 // put sets an entry of a map that may be nil.
 func put[V any](m *map[string]V, key string, value V) {

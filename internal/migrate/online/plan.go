@@ -125,6 +125,13 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 			p.Notes = append(p.Notes, fmt.Sprintf("%s: its upstream %q does not move", l.follower, l.origin.Name))
 		}
 	}
+	for _, c := range t.streams {
+		isKnown := slices.ContainsFunc(t.feeds, func(f feed) bool { return f.from == c })
+		if r := c.original.config.Republish; r != nil && !isKnown && !c.opened {
+			p.Notes = append(p.Notes, fmt.Sprintf("%s: a stream of another account that stores what it republishes on "+
+				"%q must move in the same cutover", c, r.Destination))
+		}
+	}
 	for _, l := range t.excludedLinks() {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s: it is excluded, and on the old side gets no more messages from %s",
 			l.follower, l.upstream))
@@ -228,6 +235,9 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	case found == moved:
 		p.Status = statusMoved
 		return nil
+	case s.closure != nil && found == absent:
+		return finalf("an earlier cutover has closed it, and the new side no longer has it: leave it out with " +
+			"--exclude, or reopen it with `trellis migrate rollback` to copy it again")
 	case s.closure != nil:
 		p.Status = "closed"
 	case found == copying:
@@ -246,8 +256,8 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	}
 	if s.config.Retention == api.InterestRetention && len(consumers) > 1 &&
 		slices.ContainsFunc(consumers, (*consumerInfo).mayHaveGivenUp) {
-		p.notes = append(p.notes, "servers do not tell which messages have reached max_deliver, so those that only "+
-			"some consumers have finished may stay until limits remove them: let the other consumers catch up first")
+		p.notes = append(p.notes, "messages may have reached max_deliver, so a cutover may need its slower consumers "+
+			"to catch up")
 	}
 	p.demand = a.demandOf(p, s, existing.found[p.Name])
 	if err := checkOverlap(config, existing); err != nil {
@@ -334,6 +344,9 @@ func (a *account) planAccount(p *AccountPlan, room *api.AccountInfo) {
 	if from, to := a.from.conn.MaxPayload(), a.to.conn.MaxPayload(); to < from {
 		p.notes = append(p.notes, fmt.Sprintf("%smax_payload is %d on the old side and %d on the new one: a larger "+
 			"message stops the copy", prefix, from, to))
+	}
+	if a.name != "" && a.newName != "" && a.name != a.newName {
+		p.notes = append(p.notes, fmt.Sprintf("the account %q moves into the account %q", a.name, a.newName))
 	}
 	if a.domains[0] != a.domains[1] {
 		p.notes = append(p.notes, fmt.Sprintf("%sthe JetStream domain changes from %q to %q: MQTT sessions, and "+

@@ -81,7 +81,10 @@ func (c *streamCopy) prepare(ctx context.Context, links []*link) error {
 		return nil
 	}
 	request, consumers := c.linkRequest(links)
-	request.Settled = c.settled()
+	request.Settled = c.settled(c.consumers)
+	if err := c.checkGivenUp(ctx, c.consumers); err != nil {
+		return err
+	}
 	if len(consumers)+len(request.Followers)+len(c.original.config.Sources)+c.state.Consumers == 0 {
 		return nil
 	}
@@ -136,29 +139,6 @@ func (c *streamCopy) linkRequest(links []*link) (*transfer.PrepareRequest, []*co
 		request.Followers = append(request.Followers, follower)
 	}
 	return request, consumers
-}
-
-func (i *consumerInfo) mayHaveGivenUp() bool { return transfer.MayHaveGivenUp(i.migrated()) }
-
-// settled sums up the consumers, if the stream may retain messages that some of them have given up.
-func (c *streamCopy) settled() *transfer.Settled {
-	all := &transfer.Settled{Floor: c.state.Last}
-	var needed, uncounted bool
-	for _, i := range c.consumers {
-		all.Floor = min(all.Floor, i.AckFloor.Stream)
-		needed = needed || i.NumRedelivered > 0 || i.mayHaveGivenUp()
-		if i.mayHaveGivenUp() {
-			all.Redelivered += i.NumRedelivered
-			uncounted = uncounted || i.config.MaxDeliver == 1
-		}
-	}
-	if uncounted {
-		all.Redelivered = -1
-	}
-	if !needed || c.original.config.Retention == api.LimitsRetention {
-		return nil
-	}
-	return all
 }
 
 // identifyTarget learns the name that the copy's account has on the new side.

@@ -148,8 +148,14 @@ func (a *account) closeCopy(ctx context.Context, original *streamInfo) error {
 	if err != nil {
 		return err
 	}
-	if err := a.reportNewConsumers(ctx, original, consumers); err != nil {
+	hasNew, err := a.reportNewConsumers(ctx, original, consumers)
+	if err != nil {
 		return err
+	}
+	surplus := s.State.Messages - min(s.State.Messages, original.State.Messages)
+	if hasNew && surplus > 0 && s.config.Retention == api.InterestRetention {
+		a.migration.warn("%s has %d more messages on the new side, which stay there", a.describe(name), surplus)
+		return nil
 	}
 	contained, err := a.contains(ctx, original, &s.State)
 	if err != nil {
@@ -163,19 +169,22 @@ func (a *account) closeCopy(ctx context.Context, original *streamInfo) error {
 	return nil
 }
 
-// reportNewConsumers names the consumers of a copy that its original lacks.
-func (a *account) reportNewConsumers(ctx context.Context, original *streamInfo, consumers []*consumerInfo) error {
+// reportNewConsumers names the consumers of a copy that its original lacks, and reports whether there are any.
+func (a *account) reportNewConsumers(
+	ctx context.Context, original *streamInfo, consumers []*consumerInfo,
+) (found bool, err error) {
 	old, err := a.from.consumers(ctx, original)
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, i := range consumers {
 		if !i.config.Sourcing && !slices.ContainsFunc(old, func(o *consumerInfo) bool { return o.Name == i.Name }) {
 			a.migration.warn("%s: the consumer %q exists only on the new side",
 				a.describe(original.config.Name), i.Name)
+			found = true
 		}
 	}
-	return nil
+	return found, nil
 }
 
 // contains reports whether the last message of a copy is one that it has got from its original.

@@ -53,7 +53,11 @@ func newTopology(streams, excluded []*streamCopy) *topology {
 		captures := func(pattern string) bool { return subject.Intersects(pattern, destination) }
 		for _, into := range all {
 			subjects := into.original.subjects()
-			bySubject := into.account == from.account && slices.ContainsFunc(subjects, captures)
+			// An import usually keeps the subject. That is assumed only where it would part two streams.
+			parted := slices.Contains(excluded, from) != slices.Contains(excluded, into)
+			isOwn := func(c *streamCopy) bool { return c.account == into.account && c.name == from.name }
+			mayArrive := into.account == from.account || parted && !slices.ContainsFunc(all, isOwn)
+			bySubject := mayArrive && slices.ContainsFunc(subjects, captures)
 			byMessages := into.republishers[from.name] && len(subjects) > 0 // through an import or a mapping
 			if into != from && !into.original.config.Sealed && (bySubject || byMessages) {
 				t.feeds = append(t.feeds, feed{from, into})
@@ -201,11 +205,28 @@ func (t *topology) problems() (all []problem) {
 				"republish setting for the time of the move", f.into)
 		}
 	}
+	for _, c := range t.streams {
+		for _, name := range t.unknownRepublishers(c) {
+			add(c, "it has messages that a stream %q has republished, and no given account has that: add the users of "+
+				"its account; if it is gone, or reaches the new side by itself, confirm that with --exclude", name)
+		}
+	}
 	if _, c := t.stages(); c != nil {
 		add(c, "it is in or behind a circle of streams that republish into each other, so none can be closed first: "+
 			"remove the republish setting of one for the time of the move")
 	}
 	return all
+}
+
+// unknownRepublishers returns the streams that have republished into one, and about which nothing is known.
+func (t *topology) unknownRepublishers(c *streamCopy) []string {
+	if len(c.republishers) == 0 || !c.original.takesWrites() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.republishers)), func(name string) bool {
+		return slices.Contains(c.account.migration.options.Exclude, name) ||
+			slices.ContainsFunc(t.streams, func(other *streamCopy) bool { return other.name == name })
+	})
 }
 
 // excludedLinks returns the links of excluded streams to upstreams in their account that are still to move.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -26,6 +27,10 @@ var intended = newDifferenceTable(
 	},
 
 	// Streams.
+	knownDifference{
+		operation: "stream update", path: "body.error.description", when: sameWords,
+		reason: "nats-server names the consumers that a limit would violate in random order. Trellis sorts them.",
+	},
 	knownDifference{
 		operation: "stream .*|invalid request", when: neverWritten,
 		path:   `body(\.streams\.\d+)?\.state\.(num_)?deleted`,
@@ -264,6 +269,13 @@ func onlyReferenceHasIt(d difference) bool { return d.trellis == missing }
 func bothNameGoTypes(d difference) bool {
 	const text = "invalid JSON: json: cannot unmarshal "
 	return strings.HasPrefix(fmt.Sprint(d.trellis), text) && strings.HasPrefix(fmt.Sprint(d.reference), text)
+}
+
+func sameWords(d difference) bool {
+	words := both(d.pair, func(text any) []string {
+		return slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(fmt.Sprint(text), ",", "")))
+	})
+	return slices.Equal(words.trellis, words.reference)
 }
 
 func trellisHasMessage(d difference) bool {

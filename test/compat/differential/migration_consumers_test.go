@@ -2,6 +2,7 @@ package differential
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +56,53 @@ func TestARedeliveryDoesNotPinTheBacklogOfASlowerConsumer(t *testing.T) {
 	moved.requireNext("I", "fast", 3)
 	moved.requireNext("I", "slow", 1, 2, 3)
 	moved.awaitMessages("I", 0, 3)
+}
+
+func TestCutoverRefusesToGuessWhichMessagesWereGivenUp(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	shop.stream("I", `,"retention":"interest"`)
+	shop.consumer("I", "fast", `,"max_deliver":2`)
+	shop.consumer("I", "slow", "")
+	shop.publish("i", 3)
+	shop.fetch("I", "fast", ack, nak, nak, ack)
+	output := migrate(t, "cutover --yes", m.as("shop"), 1, `stream "I"`, `"fast"`, "finish all messages up to 3")
+	if strings.Contains(output, "Closing the old side") {
+		t.Errorf("it has closed the old side first:\n%s", output)
+	}
+	shop.requireNext("I", "slow", 1, 2, 3)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.requireState("I", 1, 3)
+}
+
+func TestAnInactiveThresholdWaitsOnTheOldSideForARollback(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, moved := m.tenants("shop")
+		shop.stream("I", `,"retention":"interest"`)
+		shop.consumer("I", "c", fmt.Sprint(`,"inactive_threshold":`, int64(time.Hour)))
+		shop.publish("i", 3)
+		threshold := func(a tenant) time.Duration {
+			return time.Duration(number(a.api("CONSUMER.INFO.I.c", ""), "config", "inactive_threshold"))
+		}
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		if threshold(shop) < 365*24*time.Hour || threshold(moved) != time.Hour {
+			t.Errorf("the threshold is %v on the old side, and %v on the new one", threshold(shop), threshold(moved))
+		}
+		migrate(t, "rollback", m.as("shop"), 0)
+		if threshold(shop) != time.Hour {
+			t.Errorf("after the rollback, the threshold is %v", threshold(shop))
+		}
+		shop.requireNext("I", "c", 1)
+
+		migrate(t, "cutover --yes", m.as("shop"), 0)
+		shop.api("CONSUMER.DELETE.I.c", "") // as a threshold does that cannot be lifted
+		shop.awaitMessages("I", 0, 3)
+		migrate(t, "rollback", m.as("shop"), 0, `stream "I" has 2 more messages on the new side`)
+		migrate(t, "cutover --yes", m.as("shop"), 1, "the new side has messages from before a rollback")
+	})
 }
 
 func TestLastPerSubjectKeepsItsSelection(t *testing.T) {

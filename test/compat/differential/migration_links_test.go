@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -203,4 +204,39 @@ func TestPlanRefusesToPartStreamsThatFeedEachOther(t *testing.T) {
 	shop.api("STREAM.UPDATE.AUDIT",
 		`{"name":"AUDIT","subjects":["audit.>"],"republish":{"src":"audit.back","dest":"orders.again"}}`)
 	migrate(t, "cutover --yes", m.as("shop"), 1, "republish into each other", "nothing was changed")
+}
+
+func TestAMessageThatASourceHasDroppedAsADuplicateStaysDropped(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	shop.stream("U", "")
+	shop.stream("V", "")
+	shop.stream("W", fmt.Sprint(`,"sources":[{"name":"U"},{"name":"V"}],"duplicate_window":`, int64(time.Hour)))
+	shop.send("u.a", "first")
+	shop.awaitLast("W", 1)
+	shop.send("v.a", "pay", "Nats-Msg-Id", "1")
+	shop.awaitLast("W", 2)
+	shop.send("u.a", "pay", "Nats-Msg-Id", "1")
+	migrate(t, "sync --once", m.as("shop"), 0)
+	shop.api("STREAM.UPDATE.W", `{"name":"W","subjects":["w.>"],"sources":[{"name":"U"},{"name":"V"}],`+
+		`"duplicate_window":%d}`, 100*time.Millisecond) // so that the new side does not know the ID
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.send("u.a", "next")
+	moved.consumer("W", "reader", "")
+	moved.requirePayloads("W", "reader", "first", "pay", "next")
+}
+
+func TestCutoverRefusesToLeaveARepublisherOfAnotherAccountBehind(t *testing.T) {
+	t.Parallel()
+	m := linkedAccounts(t, ">")
+	shop, _ := m.tenants("shop")
+	bank, _ := m.tenants("bank")
+	bank.stream("A", `,"republish":{"src":"a.>","dest":"copies.>"}`)
+	shop.stream("COPIES", "")
+	migrate(t, "cutover --yes --exclude A", m.as("shop", "bank"), 1, `stream "A" republishes into it`)
+	bank.send("a.a", "")
+	shop.awaitLast("COPIES", 1)
+	migrate(t, "cutover --yes", m.as("shop"), 1, `a stream "A" has republished, and no given account`, "before closing")
+	migrate(t, "cutover --yes", m.as("shop", "bank"), 0)
 }

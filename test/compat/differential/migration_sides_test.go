@@ -70,3 +70,26 @@ func TestCutoverRefusesCopiesOfAnOldSideWithoutStreams(t *testing.T) {
 	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "A": the new side has a copy of it`, "check --from")
 	moved.requireState("A", 3, 3)
 }
+
+func TestACutoverDoesNotBringBackAStreamThatHasMovedAndWasDeleted(t *testing.T) {
+	t.Parallel()
+	m, shop, moved := twoStreams(t)
+	shop.api("STREAM.CREATE.W", `{"name":"W","retention":"workqueue","sources":[{"name":"A"}]}`)
+	migrate(t, "cutover --yes --exclude B", m.as("shop"), 0)
+	moved.api("STREAM.DELETE.W", "")
+	moved.api("STREAM.DELETE.A", "")
+	const problem = ": an earlier cutover has closed it, and the new side no longer has it"
+	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "A"`+problem, `stream "W"`+problem)
+	migrate(t, "cutover --yes --exclude A --exclude W", m.as("shop"), 0)
+}
+
+func TestMigrationRefusesToCrossAccounts(t *testing.T) {
+	t.Parallel()
+	m, _, _ := twoStreams(t)
+	crossed := []string{
+		"--from", m.old.URL("shop:p"), "--from", m.old.URL("bank:p"),
+		"--to", m.new.URL("bank:p"), "--to", m.new.URL("shop:p"),
+	}
+	migrate(t, "cutover --yes", crossed, 1, `the account "SHOP" would move into the account "BANK"`)
+	migrate(t, "plan", []string{crossed[0], crossed[1], crossed[4], crossed[5]}, 0, `moves into the account "BANK"`)
+}

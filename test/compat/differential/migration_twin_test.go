@@ -30,12 +30,8 @@ var changes = []operation{
 	{14, consume}, {10, acknowledge}, {1, restartServers},
 }
 
-// movedDifferences are those that the guide to migration names.
-var movedDifferences = newDifferenceTable(
-	knownDifference{
-		operation: "consumer .*|invalid request", path: `.*num_redelivered`,
-		reason: "Delivery counts start over.",
-	},
+// movedPause is what pausing a consumer changes, as a cutover does also if it then refuses.
+var movedPause = newDifferenceTable(
 	knownDifference{
 		operation: "consumer .*|invalid request", path: `.*config\.(pause_until|metadata\._nats\.req\.level)`,
 		when:   pauseHasEnded,
@@ -43,8 +39,15 @@ var movedDifferences = newDifferenceTable(
 	},
 	knownDifference{
 		operation: "count of unasked message", path: `\$JS.EVENT.ADVISORY.CONSUMER.PAUSE.*"paused":false.*`,
-		when:   trellisIsLower,
 		reason: "Likewise, so removing that deadline is no change.",
+	},
+)
+
+// movedDifferences are those that the guide to migration names.
+var movedDifferences = newDifferenceTable(
+	knownDifference{
+		operation: "consumer .*|invalid request", path: `.*num_redelivered`,
+		reason: "Delivery counts start over.",
 	},
 	knownDifference{
 		operation: "stream .*|invalid request", path: `.*sources\.\d+\.seq`, when: trellisIsHigher,
@@ -54,8 +57,11 @@ var movedDifferences = newDifferenceTable(
 
 func pauseHasEnded(d difference) bool {
 	config, _, _ := strings.Cut(d.path, ".config.")
-	until := field(d.responses.reference, append(strings.Split(config, "."), "config", "pause_until")...)
-	return strings.HasPrefix(fmt.Sprint(until), "2001-")
+	until := both(d.responses, func(response any) any {
+		return field(response, append(strings.Split(config, "."), "config", "pause_until")...)
+	})
+	ended := func(until any) bool { return until == missing || strings.HasPrefix(fmt.Sprint(until), "2001-") }
+	return until.trellis != until.reference && ended(until.trellis) && ended(until.reference)
 }
 
 // createRetainingStream creates a work queue or an interest stream, with a consumer that soon gives messages up.
@@ -89,7 +95,9 @@ func TestMigratedTwin(t *testing.T) {
 				w.migrate("sync --once")
 			}
 			w.steps(changes, 5+w.IntN(stepsBeforeMove/2-5))
-			w.avoidRefusals()
+			for len(w.state.streams) == 0 {
+				createStream(w.generator)
+			}
 			w.move()
 			w.steps(operations, stepsAfterMove)
 			w.drainAll()
@@ -118,7 +126,7 @@ func newTwins(t *testing.T, seed uint64) *twins {
 	}
 	r.tolerates = func(d difference) bool { // between two nats-servers, either may be the one that errs
 		d.pair, d.responses = pair[any]{d.reference, d.trellis}, pair[any]{d.responses.reference, d.responses.trellis}
-		return intended.lists(d)
+		return intended.lists(d) || movedPause.lists(d)
 	}
 	r.startAll()
 	return &twins{generator: &generator{run: r, Rand: rand.New(rand.NewPCG(seed, 1))}, received: make(map[string]bool)}
@@ -141,32 +149,49 @@ func (w *twins) connect(s *server.Server) tenant {
 	return tenant{w.t, natsgo.Connect(w.t, w.url(s), nats.NoReconnect())}
 }
 
-func (w *twins) migrate(command string) string {
-	w.record("migrate %s", command)
+// refusal matches what the command rightly refuses in these histories.
+var refusal = regexp.MustCompile(
+	`stream "(\w+)": .*(maximum consumers limit|max_msg_size is|has given it up at max_deliver)`)
+
+// migrate runs a command. After a refusal, it applies the remedy to both servers and runs it again.
+func (w *twins) migrate(command string) {
 	if w.new == nil {
 		w.new = server.Start(w.t, server.Options{Config: config})
 	}
 	flags := []string{"--from", w.url(w.targets[1].server), "--to", w.url(w.new)}
-	output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput()
-	if err != nil {
-		w.fail(fmt.Errorf("%w:\n%s", err, output))
+	for remedied := make(map[string]bool); ; {
+		w.record("migrate %s", command)
+		output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput()
+		if err == nil && !strings.Contains(string(output), "may not stay as a rollback needs it") {
+			return
+		}
+		found := refusal.FindStringSubmatch(string(output))
+		if found == nil || remedied[found[1]+found[2]] || strings.Contains(string(output), "Closing the old side") {
+			w.fail(fmt.Errorf("exit: %v\n%s", err, output))
+		}
+		remedied[found[1]+found[2]] = true
+		w.remedy(w.state.streams[found[1]], found[2])
 	}
-	return string(output)
 }
 
-// avoidRefusals applies the remedies for what a cutover rightly refuses: an old side without streams, and a stream with
-// more consumers than its limit.
-func (w *twins) avoidRefusals() {
-	for len(w.state.streams) == 0 {
-		createStream(w.generator)
-	}
-	for _, name := range slices.Sorted(maps.Keys(w.state.streams)) {
-		s := w.state.streams[name]
-		if limit := number(s.config, "max_consumers"); limit > 0 && uint64(len(s.consumers)) > limit {
-			s.config["max_consumers"] = -1
-			w.change(w.account, api("stream update", "STREAM.UPDATE."+name, s.config))
+func (w *twins) remedy(s *streamState, reason string) {
+	name := s.Config.Name
+	w.disconnect() // the advisories of the command's pauses concern only one server
+	if strings.Contains(reason, "max_deliver") {
+		w.record("drain the consumers of %s", name)
+		for _, target := range w.targets {
+			a := w.connect(target.server)
+			for _, consumer := range slices.Sorted(maps.Keys(s.consumers)) {
+				w.acknowledgeAbove(a, name+"."+consumer, 0)
+				w.drain(a, name+"."+consumer)
+			}
 		}
 	}
+	for _, target := range w.targets {
+		w.connectTo(target)
+	}
+	s.config["max_consumers"], s.config["max_msg_size"] = -1, -1
+	w.change(w.account, api("stream update", "STREAM.UPDATE."+name, s.config))
 }
 
 // move replaces the twin with Trellis. That is restarted before or after the deliveries in flight have been settled.
@@ -175,11 +200,11 @@ func (w *twins) move() {
 	w.old = twin.server
 	old := w.connect(w.old)
 	w.republished = natsgo.Subscribe(w.t, old.nc, republishPrefix+".>")
-	output := w.migrate("cutover --yes")
+	w.migrate("cutover --yes")
 	w.leftBehind = positions(old)
 
 	w.disconnect()
-	w.tolerates = movedDifferences.lists
+	w.tolerates = slices.Concat(movedDifferences, movedPause).lists
 	twin.name, twin.program, twin.server = "Trellis", server.Binary(w.t), w.new
 	restartsFirst := w.chance(50)
 	if restartsFirst {
@@ -187,9 +212,6 @@ func (w *twins) move() {
 		w.disconnect()
 	}
 	w.settleInFlight()
-	for _, note := range retainsMore.FindAllStringSubmatch(output, -1) {
-		w.retire(note[1])
-	}
 	for _, target := range w.targets {
 		w.connectTo(target)
 	}
@@ -228,35 +250,6 @@ func (w *twins) settleInFlight() {
 	}
 	w.deliveries = nil
 	clear(w.received)
-}
-
-// retainsMore matches the note about a stream that may keep finished messages.
-var retainsMore = regexp.MustCompile(`stream "(\w+)": servers do not tell which messages have reached max_deliver`)
-
-// retire drains and deletes a stream that may keep more messages on Trellis. It must not keep fewer.
-func (w *twins) retire(stream string) {
-	w.record("drain and delete %s", stream)
-	reference, moved := w.connect(w.targets[0].server), w.connect(w.targets[1].server)
-	info := reference.try(apiPrefix+"STREAM.INFO."+stream, "")
-	if field(info, "error") != missing { // it was in memory
-		return
-	}
-	for _, name := range list(reference.api("CONSUMER.NAMES."+stream, ""), "consumers") {
-		w.drainBoth(reference, moved, fmt.Sprint(stream, ".", name))
-	}
-	has := func(a tenant, seq uint64) bool {
-		return field(a.try(apiPrefix+"STREAM.MSG.GET."+stream, encode(object{"seq": seq})), "message") != missing
-	}
-	for seq := number(info, "state", "first_seq"); seq <= number(info, "state", "last_seq"); seq++ {
-		w.eventually(func() error {
-			if has(reference, seq) && !has(moved, seq) {
-				return fmt.Errorf("only nats-server keeps message %d of %s", seq, stream)
-			}
-			return nil
-		})
-	}
-	reference.api("STREAM.DELETE."+stream, "")
-	moved.api("STREAM.DELETE."+stream, "")
 }
 
 // drainBoth requires a consumer to deliver the same rest on both servers.
