@@ -27,6 +27,12 @@ func (p placement) survivesLossOf(s *server) bool {
 	return p.redundant || p.servers != nil && !slices.Contains(p.servers, s.name)
 }
 
+func (p placement) hasServerBesides(servers []*server) bool {
+	return slices.ContainsFunc(p.servers, func(name string) bool {
+		return !slices.ContainsFunc(servers, func(s *server) bool { return s.name == name })
+	})
+}
+
 func (c *copies) place(st *stream, p placement) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

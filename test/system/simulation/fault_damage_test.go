@@ -47,6 +47,9 @@ func flipBits(w *world, d dice) {
 			continue
 		}
 		count := pick(d, 1, len(holders)-1, len(holders)-1)
+		if st.copy != nil && !w.copies.of(st.copy).hasServerBesides(holders[:count]) { // a flip hits it too
+			continue
+		}
 		w.fault("flipped bit", "%s on %s", m.ID, holders[:count]) // nobody is told when it is repaired
 		for _, flip := range flips[:count] {
 			flip()

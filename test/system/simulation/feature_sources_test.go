@@ -21,6 +21,7 @@ func startSources(w *world, d dice) {
 	st := w.addStream(d, pick(d,
 		jetstream.StreamConfig{Name: "MIRROR", Mirror: from},
 		jetstream.StreamConfig{Name: "SOURCED", Sources: []*jetstream.StreamSource{from}}))
+	origin.copy = st
 	w.activity("source") // for the whole run
 	w.finally(st.name+" to equal its origin", st.unlessForfeited(func() error {
 		owed := origin.owed()

@@ -21,7 +21,8 @@ type stream struct {
 	*ledger
 	w        *world
 	inMemory bool
-	keepsAll bool // no message ever leaves it, and it takes publishes of the ledger
+	keepsAll bool    // no message ever leaves it, and it takes publishes of the ledger
+	copy     *stream // its mirror, or the stream that sources it; otherwise nil
 	config   atomic.Pointer[jetstream.StreamConfig]
 }
 
