@@ -160,6 +160,11 @@ func (c *codec) codeFor(reason session.Reason, phase int32) packet.Code {
 		return packet.NotAuthorized
 	case session.AuthExpired, session.ProxyNotTrusted, session.ProxyRequired, session.MissingAccount:
 		return packet.NotAuthorized
+	case session.AuthUnavailable:
+		if phase == connecting {
+			return packet.ServerUnavailable
+		}
+		return packet.ServerBusy // a DISCONNECT cannot have the other code
 	case session.CredentialsRevoked:
 		return packet.Banned
 	case session.TooManyConnections, session.TooManyInAccount, session.TooManySubscriptions:

@@ -64,7 +64,7 @@ func (a *Authentication) hold() *chain {
 }
 
 // Prepare implements config.Owner. It opens the authenticators that the current chain lacks, while that chain keeps
-// serving. It returns a nil Change if the chain would stay the same. On an error nothing changes; the error is an
+// serving. It returns a nil Change if no verdict can have changed. On an error nothing changes; the error is an
 // *option.InvalidError for an invalid configuration, or else the error from opening a driver.
 func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (config.Change, error) {
 	plan, err := a.drivers.Plan(new)
@@ -89,7 +89,9 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 		links = append(links, g)
 	}
 	next := newChain(links)
-	if current != nil && slices.Equal(current.links, links) {
+	// The drivers of an explicit chain may read more than their settings, such as a file.
+	mayBeStale := len(new.Auth) > 0 && slices.ContainsFunc(links, (*generation).followsReloads)
+	if current != nil && slices.Equal(current.links, links) && !mayBeStale {
 		next.release()
 		return nil, nil
 	}
@@ -120,11 +122,14 @@ type change struct {
 	next  *chain
 }
 
-// Commit installs the prepared chain, and has existing connections re-authenticated by it.
+// Commit installs the prepared chain, drops its cached results, and has existing connections re-authenticated by it.
 func (c *change) Commit() {
 	old := c.owner.current.Swap(c.next)
 	if old == nil {
 		return
+	}
+	for _, g := range c.next.links {
+		g.host.cache.invalidate(func(*auth.Identity) bool { return true })
 	}
 	c.owner.environment.Recheck(c.next.needsRecheck)
 	old.release()

@@ -13,6 +13,13 @@ import (
 // errNoResult is the error of a driver whose goroutine exited without returning.
 var errNoResult = errors.New("exited without a result")
 
+// invalidVerdictError is the error for a verdict that a driver may not give.
+type invalidVerdictError struct{ error }
+
+func (e invalidVerdictError) Unwrap() error { return e.error }
+
+func isInvalidVerdict(err error) bool { return errors.As(err, new(invalidVerdictError)) }
+
 // result is a driver's validated verdict on an attempt, or its error.
 type result struct {
 	verdict auth.Verdict
@@ -44,6 +51,9 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 		verdict, err := g.authenticator.Authenticate(ctx, attempt)
 		if err == nil {
 			verdict, err = g.checkVerdict(verdict)
+			if err != nil {
+				err = invalidVerdictError{err}
+			}
 		} else {
 			verdict = auth.Verdict{Account: verdict.Account}
 		}

@@ -56,8 +56,8 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{}}, nil
 	}
 	var verdict auth.Verdict
-	var fallback *generation
-	var failure error // the error of the link that the fallback replaces
+	var fallback, failed *generation
+	var failure error // of the link that has failed
 	for at, g := range c.links {
 		if !g.users.has(attempt.User) || verdict.Outcome != auth.NotMine && !g.reviews() {
 			continue
@@ -68,10 +68,10 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 		}
 		answer, err := ask(ctx, attempt, &verdict)
 		if err != nil {
-			fallback = next
+			fallback, failed = next, g
 			failure = fmt.Errorf("authenticator %s: %w", g.name, err)
 			if fallback == nil {
-				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, failure
+				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, c.failure(ctx, attempt, g, failure)
 			}
 		} else if answer.Outcome != auth.NotMine {
 			verdict = answer
@@ -79,7 +79,7 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 	}
 	if fallback != nil {
 		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != fallback.name {
-			return auth.Verdict{Outcome: auth.Reject}, failure
+			return auth.Verdict{Outcome: auth.Reject}, c.failure(ctx, attempt, failed, failure)
 		}
 		fallback.host.log.Warn("Local user accepted despite a failed plugin",
 			"user", attempt.User, "error", failure)

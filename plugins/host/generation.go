@@ -93,6 +93,11 @@ func (g *generation) visibleAttempt(attempt *auth.Attempt, before *auth.Verdict)
 // reviews reports whether the driver is called even if an earlier link has decided.
 func (g *generation) reviews() bool { return g.description.Capabilities&auth.Reviews != 0 }
 
+// followsReloads reports whether a reload re-checks the link's connections, or drops cached results.
+func (g *generation) followsReloads() bool {
+	return g.description.Capabilities&auth.Reevaluates != 0 || g.cache > 0
+}
+
 // checkVerdict validates a driver's verdict, and stamps its identity with the generation's number and name.
 func (g *generation) checkVerdict(verdict auth.Verdict) (auth.Verdict, error) {
 	switch {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -34,7 +33,7 @@ func TestWebhook(t *testing.T) {
 	})
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("ann:whatever")))
 	service.Close()
-	if nc, err := nats.Connect(s.URL("ann:whatever")); !errors.Is(err, nats.ErrAuthorization) {
+	if nc, err := nats.Connect(s.URL("ann:whatever")); fmt.Sprint(err) != "nats: Authentication Unavailable" {
 		t.Errorf("without the service: %v", err)
 		if err == nil {
 			nc.Close()

@@ -32,6 +32,7 @@ const (
 	CodePublishDenied                     // by permissions
 	CodeSubscribeDenied                   // by permissions or the token limit
 	CodeRejected                          // by a transform
+	CodeAuthUnavailable                   // an authenticator could not decide
 )
 
 // Errors with a fixed text.
@@ -40,6 +41,7 @@ var (
 	ErrRegistration          = &Error{Code: CodeAuthentication, Text: "Failed Account Registration"}
 	ErrUserRevoked           = &Error{Code: CodeAuthentication, Text: "User Authentication Revoked"}
 	ErrAuthTimeout           = &Error{Code: CodeAuthTimeout, Text: "Authentication Timeout"}
+	ErrAuthUnavailable       = &Error{Code: CodeAuthUnavailable, Text: "Authentication Unavailable"}
 	ErrUserExpired           = &Error{Code: CodeAuthExpired, Text: "User Authentication Expired"}
 	ErrAccountExpired        = &Error{Code: CodeAuthExpired, Text: "Account Authentication Expired"}
 	ErrMaxConnections        = &Error{Code: CodeConnectionLimit, Text: "maximum connections exceeded"}

@@ -21,8 +21,9 @@ type Leaf interface {
 	Subscriptions() []*delivery.Subscription
 	// Review applies the current definition of its account. It does not block.
 	Review()
-	// Recheck authenticates it again if selects accepts its identity. It blocks.
-	Recheck(selects func(*auth.Identity) bool)
+	// Recheck authenticates it again if selects accepts its identity. It blocks. It returns the error of an outage, and
+	// then leaves the connection open.
+	Recheck(selects func(*auth.Identity) bool) error
 	Disconnect(Reason)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -125,13 +126,26 @@ func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
 	}
 	verdict, err := c.manager.authenticate(&a, rules)
 	if err != nil {
-		c.Errorf("authentication failed: %v", err)
+		l.fail(verdict, err)
+		return false
 	}
-	if err != nil || verdict.Outcome != auth.Accept || verdict.Identity == nil {
+	if verdict.Outcome != auth.Accept || verdict.Identity == nil {
 		l.reject(verdict)
 		return false
 	}
 	return l.bind(verdict.Identity)
+}
+
+// fail closes a connection whose authenticator has returned an error. Client libraries give up after two authorization
+// errors, so an outage has another one.
+func (l *login) fail(verdict auth.Verdict, err error) {
+	l.conn.Errorf("authentication failed: %v", err)
+	if !outage.Is(err) {
+		l.reject(verdict)
+		return
+	}
+	l.reportFailure(l.attempt, verdict, AuthUnavailable)
+	l.conn.Fail(ErrAuthUnavailable, AuthUnavailable)
 }
 
 // authenticate calls the authenticator.

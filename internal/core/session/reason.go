@@ -9,6 +9,7 @@ const (
 	AuthTimeout              Reason = "Authentication Timeout"
 	AuthFailure              Reason = "Authentication Failure"
 	AuthExpired              Reason = "Authentication Expired"
+	AuthUnavailable          Reason = "Authentication Unavailable"
 	CredentialsRevoked       Reason = "Credentials Revoked"
 	ProxyNotTrusted          Reason = "Proxy Not Trusted"
 	ProxyRequired            Reason = "Proxy Required"

@@ -29,10 +29,11 @@ func (c *Conn) Reauthenticate(a auth.Attempt) bool {
 		generation, g := m.authGeneration.Load(), l.current()
 		verdict, err := m.authenticate(&a, c.EffectiveLogin())
 		if err != nil {
-			c.Errorf("authentication failed: %v", err)
+			l.fail(verdict, err)
+			return false
 		}
 		id := verdict.Identity
-		if err != nil || verdict.Outcome != auth.Accept || id == nil || cmp.Or(id.Account, account.Default) != g.account.Name() {
+		if verdict.Outcome != auth.Accept || id == nil || cmp.Or(id.Account, account.Default) != g.account.Name() {
 			l.reject(verdict)
 			return false
 		}

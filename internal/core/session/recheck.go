@@ -5,17 +5,28 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// recheckWorkers is the number of connections that are authenticated again at a time.
-const recheckWorkers = 16
+const (
+	// recheckWorkers is the number of connections that are authenticated again at a time.
+	recheckWorkers = 16
+	// outageGrace is how long a connection stays while an outage prevents its recheck.
+	outageGrace = 2 * time.Minute
+	// outagePause is the time between two rounds over such connections.
+	outagePause = 2 * time.Second
+)
 
 // Recheck authenticates again, in the background, the connections whose identity selects accepts. It closes those
-// that fail or now belong to another account, and applies changed permissions to the others.
+// that fail or now belong to another account, and applies changed permissions to the others. During an outage they
+// stay for a grace period, and are checked again.
 func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 	m.authGeneration.Add(1)
 	m.mu.Lock()
@@ -24,48 +35,104 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
 		// A login that has no grant yet will notice the new generation itself.
 		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.login.grant.Load() == nil })
-		m.rechecks.Go(func() { recheckAll(conns, leafs, selects) })
+		m.rechecks.Go(func() { m.recheckAll(dueRechecks(conns, leafs, selects)) })
 	}
 }
 
-func recheckAll(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) {
-	var workers sync.WaitGroup
-	due := make(chan func())
-	for range min(recheckWorkers, len(conns)+len(leafs)) {
-		workers.Go(func() {
-			for recheck := range due {
-				recheck()
-			}
-		})
-	}
+// dueRecheck is a client or leaf node connection that is to be authenticated again.
+type dueRecheck struct {
+	run   func() error // fails only for an outage
+	close func(Reason)
+	err   error // of the last run
+}
+
+func dueRechecks(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (due []dueRecheck) {
 	for _, c := range conns {
 		if g := c.login.grant.Load(); g != nil && selects(g.identity) {
-			due <- c.login.recheck
+			due = append(due, dueRecheck{run: c.login.recheck, close: c.Close})
 		}
 	}
 	for _, l := range leafs {
-		due <- func() { l.Recheck(selects) }
+		due = append(due, dueRecheck{run: func() error { return l.Recheck(selects) }, close: l.Disconnect})
 	}
-	close(due)
+	return due
+}
+
+// recheckAll repeats the rechecks until each has a verdict. After the grace period it closes the remaining connections
+// without an error, so that their clients reconnect.
+func (m *Manager) recheckAll(due []dueRecheck) {
+	deadline := m.clock.Now().Add(outageGrace)
+	due = m.recheckRound(due, deadline)
+	if len(due) > 0 {
+		m.config.Log.Warnf("Cannot authenticate %d connections again; they stay for up to %v: %v",
+			len(due), outageGrace, due[0].err)
+	}
+	for len(due) > 0 && m.clock.Now().Before(deadline) {
+		paused := make(chan struct{})
+		var timer clock.Timer
+		m.clock.Arm(&timer, outagePause, func(time.Time) { close(paused) })
+		select {
+		case <-paused:
+		case <-m.ctx.Done():
+			m.clock.Stop(&timer)
+			return
+		}
+		due = m.recheckRound(due, deadline)
+	}
+	for _, d := range due {
+		d.close(AuthUnavailable)
+	}
+}
+
+// recheckRound returns the rechecks that have met an outage. Once one has, it starts none after the deadline.
+func (m *Manager) recheckRound(due []dueRecheck, deadline time.Time) []dueRecheck {
+	var workers sync.WaitGroup
+	var failure atomic.Pointer[error]
+	queue := make(chan *dueRecheck)
+	for range min(recheckWorkers, len(due)) {
+		workers.Go(func() {
+			for d := range queue {
+				if err := failure.Load(); err != nil && m.clock.Now().After(deadline) {
+					d.err = *err
+					continue
+				}
+				d.err = d.run()
+				if d.err != nil {
+					failure.Store(new(d.err))
+				}
+			}
+		})
+	}
+	for i := range due {
+		queue <- &due[i]
+	}
+	close(queue)
 	workers.Wait()
+	return slices.DeleteFunc(due, func(d dueRecheck) bool { return d.err == nil })
 }
 
-// recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules.
-func (l *login) recheck() {
-	for l.recheckOnce() {
+// recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules. It
+// returns the error of an outage.
+func (l *login) recheck() error {
+	for {
+		if superseded, err := l.recheckOnce(); !superseded {
+			return err
+		}
 	}
 }
 
-func (l *login) recheckOnce() (superseded bool) {
+func (l *login) recheckOnce() (superseded bool, err error) {
 	c, g := l.conn, l.grant.Load()
 	if g == nil || c.IsClosed() {
-		return false
+		return false, nil
 	}
 	attempt := *g.attempt
 	attempt.Before = g.identity
 	verdict, err := c.manager.authenticate(&attempt, c.EffectiveLogin())
 	switch id := verdict.Identity; {
 	case c.manager.ctx.Err() != nil: // shutting down
+	case outage.Is(err):
+		return false, err
 	case err != nil:
 		c.Errorf("authentication failed: %v", err)
 		l.revoke(g, ErrAuthorization, AuthFailure, verdict)
@@ -75,9 +142,9 @@ func (l *login) recheckOnce() (superseded bool) {
 		c.withdrawn.Store(true)
 		c.Close(ClientClosed)
 	default:
-		return l.regrant(g, id)
+		return l.regrant(g, id), nil
 	}
-	return false
+	return false, nil
 }
 
 // lockOut closes a connection whose credentials are no longer accepted.

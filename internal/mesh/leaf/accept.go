@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -145,7 +146,9 @@ func (l *link) Connect(document []byte) {
 	})
 	l.armExpiry(g.identity)
 	if m.sessions.AuthGeneration() != generation { // a recheck may have missed this connection
-		l.Recheck(func(*auth.Identity) bool { return true })
+		if err := l.Recheck(func(*auth.Identity) bool { return true }); err != nil {
+			l.Disconnect(session.AuthUnavailable)
+		}
 	}
 }
 
@@ -171,15 +174,16 @@ func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 			w.login.ApplyDefaultUser(&g.attempt)
 		}
 	}
-	g.identity = l.identify(&g.attempt, g.proxySignature)
+	g.identity, _ = l.identify(&g.attempt, g.proxySignature) // only a recheck gets an error
 	if g.identity == nil {
 		return nil
 	}
 	return g
 }
 
-// identify returns who an attempt is, with the name of its account. Otherwise it closes the connection.
-func (l *link) identify(a *auth.Attempt, proxySignature string) *auth.Identity {
+// identify returns who an attempt is, with the name of its account. Otherwise it closes the connection, except that
+// it returns the error of an outage during a recheck.
+func (l *link) identify(a *auth.Attempt, proxySignature string) (*auth.Identity, error) {
 	sessions, o := l.manager.sessions, l.manager.options.Load().Listener
 	verdict, err := sessions.AuthenticateLeaf(a, proxySignature, o.Authenticate)
 	if o.ProxyRequired && a.Proxy == "" && verdict.Outcome == auth.Accept {
@@ -191,10 +195,13 @@ func (l *link) identify(a *auth.Attempt, proxySignature string) *auth.Identity {
 			id.Account = o.Account
 		}
 		id.Account = cmp.Or(id.Account, account.Default)
-		return &id
+		return &id, nil
 	}
 	if l.conn.Closed() {
-		return nil
+		return nil, nil
+	}
+	if outage.Is(err) && a.Before != nil {
+		return nil, err
 	}
 	if err != nil {
 		l.conn.Errorf("authentication failed: %v", err)
@@ -205,8 +212,12 @@ func (l *link) identify(a *auth.Attempt, proxySignature string) *auth.Identity {
 		reason = session.CredentialsRevoked
 		text = session.ErrUserRevoked.Text
 	}
+	if outage.Is(err) {
+		reason = session.AuthUnavailable
+		text = session.ErrAuthUnavailable.Text
+	}
 	l.conn.Refuse(peer.Reason(reason), text)
-	return nil
+	return nil, nil
 }
 
 // checkConnect refuses wrong callers, cluster names and versions.
@@ -301,15 +312,16 @@ func (l *link) armExpiry(id *auth.Identity) {
 }
 
 // Recheck implements [session.Leaf].
-func (l *link) Recheck(selects func(*auth.Identity) bool) {
+func (l *link) Recheck(selects func(*auth.Identity) bool) error {
 	b := l.state.Load()
 	if b == nil || b.login == nil || l.conn.Closed() || l.manager.options.Load().Listener.Authenticate != nil ||
 		!selects(b.login.identity) {
-		return
+		return nil
 	}
 	attempt := b.login.attempt
 	attempt.Before = b.login.identity
-	switch id := l.identify(&attempt, b.login.proxySignature); {
+	id, err := l.identify(&attempt, b.login.proxySignature)
+	switch {
 	case id == nil:
 	case id.Account != b.Account.Name() || id.Limits != b.login.identity.Limits ||
 		!b.login.stillGrants(id, b.Account.Account):
@@ -317,4 +329,5 @@ func (l *link) Recheck(selects func(*auth.Identity) bool) {
 	default:
 		l.armExpiry(id)
 	}
+	return err
 }

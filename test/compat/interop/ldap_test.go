@@ -68,7 +68,9 @@ func TestLDAPOutageLocksOutOnlyItsUsers(t *testing.T) {
 	config := ldapExample(t, "Direct bind", d, "ldap://ldap.example.com", d.URL)
 	s := server.Start(t, server.Options{Config: config, Env: []string{"BACKUP_PASSWORD=local"}})
 	local := wire.Ready(t, s.Addr(), directoryLogin("backup", "local"))
-	expectLoginRefused(t, s, "bob", "bob-password")
+	early := wire.Open(t, s.Addr())
+	early.Send(wire.Login(directoryLogin("bob", "bob-password")))
+	early.ExpectFatal("Authentication Unavailable")
 	s.WaitForAt("ERR", "authenticator ldap: "+d.URL)
 
 	d.Start()
@@ -76,7 +78,8 @@ func TestLDAPOutageLocksOutOnlyItsUsers(t *testing.T) {
 	d.Stop()
 	bob.Sync()
 	s.Reload(config)
-	bob.ExpectFatal("Authorization Violation")
+	s.WaitForAt("WRN", "Cannot authenticate 1 connections again")
+	bob.Sync()
 	local.Sync()
 }
 

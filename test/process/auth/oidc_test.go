@@ -172,7 +172,9 @@ func TestOIDCChainServesOthersWhileAnIssuerIsDown(t *testing.T) {
 	}
 	s := start(t, config)
 	s.WaitForAt("WRN", "Cannot fetch the signing keys")
-	refused(t, s, withToken(down.Token(nil)))
+	early := wire.Open(t, s.Addr())
+	early.Send(wire.Login(withToken(down.Token(nil))))
+	early.ExpectFatal("Authentication Unavailable")
 	accepted(t, s, withToken(up.Token(nil)))
 	accepted(t, s, password("local", "secret"))
 	down.Override(nil)

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 )
@@ -19,7 +21,12 @@ func TestOptionalPlugins(t *testing.T) {
 		transforms: [ { name: prefix, process: "./plugin", required: false, on_error: pass,
 			config: { tenant: acme }, on: publish, subjects: "orders.>", emit: ">" } ]`})
 	nc := natsgo.Connect(t, s.URL("ann:ann-secret"))
-	refused(t, s, "carol:secret")
+	if nc, err := nats.Connect(s.URL("carol:secret"), nats.Timeout(server.Patience)); err == nil {
+		nc.Close()
+		t.Error("carol was let in without the plugin")
+	} else if !strings.Contains(err.Error(), "Authentication Unavailable") {
+		t.Error(err)
+	}
 	all := natsgo.Subscribe(t, nc, ">")
 	natsgo.Publish(t, nc, "orders.1", "a")
 	natsgo.Expect(t, all, "orders.1", "a")

@@ -233,7 +233,12 @@ func (d *door) fails(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	d.refuses(t, "carol:1234-5678")
+	if nc, err := nats.Connect(d.URL("carol:1234-5678"), nats.Timeout(server.Patience)); err == nil {
+		nc.Close()
+		t.Error("carol was let in while the plugin hangs")
+	} else if !strings.Contains(err.Error(), "Authentication Unavailable") {
+		t.Error(err)
+	}
 	d.enter(t, "derek:derek-secret")
 	t.Logf("refused and let in after %v", time.Since(began))
 	if err := syscall.Kill(hanging, syscall.SIGCONT); err != nil {
