@@ -214,6 +214,8 @@ func (m *module) readExports(r *reader) []byte {
 			r.fail(ErrUnsupported, start, "an export of kind %d", kind)
 		} else if kind == kindGlobal {
 			m.checkGlobal(r, position, index)
+		} else if kind == kindFunction {
+			m.declare(index)
 		}
 	}
 	return m.appendExports(nil, exports, r.module[from:r.at])
@@ -267,7 +269,7 @@ func (m *module) readElements(r *reader) {
 			if flags&4 != 0 {
 				m.readConstant(r)
 			} else {
-				r.u32()
+				m.declare(r.u32())
 			}
 		}
 	}
@@ -314,7 +316,7 @@ func (m *module) readConstant(r *reader) {
 		case opRefNull:
 			readReferenceType(r)
 		case opRefFunc:
-			r.u32()
+			m.declare(r.u32())
 		case opVector:
 			if r.byte() != vectorConst {
 				r.fail(ErrUnsupported, start, "a constant expression with a vector instruction")

@@ -62,7 +62,8 @@ type module struct {
 	place      int   // of the last section that was written, custom ones aside
 	out        []byte
 	references references
-	estimate   *estimate // nil unless the pass only estimates, and writes no code
+	declared   map[uint32]bool // the functions that code may refer to
+	estimate   *estimate       // nil unless the pass only estimates, and writes no code
 }
 
 // Meter returns the module with a fuel counter added to it, whose value at instantiation is initial: the budget of the start function

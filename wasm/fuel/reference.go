@@ -31,12 +31,22 @@ func (r *references) appendGlobals(b []byte) []byte {
 	return b
 }
 
+// declare notes that a function is named outside the code.
+func (m *module) declare(function uint32) {
+	if m.declared == nil {
+		m.declared = make(map[uint32]bool)
+	}
+	if uint64(function) < uint64(len(m.functions)) {
+		m.declared[function] = true
+	}
+}
+
 // replaceReference reads the index of the ref.func at start.
 func (b *body) replaceReference(start int) {
 	m := b.module
 	function := b.u32()
-	if uint64(function) >= uint64(len(m.functions)) {
-		b.fail(ErrMalformed, start, "there is no function %d", function)
+	if !m.declared[function] { // its global would declare it
+		b.fail(ErrMalformed, start, "function %d is not declared for references", function)
 		return
 	}
 	global := m.globals + m.counters() + m.references.positionOf(function)
