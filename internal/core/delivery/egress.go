@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/core/withheld"
@@ -205,6 +206,9 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 	outputs.each(func(item *pipeline.Item) {
 		it.reached = true
 		next := eg.apply(m, item)
+		if d.sub.target.framer != nil && mqttcopy.HasStoredCopy(m.Header()) && !mqttcopy.Announced(next.Header()) {
+			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body()) // or it would arrive twice
+		}
 		if renumbered && item.Changed&transform.Reply == 0 {
 			next.Reply, next.Tail = ack.withSequence(ack.sequence), nil
 		}

@@ -55,6 +55,11 @@ func Reannounce(block []byte) []byte {
 	return slices.Concat([]byte(pubStart), value, rest[len(header.Version):])
 }
 
+// KeepQoS returns the block that a transform made of an announced one, with the QoS field of that.
+func KeepQoS(announced, block []byte) []byte {
+	return Reannounce(header.AppendSet(nil, block, pubField, header.Get(announced, pubField)))
+}
+
 // QualifyID returns a stored copy's block with a domain added to the ID that nats-server gives a QoS 2 message. That
 // ID is a sequence of its own domain's stream, so the streams of other domains would take it for a duplicate.
 func QualifyID(block []byte, domain string) []byte {

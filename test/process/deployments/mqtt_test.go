@@ -13,13 +13,14 @@ import (
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
+// The script also drops the header by which a live message is known to have a stored copy.
 func TestOutputsThatAnMQTTSessionKeepsAreCharged(t *testing.T) {
 	t.Parallel()
 	const size = 500_000
 	messages, address := testsize.Pick(24, 120), freeport.Addr(t)
 	p := startSingle(t, jetStream+block+fmt.Sprintf("mqtt { listen: %q }\nbudgets { max_cpu: -1 }", address))
 	p.as("app").deploy(scriptOn("deliver", "orders.>"), scriptOf(t, `export default m => ({
-		data: new Uint8Array(+m.text())
+		data: new Uint8Array(+m.text()), headers: {}
 	})`))
 	await := func(token paho.Token) {
 		t.Helper()
