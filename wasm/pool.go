@@ -43,9 +43,7 @@ func (q *pool) take(ctx context.Context) (*instance, error) {
 			q.mu.Unlock()
 			return nil, fmt.Errorf("no instance is free: %w", context.Cause(ctx))
 		}
-		stop := context.AfterFunc(ctx, q.wake)
-		q.freed.Wait()
-		stop()
+		q.waitLocked(ctx)
 	}
 	if last := len(q.idle) - 1; last >= 0 {
 		i := q.idle[last]
@@ -71,19 +69,30 @@ func (q *pool) take(ctx context.Context) (*instance, error) {
 
 // awaitIdle takes one of the existing instances. It returns nil if there is none, or ctx ends.
 func (q *pool) awaitIdle(ctx context.Context) *instance {
-	defer context.AfterFunc(ctx, q.wake)()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.idle) == 0 {
 		if q.live == 0 || ctx.Err() != nil {
 			return nil
 		}
-		q.freed.Wait()
+		q.waitLocked(ctx)
 	}
 	last := len(q.idle) - 1
 	i := q.idle[last]
 	q.idle = q.idle[:last]
 	return i
+}
+
+// waitLocked waits until an instance may be free or ctx ends. It gives up the caller's turn meanwhile, which those who
+// have the instances may need.
+func (q *pool) waitLocked(ctx context.Context) {
+	budget.Pause(ctx, func(ctx context.Context) {
+		stop := context.AfterFunc(ctx, q.wake)
+		q.freed.Wait()
+		stop()
+		q.mu.Unlock() // the wait for the turn may be long
+	})
+	q.mu.Lock()
 }
 
 // wake has all who wait look whether their time is over.

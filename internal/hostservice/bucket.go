@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 )
@@ -88,10 +89,12 @@ type bucketCopy struct {
 func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, found bool, err error) {
 	if c.isLoading() {
 		c.waiting.Do(func() { time.AfterFunc(firstLoadWait, c.settle) })
-		select {
-		case <-c.settled:
-		case <-ctx.Done():
-		}
+		budget.Pause(ctx, func(ctx context.Context) {
+			select {
+			case <-c.settled:
+			case <-ctx.Done():
+			}
+		})
 	}
 	c.mu.RLock()
 	defer c.mu.RUnlock()

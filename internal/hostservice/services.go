@@ -190,7 +190,8 @@ func (s *Services) Ask(ctx context.Context, r host.Request) ([]byte, error) {
 	if rq == nil {
 		return nil, host.ErrClosed
 	}
-	body, err := rq.Request(ctx, &r)
+	var body []byte
+	budget.Pause(ctx, func(ctx context.Context) { body, err = rq.Request(ctx, &r) })
 	if err != nil {
 		return nil, fmt.Errorf("request on %q: %w", r.Subject, err)
 	}

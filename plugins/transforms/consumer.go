@@ -36,6 +36,9 @@ func (t *Transforms) ConsumerStage(account, name string) (stage passage.Stage, r
 		return stage, nil, fmt.Errorf("transform %q %w", name, err)
 	}
 	stage = g.consumerStage(p, t.current.plan)
+	if p.tenant() == "" && g.computesHere() { // the account decides how often it runs
+		stageOf(&stage).meter(account, &stage)
+	}
 	for _, w := range t.watchers {
 		stage = w.instrumentConsumer(stage)
 	}
@@ -64,6 +67,13 @@ func hasSecret(settings *option.Settings) bool {
 		blocks, _ := settings.Value(o.Name).([]*option.Settings)
 		return o.Secret && settings.Has(o.Name) || hasSecret(block) || slices.ContainsFunc(blocks, hasSecret)
 	})
+}
+
+// computesHere reports whether a call takes the server's CPU for all the time in which it asks no host service.
+func (g *generation) computesHere() bool {
+	_, isProcess := g.transformer.(restartable)
+	asks := g.Grants != nil && len(g.Grants.Ask) > 0
+	return !isProcess && (asks || g.description.Capabilities&transform.Waits == 0)
 }
 
 func (g *generation) consumerStage(p planned, plan *Plan) passage.Stage {

@@ -60,16 +60,17 @@ type quotaTable struct {
 	logged  sync.Map                     // by tenant: the time.Time at which its debt was last logged
 }
 
-// meter makes a tenant's stage subject to its budget.
-func (s *stage) meter(public *passage.Stage) {
-	s.budget = s.host.owner.budgetOf(s.tenant())
+// meter makes a stage subject to the budget of an account.
+func (s *stage) meter(account string, public *passage.Stage) {
+	s.payer = account
+	s.budget = s.host.owner.budgetOf(account)
 	if public.Timeout > 0 {
 		s.callTimeout = public.Timeout
 		public.Timeout += maxQuotaWait
 	}
 }
 
-// Tenant returns the account that pays for the stage, or "" and nil.
+// Tenant returns the stage's tenant, or "", and the budget that pays for it, or nil.
 func (s *stage) Tenant() (string, *budget.Account) { return s.tenant(), s.budget }
 
 // Tenant forwards to the transform's stage.
@@ -90,11 +91,10 @@ func (s *stage) evaluateMetered(ctx context.Context, batch *transform.Batch, ans
 		ctx, cancel = context.WithTimeout(ctx, s.callTimeout)
 		defer cancel()
 	}
-	if s.Grants != nil && len(s.Grants.Ask)+len(s.Grants.KV) > 0 { // the response may need a turn itself
-		turn.End()
-		return s.evaluateCharged(ctx, batch, answer, 0)
-	}
 	defer turn.End()
+	if s.Grants != nil && len(s.Grants.Ask)+len(s.Grants.KV) > 0 { // the response may need a turn itself
+		ctx = budget.With(ctx, turn)
+	}
 	return s.evaluateCharged(ctx, batch, answer, 1)
 }
 
@@ -124,7 +124,7 @@ func (s *stage) awaitTurn(ctx context.Context) (*budget.Turn, error) {
 		return nil, ctx.Err()
 	}
 	if s.budget.Debt() > 0 {
-		s.host.owner.logDebt(s.tenant())
+		s.host.owner.logDebt(s.payer)
 	}
 	return s.budget.AwaitTurn(ctx)
 }

@@ -32,8 +32,11 @@ type stage struct {
 	// These are set for a tenant's transform.
 	neighbours   neighbours
 	hidesSubject bool // only checkBypass reads the subject
-	budget       *budget.Account
-	callTimeout  time.Duration // of a call without its wait for the budget; 0 for none
+
+	// These are set by meter.
+	payer       string
+	budget      *budget.Account
+	callTimeout time.Duration // of a call without its wait for the budget; 0 for none
 }
 
 var _ transform.Transformer = (*stage)(nil)

@@ -35,7 +35,7 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		s.hidesSubject = true
 		public.Reads |= transform.Subject
 	}
-	s.meter(public)
+	s.meter(p.tenant(), public)
 }
 
 // deploymentRequests never pass a deployed transform, so that none can prevent its own removal.

@@ -140,3 +140,28 @@ func TestWorkThatCannotWaitIsRefusedInDebt(t *testing.T) {
 		}
 	})
 }
+
+func TestPausedWorkPassesItsTurnOnAndResumesInTime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		table := limited(Limits{CPU: 100})
+		turn, _ := table.Of("A").AwaitTurn(t.Context())
+		ctx, cancel := context.WithTimeout(With(t.Context(), turn), 5*time.Second)
+		defer cancel()
+		began := time.Now()
+		Pause(ctx, func(context.Context) {
+			if !table.Of("A").NewTurn(nil).Begin() { // and never ends
+				t.Error("the turn was not passed on")
+			}
+			time.Sleep(time.Second)
+		})
+		if waited := time.Since(began); waited != 2*time.Second {
+			t.Errorf("it resumes after %v", waited)
+		}
+		time.Sleep(time.Millisecond)
+		turn.End()
+		if used := table.Usage()["A"].CPUTime; used != time.Millisecond {
+			t.Errorf("%v are charged", used)
+		}
+	})
+}

@@ -3,16 +3,16 @@ package budget
 import "context"
 
 // Carried is what a context takes to a package whose public interface cannot name it.
-type Carried interface{ *Table | Payer }
+type Carried interface{ *Table | Payer | *Turn }
 
 type contextKey[T Carried] struct{}
 
-// With returns a context that carries a table or a payer.
+// With returns a context that carries a table, a payer or a turn.
 func With[T Carried](ctx context.Context, value T) context.Context {
 	return context.WithValue(ctx, contextKey[T]{}, value)
 }
 
-// From returns the table or payer that ctx carries, or the zero value, which has no limits.
+// From returns what ctx carries, or the zero value, which has no limits.
 func From[T Carried](ctx context.Context) T {
 	value, _ := ctx.Value(contextKey[T]{}).(T)
 	return value

@@ -24,6 +24,7 @@ type turnQueue struct {
 type Turn struct {
 	account *Account
 	wake    func()
+	woken   chan struct{} // signalled by the wake of AwaitTurn
 	place   *list.Element // in the queue, or nil
 	granted bool
 	began   time.Time // zero unless it is running
@@ -88,17 +89,54 @@ func (t *Turn) End() {
 
 // AwaitTurn returns a turn that has begun, or the cause of ctx.
 func (a *Account) AwaitTurn(ctx context.Context) (*Turn, error) {
-	granted := make(chan struct{})
-	t := a.NewTurn(func() { close(granted) })
-	for !t.Begin() {
+	t := &Turn{account: a, woken: make(chan struct{}, 1)}
+	t.wake = func() {
 		select {
-		case <-granted:
-		case <-ctx.Done():
-			t.End()
-			return nil, context.Cause(ctx)
+		case t.woken <- struct{}{}:
+		default:
 		}
 	}
+	err := t.await(ctx)
+	if err != nil {
+		return nil, err
+	}
 	return t, nil
+}
+
+func (t *Turn) await(ctx context.Context) error {
+	for !t.Begin() {
+		select {
+		case <-t.woken:
+		case <-ctx.Done():
+			t.End()
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// Pause calls wait outside the turn that ctx carries, if it carries one. That must come from AwaitTurn. Afterwards it
+// waits for the turn again, but for at most a quarter of the time that ctx has left: work that has begun must not fail
+// for that reason. It then goes on out of turn, and is still charged.
+func Pause(ctx context.Context, wait func(context.Context)) {
+	t := From[*Turn](ctx)
+	if t == nil || t.account == nil {
+		wait(ctx)
+		return
+	}
+	t.End()
+	wait(With[*Turn](ctx, nil))
+	if deadline, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4)
+		defer cancel()
+	}
+	err := t.await(ctx)
+	if err != nil {
+		t.account.turns.mu.Lock()
+		defer t.account.turns.mu.Unlock()
+		t.began = time.Now()
+	}
 }
 
 // RunIfIdle does very short work without a turn, and charges for it. It does nothing if other work has to wait.

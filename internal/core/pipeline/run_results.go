@@ -26,7 +26,7 @@ type Result struct {
 
 // Results yields the result for each of the added messages, which are inputs, and frees the outputs in steps.
 //
-// A caller that keeps copies of the outputs passes a lease. If a tenant has a stage in the chain, the lease takes the
+// A caller that keeps copies of the outputs passes a lease. If the account pays for a stage, the lease takes the
 // memory by which the copies exceed their inputs, unless that is little.
 func (r *Run) Results(inputs []transform.Message, lease *budget.Lease) iter.Seq2[int, Result] {
 	return func(yield func(int, Result) bool) {
@@ -63,11 +63,11 @@ func (r *Run) appendOutputs(to []transform.Message, n int, subject []byte) []tra
 	return to
 }
 
-// chargeCopies takes memory for the copies of a result, or makes that a failure of the chain's first tenant.
+// chargeCopies takes memory for the copies of a result, or makes that a failure of the first stage that is paid for.
 func (r *Run) chargeCopies(result *Result, bytes int64, lease *budget.Lease) {
 	i := slices.IndexFunc(r.chain.stages, func(s Stage) bool {
-		tenant, _ := s.Tenant()
-		return tenant == r.chain.Account
+		tenant, payer := s.Tenant()
+		return payer != nil && (tenant == r.chain.Account || tenant == "")
 	})
 	if i < 0 {
 		return

@@ -18,7 +18,7 @@ const (
 
 // tenantCode is a transformer that may belong to a tenant.
 type tenantCode interface {
-	// Tenant returns "" and nil for a transform of the operator.
+	// Tenant returns "" for a transform of the operator, which has a budget only if a consumer names it.
 	Tenant() (account string, budget *budget.Account)
 }
 

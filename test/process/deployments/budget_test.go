@@ -239,3 +239,27 @@ func TestLongRejectionReasonIsCut(t *testing.T) {
 		t.Errorf("the reason has %d bytes: %.2000s", len(got), got)
 	}
 }
+
+// The requests outnumber the instances and the turns, and each passes a transform of the same account.
+func TestScriptsThatAskGiveUpTheirTurnWhileTheyWait(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+"budgets { max_cpu: 100 }\n"+
+		`deployments { accounts: [APP], rollback_window: 0s, max_grants { ask: ["question"] } }`)
+	app, responder := p.as("app"), p.as("app").conn
+	_, err := responder.Subscribe("question", func(m *nats.Msg) { _ = m.Respond([]byte(m.Header.Get("Seen"))) })
+	check(t, err)
+	check(t, responder.Flush())
+	app.deploy(scriptOn("deliver", "question"), scriptOf(t, busy))
+	app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"ask": ["question"]}, "timeout": "30s"`),
+		scriptOf(t, `export default (m, ctx) => ({ data: ctx.ask("question", "").data })`))
+	sub := app.subscribe("orders.new")
+	const publishers = 40
+	for range publishers {
+		check(t, p.as("app").conn.Publish("orders.new", nil))
+	}
+	for range publishers {
+		if m := next(t, sub); string(m.Data) != "yes" {
+			t.Fatalf("got %q", m.Data)
+		}
+	}
+}

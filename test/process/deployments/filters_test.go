@@ -248,3 +248,15 @@ func TestLargeOutputsForConsumersAreHandledInSteps(t *testing.T) {
 		})
 	}
 }
+
+func TestOperatorsTransformIsChargedToTheAccountWhoseConsumerNamesIt(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+`transforms: [
+	  { name: short, driver: rule, on: consumer, subjects: ">", config: { rules: [ { payload: '"b"' } ] } } ]`)
+	app := p.as("app")
+	_, err := app.orders("a").CreateConsumer(t.Context(), selecting(0, "transform", "short"))
+	check(t, err)
+	if m := next(t, app.pull(0, 1)); string(m.Data) != "b" || p.budget().CPUTime == 0 {
+		t.Errorf("got %q for %+v", m.Data, p.budget())
+	}
+}
