@@ -132,7 +132,8 @@ func (p sourcePosition) predates(upstream *streamInfo) bool {
 
 // examine finds the offset of a link whose follower has just been copied, and records proofs of it in the follower.
 func (l *link) examine(ctx context.Context) error {
-	l.offset, l.doubt, l.hopeful = 0, "", false
+	l.offset = 0
+	l.doubt, l.hopeful = "", false
 	l.fits, l.rests = true, true
 	f := l.follower
 	if f.opened || f.original.config.Sealed || l.upstream == nil && l.prefix() == "" {

@@ -205,7 +205,8 @@ func (w *twins) move() {
 
 	w.disconnect()
 	w.tolerates = slices.Concat(movedDifferences, movedPause).lists
-	twin.name, twin.program, twin.server = "Trellis", server.Binary(w.t), w.new
+	twin.name, twin.program = "Trellis", server.Binary(w.t)
+	twin.server = w.new
 	restartsFirst := w.chance(50)
 	if restartsFirst {
 		w.restartProcesses(false)
