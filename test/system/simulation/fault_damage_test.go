@@ -98,7 +98,8 @@ func damageStore(w *world, d dice) {
 	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
 		// Putting the files back would destroy a stream that has entered the new stores.
-		if d.chance(0.7) || w.inProgress("move store") || w.inProgress("create, delete") {
+		entering := slices.ContainsFunc([]string{"move store", "store move", "create, delete"}, w.inProgress)
+		if d.chance(0.7) || entering {
 			victims = []*server{s}
 		}
 		end = w.fault("damaged store", "%s on %s", store, victims)
