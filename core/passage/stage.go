@@ -39,6 +39,8 @@ type Stage struct {
 	// Rejected, if not nil, receives each message that the stage rejects, also through Failure, as it entered the
 	// stage. It must not block or retain the message. The copies that rejects_to publishes are left out.
 	Rejected func(account string, m transform.Message, reason string)
+	// RejectsTo is the subject on which Rejected publishes copies, if it does. The stage skips those.
+	RejectsTo string
 }
 
 // Place is a hook in the context of an account and a connection.

@@ -2,12 +2,14 @@ package transforms
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -83,11 +85,24 @@ func (s *stage) checkBypass(hook transform.Hooks, input *transform.Message, r *t
 		} else {
 			err = s.neighbours.checkRoute(input.Subject, output.Subject)
 		}
+		err = cmp.Or(err, checkOrigins(input.Header, output.Header))
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkOrigins refuses a new origin, which the operator's transforms, also in other accounts, would take for the
+// message's subject.
+func checkOrigins(input, output []byte) error {
+	if !origin.Present(output) {
+		return nil
+	}
+	if slices.EqualFunc(slices.Collect(origin.InHeader(input)), slices.Collect(origin.InHeader(output)), bytes.Equal) {
+		return nil
+	}
+	return fmt.Errorf("%w: only the server writes %s and %s", errInvalidHeader, origin.Field, origin.SubjectField)
 }
 
 // checkRoute checks a changed message on publish or ingest.

@@ -55,7 +55,8 @@ func (p *planned) checkNameable() error {
 	case !slices.Contains(p.On, config.ConsumerHook) && (p.Grants.Any() || hasSecret(p.settings)):
 		return errors.New("has grants or secret settings, so a consumer can name it only if it has on: consumer")
 	case reachesData && slices.ContainsFunc(p.Subjects, selectsAny):
-		return errors.New("has the grant kv or ask, so a consumer can name it only if its subjects are not all wildcards")
+		return errors.New("has the grant kv or ask, so a consumer can name it only if its subjects are not " +
+			"all wildcards")
 	}
 	return nil
 }

@@ -40,6 +40,7 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 		return
 	}
 	name, to := p.Name, []byte(p.RejectsTo)
+	stage.RejectsTo = p.RejectsTo
 	selects := stage.Concerns
 	stage.Concerns = func(account string, connection auth.ConnectionType, subject []byte) bool {
 		return !bytes.Equal(subject, to) && selects(account, connection, subject)

@@ -101,12 +101,32 @@ func storeIn(r *request, stream string, m *nats.Msg) (string, error) {
 }
 
 func putKey(r *request, a *actionRequest) (string, error) {
-	if a.Seq != 0 && !a.DespiteMask && r.mayBeMasked(kvSubject(a.Bucket, a.Key)) {
-		return "", failure(http.StatusConflict, "a transform may mask this value, so an edit could store the mask; "+
-			"nothing was written. Open the key again, and enter the whole new value")
+	if a.Seq != 0 && !a.DespiteMask {
+		if err := checkUnmasked(r, a); err != nil {
+			return "", err
+		}
 	}
 	ack, err := writeKey(r, a, &nats.Msg{Header: nats.Header{}, Data: a.Payload})
 	return fmt.Sprintf("Stored as revision %d.", ack.Seq), err
+}
+
+// checkUnmasked returns an error if the revision that an edit replaces may have reached the user in another form.
+func checkUnmasked(r *request, a *actionRequest) error {
+	if err := checkName("bucket", a.Bucket); err != nil {
+		return err
+	}
+	subjects := []string{kvSubject(a.Bucket, a.Key)}
+	switch m, err := getMessage(r, kvStreamPrefix+a.Bucket, a.Seq); {
+	case err == nil:
+		subjects = append(subjects, subjectsOf(m)...)
+	case statusOf(err) != http.StatusNotFound && statusOf(err) != http.StatusForbidden: // else nothing was shown
+		return err
+	}
+	if r.mayBeMasked(subjects...) {
+		return failure(http.StatusConflict, "a transform may mask this value, so an edit could store the mask; "+
+			"nothing was written. Open the key again, and enter the whole new value")
+	}
+	return nil
 }
 
 func deleteKey(r *request, a *actionRequest) (string, error) {
@@ -184,7 +204,7 @@ func resend(r *request, a *actionRequest) (string, error) {
 	if err := checkLiteral("subject", subject); err != nil {
 		return "", err
 	}
-	if !a.DespiteMask && r.mayBeMasked(dead.Subject, subject) {
+	if !a.DespiteMask && r.mayBeMasked(subjectsOf(dead)...) {
 		return "", failure(http.StatusConflict, "a transform may mask this dead letter, so this could store the "+
 			"mask; nothing was sent. Load the page again")
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/console/backend/browse"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -59,8 +60,17 @@ func describeMessage(r *request) (any, error) {
 		return nil, err
 	}
 	shown := newMessage(m, detailSize)
-	shown.MayBeMasked = r.mayBeMasked(m.Subject)
+	shown.MayBeMasked = r.mayBeMasked(subjectsOf(m)...)
 	return shown, nil
+}
+
+// subjectsOf returns the subjects by which transforms select a message: its own, and those that it was copied from.
+func subjectsOf(m *api.StoredMsg) []string {
+	subjects := []string{m.Subject}
+	for _, name := range origin.Of([]byte(m.Subject), m.Header) {
+		subjects = append(subjects, string(name))
+	}
+	return subjects
 }
 
 // mayBeMasked reports whether the user may see a message on one of some subjects in another form than it is stored.

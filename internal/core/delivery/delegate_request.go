@@ -3,9 +3,13 @@ package delivery
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -20,11 +24,57 @@ const (
 	scheduleSourceField = "Nats-Schedule-Source"
 )
 
-// isConsumerCreation reports whether a subject is that of a request to create or update a consumer, in any domain.
-func isConsumerCreation(name []byte) bool {
-	return header.HasPrefix(name, "$JS.") &&
-		(bytes.Contains(name, []byte(".API.CONSUMER.CREATE.")) ||
-			bytes.Contains(name, []byte(".API.CONSUMER.DURABLE.CREATE.")))
+// delegation is a kind of request that names such subjects.
+type delegation uint8
+
+const (
+	noDelegation    delegation = iota
+	createsConsumer            // its body names the subjects of deliveries and dead letters
+	pullsMessages              // its reply subject gets deliveries
+)
+
+// delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
+func (s *Source) delegationOn(name []byte) delegation {
+	has := func(part string) bool { return bytes.Contains(name, []byte(part)) }
+	switch {
+	case s.permissions == nil || !header.HasPrefix(name, "$JS."):
+	case has(".API.CONSUMER.CREATE."), has(".API.CONSUMER.DURABLE.CREATE."):
+		return createsConsumer
+	case has(".API.CONSUMER.MSG.NEXT.") && s.stagesActive():
+		return pullsMessages
+	}
+	return noDelegation
+}
+
+// isRequestSubject reports whether JetStream, in any domain, or the system account takes requests on a subject.
+func isRequestSubject(name []byte) bool {
+	rest, isJetStream := bytes.CutPrefix(name, []byte("$JS."))
+	_, afterDomain, _ := bytes.Cut(rest, []byte("."))
+	return isJetStream && (header.HasPrefix(rest, "API.") || header.HasPrefix(afterDomain, "API.")) ||
+		header.HasPrefix(name, "$SYS.REQ.")
+}
+
+// deniesRequest reports whether a message on a subject would be a request that the client may not send. A response or
+// a heartbeat that the server sent there would have the server's rights.
+func (s *Source) deniesRequest(name []byte) bool {
+	return s.permissions != nil && isRequestSubject(name) && !CanPublish(s.permissions, name)
+}
+
+// deniesDeliveries reports whether the client may not have a consumer deliver to a subject. nats-server allows all.
+func (s *Source) deniesDeliveries(name []byte) bool {
+	return (isRequestSubject(name) || s.stagesActive() && s.evadesTransforms(name)) && !CanPublish(s.permissions, name)
+}
+
+// evadesTransforms reports whether deliveries to a subject would miss its publish transforms, or may leave the account
+// and so its deliver transforms.
+func (s *Source) evadesTransforms(name []byte) bool {
+	guards := func(stage *pipeline.Stage) bool { return selectsByName(stage, s.account.name, name) }
+	exports := func(e *exchange.Export) bool {
+		return e.Kind == exchange.Streams && subject.Matches(e.Subject, name) &&
+			!subject.Matches(e.Subject, arbitrarySubject)
+	}
+	return !isInbox(name) && (anyStage(s.pipeline, transform.OnPublish, guards) ||
+		len(s.pipeline.At(transform.OnDeliver)) > 0 && slices.ContainsFunc(s.account.Exports(), exports))
 }
 
 // screenHeader returns a client's message, or a copy of it without forged origins and marked for authorization. The
@@ -33,7 +83,7 @@ func (s *Source) screenHeader(m *Message) *Message {
 	if s.kind != KindClient {
 		return m
 	}
-	if origin.Present(m.Header()) && selectedAt(s.pipeline, egressHooks, s.account.name, nil, m.Header()) {
+	if origin.Present(m.Header()) && s.mayTrustOrigins(m.Header()) {
 		m = m.withBlock(origin.Remove(m.Header()), m.Body())
 	}
 	if s.permissions != nil && bytes.Contains(m.Header(), []byte(scheduleTargetField)) {
@@ -44,25 +94,43 @@ func (s *Source) screenHeader(m *Message) *Message {
 	return m
 }
 
+// mayTrustOrigins reports whether a transform may select a message of the source by its origins, in this account or in
+// one that the message can reach.
+func (s *Source) mayTrustOrigins(block []byte) bool {
+	a := s.account
+	shares := len(a.Exports()) > 0 || len(a.imports.Load().services) > 0
+	return shares && hasEgressStages(s.pipeline) || selectedAt(s.pipeline, egressHooks, a.name, nil, block)
+}
+
 // deniedDelegation returns a subject that m asks the server to use, and that the client may not use itself, or nil.
 // The subjects in a request to another account are not the client's.
 func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	switch {
-	case e.createsConsumer && len(e.services) == 0:
-		return s.deniedDeadLetters(m.Body())
-	case m.schedules && len(e.services) == 0:
+	case len(e.services) > 0:
+	case e.delegation == createsConsumer:
+		return s.deniedByConsumer(m.Body())
+	case e.delegation == pullsMessages && s.deniesDeliveries(m.Reply):
+		return m.Reply
+	case m.schedules:
 		return s.deniedSchedule(m.Header())
 	}
 	return nil
 }
 
-func (s *Source) deniedDeadLetters(body []byte) []byte {
+func (s *Source) deniedByConsumer(body []byte) []byte {
 	var request struct {
-		Config struct{ Metadata map[string]string }
+		Config struct {
+			DeliverSubject string `json:"deliver_subject"`
+			Metadata       map[string]string
+		}
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
-	if to := []byte(request.Config.Metadata[DeadLetterKey]); len(to) > 0 && !CanPublish(s.permissions, to) {
-		return to
+	deliveries, deadLetters := []byte(request.Config.DeliverSubject), []byte(request.Config.Metadata[DeadLetterKey])
+	switch {
+	case len(deliveries) > 0 && s.deniesDeliveries(deliveries):
+		return deliveries
+	case len(deadLetters) > 0 && !CanPublish(s.permissions, deadLetters):
+		return deadLetters
 	}
 	return nil
 }

@@ -152,6 +152,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipDenied
 	case t.service != nil && s.stagesActive() && s.keepsFromService(d, m):
 		return skipDenied
+	case d.shadow != nil && getresponse.IsMark(m.Reply) && s.stagesActive() && s.keepsFromExport(d, m):
+		return skipDenied
 	}
 	return deliverable
 }

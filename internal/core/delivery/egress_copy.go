@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -58,13 +59,21 @@ func (s *Source) keepsFromService(d *destination, m *Message) bool {
 	case !stored && (isStream || m.HeaderSize == 0):
 		return false
 	case selectedAt(s.pipeline, transform.OnDeliver, account, name, block):
-	case isStream && stored && getresponse.IsMark(m.Reply) &&
-		selectedAt(s.pipeline, transform.OnPublish, account, m.Subject, nil):
+	case stored && getresponse.IsMark(m.Reply) && IsProtocolSubject(m.Subject): // it would be a request or a record
+	case stored && isStream && s.missesPublish(account, m):
 	default:
 		return false
 	}
 	s.logKept(m)
 	return true
+}
+
+// missesPublish reports whether a stream would store m, a stored message, without a publish transform of the subject on
+// which it arrives. A consumer's delivery keeps its stored subject, and has passed the transforms that select that.
+func (s *Source) missesPublish(account string, m *Message) bool {
+	return anyStage(s.pipeline, transform.OnPublish, func(stage *pipeline.Stage) bool {
+		return selects(stage, account, m.Subject) && (m.StoredSubject == nil || !selects(stage, account, m.StoredSubject))
+	})
 }
 
 // keepsFromImport reports whether m is the response to a get that must not become a request to another account.
@@ -74,7 +83,19 @@ func (s *Source) keepsFromImport(r *serviceRoute, m *Message) bool {
 	}
 	name, block, stored := storedIn(m)
 	selected := func(account string) bool { return selectedAt(s.pipeline, egressHooks, account, name, block) }
-	if !stored || !selected(m.Account) && !selected(r.service.exporter.name) {
+	if !stored || !selected(m.Account) && !selected(r.service.exporter.name) && !IsProtocolSubject(r.entry.subject) {
+		return false
+	}
+	s.logKept(m)
+	return true
+}
+
+// keepsFromExport reports whether m, the response to a get, would leave a deliver transform behind in the account
+// that exports its reply subject to d. The pipeline must be active.
+func (s *Source) keepsFromExport(d *destination, m *Message) bool {
+	name, block, stored := storedIn(m)
+	selected := func(a *Account) bool { return selectedAt(s.pipeline, transform.OnDeliver, a.name, name, block) }
+	if !stored || !selected(d.shadow.shadowOf.stream.exporter) || selected(d.sub.account) {
 		return false
 	}
 	s.logKept(m)
@@ -88,8 +109,8 @@ func (s *Source) logKept(m *Message) {
 	if !warned {
 		logf = s.dispatcher.config.Log.Warnf
 	}
-	logf("A stored message was not passed to the stream or service on %.256q in account %q, because it would miss "+
-		"its transforms there; to copy a stream, use a source", m.Subject, s.account.name)
+	logf("A stored message was not passed to the stream, service or import on %.256q in account %q, because it "+
+		"would miss its transforms there; to copy a stream, use a source", m.Subject, s.account.name)
 }
 
 // importedBlock returns the header block with which m becomes a request on a subject of the exporter. The pipeline must

@@ -33,7 +33,7 @@ func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 // It is refused if the transform names that subject. One that selects everything also selects the inboxes of clients
 // with a prefix of their own, so these responses only lose the headers that it might have vouched for.
 func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
-	if header.HasPrefix(e.subject, "_INBOX.", responsePrefix, "$MQTT.JSA.") {
+	if isInbox(e.subject) {
 		return m
 	}
 	account, stages := e.account(s).name, s.pipeline.At(transform.OnPublish)
@@ -46,7 +46,7 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 		switch {
 		case get == nil:
 			return m
-		case !selects(stage, account, []byte(arbitrarySubject)):
+		case selectsByName(stage, account, e.subject):
 			report := withheld.NewRejection(stage.Name, "a stored message cannot be sent to this reply subject", true)
 			block, body := get.Refusal(&report)
 			m = s.egress.rebuilt(m, block, body)
@@ -64,7 +64,17 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 	return m
 }
 
-// arbitrarySubject is selected only by patterns of wildcards.
+// isInbox reports whether a subject is one of the usual ones for responses.
+func isInbox(name []byte) bool {
+	return header.HasPrefix(name, "_INBOX.", responsePrefix, "$MQTT.JSA.")
+}
+
+// selectsByName reports whether a transform selects a subject, and not just by a pattern of wildcards.
+func selectsByName(s *pipeline.Stage, account string, name []byte) bool {
+	return selects(s, account, name) && !selects(s, account, []byte(arbitrarySubject))
+}
+
+// arbitrarySubject matches only patterns of wildcards. Those also match the inboxes of clients with their own prefix.
 const arbitrarySubject = "-.-.-"
 
 // eachResponse calls send with each response that takes the place of m after the hooks of d.

@@ -79,7 +79,8 @@ type matchEntry struct {
 
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 	watchesCopies      bool // egress transforms may select a message by its origins
-	createsConsumer    bool // the subjects in a request need authorization
+
+	delegation delegation // the subjects in such a request need authorization
 }
 
 // destination is a subscription as one source sees it.
@@ -112,7 +113,7 @@ func (e *matchEntry) build(s *Source, name []byte) {
 	e.reset(s, s.account, name)
 	e.reserved = !s.role().MayPublish(name)
 	e.denied = e.reserved || s.permissions != nil && !CanPublish(s.permissions, name)
-	e.createsConsumer = s.permissions != nil && isConsumerCreation(name)
+	e.delegation = s.delegationOn(name)
 	e.gated = s.peer != nil && !s.peer.peer.mayReceive(name)
 	e.findDestinations(s, s.account)
 	e.findStage(s)

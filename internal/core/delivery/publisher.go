@@ -320,7 +320,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 // the subjects that it asks the server to use.
 func needsAuthorization(e *matchEntry, m *Message) bool {
 	reply := m.Reply
-	return e.denied || e.createsConsumer || m.schedules ||
+	return e.denied || e.delegation != noDelegation || m.schedules ||
 		len(reply) > 0 && (reply[0] == '_' && len(reply) > 1 && reply[1] != 'I' || reply[0] == '$')
 }
 
@@ -330,7 +330,7 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	switch delegated := s.deniedDelegation(e, m); {
 	case e.reserved, e.denied && !s.sender.UseResponse(m.Subject):
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
-	case !s.role().MayReply(m.Reply):
+	case !s.role().MayReply(m.Reply), s.deniesRequest(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
 	case delegated != nil:
 		s.trace.Refuse(s.sender.DeniedSubject(delegated))

@@ -17,6 +17,8 @@ type Chain struct {
 	HookPoint
 	// ToBucket is set if a service import takes the messages to the keys of a bucket, under another subject.
 	ToBucket bool
+	// IgnoresOrigins makes the stages select a copy only by its own subject.
+	IgnoresOrigins bool
 
 	stages []Stage
 	cache  []map[string]*transform.Answer // by stage, then subject

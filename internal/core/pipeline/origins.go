@@ -19,7 +19,7 @@ type otherSubjects struct {
 
 // otherSubjectsOf returns nil unless m is a copy on its way to a receiver.
 func (c *Chain) otherSubjectsOf(m *transform.Message) *otherSubjects {
-	if c.Hook == transform.OnPublish || c.Hook == transform.OnIngest {
+	if c.IgnoresOrigins || c.Hook == transform.OnPublish || c.Hook == transform.OnIngest {
 		return nil
 	}
 	origins := origin.Of(m.Subject, m.Header)
@@ -45,7 +45,8 @@ func (c *Chain) otherSubject(s *Stage, item *Item) []byte {
 		return nil
 	}
 	selects := func(subject []byte) bool { return s.Concerns(c.Account, c.Connection, subject) }
-	if s.Rejected != nil && string(header.Get(item.Header, RejectedByHeader)) == s.Name { // it would reject it again
+	// A stage would reject its own copies again. Their header is no proof, since a publisher can write it.
+	if string(item.Subject) == s.RejectsTo && string(header.Get(item.Header, RejectedByHeader)) == s.Name {
 		return nil
 	}
 	if i := slices.IndexFunc(item.others.origins, selects); i >= 0 {

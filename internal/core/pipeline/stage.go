@@ -39,6 +39,7 @@ type Stage struct {
 	Timeout     time.Duration
 	Failure     transform.Verdict
 	Rejected    func(account string, m transform.Message, reason string)
+	RejectsTo   string
 }
 
 // HookPoint is a hook in the context of an account and a connection.

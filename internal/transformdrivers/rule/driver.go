@@ -60,11 +60,20 @@ func (rs rules) Transform(ctx context.Context, batch *transform.Batch, answer *t
 		}
 		if err := applicable.apply(scope, m, answer); err != nil {
 			answer.Skip()
-			answer.Fail(answer.Answered()-1, err.Error())
+			answer.Fail(answer.Answered()-1, reasonAt(batch.Hook, err))
 			first = cmp.Or(first, err)
 		}
 	}
 	return first
+}
+
+// reasonAt returns the reason of a failure. It quotes the message only on the hooks where it goes to the publisher.
+func reasonAt(hook transform.Hooks, err error) string {
+	if hook == transform.OnPublish || hook == transform.OnIngest {
+		return err.Error()
+	}
+	summary, _ := redact.Summary(err)
+	return summary
 }
 
 func (rs rules) apply(scope *expression.Scope, m *transform.Message, answer *transform.Answer) error {

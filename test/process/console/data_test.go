@@ -222,7 +222,7 @@ func TestActionsHaveTheirEffectAndAnAuditEvent(t *testing.T) {
 	equal(t, "header", natsgo.Expect(t, sub, "plain", "hi").Header.Get("A"), "1")
 	audited("publish", "app", `{"subject":"plain"}`, "result Published 2 bytes")
 	b.act("publish", object{"subject": "bad"}).is(http.StatusForbidden, "bad news")
-	audited("publish", "app", `{"subject":"bad"}`, "bad news")
+	audited("publish", "app", `{"subject":"bad"}`, "rejected by ban") // a reason may quote the message
 	for _, subject := range []string{"s.a", "s.a", "s.b"} {
 		b.act("publish", object{"subject": subject, "stream": "S"}).ok("Stored as message")
 		audited("publish", "app", `{"subject":"`+subject+`","stream":"S"}`, "result Stored")

@@ -153,10 +153,16 @@ func TestConsumersPassWithheldMessages(t *testing.T) {
 			s.must(s.fetch(c, "flaky "+s.name+"|seen")[0].Ack())
 			s.awaitMessages(queue, 0)
 			s.awaitMessages(dead, 1)
-			letter, err := dead.GetMsg(s.ctx, 1)
+			const rejected = "rejected by judge: not for you"
+			if letter, err := dead.GetMsg(s.ctx, 1); !strings.Contains(fmt.Sprint(err), rejected) {
+				s.Errorf("the dead letter is not withheld like its original: %v, %v", letter, err)
+			}
+			headers, err := dead.CreateConsumer(s.ctx, jetstream.ConsumerConfig{HeadersOnly: true})
 			s.must(err)
-			if reason := letter.Header.Get("Trellis-Reason"); reason != "rejected by judge: not for you" {
-				s.Errorf("dead letter %q has the reason %q", letter.Data, reason)
+			letter, err := headers.Next(jetstream.FetchContext(s.ctx))
+			s.must(err)
+			if reason := letter.Headers().Get("Trellis-Reason"); reason != rejected {
+				s.Errorf("the dead letter has the reason %q", reason)
 			}
 		},
 		"split": func(s *site) {

@@ -106,7 +106,8 @@ func (d *deadLetters) tick(now int64) int64 {
 		d.retryAt = now + int64(deadLetterRetry)
 	}
 	if c := d.consumer; firstErr != nil {
-		c.env.Log.Warn("Failed to publish dead letters", "consumer", c.name, "subject", d.subject, "error", firstErr)
+		c.env.Log.Warn("Failed to publish dead letters",
+			"consumer", c.name, "subject", d.subject, "error", redact.Rejection(firstErr))
 	}
 	if len(d.inFlight) == 0 {
 		return nanotime.Never

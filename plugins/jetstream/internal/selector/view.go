@@ -136,6 +136,7 @@ func (s *Selector) reshape(ctx context.Context) error {
 		at.Subscriber = s.Author.User
 	}
 	chain := pipeline.NewChain(pipeline.New([]pipeline.Stage{pipeline.Stage(stage)}, nil), at)
+	chain.IgnoresOrigins = true // only the origins that the pipeline's transforms select are protected from forgery
 	run := pipeline.NewRun(chain, runOwner{ctx, s.env})
 	defer run.Release()
 	return s.pass(s.env.Account, true, func(b delivery.Batch) error {
