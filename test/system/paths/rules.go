@@ -87,7 +87,7 @@ func (c cell) check(p path, r rule) {
 // awaitInterest waits until a server knows of the receiver on another server.
 func (c cell) awaitInterest(s *testcluster.Server, user, name string) {
 	in := accountOf[user]
-	if s.GatewayName == "" && s.Node().Options().LeafNodes.Port == 0 { // a leaf node has no accounts
+	if leafs := s.Node().Options().LeafNodes; leafs != nil && len(leafs.Remotes) > 0 { // a leaf node has no accounts
 		in = account.Default
 	}
 	poll.Until(c, func() error {
