@@ -72,7 +72,8 @@ func (s *Source) keepsFromService(d *destination, m *Message) bool {
 // which it arrives. A consumer's delivery keeps its stored subject, and has passed the transforms that select that.
 func (s *Source) missesPublish(account string, m *Message) bool {
 	return anyStage(s.pipeline, transform.OnPublish, func(stage *pipeline.Stage) bool {
-		return selects(stage, account, m.Subject) && (m.StoredSubject == nil || !selects(stage, account, m.StoredSubject))
+		passed := m.StoredSubject != nil && selects(stage, account, m.StoredSubject)
+		return !passed && selects(stage, account, m.Subject)
 	})
 }
 

@@ -151,7 +151,8 @@ func TestAFailingMaskDoesNotQuoteTheMessageToItsReader(t *testing.T) {
 	s := startSite(t, `{name: year, driver: rule, on: deliver, subjects: "orders.>",
 		config: {rules: [{payload: 'timestamp(json.born).getFullYear()'}]}}`)
 	s.call(s.owner, "orders.x", `{"born": "secret"}`)
-	s.expect(textOf(s.last(s.clerk, "ORDERS", "orders.x")), "rejected by year: rule 1: payload: the expression has failed")
+	s.expect(textOf(s.last(s.clerk, "ORDERS", "orders.x")),
+		"rejected by year: rule 1: payload: the expression has failed")
 }
 
 func TestAScheduleNeedsItsUsersPermissionsWhereATransformApplies(t *testing.T) {
@@ -188,14 +189,16 @@ func TestADeadLetterKeepsTheOriginalAndIsMaskedWhenRead(t *testing.T) {
 func TestDeadLettersCannotCallTheAPI(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "")
-	subject, payload := consumerRequest("ORDERS", "c", `"metadata": {"trellis.dead_letter": "$JS.API.STREAM.DELETE.OPEN"}`)
+	subject, payload := consumerRequest("ORDERS", "c",
+		`"metadata": {"trellis.dead_letter": "$JS.API.STREAM.DELETE.OPEN"}`)
 	s.expectPart(s.ask(s.owner, subject, payload), "belongs to a protocol")
 }
 
 func TestARejectedMessageIsMaskedOnRejectsTo(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, maskOn("deliver"))
-	s.tenant.deployRule("no", `"on": "publish", "subjects": "orders.>", "rejects_to": "open.copy.no"`, `{"reject": "no"}`)
+	s.tenant.deployRule("no", `"on": "publish", "subjects": "orders.>", "rejects_to": "open.copy.no"`,
+		`{"reject": "no"}`)
 	live := natsgo.Subscribe(t, s.clerk, "open.copy.no")
 	s.expectPart(s.ask(s.owner, "orders.x", card), "rejected by A/no")
 	natsgo.Expect(t, live, "open.copy.no", masked)
@@ -205,7 +208,8 @@ func TestARejectedMessageIsMaskedOnRejectsTo(t *testing.T) {
 func TestATenantCannotMoveAMessageAwayFromAMask(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ mask, hook, to string }{
-		{"ingest", "publish", "open.copy.x"}, {"deliver", "publish", "open.copy.x"}, {"export", "publish", "open.copy.x"},
+		{"ingest", "publish", "open.copy.x"}, {"deliver", "publish", "open.copy.x"},
+		{"export", "publish", "open.copy.x"},
 		{"ingest", "ingest", "open.orders.x"}, {"deliver", "ingest", "open.orders.x"},
 		{"publish", "publish", "$MQTT.msgs.orders.x"}, {"publish", "publish", "$MQTT.rmsgs.orders.x"},
 	} {
@@ -273,7 +277,8 @@ func TestAConsumerCannotBorrowATransformsGrants(t *testing.T) {
 
 	s.reload("on: deliver", "on: ingest") // now the origins stay in the message
 	forge("open.copy.second")
-	s.addConsumer(s.clerk, "OPEN", "c", `"filter_subject": "open.copy.second", "metadata": {"trellis.transform": "orders"}`)
+	s.addConsumer(s.clerk, "OPEN", "c",
+		`"filter_subject": "open.copy.second", "metadata": {"trellis.transform": "orders"}`)
 	s.expect(textOf(s.pull(s.clerk, "OPEN", "c")), "mine")
 
 	s.call(s.owner, "orders.x", card)

@@ -136,7 +136,7 @@ func (s *search) consume() {
 		`"metadata": {"trellis.filter": "json[json.card] == 1"}`, `"metadata": {"trellis.transform": "show"}`,
 		`"deliver_subject": "`+s.target()+`"`)
 	subject, payload := consumerRequest("ORDERS", name, fields)
-	s.ask(s.clerk, subject, payload)
+	request(s.T, s.clerk, subject, payload) // it may be refused
 	const noWait = `{"batch": 3, "no_wait": true}`
 	s.must(s.clerk.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS."+name, s.target(), []byte(noWait)))
 	s.ask(s.clerk, "$JS.API.CONSUMER.INFO.ORDERS."+name, "")
@@ -168,11 +168,12 @@ func (s *search) sample() {
 func (s *search) copyStream() {
 	name := s.newName()
 	const renaming = `{"name": "ORDERS", "subject_transforms": [{"src": "orders.>", "dest": "copy.>"}]}`
+	last := strings.TrimPrefix(s.masked(), "orders.")
+	republished := natsgo.Subscribe(s, s.clerk, "open.copy."+name+"."+last)
 	s.addStream(s.owner, name, s.pick(`"mirror": `+renaming, `"sources": [`+renaming+`]`)+
 		fmt.Sprintf(`, "republish": {"src": "copy.>", "dest": "open.copy.%s.>"}`, name))
-	last := strings.TrimPrefix(s.masked(), "orders.")
 	s.expect(textOf(s.last(s.clerk, name, "copy."+last)), masked)
-	s.expect(textOf(s.last(s.clerk, "OPEN", "open.copy."+name+"."+last)), masked)
+	natsgo.Expect(s, republished, republished.Subject, masked)
 }
 
 // failOnSecret makes the server log errors that are about the secret.
@@ -211,7 +212,8 @@ func (s *search) deployRule() {
 	const everything = `"subjects": ["orders.>", "open.>", "a.>", "copy.>"], "on_error": "pass"`
 	const moving = `"subjects": "orders.tenant", "emit": ">", "rejects_to": "open.copy.rejects"`
 	move := fmt.Sprintf(`{"subject": "'%s'"}`, s.pick(s.target(), "$MQTT.rmsgs.open.x", "orders.elsewhere"))
-	s.receive(s.tenant.tryRule("move", `"on": "`+s.pick("publish", "ingest")+`", `+moving, s.pick(move, `{"reject": "no"}`)))
+	hook := `"on": "` + s.pick("publish", "ingest") + `", `
+	s.receive(s.tenant.tryRule("move", hook+moving, s.pick(move, `{"reject": "no"}`)))
 	s.tenant.deployRule("show", `"on": "`+s.pick("deliver", "consumer")+`", `+everything, show)
 	tenantOn(s.T, s.server, renamer).deployRule("show", `"on": "`+s.pick("deliver", "consumer")+`", `+everything, show)
 }
@@ -220,7 +222,8 @@ func (s *search) deploySecret() {
 	var manifest artefact.Manifest
 	s.must(json.Unmarshal([]byte(`{"version": "1", "transform": {"name": "keyed", "hooks": ["publish"],
 		"reads": ["payload"], "writes": ["payload"],
-		"options": [{"name": "key", "type": "string", "secret": true}, {"name": "wait", "type": "duration", "secret": true}]
+		"options": [{"name": "key", "type": "string", "secret": true},
+			{"name": "wait", "type": "duration", "secret": true}]
 	}}`), &manifest))
 	module := must(wasm.WithManifest(must(os.ReadFile("../../../wasm/testdata/trapping.wasm"))(s), manifest))(s)
 	for _, option := range []string{"key", "wait"} { // the second is refused

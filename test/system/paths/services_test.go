@@ -46,7 +46,8 @@ func (n *network) servicePaths() map[string]path {
 	// A tenant's deliver transform moves the whole hook to a backlog. Behind a route, another server has the streams.
 	for prefix, p := range map[string]place{"": n.home, "backlog ": n.tenants, "routed ": n.neighbour} {
 		out := func(name string, receive receiver, exempt exemptions) {
-			rows[prefix+name+" out"] = path{send: natsPublisher(p.dial), receive: receive, out: true, entry: p, exempt: exempt}
+			send := natsPublisher(p.dial)
+			rows[prefix+name+" out"] = path{send: send, receive: receive, out: true, entry: p, exempt: exempt}
 		}
 		selecting := map[string]string{"trellis.filter": `subject != ""`, "trellis.order_by": "subject"}
 		out("filtered consumer", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: selecting})), fromAPI)
@@ -121,7 +122,7 @@ func mirrored(p place) receiver {
 func renamedBySource(p place) receiver {
 	return func(c cell, user string, _ ...string) func() string {
 		p.addStream(c, user, c.originals())
-		rename := jetstream.SubjectTransformConfig{Source: c.subject("*"), Destination: c.copySubject("{{wildcard(1)}}")}
+		rename := jetstream.SubjectTransformConfig{Source: c.subject("*"), Destination: c.copySubject("$1")}
 		config := c.copies()
 		config.Sources = []*jetstream.StreamSource{
 			{Name: c.id, SubjectTransforms: []jetstream.SubjectTransformConfig{rename}},

@@ -23,8 +23,8 @@ const (
 
 // maskOn returns the operator's mask of orders.> at a hook.
 func maskOn(hook string) string {
-	return fmt.Sprintf(`{name: mask, driver: rule, on: %s, subjects: "orders.>", config: {rules: [{payload: '%q'}]}}`+"\n",
-		hook, masked)
+	const format = `{name: mask, driver: rule, on: %s, subjects: "orders.>", config: {rules: [{payload: '%q'}]}}`
+	return fmt.Sprintf(format+"\n", hook, masked)
 }
 
 const siteConfig = `

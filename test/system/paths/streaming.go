@@ -48,6 +48,7 @@ func CheckStreaming(t *testing.T, dial StreamingDialer) {
 	startWithStamp(s)
 	home := at(s)
 	publish, subscribe := dial.publisher(home), dial.subscriber(home)
+	overNATS := natsPublisher(home.dial)
 	overBridge := func(c cell, user, name, payload string) {
 		if user == limited { // the streaming user is the limited one here
 			user = owner
@@ -62,7 +63,7 @@ func CheckStreaming(t *testing.T, dial StreamingDialer) {
 		"Streaming bridge in":      {send: overBridge, receive: subscribe, exempt: channel},
 		"Streaming bridge to NATS": {send: overBridge, receive: natsSubscriber(home.url), stream: subscribe},
 		"Streaming channel out":    {send: publish, receive: subscribe, out: true, exempt: fromChannel},
-		"Streaming bridge out":     {send: natsPublisher(home.dial), receive: subscribe, out: true, exempt: fromChannel},
+		"Streaming bridge out":     {send: overNATS, receive: subscribe, out: true, exempt: fromChannel},
 	})
 }
 

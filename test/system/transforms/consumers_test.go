@@ -3,6 +3,7 @@ package transforms
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -153,6 +154,8 @@ func TestConsumersPassWithheldMessages(t *testing.T) {
 			s.must(s.fetch(c, "flaky "+s.name+"|seen")[0].Ack())
 			s.awaitMessages(queue, 0)
 			s.awaitMessages(dead, 1)
+			dead, err := s.reader.Stream(s.ctx, s.name+"_dead")
+			s.must(err)
 			const rejected = "rejected by judge: not for you"
 			if letter, err := dead.GetMsg(s.ctx, 1); !strings.Contains(fmt.Sprint(err), rejected) {
 				s.Errorf("the dead letter is not withheld like its original: %v, %v", letter, err)

@@ -186,7 +186,8 @@ func (s *Scheduler) fire(ctx context.Context) {
 		} else if errors.Is(err, intake.ErrDropped) {
 			s.Committed(e, err)
 		} else if err != nil {
-			s.env.Log.Warn("Failed to produce a scheduled message", "subject", e.subject, "error", redact.Rejection(err))
+			s.env.Log.Warn("Failed to produce a scheduled message",
+				"subject", e.subject, "error", redact.Rejection(err))
 			s.requeue(e, now.Add(retryDelay))
 		}
 	}
