@@ -93,6 +93,7 @@ func (n *network) addTenants(t *testing.T, c *testcluster.Cluster) {
 	s := c.Reserve()
 	s.Settings = testcluster.Settings{Standalone: true, Config: homeConfig() + `
 		jetstream {}
+		budgets { max_cpu: 10000 } # it counts elapsed time, also on a busy machine
 		deployments { accounts: [A, B, C, D], max_grants { ask: [">"] }, rollback_window: 0s }`}
 	startWithStamp(s)
 	n.tenants = at(s)

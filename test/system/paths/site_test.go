@@ -32,6 +32,7 @@ const siteConfig = `
 	authorization { timeout: 30 }
 	mqtt { listen: %q, js_api_timeout: "30s" }
 	http: %q
+	budgets { max_cpu: 10000 } # it counts elapsed time, also on a busy machine
 	deployments { accounts: [A, D], max_grants { ask: [">"] }, rollback_window: 0s }
 	accounts {
 		A { jetstream: enabled, exports: [{stream: "orders.>"}, {stream: "open.>"}], users: [
