@@ -30,16 +30,16 @@ func (s *Store) CopyTo(ctx context.Context, c *Catalogue, to *Store, transfer fu
 	if err := s.passIncarnation(ctx, to); err != nil {
 		return err
 	}
-	if err := s.setSuccessor(ctx, to.name); err != nil {
-		return err
-	}
-	return to.clearSuccessor(ctx)
+	return s.handOver(ctx, to)
 }
 
 // prepareCopy makes sure that nothing comes back which was deleted since an earlier migration.
 func (s *Store) prepareCopy(ctx context.Context, c *Catalogue, to *Store) error {
 	if s.Successor() != "" {
 		return s.checkRepeatable(ctx, to)
+	}
+	if err := to.checkSuccessor(s); err != nil {
+		return fmt.Errorf("%w. To replace it anyway, delete the data of %q first", err, to.name)
 	}
 	common, own, err := to.partition(ctx, s)
 	if err != nil {
@@ -54,7 +54,7 @@ func (s *Store) prepareCopy(ctx context.Context, c *Catalogue, to *Store) error 
 	if to.Successor() == "" && !unused {
 		return to.listOwnLogs(c, own)
 	}
-	if err := to.setSuccessor(ctx, s.name); err != nil {
+	if err := to.setSuccessor(ctx, s.name, ""); err != nil {
 		return err
 	}
 	// Revisions do not show which document is newer: those of Raft never change. Common logs let the transfer resume.

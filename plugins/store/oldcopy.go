@@ -2,7 +2,10 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -15,17 +18,28 @@ import (
 // an old copy, and names its successor, which has the current data. The target has that marker while it is incomplete.
 // Sessions see an old copy as an empty store, and their first write deletes it.
 
-// successorKey is the marker document. Its value is the successor's name.
+// successorKey is the document that holds a store's marker.
 var successorKey = []byte("trellis.successor")
+
+// marker is what migrations have recorded about a store.
+type marker struct {
+	// ID tells the target of a migration from a new store of the same name.
+	ID string `json:"id,omitempty"`
+	// Successor is set for an old copy. SuccessorID is empty if that copy is the incomplete target of a migration.
+	Successor   string `json:"successor,omitempty"`
+	SuccessorID string `json:"successor_id,omitempty"`
+}
+
+func (s *Store) currentMarker() marker {
+	if m := s.marker.Load(); m != nil {
+		return *m
+	}
+	return marker{}
+}
 
 // Successor returns the store with the current data if this one holds only an old copy, and otherwise "". Internal use:
 // only the store commands need it.
-func (s *Store) Successor() string {
-	if name := s.successor.Load(); name != nil {
-		return *name
-	}
-	return ""
-}
+func (s *Store) Successor() string { return s.currentMarker().Successor }
 
 // RevealOldCopy lets later sessions read and repair an old copy. Internal use: only the store commands need it.
 func (s *Store) RevealOldCopy() { s.revealed.Store(true) }
@@ -50,34 +64,64 @@ func (s *Store) loadSuccessor(ctx context.Context) error {
 	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && !damaged {
 		return fmt.Errorf("store %q: %w", s.name, err)
 	}
-	if len(found) > 0 {
-		s.successor.Store(new(string(found[0].Value)))
+	if len(found) == 0 {
+		return nil
 	}
+	m := new(marker)
+	if err := json.Unmarshal(found[0].Value, m); err != nil {
+		return fmt.Errorf("store %q: reading the marker of a migration: %w", s.name, err)
+	}
+	s.marker.Store(m)
+	return nil
+}
+
+func (s *Store) putMarker(ctx context.Context, m marker) error {
+	value, _ := json.Marshal(m) // strings always encode
+	document := storage.Document{Key: successorKey, Value: value, Revision: 1}
+	if err := s.writeSynced(ctx, storage.Op{Kind: storage.Put, Document: document}); err != nil {
+		return fmt.Errorf("store %q: writing the marker of a migration: %w", s.name, err)
+	}
+	s.marker.Store(&m)
 	return nil
 }
 
 // setSuccessor declares the store an old copy. That ends its incarnation, because its replicas are no longer members.
-func (s *Store) setSuccessor(ctx context.Context, name string) error {
+func (s *Store) setSuccessor(ctx context.Context, name, id string) error {
 	if err := s.EndIncarnation(ctx); err != nil {
 		return err
 	}
-	marker := storage.Document{Key: successorKey, Value: []byte(name), Revision: 1}
-	if err := s.writeSynced(ctx, storage.Op{Kind: storage.Put, Document: marker}); err != nil {
-		return fmt.Errorf("marking store %q as an old copy: %w", s.name, err)
-	}
-	s.successor.Store(&name)
-	return nil
+	return s.putMarker(ctx, marker{ID: s.currentMarker().ID, Successor: name, SuccessorID: id})
 }
 
 func (s *Store) clearSuccessor(ctx context.Context) error {
 	if s.Successor() == "" {
 		return nil
 	}
-	err := s.writeSynced(ctx, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: successorKey}})
-	if err == nil {
-		s.successor.Store(nil)
+	return s.putMarker(ctx, marker{ID: s.currentMarker().ID})
+}
+
+// handOver makes the complete target of a migration the current store, and this one its old copy.
+func (s *Store) handOver(ctx context.Context, to *Store) error {
+	m := to.currentMarker()
+	m.ID = cmp.Or(m.ID, rand.Text())
+	if err := to.putMarker(ctx, m); err != nil {
+		return err
 	}
-	return err
+	if err := s.setSuccessor(ctx, to.name, m.ID); err != nil {
+		return err
+	}
+	return to.clearSuccessor(ctx)
+}
+
+// checkSuccessor fails if a store has the name of this one's successor, but is another. The old copy may then be the
+// last.
+func (s *Store) checkSuccessor(other *Store) error {
+	m := s.currentMarker()
+	if m.Successor != other.name || m.SuccessorID == "" || m.SuccessorID == other.currentMarker().ID {
+		return nil
+	}
+	return fmt.Errorf("store %q is not the one to which store %q was migrated, whose old copy may be the last",
+		other.name, s.name)
 }
 
 // deleteOldCopy empties the store if it is an old copy. The marker goes last.
@@ -86,10 +130,6 @@ func (s *Store) deleteOldCopy(ctx context.Context) error {
 	defer s.oldCopyMu.Unlock()
 	if s.Successor() == "" {
 		return nil
-	}
-	if s.mayBeLastCopy.Load() {
-		return fmt.Errorf("store %q holds an old copy, which may be the last, because its successor %q was empty at "+
-			"the start. If nothing is missing, stop the server and delete the data of %q", s.name, s.Successor(), s.name)
 	}
 	s.log.Warn("Deleting the old copy that a migration has left, because its store is used again",
 		"store", s.name, "current", s.Successor())
@@ -108,14 +148,14 @@ func (s *Store) revealingSession() (*Session, storage.Opening) {
 
 // hidesOldCopy reports whether the session must see its store as empty.
 func (sess *Session) hidesOldCopy() bool {
-	return sess.store.successor.Load() != nil && !sess.revealing
+	return sess.store.Successor() != "" && !sess.revealing
 }
 
 // unmarkedDocuments lists documents without the marker, which belongs in no backup or copy.
 func (s *Store) unmarkedDocuments(
 	ctx context.Context, source storage.Reader, from, to []byte, n int,
 ) ([]storage.Document, error) {
-	if s.Successor() == "" {
+	if s.marker.Load() == nil {
 		return s.documents(ctx, source, from, to, n)
 	}
 	list, err := s.documents(ctx, source, from, to, min(n, math.MaxInt-1)+1)
@@ -133,11 +173,18 @@ func (s *Store) oldCopyError() error {
 }
 
 // checkOldCopies refuses a configuration in which an old copy may be the only one: the first write would delete it.
-func (c *change) checkOldCopies(ctx context.Context, catalogue *Catalogue) error {
+func (c *change) checkOldCopies(catalogue *Catalogue) error {
 	for _, planned := range c.plan.Stores {
 		old := c.store(planned.Name)
 		if old == nil || old.Successor() == "" {
 			continue
+		}
+		if successor := c.store(old.Successor()); successor != nil {
+			if err := old.checkSuccessor(successor); err != nil {
+				return fmt.Errorf("%w. Check the location of %q. To go on with it, take %q out of the configuration. "+
+					"To go back to the old copy, take %[2]q out, and see `trellis store repair %[4]s --store %[5]s`",
+					err, successor.name, old.name, c.plan.commandFlags, shellWord(old.name))
+			}
 		}
 		current := old
 		for range c.plan.Stores { // successors can form a cycle
@@ -153,24 +200,8 @@ func (c *change) checkOldCopies(ctx context.Context, catalogue *Catalogue) error
 		case current.Successor() != "" || len(catalogue.In(old.name)) > 0:
 			return fmt.Errorf("the migration between stores %q and %q was interrupted: run `%s`",
 				old.name, old.Successor(), c.plan.migrateCommand(old.name, old.Successor()))
-		case c.opened[old.name] != nil:
-			if err := old.keepIfEmpty(ctx, current); err != nil {
-				return err
-			}
 		}
 	}
-	return nil
-}
-
-// keepIfEmpty protects an old copy whose successor is empty. That may be a new store in the place of a lost one.
-func (s *Store) keepIfEmpty(ctx context.Context, successor *Store) error {
-	logs, err := successor.allLogs(ctx)
-	if err != nil || len(logs) > 0 {
-		return err
-	}
-	s.mayBeLastCopy.Store(true)
-	s.log.Warn("The store to which data was migrated is empty, so the old copy is kept, and its store takes no writes",
-		"store", s.name, "current", successor.name)
 	return nil
 }
 

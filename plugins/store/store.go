@@ -62,10 +62,9 @@ type Store struct {
 	incarnationMu sync.Mutex // guards incarnation, and is taken before submitMu
 	incarnation   incarnationDocument
 
-	oldCopyMu     sync.Mutex             // held while an old copy is deleted
-	successor     atomic.Pointer[string] // nil unless the store holds an old copy
-	revealed      atomic.Bool            // new sessions see that copy
-	mayBeLastCopy atomic.Bool            // no write deletes that copy
+	oldCopyMu sync.Mutex             // held while an old copy is deleted
+	marker    atomic.Pointer[marker] // nil unless the store has taken part in a migration
+	revealed  atomic.Bool            // new sessions see an old copy
 
 	// submitMu is held while a batch gets its position and is submitted to the driver. It is taken before mu.
 	submitMu sync.Mutex

@@ -85,7 +85,7 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 		err = change.openNew(ctx)
 	}
 	if err == nil {
-		err = change.checkOldCopies(ctx, cmp.Or(change.catalogue, s.catalogue))
+		err = change.checkOldCopies(cmp.Or(change.catalogue, s.catalogue))
 	}
 	if err != nil {
 		change.Abort()
