@@ -79,9 +79,6 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 		Stores: s.stores, Engine: s.engine, Deployments: s.deployments.manager.Load(), Roles: s.rolesInUse(o),
 		FreeSpace: freeSpace,
 	}
-	if hasStoreDir(o) {
-		server.Dir = store.Directory(o)
-	}
 	if js := s.jetstream.Load(); js != nil && js.Controller() != nil {
 		server.Controllers = append(server.Controllers, js.Controller())
 	}

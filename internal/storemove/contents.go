@@ -3,10 +3,10 @@ package storemove
 import (
 	"context"
 	"fmt"
-	"path/filepath"
+	"os"
 	"slices"
-	"strings"
 
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/store"
 )
 
@@ -40,7 +40,7 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 		return c, nil
 	}
 	c.Room = s.room(target)
-	c.Notes = s.notes(inv, source, target)
+	c.Notes = notesOn(inv, source, target)
 	return c, nil
 }
 
@@ -109,7 +109,7 @@ func andMore(n int) string {
 	return fmt.Sprintf(" and %d more", n)
 }
 
-func (s *Server) notes(inv *inventory, source, target *store.Store) (notes []string) {
+func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 	if source.Sealed() && !target.Sealed() {
 		notes = append(notes, fmt.Sprintf("store %q is encrypted, but store %q is not", source.Name(), target.Name()))
 	}
@@ -117,27 +117,19 @@ func (s *Server) notes(inv *inventory, source, target *store.Store) (notes []str
 		notes = append(notes, fmt.Sprintf("store %q has stale copies of %d logs: delete its data when you remove it",
 			source.Name(), inv.stale))
 	}
-	if contains(source.Path(), s.Dir) {
-		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also has the server's other state",
-			source.Name()))
-	}
-	for _, status := range s.Stores.Statuses() {
-		other := s.Stores.Store(status.Name)
-		if other != nil && other != source && contains(source.Path(), other.Path()) {
-			notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also has the data of store %q",
-				source.Name(), status.Name))
-		}
+	if name := foreignEntry(source.Path()); name != "" {
+		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also holds %q", source.Name(), name))
 	}
 	return notes
 }
 
-// contains reports whether a path is a directory or lies within it.
-func contains(dir, path string) bool {
-	if dir == "" || path == "" {
-		return false
+// foreignEntry returns an entry of a store's directory that is not the store's, such as another store or a key, or "".
+func foreignEntry(dir string) string {
+	entries, _ := os.ReadDir(dir) // the store may be a file, or have no path
+	for _, entry := range entries {
+		if !storedir.IsOfFileStore(entry.Name()) {
+			return entry.Name()
+		}
 	}
-	dir, dirErr := filepath.Abs(dir)
-	path, pathErr := filepath.Abs(path)
-	const separator = string(filepath.Separator)
-	return dirErr != nil || pathErr != nil || strings.HasPrefix(path+separator, dir+separator)
+	return ""
 }

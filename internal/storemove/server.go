@@ -25,8 +25,6 @@ type Server struct {
 
 	// Roles are those that the configuration sets or cannot leave out. The others follow the default one.
 	Roles []store.Role
-	// Dir is the store directory, if one is configured.
-	Dir string
 	// FreeSpace returns the bytes available in the file system of a path, or 0 if that is unknown.
 	FreeSpace func(path string) int64
 }

@@ -8,3 +8,12 @@ const ImportRecord = "trellis.import"
 // TieredManifest is the ID of the log in which the tiered driver lists the objects of the store that it wraps. Without
 // that driver, a store that has this log lacks its old records.
 const TieredManifest = "trellis.tiered.m"
+
+// IsOfFileStore reports whether the file driver creates an entry of that name in its directory.
+func IsOfFileStore(name string) bool {
+	switch name {
+	case "checkpoint.1", "checkpoint.2", "journal", "lock", "segments":
+		return true
+	}
+	return false
+}

@@ -85,7 +85,7 @@ func TestStoreMoveSaysThatTheTargetLiesInTheOldDirectory(t *testing.T) {
 	const nested = "lite { driver: sqlite, file: main/lite.db }, "
 	s := newSwap(t, withStores(mainStore+"default: main"))
 	s.Reload(withStores(mainStore + nested + "default: lite"))
-	s.move("main", "lite").expect(t, succeeds, `keep the directory of store "main", which also has the data of store`)
+	s.move("main", "lite").expect(t, succeeds, `keep the directory of store "main", which also holds "lite.db"`)
 }
 
 func TestStoreMoveTakesTheStreamsOfARemovedAccount(t *testing.T) {
