@@ -56,10 +56,15 @@ func TestSignaturesAreFoundHoweverARegistryListsThem(t *testing.T) {
 		if page != pages/2 {
 			listed = map[string]any{"manifests": []any{map[string]any{"digest": fmt.Sprintf("sha256:%064x", page)}}}
 		}
+		links := fmt.Sprintf(`<%s>; rel="first"`, request.URL.Path)
 		if page+1 < pages {
-			response.Header().Set("Link", fmt.Sprintf(`<%s?page=%d>; rel="next"`, request.URL.Path, page+1))
+			links += fmt.Sprintf(`, <%s?page=%d>; rel="next"`, request.URL.Path, page+1)
 		}
-		response.Header().Set("Content-Type", ocispec.MediaTypeImageIndex)
+		response.Header().Set("Link", links)
+		response.Header().Set("Content-Type", ocispec.MediaTypeImageIndex+"; charset=utf-8")
+		if page == pages/2 { // a long page
+			fmt.Fprint(response, strings.Repeat(" ", 6<<20))
+		}
 		_ = json.NewEncoder(response).Encode(listed) // the command reports a lost connection
 	})
 	w.expectSigned(b, deployRedact, "paging", "oci://"+paging+"/redact:1")

@@ -62,8 +62,9 @@ func Open(reference string, options Options) (*Repository, error) {
 	repository.Reference.Reference = repository.Reference.ReferenceOrDefault()
 	repository.PlainHTTP = options.PlainHTTP
 	repository.ReferrerListMaxPages = maxReferrers
+	repository.MaxMetadataBytes = maxReferrersPage
 	repository.Client = &auth.Client{
-		Client:     &http.Client{Transport: retry.NewTransport(transport)},
+		Client:     &http.Client{Transport: referrersTransport{retry.NewTransport(transport)}},
 		Header:     http.Header{"User-Agent": {"trellis"}},
 		Cache:      auth.NewCache(),
 		Credential: dockerCredential,
