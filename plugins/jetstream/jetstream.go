@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -135,6 +136,7 @@ func Start(o Options) (*JetStream, error) {
 	service, err := o.Broker.NewService(options)
 	if err == nil {
 		js.env.Service = service
+		(*delivery.Target)(service.Target()).SendNoRequests()
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
 	}
 	if err != nil {

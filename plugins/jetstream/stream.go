@@ -93,6 +93,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
 	(*delivery.Target)(s.service.Target()).TakeBundles(tagPublish, tagBundle)
+	(*delivery.Target)(s.service.Target()).SendNoRequests()
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil,

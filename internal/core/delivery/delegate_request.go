@@ -31,6 +31,7 @@ const (
 	noDelegation    delegation = iota
 	createsConsumer            // its body names the subjects of deliveries and dead letters
 	pullsMessages              // its reply subject gets deliveries
+	acknowledges               // the same, if its body is "+NXT"
 )
 
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
@@ -42,6 +43,8 @@ func (s *Source) delegationOn(name []byte) delegation {
 		return createsConsumer
 	case has(".API.CONSUMER.MSG.NEXT.") && s.stagesActive():
 		return pullsMessages
+	case header.HasPrefix(name, ackPrefix) && s.stagesActive():
+		return acknowledges
 	}
 	return noDelegation
 }
@@ -54,8 +57,12 @@ func isRequestSubject(name []byte) bool {
 		header.HasPrefix(name, "$SYS.REQ.")
 }
 
-// deniesRequest reports whether a message on a subject would be a request that the client may not send. A response or
-// a heartbeat that the server sent there would have the server's rights.
+// SendNoRequests keeps the messages of a service from the subjects of requests, also through imports and on other
+// servers. It is for one that sends where users ask, and must precede the service's first message.
+func (t *Target) SendNoRequests() { t.sendsNoRequests = true }
+
+// deniesRequest reports whether a message on a subject would be a request that the client may not send. A response
+// that was sent there would have the responder's rights.
 func (s *Source) deniesRequest(name []byte) bool {
 	return s.permissions != nil && isRequestSubject(name) && !CanPublish(s.permissions, name)
 }
@@ -109,8 +116,10 @@ func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	case len(e.services) > 0:
 	case e.delegation == createsConsumer:
 		return s.deniedByConsumer(m.Body())
-	case e.delegation == pullsMessages && s.deniesDeliveries(m.Reply):
-		return m.Reply
+	case e.delegation == pullsMessages, e.delegation == acknowledges && header.HasPrefix(m.Body(), "+NXT"):
+		if len(m.Reply) > 0 && s.deniesDeliveries(m.Reply) {
+			return m.Reply
+		}
 	case m.schedules:
 		return s.deniedSchedule(m.Header())
 	}

@@ -225,6 +225,9 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if e.share != 0 && !e.share.includes(s, sub) {
 		return false
 	}
+	if s.own != nil && s.own.sendsNoRequests && isRequestSubject(e.subject) {
+		return false
+	}
 	if sub.target.peer != nil {
 		return e.reachesPeer(s, sub)
 	}

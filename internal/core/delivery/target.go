@@ -21,7 +21,8 @@ type Target struct {
 	bundles    *bundleKeys // nil unless the target is a stream
 	out        outbox.Outbox
 
-	readsOriginals bool // see Delegate.ReadOriginals
+	readsOriginals  bool // see Delegate.ReadOriginals
+	sendsNoRequests bool // see SendNoRequests
 
 	headers      atomic.Bool
 	logged       atomic.Bool

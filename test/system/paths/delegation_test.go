@@ -7,6 +7,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
@@ -67,6 +69,9 @@ func TestAStoredMessageIsNotPublishedPastATransform(t *testing.T) {
 	subject, payload := consumerRequest("OPEN", "push", `"deliver_subject": "orders.push"`)
 	s.must(s.clerk.Publish(subject, []byte(payload)))
 	s.expectViolation(s.clerk, "orders.push")
+	s.addConsumer(s.clerk, "OPEN", "next", `"description": ""`)
+	s.must(s.clerk.PublishRequest(s.pull(s.clerk, "OPEN", "next").Reply, "orders.next", []byte("+NXT")))
+	s.expectViolation(s.clerk, "orders.next")
 
 	// A user who may publish there reaches subscribers under the stored subject, and no stream.
 	s.must(s.owner.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.OPEN.pull", "orders.pull", nil))
@@ -92,16 +97,50 @@ func TestAResponseDoesNotBecomeARequestToJetStream(t *testing.T) {
 		s.must(s.clerk.Publish(subject, []byte(payload)))
 		s.expectViolation(s.clerk, target)
 	}
+}
 
-	// An import gives the API another name.
-	s.reload(`exports: [`, `exports: [{service: "$JS.API.>"}, `,
-		`imports: [`, `imports: [{service: {account: A, subject: "$JS.API.>"}, to: "api.>"}, `)
-	importer := s.connect(renamer)
-	s.addStream(importer, "OWN", `"subjects": ["own"]`)
-	s.call(importer, "own", "")
-	s.must(importer.PublishRequest("$JS.API.DIRECT.GET.OWN.own", "api.STREAM.DELETE.ORDERS", nil))
-	s.server.Log.Await(`service or import on "api.STREAM.DELETE.ORDERS"`)
-	s.expect(fmt.Sprint(s.count("ORDERS")), "0")
+// An import gives the API another name, and a leaf node does not know the permissions of its user on the hub.
+func TestJetStreamDoesNotObeyItsOwnResponses(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, testcluster.Options{})
+	hub := c.Reserve()
+	address := hub.ReserveLeafAddr()
+	hub.Settings = testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
+		jetstream { domain: hub }
+		leafnodes { listen: %q, authorization { timeout: 30 } }
+		authorization { timeout: 30 }
+		accounts {
+			A { jetstream: enabled, exports: [{service: "$JS.API.>"}], users: [{user: owner, password: p}] }
+			C { jetstream: enabled, users: [{user: importer, password: p}]
+				imports: [{service: {account: A, subject: "$JS.API.>"}, to: "api.>"}] }
+		}`, address)}
+	hub.Start()
+	leaf := c.Add(testcluster.Settings{Standalone: true, Config: fmt.Sprintf(
+		`leafnodes { remotes: [{url: "nats://owner:p@%s", first_info_timeout: "30s"}] }`, address)})
+	s := &site{T: t, server: hub}
+	s.owner = s.connect(owner)
+	importing, behindLeaf := s.connect(importer), leaf.Connect()
+	for _, nc := range []*nats.Conn{s.owner, importing} {
+		s.addStream(nc, "S", `"subjects": ["s"]`)
+		s.addConsumer(nc, "S", "c", `"description": ""`)
+		s.call(nc, "s", "")
+	}
+	poll.Until(t, func() error {
+		_, err := behindLeaf.Request("$JS.hub.API.INFO", nil, patience)
+		return err
+	})
+	for nc, reply := range map[*nats.Conn]string{
+		importing: "api.STREAM.DELETE.S", behindLeaf: "$JS.API.STREAM.DELETE.S",
+	} {
+		for _, request := range [][2]string{
+			{"DIRECT.GET.S", `{"seq": 1}`}, {"DIRECT.GET.S", `{"seq": 9}`},
+			{"CONSUMER.MSG.NEXT.S.c", `{"batch": 2, "no_wait": true}`},
+		} {
+			s.must(nc.PublishRequest("$JS.hub.API."+request[0], reply, []byte(request[1])))
+			s.ask(nc, "$JS.hub.API."+request[0], request[1]) // the first response has been sent
+			s.expect(fmt.Sprint(s.count("S")), "1")
+		}
+	}
 }
 
 func TestTheServersHeadersCannotSwitchAMaskOff(t *testing.T) {

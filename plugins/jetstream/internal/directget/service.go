@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -75,6 +76,7 @@ func start(s *Service, name string) (*Service, error) {
 	if s.service, err = e.Broker.NewService(options); err != nil {
 		return nil, err
 	}
+	(*delivery.Target)(s.service.Target()).SendNoRequests()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.impatient = impatient(s.ctx)
 	err = errors.Join(
