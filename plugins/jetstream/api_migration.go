@@ -52,6 +52,7 @@ func (r *request) checkMigration(response *transfer.CheckResponse) error {
 		}
 	}
 	response.Room = r.js.roomFor(r.accountName, c)
+	response.MissingTransforms = r.js.missingTransforms(r.accountName, body.Transforms)
 	unserved := &stream{js: r.js, account: a}
 	unserved.config.Store(&compiledConfig{StreamConfig: c})
 	var resolved []*api.ConsumerConfig

@@ -79,6 +79,7 @@ func (r *request) streamInfo(response *api.StreamInfoResponse) error {
 	if err := s.engine.Barrier(r); err != nil && !errors.Is(err, engine.ErrStopped) {
 		return err
 	}
+	r.reportTransforms(s)
 	info := s.detailedInfo()
 	if info.Domain = r.js.Domain; s.local == nil {
 		info.Cluster = &api.ClusterInfo{Leader: r.js.Broker.Name()}

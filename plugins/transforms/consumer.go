@@ -121,3 +121,20 @@ func (t *Transforms) VariesByClient(account string) bool {
 			coversAccount(p.Transform, plan.system, account)
 	})
 }
+
+// Covering returns the configured and deployed transforms that apply to an account. They must not be changed.
+// Internal use.
+func (t *Transforms) Covering(account string) (all []*config.Transform) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current == nil {
+		return nil
+	}
+	plan := t.current.plan
+	for _, p := range plan.stages {
+		if coversAccount(p.Transform, plan.system, account) {
+			all = append(all, p.Transform)
+		}
+	}
+	return all
+}

@@ -338,7 +338,7 @@ func (l *link) whyNotIdle(follower, upstream *streamInfo, last tail) string {
 // unknown returns the error for a link whose offset has stayed in doubt.
 func (l *link) unknown() error {
 	return finalf("%s: its position in the source %q is unknown, because no message shows it and %s: "+
-		"let it catch up and make room in it, or stop its consumers until it holds a new message of that source",
+		"let it catch up and make room in it, or stop its consumers and publish one more message to that source",
 		l.follower, l.origin.Name, l.doubt)
 }
 

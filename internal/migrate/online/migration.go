@@ -30,6 +30,7 @@ const (
 // Options configure a migration.
 type Options struct {
 	Exclude       []string // names of streams that stay behind
+	Ignore        []string // names of transforms and republishing streams that are no reason to refuse
 	Replicas      int      // if positive, replaces that of every stream
 	DropPlacement bool
 	// Timeout is how long failing requests are repeated while nothing is copied.

@@ -245,6 +245,9 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	default:
 		p.Status = "to copy"
 	}
+	if store := s.config.Metadata["trellis.store"]; store != "" {
+		p.notes = append(p.notes, fmt.Sprintf("it names the store %q, so the new side needs one of that name", store))
+	}
 	if s.config.NoAck {
 		p.notes = append(p.notes, "it has no_ack, so its publishers cannot tell that it is closed")
 	}
@@ -305,8 +308,12 @@ func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) erro
 func (a *account) checkOnTarget(
 	ctx context.Context, p *StreamPlan, config *api.StreamConfig, consumers []*consumerInfo,
 ) error {
+	transforms, err := a.neededTransforms(ctx, config.Name, consumers)
+	if err != nil {
+		return err
+	}
 	for _, group := range a.inGroups(consumers) {
-		request := transfer.CheckRequest{Config: *config, Bytes: p.Bytes}
+		request := transfer.CheckRequest{Config: *config, Bytes: p.Bytes, Transforms: transforms}
 		for _, info := range group {
 			if info.unsupported != nil {
 				return finalf("consumer %q: %w", info.Name, info.unsupported)
@@ -326,6 +333,9 @@ func (a *account) checkOnTarget(
 			return finalf("the new side refuses it: %w; change that setting on the old side, or that limit on the "+
 				"new one", refusal)
 		case err != nil:
+			return err
+		}
+		if err := a.migration.checkMissingTransforms(response.MissingTransforms); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ func (c *client) liftThreshold(ctx context.Context, stream string, i *consumerIn
 	if i.thresholdLifted || i.config.InactiveThreshold <= 0 || i.config.AckPolicy == api.AckFlowControl {
 		return nil
 	}
-	if i.config.Metadata["trellis.filter"] != "" || i.config.Metadata["trellis.transform"] != "" {
+	if i.config.Metadata[filterKey] != "" || i.config.Metadata[transformKey] != "" {
 		return errors.New("an update would give its filter or transform the rights of this user")
 	}
 	metadata := map[string]string{thresholdKey: i.config.InactiveThreshold.String()}

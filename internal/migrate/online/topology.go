@@ -208,7 +208,13 @@ func (t *topology) problems() (all []problem) {
 	for _, c := range t.streams {
 		for _, name := range t.unknownRepublishers(c) {
 			add(c, "it has messages that a stream %q has republished, and no given account has that: add the users of "+
-				"its account; if it is gone, or reaches the new side by itself, confirm that with --exclude", name)
+				"its account; if it no longer republishes on the old side, confirm that with --ignore", name)
+		}
+	}
+	for _, from := range t.excluded {
+		if into := t.possibleImporter(from); into != nil {
+			add(into, "%s republishes and stays on the old side, and an import may bring its messages here: %s; if no "+
+				"stream of another account stores them, confirm that with --ignore", from, together)
 		}
 	}
 	if _, c := t.stages(); c != nil {
@@ -224,9 +230,24 @@ func (t *topology) unknownRepublishers(c *streamCopy) []string {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.republishers)), func(name string) bool {
-		return slices.Contains(c.account.migration.options.Exclude, name) ||
-			slices.ContainsFunc(t.streams, func(other *streamCopy) bool { return other.name == name })
+		explains := func(other *streamCopy) bool {
+			return other != c && other.name == name && other.original.config.Republish != nil
+		}
+		return c.account.migration.ignores(name) || slices.ContainsFunc(slices.Concat(t.streams, t.excluded), explains)
 	})
+}
+
+// possibleImporter returns a stream of another account that is to move, and into which an excluded one may republish.
+func (t *topology) possibleImporter(from *streamCopy) *streamCopy {
+	if s := from.original; s.config.Republish == nil || s.closure != nil || from.account.migration.ignores(from.name) {
+		return nil
+	}
+	for _, c := range t.streams {
+		if c.account != from.account && !c.opened && c.original.takesWrites() {
+			return c
+		}
+	}
+	return nil
 }
 
 // excludedLinks returns the links of excluded streams to upstreams in their account that are still to move.

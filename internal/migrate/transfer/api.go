@@ -21,6 +21,18 @@ type CheckRequest struct {
 	Config    api.StreamConfig     `json:"config"`
 	Bytes     uint64               `json:"bytes"`
 	Consumers []api.ConsumerConfig `json:"consumers,omitempty"`
+	// Transforms are the names of those that the stream and its consumers need.
+	Transforms []string `json:"transforms,omitempty"`
+}
+
+// TransformsHeader on a STREAM.INFO request asks for the transforms that concern the stream. The response then has the
+// same header, with a JSON list of [Transform].
+const TransformsHeader = "Trellis-Migrate-Transforms"
+
+// Transform is one that selects subjects of a stream.
+type Transform struct {
+	Name      string `json:"name"`
+	OnDeliver bool   `json:"on_deliver,omitempty"`
 }
 
 // CheckResponse answers a CheckRequest.
@@ -28,6 +40,8 @@ type CheckResponse struct {
 	api.Response
 	// Room has an entry for each server, in a fixed order. It is empty if the servers have no limit for the stream.
 	Room []Room `json:"room,omitempty"`
+	// MissingTransforms are those of the request that the account does not have.
+	MissingTransforms []string `json:"missing_transforms,omitempty"`
 }
 
 // Room is what a server has left of its limit for a storage type, in bytes.

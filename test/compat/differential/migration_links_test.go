@@ -240,3 +240,18 @@ func TestCutoverRefusesToLeaveARepublisherOfAnotherAccountBehind(t *testing.T) {
 	migrate(t, "cutover --yes", m.as("shop"), 1, `a stream "A" has republished, and no given account`, "before closing")
 	migrate(t, "cutover --yes", m.as("shop", "bank"), 0)
 }
+
+func TestARepublisherIsNotToldByItsNameOrSubjectAlone(t *testing.T) {
+	t.Parallel()
+	m := linkedAccounts(t, ">")
+	shop, _ := m.tenants("shop")
+	bank, _ := m.tenants("bank")
+	bank.stream("A", `,"republish":{"src":"a.>","dest":"copies.>"}`)
+	shop.stream("RENAMED", "")
+	migrate(t, "cutover --yes --exclude A", m.as("shop", "bank"), 1, "an import may bring its messages here")
+	shop.api("STREAM.CREATE.A", `{"name":"A","subjects":["copies.>"]}`)
+	bank.send("a.a", "")
+	shop.awaitLast("A", 1)
+	migrate(t, "cutover --yes", m.as("shop"), 1, `a stream "A" has republished, and no given account`)
+	migrate(t, "cutover --yes --ignore A", m.as("shop"), 0)
+}

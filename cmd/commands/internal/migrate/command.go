@@ -52,6 +52,8 @@ type action func(context.Context, *cli.Command, *online.Migration) error
 func subcommand(name, summary, description string, do action, flags ...cli.Flag) *cli.Command {
 	flags = append(flags,
 		&cli.StringSliceFlag{Name: "exclude", Usage: "leave the `STREAM` on the old side; may be repeated"},
+		&cli.StringSliceFlag{Name: "ignore",
+			Usage: "go on despite the transform or the republishing stream `NAME` in a refusal; may be repeated"},
 		&cli.IntFlag{Name: "replicas", HideDefault: true, Usage: "give every stream `N` replicas instead of its own"},
 		&cli.BoolFlag{Name: "drop-placement", Usage: "leave out the clusters and tags that streams ask for"},
 		&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "how long to wait for a server that fails"},
@@ -68,7 +70,7 @@ func run(ctx context.Context, cmd *cli.Command, do action) error {
 	root := cmd.Root()
 	options := online.Options{
 		Exclude: cmd.StringSlice("exclude"), Replicas: cmd.Int("replicas"), DropPlacement: cmd.Bool("drop-placement"),
-		Timeout: cmd.Duration("timeout"), MaxPause: cmd.Duration("max-pause"),
+		Timeout: cmd.Duration("timeout"), MaxPause: cmd.Duration("max-pause"), Ignore: cmd.StringSlice("ignore"),
 		Report: func(line string) { fmt.Fprintln(root.Writer, line) },
 		Warn:   func(line string) { fmt.Fprintln(root.ErrWriter, line) },
 	}
