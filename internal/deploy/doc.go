@@ -10,6 +10,6 @@
 // A deployment never makes a server read its files or its environment, or start a process: options arrive as JSON,
 // which has no variables, a module is loaded from memory, and the options that name paths are refused.
 //
-// Every response passes hideSecrets. Records do not say which settings are secret, and those of earlier releases never
-// could, so the config of a module that no longer runs is hidden as a whole.
+// Every response passes hideSecrets. Only a module's manifest says which of its settings are secret, so the config of a
+// module that no longer runs is hidden as a whole. An upgrade that keeps secrets records their names.
 package deploy

@@ -125,6 +125,7 @@ func (s *Service) deploy(
 				return nil, err
 			}
 			v.Signed = verified
+			v.InheritedSecrets = s.inheritedSecrets(current, v, d.Options[configKey])
 			_, err = configOf(&rollout.Candidate{Owner: change.Owner, Name: change.Name, Version: v})
 			return v, err
 		},

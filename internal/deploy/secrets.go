@@ -44,7 +44,7 @@ func (s *Service) withoutSecrets(v *api.Version) *api.Version {
 	shown := redacted
 	config, err := option.ParseJSON(configKey, v.Options[configKey])
 	if table := s.SettingsOf(v); err == nil && table != nil {
-		shown = redactValue(table, config)
+		shown = redactValue(table, v.InheritedSecrets, config)
 	}
 	bare := *v
 	bare.Options = maps.Clone(v.Options)
@@ -52,24 +52,72 @@ func (s *Service) withoutSecrets(v *api.Version) *api.Version {
 	return &bare
 }
 
-// redactValue returns a copy of a block, or of a list of blocks, without the values of secret options.
-func redactValue(table *option.Table, v *option.Value) *option.Value {
+// redactValue returns a copy of a block, or of a list of blocks, without the values of secret options. The table may be
+// nil. inherited has the lower-case names of further secrets.
+func redactValue(table *option.Table, inherited []string, v *option.Value) *option.Value {
 	shown := *v
 	shown.List = slices.Clone(v.List)
 	shown.Fields = slices.Clone(v.Fields)
 	for i, item := range v.List {
-		shown.List[i] = redactValue(table, item)
+		shown.List[i] = redactValue(table, inherited, item)
 	}
 	for i, f := range v.Fields {
-		switch o := table.Lookup(f.Key); {
-		case o == nil:
-		case o.Secret:
+		var o *option.Option
+		if table != nil {
+			o = table.Lookup(f.Key)
+		}
+		switch {
+		case o != nil && o.Secret, slices.Contains(inherited, strings.ToLower(f.Key)):
 			shown.Fields[i].Value = redacted
-		case o.Table != nil:
-			shown.Fields[i].Value = redactValue(o.Table, f.Value)
+		case o != nil:
+			shown.Fields[i].Value = redactValue(o.Table, inherited, f.Value)
+		default:
+			shown.Fields[i].Value = redactValue(nil, inherited, f.Value)
 		}
 	}
 	return &shown
+}
+
+// inheritedSecrets returns the names of the secrets that next takes over from current, which may be nil. Its own module
+// may not mark them. given is the config of the request, or nil.
+func (s *Service) inheritedSecrets(current, next *api.Version, given json.RawMessage) []string {
+	if current == nil || current.Options[configKey] == nil {
+		return nil
+	}
+	if config, err := option.ParseJSON(configKey, given); given != nil && (err != nil || !hasRedacted(config)) {
+		return nil
+	}
+	if current.Digest == next.Digest && current.Driver == next.Driver {
+		return current.InheritedSecrets
+	}
+	config, err := option.ParseJSON(configKey, current.Options[configKey])
+	if err != nil {
+		return nil // the next version has the same config, and is refused
+	}
+	var names []string
+	if table := s.SettingsOf(current); table != nil {
+		names = appendRedactedNames(nil, redactValue(table, current.InheritedSecrets, config))
+	} else {
+		for _, f := range config.Fields {
+			names = append(names, strings.ToLower(f.Key))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// appendRedactedNames appends the lower-case names of the redacted settings in a value.
+func appendRedactedNames(names []string, v *option.Value) []string {
+	for _, item := range v.List {
+		names = appendRedactedNames(names, item)
+	}
+	for _, f := range v.Fields {
+		if isRedacted(f.Value) {
+			names = append(names, strings.ToLower(f.Key))
+		}
+		names = appendRedactedNames(names, f.Value)
+	}
+	return names
 }
 
 // restoreSecrets returns a new config with the current values in place of the redacted ones, as when it was copied from

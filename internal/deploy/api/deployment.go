@@ -50,6 +50,8 @@ type Version struct {
 	// ModuleVersion is the version in the module's manifest.
 	ModuleVersion string  `json:"module_version,omitempty"`
 	Options       Options `json:"options"`
+	// InheritedSecrets names the settings, at any depth, whose values were given to an earlier module as secrets.
+	InheritedSecrets []string `json:"inherited_secrets,omitempty"`
 	// Signed is set if the server verified a signature.
 	Signed bool `json:"signed,omitempty"`
 }

@@ -232,6 +232,11 @@ func (s *search) deploySecret() {
 		s.expect(fmt.Sprint(err == nil), fmt.Sprint(option == "key"))
 		s.receive(result, fmt.Sprint(err))
 	}
+	// A script declares no secrets, and takes over the config.
+	script := scriptOf(s.T, "export default () => {}")
+	for range s.random.IntN(3) {
+		s.receive(must(s.tenant.tryDeploy(api.DeployRequest{Name: "keyed", Kind: api.Script}, "", script))(s))
+	}
 }
 
 // observe asks for what the tenant can learn about its transforms.

@@ -52,12 +52,17 @@ const askScript = `export default (m, ctx) => {
 	}
 }`
 
+func scriptOf(t *testing.T, source string) []byte {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "main.js")
+	if err := os.WriteFile(path, []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return must(bundle.Build(path))(t)
+}
+
 func (d tenant) deployAsker() {
 	d.t.Helper()
-	path := filepath.Join(d.t.TempDir(), "ask.js")
-	if err := os.WriteFile(path, []byte(askScript), 0o600); err != nil {
-		d.t.Fatal(err)
-	}
 	const options = `"on": "publish", "subjects": "ask.>", "timeout": "30s", "grants": {"ask": [">"]}`
-	must(d.tryDeploy(api.DeployRequest{Name: "ask", Kind: api.Script}, options, must(bundle.Build(path))(d.t)))(d.t)
+	must(d.tryDeploy(api.DeployRequest{Name: "ask", Kind: api.Script}, options, scriptOf(d.t, askScript)))(d.t)
 }
