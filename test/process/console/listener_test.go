@@ -35,7 +35,8 @@ func TestOwnPortServesOnlyWhatTheUserMaySee(t *testing.T) {
 	s := start(t, ownPort+accounts(`{user: clerk, password: pw, permissions: {publish: "$JS.API.STREAM.INFO.MINE"}}`))
 	addStream(t, s.client("app"), "MINE", `"subjects": ["mine"]`)
 	addStream(t, s.client("other"), "THEIRS", `"subjects": ["theirs"]`)
-	guest, app, clerk, admin := s.visitor(""), s.visitor("app"), s.visitor("clerk"), s.visitor("admin")
+	guest, app := s.visitor(""), s.visitor("app")
+	clerk, admin := s.visitor("clerk"), s.visitor("admin")
 
 	equal(t, "session", string(guest.get("session").ok().body), `{"login":true,"standalone":true}`+"\n")
 	for _, path := range []string{

@@ -145,7 +145,8 @@ func TestLogAndMonitoringQuoteNoPayload(t *testing.T) {
 			{name: js, script: "throw.js", on: publish, subjects: js}
 			{name: strict, driver: rule, on: ingest, subjects: "strict.>", config: {rules: [{reject: 'json.card'}]}}
 		]`}))
-	nc, b, admin := s.client("app"), s.login("app"), s.login("admin")
+	nc := s.client("app")
+	b, admin := s.login("app"), s.login("admin")
 	nc.SetErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})
 	payload := fmt.Sprintf(`{"card": %q}`, secret)
 	for _, name := range []string{"cel", "moved", "js"} {

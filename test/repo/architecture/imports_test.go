@@ -28,8 +28,9 @@ var importRules = []importRule{
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
 	{folder: "internal/console/backend", ours: []string{
-		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/deploy/api",
-		"internal/deploy/client", "internal/expression", "internal/mqtt/topic", "internal/observe",
+		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
+		"internal/deploy/api", "internal/deploy/client", "internal/expression", "internal/mqtt/topic",
+		"internal/observe",
 	}},
 	{folder: "internal/console", standard: true},
 	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},

@@ -67,7 +67,9 @@ func startSite(t *testing.T, transforms string) *site {
 	s.server.Settings.Standalone = true
 	s.server.Settings.Config = fmt.Sprintf(siteConfig, s.mqttAddr, s.httpAddr, transforms)
 	s.server.Start()
-	s.owner, s.clerk, s.tenant = s.connect(owner), s.connect(clerk), tenantOn(t, s.server, owner)
+	s.owner = s.connect(owner)
+	s.clerk = s.connect(clerk)
+	s.tenant = tenantOn(t, s.server, owner)
 	s.addStream(s.owner, "ORDERS", `"subjects": ["orders.>", "open.orders.>"], "allow_msg_schedules": true`)
 	s.addStream(s.owner, "OPEN", `"subjects": ["open.copy.>"]`)
 	return s
