@@ -36,7 +36,8 @@ const (
 
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
 func (s *Source) delegationOn(name []byte) delegation {
-	has := func(part string) bool { return bytes.Contains(name, []byte(part)) }
+	isAck := header.HasPrefix(name, ackPrefix) && !header.HasPrefix(name, ackPrefix+"API.") // too frequent to search
+	has := func(part string) bool { return !isAck && bytes.Contains(name, []byte(part)) }
 	switch {
 	case s.permissions == nil || !header.HasPrefix(name, "$JS."):
 	case has(".API.CONSUMER.CREATE."), has(".API.CONSUMER.DURABLE.CREATE."):
