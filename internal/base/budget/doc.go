@@ -3,7 +3,7 @@
 //
 // Memory is reserved before it is allocated, so a request past the limit is refused before it costs anything. CPU time
 // is known only afterwards. An account may therefore run ahead of its share for a moment, and its next work waits until
-// that debt is paid. Work that many goroutines could start at once also takes a [Turn].
+// that debt is paid. Work that many goroutines could start at once also takes a [Turn], and gives it up to [Pause].
 //
 // A nil [Table] or [Account] has no limits, and counts nothing.
 package budget
