@@ -201,7 +201,8 @@ func (o *opened) close() error {
 	}
 	o.mu.Unlock() // status takes this lock while it holds the plugin's
 	o.lease.Release()
-	o.seat.stateLease.Release()
+	o.snapshot = nil // an idle connection may refer to a closed transform for long
+	o.seat.dropState()
 	o.plugin.forget(o)
 	return o.seat.close()
 }

@@ -53,3 +53,11 @@ func statePut(i *instance, stack []uint64) {
 	s.state[string(key)] = bytes.Clone(value)
 	s.size, stack[0] = size, 1
 }
+
+// dropState frees the state of a guest that is closed.
+func (s *seat) dropState() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.state, s.size = make(map[string][]byte), 0
+	s.stateLease.Release()
+}

@@ -19,7 +19,8 @@ const firstLoadWait = time.Second
 // bucketSetKey identifies the copies that transforms can share.
 type bucketSetKey struct {
 	bucket string
-	limit  int64 // bytes of each copy
+	limit  int64           // bytes of each copy
+	payer  *budget.Account // of a tenant; otherwise nil
 }
 
 // bucketSet has the copies of the buckets with one name, one for each account.
@@ -61,6 +62,7 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	set.watchers.Go(func() {
 		newWatcher(set, account, c).run(set.ctx)
 		set.copies.Delete(account)
+		c.free()
 		c.settle()
 	})
 	return c
@@ -121,10 +123,20 @@ func (c *bucketCopy) settle() {
 // set replaces the content. Without a table, look-ups fail with err, or find nothing if that is nil.
 func (c *bucketCopy) set(t *table, err error) {
 	c.mu.Lock()
+	if c.table != nil && c.table != t {
+		c.table.lease.Release()
+	}
 	c.table = t
 	c.err = err
 	c.mu.Unlock()
 	c.settle()
+}
+
+// free drops the content of a copy whose watcher has ended.
+func (c *bucketCopy) free() {
+	if c.table != nil { // only the watcher's goroutine writes it
+		c.set(nil, host.ErrClosed)
+	}
 }
 
 // entryOverhead is the memory of an entry beside its key and value, in bytes.
@@ -144,6 +156,18 @@ func (e *entry) size(key string) int64 { return int64(len(key) + len(e.value) + 
 type table struct {
 	entries map[string]entry
 	bytes   int64
+	lease   *budget.Lease
+	charged int64 // to lease
+}
+
+// charge makes the lease cover the table.
+func (t *table) charge() error {
+	t.lease.Return(max(t.charged-t.bytes, 0))
+	err := t.lease.Take(max(t.bytes-t.charged, 0))
+	if err == nil {
+		t.charged = t.bytes
+	}
+	return err
 }
 
 func (t *table) put(key string, e entry) {

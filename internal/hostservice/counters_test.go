@@ -66,7 +66,7 @@ func TestShadowRunHasNoEffects(t *testing.T) {
 	m := NewManager(nil, time.Now, slog.New(slog.DiscardHandler))
 	m.Configure(&config.Options{Cluster: new(config.Cluster)})
 	grants := &config.Grants{Counters: true, Ask: []string{">"}}
-	live, shadow := m.Open("t", grants, false), m.Open("t", grants, true)
+	live, shadow := m.Open("t", grants, false, nil), m.Open("t", grants, true, nil)
 	defer live.Close()
 	ctx := WithAccount(t.Context(), "A")
 	if got, err := shadow.Increment(ctx, "n", 5, 0); got != 5 {

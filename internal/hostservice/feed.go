@@ -5,16 +5,19 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/sdk/host"
 )
 
 const (
@@ -53,8 +56,13 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 	defer cancel()
 	f := &feed{
 		watcher: w, messages: make(chan *broker.Message, feedBuffer), info: info,
-		table: &table{entries: make(map[string]entry)},
+		table: &table{entries: make(map[string]entry), lease: w.set.payer.NewLease()},
 	}
+	defer func() {
+		if !f.live {
+			f.table.lease.Release()
+		}
+	}()
 	var err error
 	f.service, err = w.set.manager.broker().NewService(broker.ServiceOptions{
 		Name: "bucket " + w.set.bucket, Handle: func(m *broker.Message) { f.receive(ctx, m) },
@@ -83,6 +91,10 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 	err = f.run(ctx)
 	if errors.Is(err, errTooLarge) {
 		w.giveUp(f.currentState())
+	}
+	if budget.IsRefusal(err) {
+		w.loaded = true
+		w.copy.set(nil, fmt.Errorf("%w: the copy of the bucket %q: %w", host.ErrLimit, w.set.bucket, err))
 	}
 	if ctx.Err() == nil && !errors.Is(err, errSilent) {
 		cancel()                                             // the service must not wait for the watcher meanwhile
@@ -155,7 +167,7 @@ func (f *feed) apply(m *broker.Message) error {
 	if f.table.bytes > f.set.limit {
 		return errTooLarge
 	}
-	return nil
+	return f.table.charge()
 }
 
 func (f *feed) entryOf(m *broker.Message, d jsclient.Delivery) entry {

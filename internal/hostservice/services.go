@@ -24,10 +24,9 @@ import (
 type Services struct {
 	// Tenant is the account that owns the transform, or empty for one of the operator. Set it before any call.
 	Tenant string
-	// Budget is that of the tenant, or nil. It pays for the counters. Set it before any call.
-	Budget *budget.Account
 
 	manager   *Manager
+	payer     *budget.Account // of a tenant; otherwise nil
 	transform string
 	grants    config.Grants
 	shadow    bool
@@ -45,9 +44,10 @@ type Services struct {
 var _ host.Services = (*Services)(nil)
 
 // Open returns the services that grants, which may be nil, allow the named transform. Those of a shadow run have no
-// effect: they count apart, send no requests, and reach no other server. The caller must close them.
-func (m *Manager) Open(transform string, grants *config.Grants, shadow bool) *Services {
-	s := &Services{manager: m, transform: transform, shadow: shadow}
+// effect: they count apart, send no requests, and reach no other server. The caller must close them. payer
+// is charged for their counters and copies of buckets, and may be nil.
+func (m *Manager) Open(transform string, grants *config.Grants, shadow bool, payer *budget.Account) *Services {
+	s := &Services{manager: m, payer: payer, transform: transform, shadow: shadow}
 	if grants == nil {
 		return s
 	}
@@ -56,7 +56,7 @@ func (m *Manager) Open(transform string, grants *config.Grants, shadow bool) *Se
 	s.preloaded = make(map[string][]*bucketCopy)
 	for _, name := range grants.KV {
 		if s.buckets[name] == nil {
-			s.buckets[name] = m.holdBucket(bucketSetKey{name, grants.KVMemory})
+			s.buckets[name] = m.holdBucket(bucketSetKey{name, grants.KVMemory, payer})
 		}
 	}
 	switch {
@@ -168,7 +168,7 @@ func (s *Services) Increment(ctx context.Context, key string, delta int64, ttl t
 	if err != nil {
 		return 0, err
 	}
-	return s.counters.of(account, s.Budget).increment(key, delta, ttl, s.manager.now())
+	return s.counters.of(account, s.payer).increment(key, delta, ttl, s.manager.now())
 }
 
 // Ask implements [host.Speaker].

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -127,6 +128,9 @@ func (w *watcher) handle(err error) (retry bool) {
 		w.loaded = false
 		w.oversized = nil
 		w.recovered()
+		return false
+	case budget.IsRefusal(err): // there may be room at the next check
+		w.noteFailure(err)
 		return false
 	case errors.Is(err, errTooLarge):
 		w.recovered()

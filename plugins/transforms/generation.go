@@ -30,7 +30,10 @@ func (t *Transforms) open(ctx context.Context, p planned) (*generation, error) {
 func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool) (g *generation, err error) {
 	g = &generation{planned: p, host: &driverHost{owner: t, log: t.log.With("transform", p.Name), shadow: shadow}}
 	g.host.tenant = p.tenant()
-	g.host.Services = t.services.Open(p.Name, p.Grants, shadow)
+	if p.tenant() != "" && budget.From[budget.Payer](ctx).Account == nil {
+		ctx = budget.With(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
+	}
+	g.host.Services = t.services.Open(p.Name, p.Grants, shadow, budget.From[budget.Payer](ctx).Account)
 	g.host.Services.Tenant = p.tenant()
 	if shadow {
 		g.host.log = g.host.log.With("shadow", true)
@@ -44,12 +47,6 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 			err = fmt.Errorf("%s: transform %s: %w", p.Pos, p.Name, err)
 		}
 	}()
-	if p.tenant() != "" && budget.From[budget.Payer](ctx).Account == nil {
-		ctx = budget.With(ctx, budget.Payer{Account: t.budgetOf(p.tenant())})
-	}
-	if p.tenant() != "" {
-		g.host.Services.Budget = budget.From[budget.Payer](ctx).Account
-	}
 	g.transformer, err = p.driver.Open(ctx, p.settings, g.host)
 	if err == nil && g.transformer == nil {
 		err = errors.New("the driver's Open returned nil")

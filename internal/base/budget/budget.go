@@ -29,6 +29,7 @@ type Account struct {
 
 	maxMemory, maxCPU atomic.Int64
 	memory, refusals  atomic.Int64
+	inFlight          atomic.Int64 // the part of memory that AddInFlight has taken
 	cpuTime           atomic.Int64 // in nanoseconds
 	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
 

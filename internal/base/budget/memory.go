@@ -60,3 +60,17 @@ func (a *Account) Spare() int64 {
 	}
 	return max(limit-limit/4-a.memory.Load(), 0)
 }
+
+// maxInFlight is the number of bytes above which an account's further copies wait.
+const maxInFlight = 32 << 20
+
+// AddInFlight counts bytes of messages that the server has copied for the account and that are not stored yet. A
+// negative number returns them. It reports whether there was room before, which does not depend on the memory limit, so
+// that copies go on when the budget is used up. A caller that gets false returns the bytes, and tries again later.
+func (a *Account) AddInFlight(bytes int64) (hadRoom bool) {
+	if a == nil {
+		return true
+	}
+	a.Force(bytes)
+	return a.inFlight.Add(bytes)-bytes < maxInFlight
+}

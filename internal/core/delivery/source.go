@@ -252,6 +252,7 @@ func (s *Source) Close() {
 	s.matcher.clearStageCaches()
 	s.matcher.cache.clear()
 	s.output.byTarget = nil
+	s.pipeline, s.egress.chains = nil, nil // a closed connection must not keep removed transforms in memory
 }
 
 // id returns a number that no other source of the process has.

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
+	"github.com/trellismq/trellis/test/kit/web"
 )
 
 func TestStreamsRejectSubjectsThatTheirMappingsMultiply(t *testing.T) {
@@ -55,7 +56,7 @@ func TestStreamsRejectSubjectsThatTheirMappingsMultiply(t *testing.T) {
 
 func TestSchedulesThatAreDueTogetherAreStoredInSteps(t *testing.T) {
 	t.Parallel()
-	schedules := testsize.Pick(40, 10_000)
+	schedules := testsize.Pick(40, 5000)
 	p := startSingle(t, jetStream)
 	app, ctx := p.as("app"), t.Context()
 	js := app.jetStream()
@@ -72,10 +73,10 @@ func TestSchedulesThatAreDueTogetherAreStoredInSteps(t *testing.T) {
 			"Nats-Schedule": {due}, "Nats-Schedule-Source": {"s.source"}, "Nats-Schedule-Target": {"s.copy"},
 		}}))
 	}
-	for part := range 10 { // each has the time of one wait
+	for part := range 40 { // each has the time of one wait
 		poll.Until(t, func() error {
 			info, err := stream.Info(ctx)
-			if err == nil && info.State.LastSeq < uint64(1+schedules+(part+1)*schedules/10) {
+			if err == nil && info.State.LastSeq < uint64(1+schedules+(part+1)*schedules/40) {
 				return fmt.Errorf("the last sequence is %d", info.State.LastSeq)
 			}
 			return err
@@ -124,4 +125,111 @@ func TestCountersAndStateAreChargedUntilTheirTransformIsRemoved(t *testing.T) {
 			expectWithinCap(p)
 		})
 	}
+}
+
+func TestRemovedTransformsLeaveNoStateOnTheHeap(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+"http: \"127.0.0.1:-1\"\nbudgets { max_cpu: -1 }\n"+
+		"deployments { accounts: [APP], rollback_window: 0s, max_grants { state: 64MB } }")
+	script := scriptOf(t, `const value = new Uint8Array(1e5).fill(1);
+		export default (m, ctx) => { for (let i = 0; i < 400; i++) ctx.state.set("k" + i, value); }`)
+	for range testsize.Pick(6, 60) {
+		app := p.as("app") // it stays connected, and so refers to the pipeline that it has used
+		app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"state": "64MB"}`), script)
+		app.publishAll("orders.new", []string{"x"})
+		if used := p.charged(); used < 40e6 {
+			t.Fatalf("%d bytes are charged", used)
+		}
+		_, err := p.as("app").Remove(t.Context(), api.Request{Name: "publish"})
+		check(t, err)
+		p.awaitEmptyBudget()
+	}
+	metrics := web.Of(p.Server, t).Get("/metrics").Body
+	_, goal, _ := strings.Cut(metrics, "\ngo_memstats_next_gc_bytes ")
+	var bytes float64
+	if _, err := fmt.Sscan(goal, &bytes); err != nil || bytes > testsize.Pick(250e6, 500e6) {
+		t.Errorf("the heap may grow to %v bytes; %v", bytes, err)
+	}
+}
+
+func TestCopiesOfBucketsAreCharged(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+"budgets { max_memory: 16MB }\n"+
+		"deployments { accounts: [APP], rollback_window: 0s, max_grants { kv: [K] } }")
+	app := p.as("app")
+	bucket, err := app.jetStream().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "K"})
+	check(t, err)
+	script := scriptOf(t, `export default (m, ctx) => {
+		try { return { text: ctx.kv("K").get("small")?.text() ?? "" }; } catch (e) { return { text: e.message }; }
+	}`)
+	for n := range 2 { // different limits make different copies
+		request := with(scriptOn("publish", fmt.Sprint("orders.", n)),
+			fmt.Sprintf(`"grants": {"kv": ["K"], "kv_memory": %d}`, 20_000_000+n))
+		request.Name = fmt.Sprint("copy", n)
+		app.deploy(request, script)
+		app.pass(fmt.Sprint("orders.", n), "x")
+	}
+	for n := range 12 { // one copy fits
+		_, err = bucket.Put(t.Context(), fmt.Sprint(n), make([]byte, 500_000))
+		check(t, err)
+	}
+	_, err = bucket.PutString(t.Context(), "small", "found")
+	check(t, err)
+	awaitLookUp := func(want string, subjects ...string) {
+		t.Helper()
+		poll.Until(t, func() error {
+			var got string
+			for _, subject := range subjects {
+				got += string(app.pass(subject, "x").Data)
+			}
+			if !strings.Contains(got, want) {
+				return fmt.Errorf("got %q, want %q", got, want)
+			}
+			return nil
+		})
+	}
+	awaitLookUp(`the copy of the bucket "K": account "APP" exceeds budgets.max_memory`, "orders.0", "orders.1")
+	_, err = app.Remove(t.Context(), api.Request{Name: "copy0"})
+	check(t, err)
+	awaitLookUp("found", "orders.1")
+	_, err = app.Remove(t.Context(), api.Request{Name: "copy1"})
+	check(t, err)
+	p.awaitEmptyBudget()
+}
+
+func TestDeadLettersOfAnAccountWaitForRoom(t *testing.T) {
+	t.Parallel()
+	const room, size = 32 << 20, 500_000
+	consumers := testsize.Pick(100, 700)
+	p := startSingle(t, jetStream)
+	app, ctx := p.as("app"), t.Context()
+	stream := app.orders(strings.Repeat("x", size))
+	silent := app.subscribe("dead") // it acknowledges nothing
+	check(t, silent.SetPendingLimits(-1, -1))
+	for n := range consumers {
+		config := selecting(n, "dead_letter", "dead")
+		config.HeadersOnly = true
+		_, err := stream.CreateConsumer(ctx, config)
+		check(t, err)
+		check(t, next(t, app.pull(n, 1)).Term())
+	}
+	for range room / size {
+		next(t, silent)
+	}
+	if used := p.charged(); used > room+4<<20 {
+		t.Errorf("%d bytes are in flight", used)
+	}
+	check(t, silent.Unsubscribe())
+	config := jetstream.StreamConfig{Name: "D", Subjects: []string{"dead"}, MaxMsgs: 1}
+	dead, err := app.jetStream().CreateStream(ctx, config)
+	check(t, err)
+	poll.Until(t, func() error {
+		info, err := dead.Info(ctx)
+		if err == nil && info.State.LastSeq != uint64(consumers) {
+			return fmt.Errorf("%d dead letters are stored", info.State.LastSeq)
+		}
+		return err
+	})
+	p.awaitEmptyBudget()
+	expectWithinCap(p)
 }

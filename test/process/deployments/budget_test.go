@@ -193,7 +193,7 @@ const inflate = `export default m => {
 
 func TestLargeOutputsOfABatchAreHandledInSteps(t *testing.T) {
 	t.Parallel()
-	messages := testsize.Pick(30, 2560)
+	messages, write := testsize.Pick(30, 2560), testsize.Pick(30, 160) // a stream answers only after a whole write
 	for _, hook := range []string{"publish", "deliver", "ingest"} {
 		t.Run(hook, func(t *testing.T) {
 			t.Parallel()
@@ -215,8 +215,10 @@ func TestLargeOutputsOfABatchAreHandledInSteps(t *testing.T) {
 			for n := range messages { // one in ten is within max_payload
 				payloads = append(payloads, fmt.Sprint(n, " ", map[bool]int{true: 100_000, false: 8e6}[n%10 == 9]))
 			}
-			app.publishAll("orders.new", payloads)
 			for n := 9; n < messages; n += 10 {
+				if n%write == 9 {
+					app.publishAll("orders.new", payloads[n-9:n-9+write])
+				}
 				if m := next(t, sub); m.Header.Get("Number") != strconv.Itoa(n) || len(m.Data) != 100_000 {
 					t.Fatalf("message %d arrives with %d bytes and %v", n, len(m.Data), m.Header)
 				}

@@ -40,7 +40,10 @@ const (
 const (
 	maxDeadLettersInFlight = 64
 	deadLetterRetry        = 5 * time.Second
-	maxReasonLength        = 1024 // bytes of a client's +TERM reason that a dead letter keeps
+	// deadLetterPause is the wait for room among the account's copies, and assumedLetter the size of an unread one.
+	deadLetterPause = 20 * time.Millisecond
+	assumedLetter   = 1 << 20
+	maxReasonLength = 1024 // bytes of a client's +TERM reason that a dead letter keeps
 )
 
 var errNoDeadLetterStream = errors.New("no stream captures the subject")
@@ -52,6 +55,7 @@ type deadLetters struct {
 	subject  string // empty if the consumer has none
 	queued   []engine.Event
 	inFlight map[uint64]engine.Event // published and not acknowledged, by stream sequence
+	charged  map[uint64]int64        // bytes of those in flight, in the account's budget
 	retryAt  int64                   // when to publish those in flight again
 	warnedAt int64                   // when a rejection was last logged; owned by the stream's service goroutine
 }
@@ -76,7 +80,9 @@ func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) err
 func (d *deadLetters) configure(to string) {
 	if to != "" && d.subject == "" {
 		c := d.consumer
+		d.releaseAll()
 		d.inFlight = make(map[uint64]engine.Event)
+		d.charged = make(map[uint64]int64)
 		acks := wire.InboxPrefix + c.env.Name + ".*.*"
 		if err := c.set.service.SubscribeTagged(tagDeadLetterAck, c.env.Account, acks, ""); err != nil {
 			c.env.Log.Error("Failed to subscribe to dead-letter acknowledgements", "error", err)
@@ -96,12 +102,22 @@ func (d *deadLetters) tick(now int64) int64 {
 	if len(d.inFlight) > 0 && d.retryAt <= now {
 		d.queued = slices.AppendSeq(d.queued, maps.Values(d.inFlight))
 		clear(d.inFlight)
+		d.releaseAll()
 	}
 	var firstErr error
-	for len(d.queued) > 0 && len(d.inFlight) < maxDeadLettersInFlight {
+	next := int64(nanotime.Never)
+	for len(d.queued) > 0 && len(d.inFlight) < maxDeadLettersInFlight && !d.consumer.stopped {
 		e := d.queued[0]
+		hadRoom := d.charge(e.Seq, assumedLetter)
+		if !hadRoom {
+			d.charge(e.Seq, 0)
+			next = now + int64(deadLetterPause)
+			break
+		}
 		d.queued = d.queued[1:]
-		firstErr = cmp.Or(firstErr, d.publish(e))
+		sent, err := d.publish(e)
+		d.charge(e.Seq, sent)
+		firstErr = cmp.Or(firstErr, err)
 		d.inFlight[e.Seq] = e
 		d.retryAt = now + int64(deadLetterRetry)
 	}
@@ -110,22 +126,39 @@ func (d *deadLetters) tick(now int64) int64 {
 			"consumer", c.name, "subject", d.subject, "error", redact.Rejection(firstErr))
 	}
 	if len(d.inFlight) == 0 {
-		return nanotime.Never
+		return next
 	}
-	return d.retryAt
+	return min(next, d.retryAt)
 }
 
-// publish sends one dead letter. A message that has left the stream counts as done.
-func (d *deadLetters) publish(e engine.Event) error {
+// charge sets the bytes that a dead letter has in flight, and reports whether the account had room for more.
+func (d *deadLetters) charge(seq uint64, bytes int64) (hadRoom bool) {
+	hadRoom = d.consumer.env.Budget().AddInFlight(bytes - d.charged[seq])
+	if bytes == 0 {
+		delete(d.charged, seq)
+	} else {
+		d.charged[seq] = bytes
+	}
+	return hadRoom
+}
+
+func (d *deadLetters) releaseAll() {
+	for seq := range d.charged {
+		d.charge(seq, 0)
+	}
+}
+
+// publish sends one dead letter, and returns its size. A message that has left the stream counts as done.
+func (d *deadLetters) publish(e engine.Event) (bytes int64, err error) {
 	c := d.consumer
 	var page storage.Frame
-	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: e.Seq}, &page)
+	_, err = c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: e.Seq}, &page)
 	if errors.Is(err, engine.ErrNotFound) {
 		c.engine.DeadLettered(e.Seq)
-		return nil
+		return 0, nil
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	m := &page.Records[0]
 	id := c.shortPath + strconv.FormatUint(e.Seq, 10)
@@ -142,18 +175,18 @@ func (d *deadLetters) publish(e engine.Event) error {
 	copied := transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}
 	copied, err = delegate.AdmitRequest(c.ctx, copied, delegate.PassedOn(m.Subject))
 	if err != nil {
-		return err
+		return 0, err
 	}
 	letter := []broker.Outgoing{
 		{Subject: copied.Subject, Reply: []byte(wire.InboxPrefix + id), Header: copied.Header, Body: copied.Payload},
 	}
 	if err := c.set.service.Send(c.env.Account, letter); err != nil {
-		return err
+		return 0, err
 	}
 	if !letter[0].Reached {
-		return errNoDeadLetterStream
+		return 0, errNoDeadLetterStream
 	}
-	return nil
+	return int64(len(copied.Header) + len(copied.Payload)), nil
 }
 
 // deadLetterReason returns the client's reason, shortened and without control characters, or a default.
@@ -194,5 +227,8 @@ func (s *Set) handleDeadLetterAck(m *broker.Message) {
 	}
 	seq := wire.ParseSequence([]byte(tokens[len(tokens)-1]))
 	c.engine.DeadLettered(seq)
-	c.post(func() { delete(c.deadLetters.inFlight, seq) })
+	c.post(func() {
+		delete(c.deadLetters.inFlight, seq)
+		c.deadLetters.charge(seq, 0)
+	})
 }

@@ -94,6 +94,7 @@ func (c *Consumer) stop(deleted bool) {
 	c.call(func() {
 		c.stopped = true
 		c.selector.Close()
+		c.deadLetters.releaseAll()
 		c.demand.Stop(deleted)
 		c.flushOutbox()
 		c.env.Wheel.Stop(&c.timer)

@@ -177,6 +177,9 @@ func (s *Scheduler) fire(ctx context.Context) {
 	b := intake.NewBatch()
 	submit := func() { s.stream.Append(b, intake.Scheduled, func(*engine.Message) bool { return true }) }
 	for _, e := range due {
+		if ctx.Err() != nil { // the others stay in the stream, and are due when it is served again
+			break
+		}
 		if len(b.Messages) >= pipeline.MaxBatch || intake.Size(b) >= pipeline.StepBytes { // sources may be large
 			submit()
 			b = intake.NewBatch()
