@@ -106,7 +106,8 @@ func stampArguments(module string) []string {
 // command runs "trellis plugin deploy" for the transformed subject.
 func (s deploySuite) command(ctx context.Context, addr address, user, password string, arguments ...string) error {
 	common := []string{
-		"plugin", "deploy", "--server", addr.String(), "--user", user, "--password", password, "--subjects", transformed,
+		"plugin", "deploy", "--server", addr.String(), "--user", user, "--password", password,
+		"--subjects", transformed,
 	}
 	output, err := exec.CommandContext(ctx, s.program.path, append(common, arguments...)...).CombinedOutput()
 	if err != nil {

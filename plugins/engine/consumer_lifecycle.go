@@ -192,7 +192,7 @@ func (s *Stream) RestoreConsumer(
 	})
 }
 
-// lastPerSubjectLocked returns, in order, the last sequence up to end of each subject that the consumer's filter matches.
+// lastPerSubjectLocked returns, in order, the last sequence up to end of each subject that the filter matches.
 func (c *Consumer) lastPerSubjectLocked(end uint64) []uint64 {
 	if end == 0 {
 		return nil

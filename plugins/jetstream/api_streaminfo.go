@@ -180,7 +180,8 @@ func deletedSequences(e *engine.Stream, lease *budget.Lease) (seqs []uint64, err
 	err = e.VisitGaps(func(gap storage.Range) bool {
 		count := gap.Last - gap.First + 1
 		if count > uint64(maxDeletedDetails-len(seqs)) {
-			refusal = fmt.Errorf("the stream has more than the %d deleted sequences that can be listed", maxDeletedDetails)
+			refusal = fmt.Errorf("the stream has more than the %d deleted sequences that can be listed",
+				maxDeletedDetails)
 			return false
 		}
 		refusal = lease.Take(int64(count) * deletedDetailMemory)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -48,8 +47,6 @@ type Options struct {
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
 	Transforms env.Transforms
-	// TransformsOf returns the transforms that apply to an account, for migrations. It may be nil. Internal use.
-	TransformsOf func(account string) []*config.Transform
 	Settings
 }
 

@@ -14,11 +14,14 @@ import (
 
 // This file tells a migration about transforms, which it does not move.
 
+// transformLister is the part of the server's transforms that only a migration needs.
+type transformLister interface {
+	Covering(account string) []*config.Transform
+}
+
 // transformsOf returns the configured and deployed transforms that cover an account.
 func (js *JetStream) transformsOf(account string) []*config.Transform {
-	lister, ok := js.env.Transforms.(interface {
-		Covering(string) []*config.Transform
-	})
+	lister, ok := js.env.Transforms.(transformLister)
 	if !ok {
 		return nil
 	}

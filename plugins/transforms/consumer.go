@@ -47,7 +47,7 @@ func (t *Transforms) ConsumerStage(account, name string) (stage passage.Stage, r
 }
 
 // checkNameable returns an error if a consumer could use the transform's rights on messages that it is not meant for.
-// Whoever creates a consumer chooses its stream, and so the input.
+// The creator of a consumer chooses its stream, and so the input.
 func (p *planned) checkNameable() error {
 	reachesData := p.Grants != nil && len(p.Grants.KV)+len(p.Grants.Ask) > 0
 	selectsAny := func(pattern string) bool { return strings.Trim(pattern, "*>.") == "" }

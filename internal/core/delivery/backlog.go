@@ -13,9 +13,9 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// A tenant's deliver transforms run on a publisher's goroutine only if that is a connection of the same account. Routes,
-// gateways, services and other accounts' publishers put their messages into the tenant's backlog instead, and never
-// wait for it. A goroutine of that account runs the deliver hook and writes the results.
+// A tenant's deliver transforms run on a publisher's goroutine only if that is a connection of the same account.
+// Routes, gateways, services and other accounts' publishers put their messages into the tenant's backlog instead, and
+// never wait for it. A goroutine of that account runs the deliver hook and writes the results.
 
 // Sizes in bytes.
 const (
@@ -88,7 +88,8 @@ func (s *Source) defersTo(sub *Subscription) bool {
 	if t.subscriber == nil || s.worker != nil || s.sender != nil && s.account == sub.account {
 		return false
 	}
-	return t.backlogged.Load() > 0 || s.stagesActive() && s.pipeline.TenantHooks(sub.account.name)&transform.OnDeliver != 0
+	return t.backlogged.Load() > 0 ||
+		s.stagesActive() && s.pipeline.TenantHooks(sub.account.name)&transform.OnDeliver != 0
 }
 
 // needsBacklog reports whether m must wait for a transform, or behind other messages for the same client.
@@ -126,7 +127,8 @@ func (d *destination) exportedSubject(m *Message) []byte {
 func (s *Source) stageForBacklog(d *destination, m *Message) {
 	s.output.write(d.staged) // what has not needed the backlog comes first
 	d.sub.target.backlogged.Add(1)
-	name, exported, receiver := d.localSubject(m), d.exportedSubject(m), backlogReceiver{d.sub, d.shadow}
+	name, exported := d.localSubject(m), d.exportedSubject(m)
+	receiver := backlogReceiver{d.sub, d.shadow}
 	for _, e := range s.backlogEntries {
 		if e.account() == d.sub.account && e.receivers[len(e.receivers)-1].sub != d.sub && e.holds(name, m) &&
 			bytes.Equal(e.exported, exported) {
@@ -136,7 +138,8 @@ func (s *Source) stageForBacklog(d *destination, m *Message) {
 	}
 	built := BuildMessage(nil, "", name, m.Reply, m.Header(), m.Body())
 	e := &backlogEntry{
-		memory: built.Subject[:cap(built.Subject)], stored: bytes.Clone(m.StoredSubject), exported: bytes.Clone(exported),
+		memory: built.Subject[:cap(built.Subject)],
+		stored: bytes.Clone(m.StoredSubject), exported: bytes.Clone(exported),
 		subjectSize: len(name), replySize: len(m.Reply), headerSize: m.HeaderSize,
 		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account,
 	}

@@ -207,7 +207,8 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 		it.reached = true
 		next := eg.apply(m, item)
 		if d.sub.target.framer != nil && mqttcopy.HasStoredCopy(m.Header()) && !mqttcopy.Announced(next.Header()) {
-			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body()) // or it would arrive twice
+			// Without its QoS header it would arrive twice.
+			next = eg.rebuilt(next, mqttcopy.KeepQoS(m.Header(), next.Header()), next.Body())
 		}
 		if renumbered && item.Changed&transform.Reply == 0 {
 			next.Reply, next.Tail = ack.withSequence(ack.sequence), nil

@@ -240,7 +240,8 @@ func (b *bootstrap) propose(ctx context.Context, p proposal) error {
 	if err != nil {
 		return err
 	}
-	if err := b.saveIdentity(ctx, identity{Cluster: p.Cluster, Founders: p.Founders, Bringing: p.Bringing}); err != nil {
+	founded := identity{Cluster: p.Cluster, Founders: p.Founders, Bringing: p.Bringing}
+	if err := b.saveIdentity(ctx, founded); err != nil {
 		return err
 	}
 	b.log.Info("Founding a JetStream cluster", "cluster_id", p.Cluster, "servers", len(p.Founders))

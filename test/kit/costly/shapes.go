@@ -80,7 +80,8 @@ var Shapes = []Shape{
 	{"types", func(n int) parts { return parts{types: copies(n, signature(1, 1)...)} }},
 	{"long types", func(n int) parts { return parts{types: copies(n, signature(n, n)...)} }},
 	{"parameters", func(n int) parts {
-		return parts{types: copies(1, signature(n, 0)...), functions: slices.Repeat([]function{{signature: firstType}}, n)}
+		functions := slices.Repeat([]function{{signature: firstType}}, n)
+		return parts{types: copies(1, signature(n, 0)...), functions: functions}
 	}},
 	{"results", func(n int) parts {
 		p := single(0, repeat(n, 0x10, 3, 0x10, 4))
@@ -108,7 +109,9 @@ var Shapes = []Shape{
 		}
 		return p
 	}},
-	{"elements", func(n int) parts { return parts{elements: copies(1, append([]byte{1, 0}, sized(repeat(n, 0))...)...)} }},
+	{"elements", func(n int) parts {
+		return parts{elements: copies(1, append([]byte{1, 0}, sized(repeat(n, 0))...)...)}
+	}},
 	{"segments", func(n int) parts { return parts{data: copies(n, 0, 0x41, 0, 0x0b, 0)} }},
 	{"custom sections", func(n int) parts { return parts{custom: repeat(n, 0, 3, 1, 'c', 0)} }},
 	{"nested blocks", func(n int) parts { return single(0, repeat(n, block...), repeat(n, 0x20, 0, 0x0d, 0, 0x0b)) }},

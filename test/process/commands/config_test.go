@@ -114,7 +114,8 @@ func TestConfigDocs(t *testing.T) {
 	run(t, "config", "docs", "cluster.authorization").expect(t, succeeds, "cluster.authorization\n", "options:")
 	run(t, "config", "docs", "users.password").expect(t, succeeds, "authorization.users.password", "accounts.users.password", "secret:")
 	run(t, "config", "docs", "max_paylod").expect(t, fails, `there is no option "max_paylod"; did you mean "max_payload"?`)
-	run(t, "config", "docs", "Storage.Name.dsn").expect(t, succeeds, "storage.NAME.dsn\n", "secret:   never printed", "driver postgres", "driver mysql", "reload:   yes")
+	run(t, "config", "docs", "Storage.Name.dsn").expect(t, succeeds,
+		"storage.NAME.dsn\n", "secret:   never printed", "driver postgres", "driver mysql", "reload:   yes")
 	run(t, "config", "docs", "storage.NAME.dir").expect(t, succeeds, "reload:   no")
 	run(t, "config", "docs", "storage.NAME.seal.previous").expect(t, succeeds, "storage.NAME.seal.previous\n", "secret:")
 

@@ -40,7 +40,8 @@ func TestStreamsRejectSubjectsThatTheirMappingsMultiply(t *testing.T) {
 	}
 
 	twice := &jetstream.SubjectTransformConfig{Source: "U.*", Destination: "U.$1.$1"}
-	_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "U", Subjects: []string{"U.*"}, SubjectTransform: twice})
+	_, err := js.CreateStream(ctx,
+		jetstream.StreamConfig{Name: "U", Subjects: []string{"U.*"}, SubjectTransform: twice})
 	check(t, err)
 	_, err = js.Publish(ctx, "U."+long[:1000], nil)
 	check(t, err)

@@ -45,7 +45,8 @@ func (p *process) budget() *monitor.AccountBudget {
 	p.t.Helper()
 	sys := p.as("sys").conn
 	defer sys.Close()
-	m, err := sys.Request("$SYS.REQ.SERVER.PING.ACCOUNTZ", fmt.Appendf(nil, `{"account":"APP","server_name":%q}`, p.name),
+	m, err := sys.Request("$SYS.REQ.SERVER.PING.ACCOUNTZ",
+		fmt.Appendf(nil, `{"account":"APP","server_name":%q}`, p.name),
 		server.Patience)
 	check(p.t, err)
 	var response struct {
@@ -178,7 +179,8 @@ func TestInstancesGrowOnlyWithinTheBudget(t *testing.T) {
 	if m := app.pass("orders.new", "1000000"); string(m.Data) != "1000000" {
 		t.Errorf("a small allocation gives %q, %v", m.Data, m.Header)
 	}
-	_, err := app.Deploy(t.Context(), request, scriptOf(t, `globalThis.a = new Uint8Array(4e7); export default m => {}`))
+	_, err := app.Deploy(t.Context(), request,
+		scriptOf(t, `globalThis.a = new Uint8Array(4e7); export default m => {}`))
 	expectError(t, err, api.Invalid, "budgets.max_memory")
 	_, err = app.Remove(t.Context(), api.Request{Name: request.Name})
 	check(t, err)
@@ -235,7 +237,8 @@ func TestLongRejectionReasonIsCut(t *testing.T) {
 	t.Parallel()
 	p := startSingle(t, jetStream+block)
 	app := p.as("app")
-	app.deploy(scriptOn("publish", "orders.>"), scriptOf(t, `export default (m, ctx) => ctx.reject("ä".repeat(450000))`))
+	app.deploy(scriptOn("publish", "orders.>"),
+		scriptOf(t, `export default (m, ctx) => ctx.reject("ä".repeat(450000))`))
 	got := app.pass("orders.new", "x").Header.Get("Description")
 	if len(got) > 1100 || !strings.HasSuffix(got, "ää...") {
 		t.Errorf("the reason has %d bytes: %.2000s", len(got), got)

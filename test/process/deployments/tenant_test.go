@@ -133,7 +133,8 @@ func TestDeliveriesWaitBeyondTheQuota(t *testing.T) {
 	p := startSingle(t, jetStream+"deployments { accounts: APP, max_cpu: 1, rollback_window: 0s }")
 	app := p.as("app")
 	app.deploy(api.DeployRequest{Name: "slow", Kind: api.Driver, Driver: "rule", Options: options(
-		`"on": "deliver", "subjects": "big", "config": {"rules": [{"when": "size(json) > 0", "payload": "'seen'"}]}`)}, nil)
+		`"on": "deliver", "subjects": "big",
+			"config": {"rules": [{"when": "size(json) > 0", "payload": "'seen'"}]}`)}, nil)
 	sub := app.subscribe("big")
 	payload := []byte("[" + strings.Repeat("1,", 10_000) + "1]")
 	for !strings.Contains(p.Stderr(), "are throttled account=APP") {

@@ -27,9 +27,9 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 409},
+	{"changes of state inside an if or switch", countHiddenChanges, 407},
 	{"assignments of three or more values", countWideAssignments, 228},
-	{"lines over 120 columns", countLongLines, 699},
+	{"lines over 120 columns", countLongLines, 690},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.

@@ -30,7 +30,8 @@ type sourceBudget struct {
 }
 
 func (b *sourceBudget) spend(source string) error {
-	depth, longestName, memory := 0, 0, int64(len(source))
+	var depth, longestName int
+	memory := int64(len(source))
 	for source != "" {
 		n, counts := nextToken(source)
 		switch c := source[0]; {

@@ -74,7 +74,8 @@ func (m *machine) reset(at Position) {
 	m.table, m.lowestOpen, m.afterLastAck, m.unsorted = table{}, 0, 0, false
 	m.delayed = delayHeap{table: &m.table}
 	m.queue, m.pending, m.redelivered = list{}, 0, 0
-	m.held, m.peakHeld, m.skipped = 0, 0, Skipped{}
+	m.held, m.peakHeld = 0, 0
+	m.skipped = Skipped{}
 	m.keys = nil
 }
 

@@ -22,7 +22,8 @@ func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
 
 // checkCount returns an error if the stream or the account allows fewer consumers than these.
 func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
-	total, followers, byTier := 0, 0, make(map[int]int)
+	var total, followers int
+	byTier := make(map[int]int)
 	streamLimit := stream.Config().MaxConsumers
 	for _, config := range configs {
 		tier, tierLimit := stream.ConsumerTier(config.Replicas)
