@@ -23,7 +23,8 @@ func peakOf(work func()) int64 {
 	}
 	debug.FreeOSMemory()
 	defer debug.SetGCPercent(debug.SetGCPercent(20))
-	before, peak, done := read(), int64(0), make(chan struct{})
+	before, peak := read(), int64(0)
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		work()
