@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -177,7 +178,8 @@ func (m *mesh) connect() (from *nats.Conn, to []*nats.Conn) {
 func TestLongLinesCloseNoConnection(t *testing.T) { vnet.Test(t, testLongLinesCloseNoConnection) }
 
 func testLongLinesCloseNoConnection(t *testing.T) {
-	m := startMesh(t, `mappings { "grow.*": "long`+strings.Repeat(".{{wildcard(1)}}", 20)+`" }`)
+	repeated := func(n int) string { return `"long` + strings.Repeat(".{{wildcard(1)}}", n) + `"` }
+	m := startMesh(t, `mappings { "grow.*": `+repeated(17)+`, "burst.*": `+repeated(20)+` }`)
 	from, to := m.connect()
 	for _, nc := range to {
 		natsgo.Subscribe(t, nc, "long.>")
@@ -187,6 +189,13 @@ func testLongLinesCloseNoConnection(t *testing.T) {
 	t.Log("A mapping makes a subject longer.")
 	response := must(from.Request("grow."+strings.Repeat("x", 3900), nil, testcluster.Patience))(t)
 	expectTooLarge(t, response, "exceed the maximum control line")
+
+	t.Log("A mapping gives up on a subject that goes on beyond 64 KiB.")
+	_, err := from.Request("burst."+strings.Repeat("x", 3900), nil, testcluster.Patience)
+	if !errors.Is(err, nats.ErrNoResponders) {
+		t.Errorf("got %v, want no responders", err)
+	}
+	m.entry.Log.Await("A mapping in account")
 
 	t.Log("A leaf node sends lines of the greatest length, to which routes and gateways add the account.")
 	c := offerLeaf(t, m.address, `"cluster":"EDGE"`)
