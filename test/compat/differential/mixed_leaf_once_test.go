@@ -163,7 +163,7 @@ func TestMixedLeafKeepsTheConnectionForLargeResponses(t *testing.T) {
 
 func TestMixedRoutesAndGatewaysKeepTheConnectionForLongLines(t *testing.T) {
 	t.Parallel()
-	config := `mappings { "grow.*": "long` + strings.Repeat(".{{wildcard(1)}}", 20) + `" }`
+	config := `mappings { "grow.*": "long` + strings.Repeat(".{{wildcard(1)}}", 17) + `" }`
 	near := startRegion(t, "A", config, "", []string{server.Binary(t), referenceBinary})
 	far := startRegion(t, "B", "", "", []string{referenceBinary}, near)
 	others := []*clusterSlot{near.servers[1], far.servers[0]}

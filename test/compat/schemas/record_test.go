@@ -31,14 +31,23 @@ func TestRecord(t *testing.T) {
 		name, documents, _ := bytes.Cut(text, []byte("\n"))
 		t.Run(string(name), func(t *testing.T) {
 			for document := range bytes.Lines(documents) {
-				judge(t, document)
-				count++
+				if hasPublishedSchema(document) {
+					judge(t, document)
+					count++
+				}
 			}
 		})
 	}
 	if t.Log(count, "documents"); count == 0 {
 		t.Error("nothing was recorded")
 	}
+}
+
+// hasPublishedSchema reports false for the responses of Trellis's own APIs that look like JetStream's: the list of
+// unacknowledged messages, and the errors of deployments, whose code is a word.
+func hasPublishedSchema(document []byte) bool {
+	return !bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.consumer_unacked_response"`)) &&
+		!bytes.HasPrefix(document, []byte(`{"error":{"code":"`))
 }
 
 // Whether a request finds its stream or consumer can be a matter of timing, so a refusal that is seldom in the record is always judged here.

@@ -50,6 +50,19 @@ func trellis(t *testing.T, folder string, args ...string) string {
 	return string(out)
 }
 
+// expectOnlyInQuarantine checks that the quarantine of the transform mine has an error's text. The log must not, since
+// the text may quote a message.
+func expectOnlyInQuarantine(t *testing.T, s *server.Server, folder, text string) {
+	t.Helper()
+	kept := trellis(t, folder, "plugin", "quarantine", "--socket", "admin", "transform/mine")
+	if !strings.Contains(kept, text) {
+		t.Errorf("the quarantine lacks %q:\n%s", text, kept)
+	}
+	if strings.Contains(s.Stderr(), text) {
+		t.Errorf("the log has %q", text)
+	}
+}
+
 // tools are the programs that each language needs.
 var tools = map[string][]string{
 	"c":              {"clang", "wasm-ld"},

@@ -49,14 +49,15 @@ func TestPythonProjects(t *testing.T) {
 
 		s := server.Start(t, server.Options{Dir: transform, Config: `transforms: [
 			{ name: mine, process: "./mine.pyz", on: publish, subjects: ">", on_error: pass, config: { SUFFIX: x } }
-		]`})
+		], admin_socket: admin`})
 		s.WaitForAt("INF", "imported")
 		s.WaitForAt("WRN", "opened with x")
 		nc := natsgo.Connect(t, s.URL(""))
 		all := natsgo.Subscribe(t, nc, ">")
 		natsgo.Publish(t, nc, "a.b", "passes")
 		natsgo.Expect(t, all, "a.b", "passes")
-		s.WaitFor("main.py:38: no such action")
+		s.WaitFor("transform failed on a message")
+		expectOnlyInQuarantine(t, s, transform, "main.py:38: no such action")
 		large := strings.Repeat("\xff", 400<<10)
 		natsgo.Publish(t, nc, "a.split", large)
 		natsgo.Expect(t, all, "a.split.x", large)

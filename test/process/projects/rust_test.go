@@ -33,7 +33,7 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 	write(t, folder, "mine.conf", `transforms: [{
 		name: mine, wasm: "target/wasm32-unknown-unknown/release/mine.wasm", on: publish, subjects: "do.*"
 		grants: { log: true, state: 1KB, metrics: true, clock: true }
-	}]`)
+	}], admin_socket: admin`)
 	s := server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf"}})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "do.*")
@@ -67,6 +67,8 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 		t.Errorf("the clock shows %s, want about %d", m.Data, before)
 	}
 
+	s.Stop()
+
 	// The log has only the first failure in a period, so each needs a server of its own.
 	for subject, want := range map[string]string{
 		"do.panic": "src/lib.rs:15:28: cannot handle grüße",
@@ -74,7 +76,10 @@ func TestRustKitReportsPanicsAndUsesGrants(t *testing.T) {
 	} {
 		s := server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf"}})
 		natsgo.Publish(t, natsgo.Connect(t, s.URL("")), subject, "grüße")
-		s.WaitFor(want)
+		place, _, _ := strings.Cut(want, ": ")
+		s.WaitFor(place)
+		expectOnlyInQuarantine(t, s, folder, want)
+		s.Stop()
 	}
 }
 
