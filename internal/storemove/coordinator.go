@@ -20,8 +20,8 @@ const (
 	maxPasses = 3
 	// retryPause is the time between two requests while a server is silent.
 	retryPause = 250 * time.Millisecond
-	// minPatience is the least time that the move of a stream gets for an election or a catch-up.
-	minPatience = 10 * time.Second
+	// minStreamWait is the least time that the move of a stream gets for an election or a catch-up.
+	minStreamWait = 10 * time.Second
 )
 
 // Coordinator empties a store on all servers.
@@ -109,7 +109,7 @@ func (c *Coordinator) failure() error {
 // ask returns a report of every server, and waits for those that are silent.
 func (c *Coordinator) ask(ctx context.Context, q Request) ([]Report, error) {
 	q.Selection = c.Selection
-	q.Patience = max(c.Wait, minPatience)
+	q.MaxWait = max(c.Wait, minStreamWait)
 	said := false
 	for began := time.Now(); ; {
 		reports, err := c.Ask(ctx, q)

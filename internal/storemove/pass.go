@@ -30,11 +30,11 @@ var errNotRunning = errors.New("this server does not run it; see its log and /he
 
 // pass moves everything that one server has selected at its start.
 type pass struct {
-	server   *Server
-	log      *slog.Logger
-	query    Selection
-	patience time.Duration
-	done     chan struct{} // closed at its end
+	server  *Server
+	log     *slog.Logger
+	query   Selection
+	maxWait time.Duration
+	done    chan struct{} // closed at its end
 
 	mu      sync.Mutex
 	status  PassStatus
@@ -139,11 +139,11 @@ func (p *pass) moveWithRetry(ctx context.Context, s *stream) (err error) {
 func (p *pass) moveStream(ctx context.Context, s *stream) error {
 	switch local := p.server.copyOf(s.id); {
 	case local != nil:
-		return local.MoveOut(ctx, p.query.From, p.query.To, p.patience)
+		return local.MoveOut(ctx, p.query.From, p.query.To, p.maxWait)
 	case s.plain != nil:
 		return p.movePlain(ctx, s.plain)
 	case s.name == streaming.RegistryName && p.server.MoveRegistry != nil:
-		return p.server.MoveRegistry(ctx, p.query.To, p.patience)
+		return p.server.MoveRegistry(ctx, p.query.To, p.maxWait)
 	case p.server.streams()[s.id] == nil: // it was deleted
 		return nil
 	}

@@ -25,8 +25,8 @@ type Request struct {
 	Run string `json:"run,omitempty"`
 	// Pass identifies the pass. A server does not repeat the one that it has run last.
 	Pass string `json:"pass,omitempty"`
-	// Patience is how long the move of one stream may wait for other servers.
-	Patience time.Duration `json:"patience,omitempty"`
+	// MaxWait is how long the move of one stream may wait for other servers.
+	MaxWait time.Duration `json:"max_wait,omitempty"`
 	// Alone asks only the server that gets the request.
 	Alone bool `json:"alone,omitempty"`
 }

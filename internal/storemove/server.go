@@ -21,7 +21,7 @@ type Server struct {
 	Deployments *rollout.Manager
 	Meta        MetaReplica
 	// MoveRegistry moves the replica of the registry of NATS Streaming.
-	MoveRegistry func(ctx context.Context, store string, patience time.Duration) error
+	MoveRegistry func(ctx context.Context, store string, maxWait time.Duration) error
 
 	// Roles are those that the configuration sets or cannot leave out. The others follow the default one.
 	Roles []store.Role

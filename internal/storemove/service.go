@@ -91,7 +91,7 @@ func (s *Service) start(server *Server, q Request) {
 		return
 	}
 	s.latest = &pass{
-		server: server, log: s.log, query: q.Selection, patience: q.Patience, done: make(chan struct{}),
+		server: server, log: s.log, query: q.Selection, maxWait: q.MaxWait, done: make(chan struct{}),
 		status: PassStatus{Selection: q.Selection, ID: q.Pass, Running: true}, renewed: time.Now(),
 	}
 	go s.latest.run(s.ctx)

@@ -50,9 +50,9 @@ func (r *moveRequest) end(err error) {
 }
 
 // MoveOut returns when the copy has left a store for another one, and its old data is deleted. It fails with
-// [ErrBlocked] if the move waits for longer than patience. Calls must not overlap, and the caller must not move the
+// [ErrBlocked] if the move waits for longer than maxWait. Calls must not overlap, and the caller must not move the
 // replicas of one stream on several servers at once.
-func (c *Copy) MoveOut(ctx context.Context, from, to string, patience time.Duration) error {
+func (c *Copy) MoveOut(ctx context.Context, from, to string, maxWait time.Duration) error {
 	request := &moveRequest{from: from, to: to}
 	c.move.request.Store(request)
 	defer func() {
@@ -71,7 +71,7 @@ func (c *Copy) MoveOut(ctx context.Context, from, to string, patience time.Durat
 			return progress.err
 		case progress.err == nil:
 			worked = time.Now()
-		case time.Since(worked) > patience:
+		case time.Since(worked) > maxWait:
 			return fmt.Errorf("%w: %w", ErrBlocked, progress.err)
 		}
 		if !wait.Sleep(ctx, pause.Next()) || c.controller.ctx.Err() != nil {

@@ -98,15 +98,15 @@ type registryMove struct {
 	result chan error
 }
 
-// MoveRegistry moves this node's replica of the registry to a store. It waits up to patience for the other nodes to be
+// MoveRegistry moves this node's replica of the registry to a store. It waits up to maxWait for the other nodes to be
 // able to serve meanwhile.
-func (n *Node) MoveRegistry(ctx context.Context, store string, patience time.Duration) error {
+func (n *Node) MoveRegistry(ctx context.Context, store string, maxWait time.Duration) error {
 	for began := time.Now(); ; {
 		err := n.yieldRegistry(ctx)
 		if err == nil {
 			break
 		}
-		if time.Since(began) > patience || !wait.Sleep(ctx, searchInterval) {
+		if time.Since(began) > maxWait || !wait.Sleep(ctx, searchInterval) {
 			return fmt.Errorf("%w: %w", controller.ErrBlocked, err)
 		}
 	}

@@ -119,7 +119,7 @@ func (s *search) get() {
 	s.ask(s.clerk, subject, payload)
 }
 
-// target returns a subject on which a stream, a service or nobody listens.
+// target returns a subject on which a stream or a service may listen.
 func (s *search) target() string {
 	return s.pick("open.copy.", "open.orders.", "open.", "$JS.API.STREAM.CREATE.", "$MQTT.msgs.", "ask.") + s.newName()
 }
