@@ -1,0 +1,6 @@
+// Package password verifies passwords against the hashes that user databases hold: bcrypt, Argon2id and PBKDF2, in the
+// text forms of crypt, PHC, passlib, Django and Werkzeug.
+//
+// A hash names its own cost, and any client can have it computed. So Parse refuses a hash that takes more than a few
+// seconds or 256 MiB, and the whole process computes at most one hash per processor, in 256 MiB together.
+package password
