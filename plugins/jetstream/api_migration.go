@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -31,6 +33,28 @@ func (r *request) openStream() (*stream, error) {
 		return nil, api.ErrStreamOfflineReason.With(errMigrating)
 	}
 	return s, err
+}
+
+// sendersTo returns transfer.CheckResponse.Senders for some subjects of an account.
+func (js *JetStream) sendersTo(account string, subjects []string) (names []string) {
+	state, _ := js.env.Broker.InspectAccount(account)
+	reaches := func(pattern string) bool {
+		return slices.ContainsFunc(subjects, func(own string) bool { return subject.Intersects(own, pattern) })
+	}
+	for _, e := range state.Exports {
+		if e.Kind == exchange.Services && reaches(e.Subject) {
+			names = append(names, "")
+		}
+	}
+	if state.Imports != nil {
+		for _, s := range state.Imports.Streams {
+			if reaches(s.Local) {
+				names = append(names, s.Account)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // checkMigration handles transfer.Check.
@@ -53,6 +77,7 @@ func (r *request) checkMigration(response *transfer.CheckResponse) error {
 	}
 	response.Room = r.js.roomFor(r.accountName, c)
 	response.MissingTransforms = r.js.missingTransforms(r.accountName, body.Transforms)
+	response.Senders = r.js.sendersTo(r.accountName, c.Subjects)
 	unserved := &stream{js: r.js, account: a}
 	unserved.config.Store(&compiledConfig{StreamConfig: c})
 	var resolved []*api.ConsumerConfig

@@ -36,6 +36,7 @@ func New(ctx context.Context, pairs []Pair, o Options) (*Migration, error) {
 		if errors.Is(err, api.ErrNotEnabledForAccount) {
 			if all, ok := a.from.accountsWithStreams(ctx); ok {
 				m.uncovered = append(m.uncovered, all...)
+				m.knowsAllAccounts = true
 				continue
 			}
 		}

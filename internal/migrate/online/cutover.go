@@ -46,6 +46,7 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	if m.anyCopy(isOpened) && !m.anyCopy(func(c *streamCopy) bool { return !c.opened }) {
 		return m.confirmOpen(ctx)
 	}
+	unverified := m.unverified(m.copies())
 	earlier := slices.DeleteFunc(m.copies(), func(c *streamCopy) bool { return !c.opened })
 	m.committed = len(earlier) > 0 && m.wasInterrupted()
 	pause, err := m.switchOver(ctx)
@@ -59,7 +60,7 @@ func (m *Migration) Cutover(ctx context.Context) error {
 	if err := m.tidy(ctx, earlier); err != nil {
 		return err
 	}
-	m.reportResult(pause)
+	m.reportResult(pause, unverified)
 	return nil
 }
 
@@ -191,7 +192,7 @@ func (m *Migration) switchOver(ctx context.Context) (pause time.Duration, err er
 	if err := m.persist(ctx, m.awaitOffsets); err != nil {
 		return 0, err
 	}
-	if err := m.eachAccount(ctx, (*account).checkAllGivenUp); err != nil {
+	if err := m.eachAccount(ctx, (*account).checkConsumers); err != nil {
 		return 0, err
 	}
 	if err := m.persist(ctx, m.prepareEarly); err != nil {
@@ -271,7 +272,21 @@ func (m *Migration) awaitOffsets(ctx context.Context) error {
 	}
 }
 
-func (m *Migration) reportResult(pause time.Duration) {
+// unverified returns what a cutover of some streams takes on trust.
+func (m *Migration) unverified(streams []*streamCopy) (all []string) {
+	for _, a := range m.accounts {
+		own := slices.DeleteFunc(slices.Clone(streams), func(c *streamCopy) bool { return c.account != a })
+		if text := a.unverifiedFeeds(own); text != "" {
+			all = append(all, text)
+		}
+	}
+	if len(m.options.Ignore) > 0 {
+		all = append(all, fmt.Sprintf("what --ignore has confirmed about %q", m.options.Ignore))
+	}
+	return all
+}
+
+func (m *Migration) reportResult(pause time.Duration, unverified []string) {
 	var streams, consumers int
 	var messages, bytes uint64
 	for _, c := range m.copies() {
@@ -282,6 +297,9 @@ func (m *Migration) reportResult(pause time.Duration) {
 	}
 	m.report("Verified counts and checksums. Streams: %d, consumers: %d, messages: %d (%s).",
 		streams, consumers, messages, bytesize.Format(bytes))
+	for _, text := range unverified {
+		m.report("Not verified: %s.", text)
+	}
 	m.report("The new side is open. Writes paused for %v. Point the clients at it.", pause.Round(100*time.Microsecond))
 }
 

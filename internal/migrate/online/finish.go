@@ -171,6 +171,9 @@ func (t *topology) flush(ctx context.Context, streams []*streamCopy) error {
 
 // prepare gives the complete copies their consumers and offsets.
 func (t *topology) prepare(ctx context.Context) error {
+	if err := t.err(); err != nil { // the last messages may have shown a republisher
+		return err
+	}
 	for _, f := range t.feeds {
 		if c := f.from; c.flushed && !c.opened && c.original.State.LastSeq > c.flushedTo {
 			return finalf("%s: it has stored messages from sequence %d on by itself, and has republished them "+

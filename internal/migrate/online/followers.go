@@ -84,6 +84,13 @@ func (l *link) label() string { return labelOf(l.origin.Name, l.origin.External)
 // key tells the links of one follower apart.
 func (l *link) key() string { return l.label() + " " + strings.Join(l.filters(), "\f") + " " }
 
+// hasKey reports whether the key in a Nats-Stream-Source header is that of the link.
+func (l *link) hasKey(key string) bool {
+	label, rules, hasRules := strings.Cut(key, " ")
+	label, _, _ = strings.Cut(label, ":C=") // names a consumer that was made beforehand
+	return label == l.label() && (!hasRules || strings.HasPrefix(label+" "+rules, l.key()))
+}
+
 // report returns what a description of the follower says about the link, or nil.
 func (l *link) report(follower *streamInfo) *api.SourceInfo {
 	if l.isMirror() {
@@ -107,10 +114,7 @@ func (l *link) position(upstream *streamInfo) (seq uint64, exact bool) {
 	}
 	newest, found := f.proven[l.key()]
 	for key, p := range f.sourced {
-		label, rules, hasRules := strings.Cut(key, " ")
-		label, _, _ = strings.Cut(label, ":C=") // names a consumer that was made beforehand
-		matches := label == l.label() && (!hasRules || strings.HasPrefix(label+" "+rules, l.key()))
-		if matches && p.seq > newest.seq {
+		if l.hasKey(key) && p.seq > newest.seq {
 			newest, found = p, true
 		}
 	}
@@ -146,7 +150,7 @@ func (l *link) examine(ctx context.Context) error {
 	position, exact := l.position(upstream)
 	l.offset = position
 	atEnd := l.moves && position == upstream.State.LastSeq && position <= l.upstream.state.Last
-	if atEnd && (exact || position > 0) || !l.moves && exact {
+	if atEnd && (exact || position > 0) || !l.moves && exact && !l.dropsDuplicates() {
 		return nil
 	}
 	return l.investigate(ctx)
@@ -182,9 +186,17 @@ func (l *link) investigate(ctx context.Context) (err error) {
 	unchanged := now.State.LastSeq == f.state.Last
 	obstacle, notIdle := l.obstacle(now), l.whyNotIdle(now, upstream, last)
 	idle := obstacle == "" && notIdle == ""
-	report := l.report(now)
-	mayHaveDropped := unchanged && obstacle == "" && report != nil && report.Lag == 0 &&
-		last.id != "" && !l.isMirror() && now.config.Window > 0
+	var mayHaveDropped bool
+	var storedNext uint64
+	if exact {
+		mayHaveDropped, err = l.mayHaveDropped(ctx, position, last)
+	}
+	if mayHaveDropped && !unchanged {
+		storedNext, err = l.storedNext(ctx, now)
+	}
+	if err != nil {
+		return err
+	}
 	l.offset = position
 	l.rests = unchanged && (passed || idle || obstacle != "")
 	switch {
@@ -193,12 +205,15 @@ func (l *link) investigate(ctx context.Context) (err error) {
 	case unchanged && passed:
 		l.prove(position)
 	case exact && !mayHaveDropped: // it counts for more than a reported lag
-	case unchanged && idle && (!exact || f.hasRecentID(last.id)):
+	case storedNext > position:
+		l.prove(storedNext - 1)
+	case unchanged && idle && (!exact || upstream == nil || f.hasRecentID(last.id)):
 		l.prove(max(position, last.seq))
 	default:
 		l.doubt = cmp.Or(obstacle, notIdle, "it keeps taking messages")
 		if exact {
-			l.doubt = "it may have dropped the upstream's last message as a duplicate"
+			l.doubt = fmt.Sprintf("it may have dropped the next one as a duplicate (--ignore %s accepts that it is "+
+				"stored after the move)", f.name)
 		}
 		l.hopeful = l.moves && obstacle == "" && (!unchanged || last.follower != f.state.Last)
 	}

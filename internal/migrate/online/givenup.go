@@ -3,7 +3,6 @@ package online
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -58,11 +57,11 @@ func (c *streamCopy) checkGivenUp(ctx context.Context, consumers []*consumerInfo
 		if !i.mayHaveGivenUp() || end <= all.Floor {
 			continue
 		}
-		seq, err := c.firstMatch(ctx, i.config.Filters(), all.Floor+1)
+		first, err := c.firstMatch(ctx, i.config.Filters(), all.Floor+1)
 		if err != nil {
 			return err
 		}
-		if seq == 0 || seq > end {
+		if first == nil || first.Seq > end {
 			continue
 		}
 		explained, err := c.explainsRedeliveries(ctx, all)
@@ -71,31 +70,17 @@ func (c *streamCopy) checkGivenUp(ctx context.Context, consumers []*consumerInfo
 		}
 		return finalf("servers do not tell whether the consumer %q has acknowledged message %d or has given it up at "+
 			"max_deliver: let the other consumers finish all messages up to %d; on a busy stream, stop its publishers",
-			i.Name, seq, end)
+			i.Name, first.Seq, end)
 	}
 	return nil
 }
 
-// checkAllGivenUp is checkGivenUp for the account's streams, with their present consumers.
-func (a *account) checkAllGivenUp(ctx context.Context) error {
-	return eachCopy(a.sorted(), func(c *streamCopy) error {
-		if c.opened || c.original.config.Retention != api.InterestRetention {
-			return nil
-		}
-		consumers, err := a.from.consumers(ctx, c.original)
-		if err != nil {
-			return err
-		}
-		return c.checkGivenUp(ctx, consumers)
-	})
-}
-
-// firstMatch returns the original's first sequence from some on that matches filters, or 0.
-func (c *streamCopy) firstMatch(ctx context.Context, filters []string, from uint64) (uint64, error) {
+// firstMatch returns the original's first message from some sequence on that matches filters, or nil.
+func (c *streamCopy) firstMatch(ctx context.Context, filters []string, from uint64) (*transfer.Message, error) {
 	if len(filters) == 0 {
 		filters = []string{">"}
 	}
-	var found []uint64
+	var first *transfer.Message
 	for _, filter := range filters {
 		request := map[string]any{"seq": from, "next_by_subj": filter}
 		m, err := c.account.from.message(ctx, c.name, uint64(c.largest), request)
@@ -103,14 +88,13 @@ func (c *streamCopy) firstMatch(ctx context.Context, filters []string, from uint
 			continue
 		}
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		found = append(found, m.Seq)
+		if first == nil || m.Seq < first.Seq {
+			first = m
+		}
 	}
-	if len(found) == 0 {
-		return 0, nil
-	}
-	return slices.Min(found), nil
+	return first, nil
 }
 
 // explainsRedeliveries reports whether the messages below all consumers are as many as they can have given up.

@@ -16,12 +16,12 @@ import (
 
 // streamInfo is a stream as a server has described it.
 type streamInfo struct {
-	Raw     json.RawMessage          `json:"config"` // updates start from this, so that they keep unknown fields
-	Created time.Time                `json:"created"`
-	State   api.StreamState          `json:"state"`
-	Cluster *struct{ Leader string } `json:"cluster"`
-	Mirror  *api.SourceInfo          `json:"mirror"`
-	Sources []*api.SourceInfo        `json:"sources"`
+	Raw     json.RawMessage                `json:"config"` // updates start from this, so that they keep unknown fields
+	Created time.Time                      `json:"created"`
+	State   api.StreamState                `json:"state"`
+	Cluster *struct{ Name, Leader string } `json:"cluster"`
+	Mirror  *api.SourceInfo                `json:"mirror"`
+	Sources []*api.SourceInfo              `json:"sources"`
 
 	config      api.StreamConfig
 	unsupported error    // why Trellis cannot take the configuration

@@ -30,7 +30,7 @@ const (
 // Options configure a migration.
 type Options struct {
 	Exclude       []string // names of streams that stay behind
-	Ignore        []string // names of transforms and republishing streams that are no reason to refuse
+	Ignore        []string // names of streams, consumers and transforms whose risk the operator accepts
 	Replicas      int      // if positive, replaces that of every stream
 	DropPlacement bool
 	// Timeout is how long failing requests are repeated while nothing is copied.
@@ -49,6 +49,8 @@ type Migration struct {
 	cuttingOver bool
 	committed   bool // a copy is open, or may be
 	bulkReads   *semaphore.Weighted
+
+	knowsAllAccounts bool // a user of the system account has listed those with streams
 
 	copied, compared counter
 
@@ -168,6 +170,9 @@ type account struct {
 	copies    map[string]*streamCopy
 	orphans   []string // names of copies whose originals may be gone
 	listed    bool     // the new side has been searched for orphans
+
+	probeMu        sync.Mutex // guards isFirstRelease
+	isFirstRelease *bool      // of the old side; nil until it has been probed
 
 	excluded map[string]*streamInfo // as of the last listing
 	failing  atomic.Bool            // the last pass of sync has failed

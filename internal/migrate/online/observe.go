@@ -94,6 +94,11 @@ func (o *observations) noteID(id string) {
 // hasRecentID reports whether one of the stream's newest messages has had an ID.
 func (o *observations) hasRecentID(id string) bool { return o.ids[0][id] || o.ids[1][id] }
 
+// mayHaveHadID is hasRecentID, but also true if some of the stream's IDs are not known.
+func (o *observations) mayHaveHadID(id string) bool {
+	return o.unseen > 0 || o.ids[1] != nil || o.hasRecentID(id)
+}
+
 // put sets an entry of a map that may be nil.
 func put[V any](m *map[string]V, key string, value V) {
 	if *m == nil {

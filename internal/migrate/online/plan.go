@@ -132,6 +132,9 @@ func (m *Migration) planTogether(ctx context.Context, p *Plan) error {
 				"%q must move in the same cutover", c, r.Destination))
 		}
 	}
+	for _, text := range m.unverified(t.streams) {
+		p.Notes = append(p.Notes, "a cutover cannot verify "+text)
+	}
 	for _, l := range t.excludedLinks() {
 		p.Notes = append(p.Notes, fmt.Sprintf("%s: it is excluded, and on the old side gets no more messages from %s",
 			l.follower, l.upstream))
@@ -266,7 +269,7 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	if err := checkOverlap(config, existing); err != nil {
 		return err
 	}
-	return a.checkOnTarget(ctx, p, config, consumers)
+	return a.checkOnTarget(ctx, p, s, config, consumers)
 }
 
 func kindOf(c *api.StreamConfig) string {
@@ -306,7 +309,7 @@ func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) erro
 
 // checkOnTarget asks the new side whether it would take a stream and its consumers.
 func (a *account) checkOnTarget(
-	ctx context.Context, p *StreamPlan, config *api.StreamConfig, consumers []*consumerInfo,
+	ctx context.Context, p *StreamPlan, original *streamInfo, config *api.StreamConfig, consumers []*consumerInfo,
 ) error {
 	transforms, err := a.neededTransforms(ctx, config.Name, consumers)
 	if err != nil {
@@ -336,6 +339,9 @@ func (a *account) checkOnTarget(
 			return err
 		}
 		if err := a.migration.checkMissingTransforms(response.MissingTransforms); err != nil {
+			return err
+		}
+		if err := a.checkImporters(original, response.Senders); err != nil {
 			return err
 		}
 	}

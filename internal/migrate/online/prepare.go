@@ -47,6 +47,28 @@ func (a *account) inGroups(consumers []*consumerInfo) [][]*consumerInfo {
 	return groups
 }
 
+// checkConsumers fails if the state of some consumers cannot be derived from their infos.
+func (c *streamCopy) checkConsumers(ctx context.Context, consumers []*consumerInfo) error {
+	if err := c.checkGivenUp(ctx, consumers); err != nil {
+		return err
+	}
+	return c.checkSelections(ctx, consumers)
+}
+
+// checkConsumers checks the present consumers of the account's streams.
+func (a *account) checkConsumers(ctx context.Context) error {
+	return eachCopy(a.sorted(), func(c *streamCopy) error {
+		if c.opened {
+			return nil
+		}
+		consumers, err := a.from.consumers(ctx, c.original)
+		if err != nil {
+			return err
+		}
+		return c.checkConsumers(ctx, consumers)
+	})
+}
+
 // prepareEarly shortens the pause: it copies the consumers of the streams in which all are paused and have nothing
 // pending, and then the messages that have arrived meanwhile.
 func (m *Migration) prepareEarly(ctx context.Context) error {
@@ -82,7 +104,7 @@ func (c *streamCopy) prepare(ctx context.Context, links []*link) error {
 	}
 	request, consumers := c.linkRequest(links)
 	request.Settled = c.settled(c.consumers)
-	if err := c.checkGivenUp(ctx, c.consumers); err != nil {
+	if err := c.checkConsumers(ctx, c.consumers); err != nil {
 		return err
 	}
 	if len(consumers)+len(request.Followers)+len(c.original.config.Sources)+c.state.Consumers == 0 {

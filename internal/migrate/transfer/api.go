@@ -42,6 +42,9 @@ type CheckResponse struct {
 	Room []Room `json:"room,omitempty"`
 	// MissingTransforms are those of the request that the account does not have.
 	MissingTransforms []string `json:"missing_transforms,omitempty"`
+	// Senders are the accounts whose messages imports bring to the stream's subjects. An empty name stands for those
+	// that may import some of the subjects as a service.
+	Senders []string `json:"senders,omitempty"`
 }
 
 // Room is what a server has left of its limit for a storage type, in bytes.

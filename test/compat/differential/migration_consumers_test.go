@@ -128,6 +128,38 @@ func TestLastPerSubjectKeepsItsSelection(t *testing.T) {
 	})
 }
 
+func TestCutoverRefusesALastPerSubjectConsumerWhoseSelectionIsUnknown(t *testing.T) {
+	t.Parallel()
+	const lastPerSubject = `,"deliver_policy":"last_per_subject","filter_subject":"s.>"`
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	shop.stream("S", "")
+	for _, subject := range []string{"s.b", "s.a", "s.a", "s.c", "s.d"} {
+		shop.send(subject, "")
+	}
+	shop.api("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"}}`)
+	shop.awaitLast("M", 5)
+	shop.consumer("M", "onmirror", lastPerSubject)
+	shop.consumer("S", "reader", lastPerSubject)
+	shop.api("STREAM.MSG.DELETE.S", `{"seq":3}`)
+	text := migrate(t, "cutover --yes", m.as("shop"), 1,
+		`consumer "reader" has selected message 2`, `consumer "onmirror" has selected message 2`)
+	if strings.Contains(text, "Closing the old side") {
+		t.Errorf("it has closed the old side first:\n%s", text)
+	}
+	shop.requireNext("S", "reader", 1)
+	eventually(t, func() error { // nats-server leaves the request unanswered that meets the deleted message
+		m, err := shop.nc.Request(apiPrefix+"CONSUMER.MSG.NEXT.S.reader", []byte(`{"no_wait":true}`), time.Second)
+		if err != nil || m.Reply == "" {
+			return fmt.Errorf("no message: %v", err)
+		}
+		_, err = shop.nc.Request(m.Reply, []byte(ack), server.Patience)
+		return err
+	})
+	migrate(t, "cutover --yes --ignore onmirror", m.as("shop"), 0, "Not verified: what --ignore has confirmed")
+	moved.requireNext("S", "reader", 5)
+}
+
 func TestAConsumerWithAFutureStartTimeKeepsItsMessages(t *testing.T) {
 	t.Parallel()
 	fromBoth(t, func(t *testing.T, oldProgram string) {

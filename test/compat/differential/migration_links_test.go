@@ -1,6 +1,7 @@
 package differential
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -254,4 +255,91 @@ func TestARepublisherIsNotToldByItsNameOrSubjectAlone(t *testing.T) {
 	shop.awaitLast("A", 1)
 	migrate(t, "cutover --yes", m.as("shop"), 1, `a stream "A" has republished, and no given account`)
 	migrate(t, "cutover --yes --ignore A", m.as("shop"), 0)
+}
+
+func TestCutoverRefusesAFullSourceThatMayHaveDroppedADuplicate(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, moved := m.tenants("shop")
+	const settings = `{"name":"W","subjects":["w.>"],"sources":[{"name":"U"}],"discard":"new","max_msgs":%d,` +
+		`"duplicate_window":%d}`
+	shop.stream("U", "")
+	shop.api("STREAM.CREATE.W", settings, 2, time.Hour)
+	shop.send("w.a", "pay", "Nats-Msg-Id", "1")
+	shop.send("u.a", "first")
+	shop.awaitLast("W", 2)
+	shop.send("u.a", "pay", "Nats-Msg-Id", "1")
+	shop.send("u.a", "waiting")
+	migrate(t, "cutover --yes", m.as("shop"), 1, `stream "W"`, "as a duplicate", "before opening")
+
+	shop.api("STREAM.UPDATE.W", settings, 10, time.Hour)
+	shop.awaitLast("W", 3)
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	moved.send("u.a", "next")
+	moved.consumer("W", "reader", "")
+	moved.requirePayloads("W", "reader", "pay", "first", "waiting", "next")
+}
+
+func TestADuplicateFromAnUpstreamThatStaysIsNotStoredLater(t *testing.T) {
+	t.Parallel()
+	m := linkedAccounts(t, "CONSUMER.>")
+	shop, movedShop := m.tenants("shop")
+	bank, movedBank := m.tenants("bank")
+	const settings = `{"name":"W","subjects":["w.>"],"duplicate_window":%d,` +
+		`"sources":[{"name":"U","external":{"api":"BANK.API","deliver":"copies"}}]}`
+	bank.stream("U", "")
+	shop.api("STREAM.CREATE.W", settings, time.Hour)
+	shop.send("w.a", "pay", "Nats-Msg-Id", "1")
+	bank.send("u.a", "first")
+	shop.awaitLast("W", 2)
+	bank.send("u.a", "pay", "Nats-Msg-Id", "1")
+	migrate(t, "cutover --yes", m.as("shop"), 0)
+	movedShop.api("STREAM.UPDATE.W", settings, 100*time.Millisecond)
+	eventually(t, func() error { // the ID is forgotten when a message with it is stored
+		movedShop.send("w.a", "again", "Nats-Msg-Id", "1")
+		if number(movedShop.api("STREAM.INFO.W", ""), "state", "last_seq") < 3 {
+			return errors.New("the ID is still known")
+		}
+		return nil
+	})
+	migrate(t, "cutover --yes", m.as("bank"), 0)
+	movedBank.send("u.a", "next")
+	movedShop.consumer("W", "reader", "")
+	movedShop.requirePayloads("W", "reader", "pay", "first", "again", "next")
+}
+
+func TestCutoverRefusesADrainedQueueThatAnotherAccountMayFeed(t *testing.T) {
+	t.Parallel()
+	m := linkedAccounts(t, ">")
+	shop, movedShop := m.tenants("shop")
+	bank, movedBank := m.tenants("bank")
+	bank.stream("A", `,"republish":{"src":"a.>","dest":"copies.>"}`)
+	shop.stream("COPIES", `,"retention":"workqueue"`)
+	shop.consumer("COPIES", "worker", "")
+	bank.send("a.a", "1")
+	shop.requirePayloads("COPIES", "worker", "1")
+	shop.awaitMessages("COPIES", 0, 1)
+	migrate(t, "cutover --yes", m.as("shop"), 1,
+		`stream "COPIES": a stream of the account "BANK"`, "nothing was changed")
+	if text := migrate(t, "plan --ignore COPIES", m.as("shop"), 0); strings.Contains(text, "Cannot move") {
+		t.Errorf("--ignore has no effect:\n%s", text)
+	}
+	migrate(t, "cutover --yes", m.as("shop", "bank"), 0)
+	movedBank.send("a.a", "2")
+	movedShop.requirePayloads("COPIES", "worker", "2")
+}
+
+func TestCutoverOfADrainedQueueSaysWhatItCouldNotVerify(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, referenceBinary, "")
+	shop, _ := m.tenants("shop")
+	shop.stream("JOBS", `,"retention":"workqueue"`)
+	shop.consumer("JOBS", "worker", "")
+	shop.send("jobs.a", "1")
+	shop.requirePayloads("JOBS", "worker", "1")
+	migrate(t, "cutover --yes", m.as("shop"), 0, "Not verified: that no stream of another account", `["JOBS"]`)
+	migrate(t, "rollback", m.as("shop"), 0)
+	if text := migrate(t, "cutover --yes", m.as("sys", "shop"), 0); strings.Contains(text, "Not verified") {
+		t.Errorf("the system account has seen all streams, but:\n%s", text)
+	}
 }

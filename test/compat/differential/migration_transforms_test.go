@@ -1,7 +1,11 @@
 package differential
 
 import (
+	"bufio"
+	"io"
+	"net"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
@@ -34,4 +38,48 @@ func TestMigrationFromTrellisAccountsForTransforms(t *testing.T) {
 	deploy(m.new, "publish", "a.>", "scrub")
 	migrate(t, "cutover --yes --ignore mask", m.as("shop"), 0)
 	moved.send("a.a", "{}")
+}
+
+// asFirstRelease returns the address of a proxy that hides the request for transforms from a server.
+func asFirstRelease(t *testing.T, s *server.Server) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	relay := func(client net.Conn) {
+		defer client.Close()
+		upstream, err := net.Dial("tcp", s.Addr())
+		if err != nil {
+			return
+		}
+		defer upstream.Close()
+		go func() { _, _ = io.Copy(client, upstream) }()
+		for lines := bufio.NewReader(client); err == nil; {
+			var line string
+			line, err = lines.ReadString('\n')
+			_, _ = io.WriteString(upstream, strings.Replace(line, "Trellis-Migrate-", "Unknown-Migrate-", 1))
+		}
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go relay(client)
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func TestCutoverRefusesAnOldSideThatDoesNotReportItsTransforms(t *testing.T) {
+	t.Parallel()
+	m := newMove(t, server.Binary(t), "")
+	shop, _ := m.tenants("shop")
+	shop.stream("A", "")
+	address := asFirstRelease(t, m.old)
+	flags := func(user string) []string {
+		return []string{"--from", "nats://" + user + ":p@" + address, "--to", m.new.URL("shop:p")}
+	}
+	for _, user := range []string{"shop", "norestore"} {
+		migrate(t, "cutover --yes", flags(user), 1, "does not report its transforms", "nothing was changed")
+	}
+	migrate(t, "cutover --yes --ignore unreported-transforms", flags("shop"), 0, "Not verified: what --ignore")
 }

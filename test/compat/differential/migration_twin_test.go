@@ -151,7 +151,7 @@ func (w *twins) connect(s *server.Server) tenant {
 
 // refusal matches what the command rightly refuses in these histories.
 var refusal = regexp.MustCompile(
-	`stream "(\w+)": .*(maximum consumers limit|max_msg_size is|has given it up at max_deliver)`)
+	`stream "(\w+)": .*(maximum consumers limit|max_msg_size is|has given it up at max_deliver|been superseded)`)
 
 // migrate runs a command. After a refusal, it applies the remedy to both servers and runs it again.
 func (w *twins) migrate(command string) {
@@ -177,7 +177,7 @@ func (w *twins) migrate(command string) {
 func (w *twins) remedy(s *streamState, reason string) {
 	name := s.Config.Name
 	w.disconnect() // the advisories of the command's pauses concern only one server
-	if strings.Contains(reason, "max_deliver") {
+	if strings.Contains(reason, "max_deliver") || strings.Contains(reason, "superseded") {
 		w.record("drain the consumers of %s", name)
 		for _, target := range w.targets {
 			a := w.connect(target.server)

@@ -53,7 +53,7 @@ func subcommand(name, summary, description string, do action, flags ...cli.Flag)
 	flags = append(flags,
 		&cli.StringSliceFlag{Name: "exclude", Usage: "leave the `STREAM` on the old side; may be repeated"},
 		&cli.StringSliceFlag{Name: "ignore",
-			Usage: "go on despite the transform or the republishing stream `NAME` in a refusal; may be repeated"},
+			Usage: "accept the risk that a refusal describes for `NAME`; may be repeated"},
 		&cli.IntFlag{Name: "replicas", HideDefault: true, Usage: "give every stream `N` replicas instead of its own"},
 		&cli.BoolFlag{Name: "drop-placement", Usage: "leave out the clusters and tags that streams ask for"},
 		&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, Usage: "how long to wait for a server that fails"},
