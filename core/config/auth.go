@@ -1,6 +1,7 @@
 package config
 
 import (
+	"math"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -20,6 +21,10 @@ type Authenticator struct {
 	Timeout time.Duration
 	// Cache is how long answers are kept; 0 means not at all.
 	Cache time.Duration
+	// Recheck is the interval at which the driver's live connections are authenticated again; 0 means never.
+	Recheck time.Duration
+	// MaxCalls limits the concurrent calls of the driver; 0 means no limit.
+	MaxCalls int64
 	// Config holds the driver's settings as written, nil for none: the driver's
 	// own table checks them.
 	Config *option.Value
@@ -43,6 +48,13 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 	option.Into(option.DurationOrSeconds("cache").
 		Doc("How long results are cached; default: no caching. The driver must declare a cache key."),
 		func(a *Authenticator) *time.Duration { return &a.Cache }),
+	option.Into(option.Duration("recheck").
+		Otherwise(`{key} must be a duration in quotes, such as "5m"; without them, 5m is five million`).
+		Doc("Interval at which the driver's live connections are authenticated again; default: never."),
+		func(a *Authenticator) *time.Duration { return &a.Recheck }),
+	option.Into(option.Number("max_calls").
+		Doc("Maximum concurrent calls of the driver; default: unlimited."),
+		func(a *Authenticator) *int64 { return &a.MaxCalls }),
 	option.Into(option.Raw("config", "settings of the driver", option.Map).
 		Doc("Driver settings; see the driver's documentation."),
 		func(a *Authenticator) **option.Value { return &a.Config }),
@@ -55,6 +67,12 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		}
 		if a.Cache < 0 {
 			n.Errorf("cache of an authenticator must not be negative")
+		}
+		if a.Recheck != 0 && a.Recheck < time.Second {
+			n.Errorf("recheck of an authenticator must be at least one second")
+		}
+		if a.Written.Has("max_calls") && (a.MaxCalls < 1 || a.MaxCalls > math.MaxInt32) {
+			n.Errorf("max_calls of an authenticator must be between 1 and %d; leave it out for no limit", math.MaxInt32)
 		}
 		if a.Serves != "" && (a.Driver != "" || a.Config != nil) {
 			n.Errorf("serves requires process, wasm or address, and no config")

@@ -410,6 +410,8 @@ var spelled = []struct {
 		accounts = [ A ]
 		timeout = 50ms
 		cache = 30s
+		recheck = "5m"
+		max_calls = 32
 		config = { any: thing }`},
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, %s } ]", `
 		accounts = A

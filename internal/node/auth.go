@@ -34,6 +34,7 @@ func authComponent(n *Node) Component {
 		Name:     "auth",
 		Features: []string{config.FeatureAuthCallout},
 		Start:    a.start,
+		Ready:    func(*config.Options) { n.background.Go(a.runRechecks) },
 		Prepare:  a.prepare,
 		Stop:     a.stop,
 		Monitor: func(s *monitor.Source) {
@@ -73,6 +74,8 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	change.Commit()
 	return nil
 }
+
+func (a authentication) runRechecks() { a.auth.RunRechecks(a.ctx, a.broker.Sessions().RecheckEvery) }
 
 func (a authentication) prepareAccounts(o *config.Options) (*account.Change, error) {
 	definitions, err := accountDefinitions(o)

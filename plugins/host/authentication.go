@@ -85,6 +85,7 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 				newChain(links).release()
 				return nil, err
 			}
+			g.slots = current.callSlots(&p)
 		}
 		links = append(links, g)
 	}
@@ -105,6 +106,7 @@ func (a *Authentication) Close(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
+	close(c.replaced)
 	c.release()
 	for _, g := range c.links {
 		select {
@@ -128,6 +130,7 @@ func (c *change) Commit() {
 	if old == nil {
 		return
 	}
+	close(old.replaced)
 	for _, g := range c.next.links {
 		g.host.cache.invalidate(func(*auth.Identity) bool { return true })
 	}

@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"reflect"
 	"sync"
 	"time"
 
@@ -61,10 +62,13 @@ func (c *cache) get(
 	ctx context.Context, attempt *auth.Attempt, recheck bool,
 	start func(context.Context, *auth.Attempt, func(result)) *call,
 ) result {
-	if recheck || len(c.description.CacheKey) == 0 {
+	if len(c.description.CacheKey) == 0 {
 		return start(ctx, attempt, func(result) {}).wait(ctx)
 	}
 	key := c.key(attempt)
+	if recheck {
+		return start(ctx, attempt, func(res result) { c.dropIfOutdated(key, res) }).wait(ctx)
+	}
 	c.mu.Lock()
 	if verdict, ok := c.lookup(key); ok {
 		c.mu.Unlock()
@@ -138,6 +142,20 @@ func (c *cache) complete(key cacheKey, shared *sharedCall, res result) {
 		c.rotated = now
 	}
 	c.young[key] = cachedResult{res.verdict, until}
+}
+
+// dropIfOutdated drops a cached result that a re-authentication contradicts, so that the client cannot return with it.
+func (c *cache) dropIfOutdated(key cacheKey, fresh result) {
+	if fresh.err != nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.calls, key) // it may have begun before the change
+	if cached, ok := c.lookup(key); ok && !reflect.DeepEqual(cached, fresh.verdict) {
+		delete(c.young, key)
+		delete(c.old, key)
+	}
 }
 
 // leave is called once by each waiter of a call. It stops sharing the call, which may hang, so that an attempt that

@@ -48,7 +48,7 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 			c.result = res
 			close(c.done)
 		}()
-		verdict, err := g.authenticator.Authenticate(ctx, attempt)
+		verdict, err := g.callDriver(ctx, attempt)
 		if err == nil {
 			verdict, err = g.checkVerdict(verdict)
 			if err != nil {

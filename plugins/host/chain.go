@@ -15,10 +15,12 @@ type chain struct {
 	links []*generation
 	refs  atomic.Int64 // the creator counts as one
 	nonce bool
+	// replaced is closed when the chain stops being the current one.
+	replaced chan struct{}
 }
 
 func newChain(links []*generation) *chain {
-	c := &chain{links: links}
+	c := &chain{links: links, replaced: make(chan struct{})}
 	c.refs.Store(1)
 	c.nonce = slices.ContainsFunc(links, func(g *generation) bool {
 		return g.description.Capabilities&auth.NeedsNonce != 0
@@ -52,6 +54,11 @@ func (c *chain) release() {
 // review verdicts. It skips links whose user patterns do not match. If a link fails, the attempt is rejected, unless
 // the link has a fallback: then only the fallback can accept.
 func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	return c.ask(ctx, attempt, func(int, result) {})
+}
+
+// ask is authenticate, and passes the answer of each link that it calls to answered.
+func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at int, r result)) (auth.Verdict, error) {
 	if len(c.links) == 0 {
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{}}, nil
 	}
@@ -67,6 +74,7 @@ func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.V
 			ask = g.authenticateInHalfTime
 		}
 		answer, err := ask(ctx, attempt, &verdict)
+		answered(at, result{verdict: answer, err: err})
 		if err != nil {
 			fallback, failed = next, g
 			failure = fmt.Errorf("authenticator %s: %w", g.name, err)
@@ -122,7 +130,7 @@ func (c *chain) inheritNotes(ctx context.Context, p *planned) context.Context {
 func (c *chain) needsRecheck(id *auth.Identity) bool {
 	for _, g := range c.links {
 		if g.name == id.Driver {
-			return g.description.Capabilities&auth.Reevaluates != 0
+			return g.rechecksAtReload()
 		}
 	}
 	return true

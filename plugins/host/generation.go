@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -23,6 +24,7 @@ type generation struct {
 	notes         *sync.Map // owned by the driver; passed on to its next generation
 	authenticator auth.Authenticator
 	stopTicks     func()
+	slots         chan struct{} // one element per call in progress; nil without max_calls
 }
 
 // openGeneration opens a driver. The caller owns one reference to the result.
@@ -73,6 +75,7 @@ func (g *generation) authenticate(
 		ctx, cancel = context.WithTimeout(ctx, g.timeout)
 		defer cancel()
 	}
+	ctx = wait.LimitQueueing(ctx)
 	res := g.host.cache.get(ctx, g.visibleAttempt(attempt, before), attempt.Before != nil, g.startCall)
 	return res.verdict, res.err
 }
@@ -95,7 +98,7 @@ func (g *generation) reviews() bool { return g.description.Capabilities&auth.Rev
 
 // followsReloads reports whether a reload re-checks the link's connections, or drops cached results.
 func (g *generation) followsReloads() bool {
-	return g.description.Capabilities&auth.Reevaluates != 0 || g.cache > 0
+	return g.rechecksAtReload() || g.cache > 0
 }
 
 // checkVerdict validates a driver's verdict, and stamps its identity with the generation's number and name.

@@ -36,6 +36,8 @@ type linkOptions struct {
 	grant          grant
 	timeout        time.Duration // 0 means that only the attempt's deadline applies
 	cache          time.Duration // how long results are cached; 0 disables caching
+	recheck        time.Duration // how often live connections are re-authenticated; 0 means never
+	maxCalls       int64         // limits concurrent calls; 0 means no limit
 	locals         []string      // see localUsers; set only for the compiled-in driver that serves them
 	allowsFallback bool          // if the link fails, a later one may still accept local users
 }
@@ -75,7 +77,7 @@ func (p *planner) explicit(o *config.Options) {
 		settings := entry.Config
 		l := linkOptions{
 			users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)},
-			timeout: entry.Timeout, cache: entry.Cache,
+			timeout: entry.Timeout, cache: entry.Cache, recheck: entry.Recheck, maxCalls: entry.MaxCalls,
 		}
 		l.allowsFallback = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
@@ -148,7 +150,7 @@ func (p *Plan) uniqueName(name string) string {
 func (l *planned) same(m *planned) bool {
 	return l.description.Capabilities&auth.Rereads == 0 &&
 		l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
-		l.timeout == m.timeout && l.cache == m.cache &&
+		l.timeout == m.timeout && l.cache == m.cache && l.recheck == m.recheck && l.maxCalls == m.maxCalls &&
 		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
 		l.scope.equal(m.scope) && l.grant == m.grant && sameSettings(l.raw, m.raw)
 }

@@ -3,6 +3,8 @@ package password
 import (
 	"context"
 	"runtime"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 const (
@@ -40,15 +42,10 @@ func reserve(ctx context.Context, memoryKiB int) (release func(), err error) {
 
 // take occupies n places, or none.
 func take(ctx context.Context, places chan struct{}, n int) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
 	for taken := range n {
-		select {
-		case places <- struct{}{}:
-		case <-ctx.Done():
+		if err := wait.Take(ctx, places); err != nil {
 			give(places, taken)
-			return ctx.Err()
+			return err
 		}
 	}
 	return nil

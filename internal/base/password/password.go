@@ -50,7 +50,7 @@ func Parse(text string) (Hash, error) {
 	return Hash{}, ErrUnknown
 }
 
-// Verify reports whether h was made of password. It fails only if ctx ends while it waits for other verifications.
+// Verify reports whether h was made of password. It fails only if it cannot wait longer for other verifications.
 func (h Hash) Verify(ctx context.Context, password string) (bool, error) {
 	release, err := reserve(ctx, h.memoryKiB)
 	if err != nil {

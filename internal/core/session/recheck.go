@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -41,6 +42,7 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 
 // dueRecheck is a client or leaf node connection that is to be authenticated again.
 type dueRecheck struct {
+	id    uint64
 	run   func() error // fails only for an outage
 	close func(Reason)
 	err   error // of the last run
@@ -49,11 +51,11 @@ type dueRecheck struct {
 func dueRechecks(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (due []dueRecheck) {
 	for _, c := range conns {
 		if g := c.login.grant.Load(); g != nil && selects(g.identity) {
-			due = append(due, dueRecheck{run: c.login.recheck, close: c.Close})
+			due = append(due, dueRecheck{id: c.ID(), run: c.login.recheck, close: c.Close})
 		}
 	}
 	for _, l := range leafs {
-		due = append(due, dueRecheck{run: func() error { return l.Recheck(selects) }, close: l.Disconnect})
+		due = append(due, dueRecheck{id: l.ID(), run: func() error { return l.Recheck(selects) }, close: l.Disconnect})
 	}
 	return due
 }
@@ -62,7 +64,7 @@ func dueRechecks(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool)
 // without an error, so that their clients reconnect.
 func (m *Manager) recheckAll(due []dueRecheck) {
 	deadline := m.clock.Now().Add(outageGrace)
-	due = m.recheckRound(due, deadline)
+	due = m.recheckRound(m.ctx, due, deadline)
 	if len(due) > 0 {
 		m.config.Log.Warnf("Cannot authenticate %d connections again; they stay for up to %v: %v",
 			len(due), outageGrace, due[0].err)
@@ -77,21 +79,26 @@ func (m *Manager) recheckAll(due []dueRecheck) {
 			m.clock.Stop(&timer)
 			return
 		}
-		due = m.recheckRound(due, deadline)
+		due = m.recheckRound(m.ctx, due, deadline)
 	}
 	for _, d := range due {
 		d.close(AuthUnavailable)
 	}
 }
 
-// recheckRound returns the rechecks that have met an outage. Once one has, it starts none after the deadline.
-func (m *Manager) recheckRound(due []dueRecheck, deadline time.Time) []dueRecheck {
+// recheckRound returns the rechecks that have met an outage. Once one has, it starts none after the deadline. It
+// drops those that it has not started when ctx ends.
+func (m *Manager) recheckRound(ctx context.Context, due []dueRecheck, deadline time.Time) []dueRecheck {
 	var workers sync.WaitGroup
 	var failure atomic.Pointer[error]
 	queue := make(chan *dueRecheck)
 	for range min(recheckWorkers, len(due)) {
 		workers.Go(func() {
 			for d := range queue {
+				if ctx.Err() != nil {
+					d.err = nil
+					continue
+				}
 				if err := failure.Load(); err != nil && m.clock.Now().After(deadline) {
 					d.err = *err
 					continue

@@ -25,7 +25,7 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
-	{folder: "internal/base/password"},
+	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
 	{folder: "internal/console/backend", ours: []string{
