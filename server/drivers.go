@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/http"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/auth-drivers/ldap"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
@@ -45,6 +46,8 @@ func BuiltinDrivers() Drivers {
 			callout.Driver{},
 			oidc.Driver{},
 			ldap.Driver{},
+			http.Driver{},
+			sqlAuthDriver(),
 		},
 		Storage:        append(stores, TieredDriver(stores)),
 		OmittedStorage: omittedStorage(),

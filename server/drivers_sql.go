@@ -3,6 +3,8 @@
 package server
 
 import (
+	"github.com/trellismq/trellis/auth-drivers/sql"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
 	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
@@ -14,3 +16,5 @@ func sqlDrivers() []storage.Driver {
 }
 
 func omittedStorage() map[string]string { return nil }
+
+func sqlAuthDriver() auth.Driver { return sql.Driver{} }

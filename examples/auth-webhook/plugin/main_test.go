@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
 
-// What docs/guides/auth/README.md says is done as it says.
+// What webhook.conf says is done as it says.
 func TestWebhook(t *testing.T) {
 	top := program.Build(t, "bin/webhook", "./examples/auth-webhook/plugin")
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

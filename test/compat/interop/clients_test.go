@@ -97,6 +97,11 @@ func TestClients(t *testing.T) {
 					c.run(t, command)
 				}
 				c.test(t)
+				if command := outageCommands[c.name]; command != nil {
+					t.Run("returns after an outage of authentication", func(t *testing.T) {
+						c.outlastOutage(t, command)
+					})
+				}
 			})
 		}
 	})

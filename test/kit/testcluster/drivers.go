@@ -2,6 +2,7 @@ package testcluster
 
 import (
 	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/http"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
 	"github.com/trellismq/trellis/auth-drivers/oidc"
@@ -32,7 +33,7 @@ func Drivers() host.Drivers {
 	return host.Drivers{
 		Auth: []auth.Driver{
 			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
-			oidc.Driver{},
+			oidc.Driver{}, http.Driver{},
 		},
 		Storage: append(stores, tiered.New(stores, dir.Driver{})),
 		Transform: []transform.Driver{

@@ -1,0 +1,100 @@
+package sql
+
+import (
+	"cmp"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+	"modernc.org/sqlite"
+)
+
+// dialect is what differs between the kinds of database.
+type dialect struct {
+	// connector's errors do not quote the connection string, which may contain a password.
+	connector func(dsn string) (driver.Connector, error)
+	// opaque matches a string, a quoted name or a comment at the start of a text.
+	opaque *regexp.Regexp
+	// dollars is set if parameters are written $1, $2, and strings may be quoted with $tag$.
+	dollars bool
+	// reopens is set if each login opens the database anew. An open file would stay in use after it has been replaced.
+	reopens bool
+}
+
+var dialects = map[string]*dialect{
+	"sqlite": {
+		connector: sqliteConnector, reopens: true,
+		opaque: opaque(`'[^']*'`, `"[^"]*"`, "`[^`]*`", `\[[^\]]*\]`, `--[^\n]*`),
+	},
+	"postgres": {
+		connector: postgresConnector, dollars: true,
+		opaque: opaque(`[eE]'(?:[^'\\]|\\.|'')*'`, `'[^']*'`, `"[^"]*"`, `--[^\n]*`),
+	},
+	"mysql": {
+		connector: mysqlConnector,
+		opaque:    opaque(`'(?:[^'\\]|\\.)*'`, `"(?:[^"\\]|\\.)*"`, "`[^`]*`", `(?:--[ \t]|#)[^\n]*`),
+	},
+}
+
+func opaque(forms ...string) *regexp.Regexp {
+	return regexp.MustCompile(`(?s)^(?:/\*.*?\*/|` + strings.Join(forms, "|") + `)`)
+}
+
+// sqliteConnector opens an existing file for reading.
+func sqliteConnector(dsn string) (driver.Connector, error) {
+	file, err := filepath.Abs(dsn)
+	if err != nil {
+		return nil, err
+	}
+	info, err := os.Stat(file)
+	if err != nil {
+		directory, _ := os.Getwd() // only for the message
+		return nil, fmt.Errorf("cannot find the SQLite file from the directory %s: %w", directory, errors.Unwrap(err))
+	}
+	if !info.Mode().IsRegular() {
+		return nil, errors.New("it is not the path of a SQLite file")
+	}
+	path := filepath.ToSlash(file)
+	if filepath.VolumeName(file) != "" {
+		path = "/" + path
+	}
+	uri := url.URL{Scheme: "file", Path: path, RawQuery: "mode=ro&_pragma=busy_timeout(1000)"}
+	return sqlite.NewConnector(uri.String())
+}
+
+func postgresConnector(dsn string) (driver.Connector, error) {
+	config, err := pgx.ParseConfig(dsn)
+	if missing, ok := errors.AsType[*fs.PathError](err); ok {
+		return nil, missing
+	}
+	if err != nil {
+		return nil, errors.New("expected postgres://USER:PASSWORD@HOST:PORT/DATABASE, or valid key=value settings")
+	}
+	config.DefaultQueryExecMode = pgx.QueryExecModeExec // binds parameters, and keeps nothing that a pooler would lose
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "trellis")
+	return stdlib.GetConnector(*config), nil
+}
+
+func mysqlConnector(dsn string) (driver.Connector, error) {
+	config, err := mysql.ParseDSN(dsn)
+	if err != nil {
+		return nil, errors.New("expected USER:PASSWORD@tcp(HOST:PORT)/DATABASE, with valid parameters")
+	}
+	config.InterpolateParams = false
+	config.MultiStatements = false
+	config.Logger = new(mysql.NopLogger) // it reports only connections that have ended
+	if config.Params == nil {
+		config.Params = make(map[string]string)
+	}
+	config.Params["autocommit"] = "1" // or else a connection stays in the snapshot of its first query
+	return mysql.NewConnector(config)
+}

@@ -1,0 +1,8 @@
+// Package sql authenticates clients by a query to SQLite, PostgreSQL, MariaDB or MySQL.
+//
+// Credentials reach the database only as bound parameters. The password is verified before the rest of a row is read,
+// and against a decoy if there is no row, so that neither an error nor the time taken shows which names exist. The
+// decoy is the hash that was read last, whose cost is usually that of the others.
+//
+// Opening the driver does not contact a database server, which may be down while Trellis starts.
+package sql
