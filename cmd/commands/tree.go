@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/configuration"
 	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
 	"github.com/trellismq/trellis/cmd/commands/internal/health"
+	"github.com/trellismq/trellis/cmd/commands/internal/login"
 	"github.com/trellismq/trellis/cmd/commands/internal/migrate"
 	"github.com/trellismq/trellis/cmd/commands/message"
 	"github.com/trellismq/trellis/cmd/commands/nkey"
@@ -32,6 +33,7 @@ func tree(drivers daemon.Drivers) *cli.Command {
 		Usage: "a message broker that speaks the NATS protocols",
 		Commands: []*cli.Command{
 			configuration.Command(drivers),
+			login.Command(drivers),
 			passwd.Command(),
 			nkey.Command(),
 			message.Pub(),

@@ -55,7 +55,7 @@ func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 		return fmt.Errorf("cannot listen on the admin socket: %w", err)
 	}
 	mux := http.NewServeMux()
-	for _, e := range a.endpoints() {
+	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
 		mux.Handle("POST /"+e.Name(), endpointHandler(e))
 	}
 	mux.HandleFunc("POST /"+BackupVerb, a.serveBackup)

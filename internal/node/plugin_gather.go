@@ -28,6 +28,8 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
+	defer cancel()
 	reports, err := p.askPeers(ctx, verb, r)
 	if err != nil {
 		return nil, err
@@ -35,14 +37,18 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 	for i := range reports { // a server of an older version ignores the tenant
 		reports[i].Plugins = ownedBy(r.Tenant, reports[i].Plugins)
 	}
-	reports = append(reports, own)
+	return p.clusterResponse(append(reports, own)), nil
+}
+
+// clusterResponse orders the reports, and adds one for each server that is known to be offline.
+func (p pluginControl) clusterResponse(reports []observe.Report) *observe.Response {
 	for _, name := range p.metaMembers() {
 		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
 			reports = append(reports, observe.Report{Server: name, Error: "offline"})
 		}
 	}
 	slices.SortFunc(reports, func(a, b observe.Report) int { return strings.Compare(a.Server, b.Server) })
-	return &observe.Response{Servers: reports}, nil
+	return &observe.Response{Servers: reports}
 }
 
 // observeFor serves a request of a user, about the transforms that the user's account has deployed.
@@ -100,7 +106,7 @@ type peerReply struct {
 	body []byte
 }
 
-// askPeers returns a report for each of the other servers.
+// askPeers returns a report for each of the other servers. It waits for them until ctx ends.
 func (p pluginControl) askPeers(ctx context.Context, verb string, r observe.Request) ([]observe.Report, error) {
 	waiting, account := p.routedServers(), p.broker.SystemAccount()
 	if len(waiting) == 0 {
@@ -130,8 +136,6 @@ func (p pluginControl) askPeers(ctx context.Context, verb string, r observe.Requ
 		return nil, fmt.Errorf("asking the other servers: %w", err)
 	}
 	defer done()
-	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
-	defer cancel()
 	for len(waiting) > 0 && ctx.Err() == nil {
 		select {
 		case reply := <-replies:

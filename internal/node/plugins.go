@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
@@ -46,15 +47,7 @@ func pluginsComponent(n *Node) Component {
 		Ready:   func(*config.Options) { n.background.Go(p.retryOptional) },
 		Monitor: func(s *monitor.Source) { s.Plugins = p.stats },
 		Endpoints: func() []system.Endpoint {
-			return append(p.observeEndpoints(),
-				system.About("PLUGIN.RELOAD", func(r pluginRequest) (any, error) {
-					err := p.reloadPlugin(r.Name)
-					if err != nil {
-						n.log.Errorf("Failed to reload plugin %s: %v", r.Name, err)
-					}
-					return nil, err
-				}).Slowly(),
-			)
+			return append(p.observeEndpoints(), system.About(observe.ReloadVerb, p.serveReload).Slowly())
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/storemove"
 )
@@ -21,7 +22,7 @@ const (
 	// storeMoveTimeout is how long a server waits for the report of another.
 	storeMoveTimeout = 10 * time.Second
 	// trellisVerb is a request that every release of Trellis serves, and nats-server does not.
-	trellisVerb = "PLUGIN.RELOAD"
+	trellisVerb = observe.ReloadVerb
 
 	olderRelease = "does not know the request: it runs an older release, which must be upgraded first, or is starting"
 )

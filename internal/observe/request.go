@@ -12,6 +12,10 @@ const (
 // Verbs lists the verbs.
 var Verbs = []string{StatusVerb, LogsVerb, TapVerb}
 
+// ReloadVerb reloads the plugin that a [Request] names. It is not for tenants. With the scope Cluster, the response is
+// a [Response] in which a report without an error is a success.
+const ReloadVerb = "PLUGIN.RELOAD"
+
 // TenantPrefix and a verb make the subject on which a tenant asks, in its own account. The scope is always the cluster.
 const TenantPrefix = "$SYS.REQ."
 

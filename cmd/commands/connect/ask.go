@@ -130,7 +130,7 @@ func readResponse(m *nats.Msg, data any) error {
 }
 
 func read(text json.RawMessage, data any) error {
-	if data == nil {
+	if data == nil || len(text) == 0 {
 		return nil
 	}
 	return json.Unmarshal(text, data)

@@ -142,3 +142,41 @@ func TestSettingsOfPlugins(t *testing.T) {
 		t.Errorf("with the right one\n%s", output)
 	}
 }
+
+func TestPluginReloadWithAllReachesEveryServer(t *testing.T) {
+	t.Parallel()
+	var dirs, configs []string
+	for range 3 {
+		dir := t.TempDir()
+		script(t, dir, "tenant")
+		dirs = append(dirs, dir)
+		configs = append(configs, fmt.Sprintf(`transforms: [ { name: prefix, process: %q, config: { tenant: acme },
+			on: publish, subjects: "orders.>", emit: ">" } ]`, filepath.Join(dir, "plugin")))
+	}
+	servers := startObserved(t, configs...)
+	expectPrefixes := func(want ...string) {
+		t.Helper()
+		for i, s := range servers {
+			nc := natsgo.Connect(t, s.URL("app:app"))
+			subject := fmt.Sprint("orders.", i)
+			sub := natsgo.Subscribe(t, nc, "*."+subject)
+			natsgo.Publish(t, nc, subject, "")
+			natsgo.Expect(t, sub, want[i]+"."+subject, "")
+		}
+	}
+	script(t, dirs[0], "nobody")
+	script(t, dirs[1], "reversed")
+	script(t, dirs[2], "reversed")
+	output, ok := command(t, servers[1].Path(""), "plugin", "reload", "--all", "-c", "server.conf", "prefix")
+	expectAll(t, output, `(?m)^n1 +failed: .*there is no plugin`, `(?m)^n2 +reloaded$`, `(?m)^n3 +reloaded$`, "1 of 3")
+	if ok {
+		t.Error("the command succeeds although a server has failed")
+	}
+	expectPrefixes("ACME", "emca", "emca")
+
+	script(t, dirs[0], "reversed")
+	if output, ok := as(t, servers[2], "admin", "reload", "--all", "prefix"); !ok {
+		t.Errorf("reload prints\n%s", output)
+	}
+	expectPrefixes("emca", "emca", "emca")
+}

@@ -1,0 +1,162 @@
+package login
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+const testHelp = `Shows what each entry of the chain says, and the resulting rights. Exits with 0 only if a client would
+get in. If the configuration's admin_socket responds, that server is asked. Otherwise the command opens the
+authenticators itself, and those that need key-value buckets or other clients fail.
+
+With --user and neither a password nor a token, the password is asked for, or read from standard input.
+
+   trellis auth test -c server.conf --user ann`
+
+// Command returns the command auth.
+func Command(drivers daemon.Drivers) *cli.Command {
+	test := &cli.Command{
+		Name:        "test",
+		Usage:       "show what the authenticators say about a login",
+		Description: testHelp,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "config", Aliases: []string{"c"}, TakesFile: true, Usage: "configuration `FILE`"},
+			&cli.StringFlag{Name: "user", Usage: "`NAME` of the user"},
+			&cli.StringFlag{Name: "password", Aliases: []string{"pass"}, Usage: "`PASSWORD` of the user"},
+			&cli.StringFlag{Name: "token", Usage: "`TOKEN` to send"},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` that the client gives itself"},
+			&cli.StringFlag{Name: "address", Value: "127.0.0.1", Usage: "`IP` address of the client"},
+			&cli.StringFlag{Name: "type", Value: "standard", Usage: "connection `TYPE`, such as websocket or mqtt"},
+			&cli.BoolFlag{Name: "offline", Usage: "use the file even if its server runs"},
+		},
+		Action: func(ctx context.Context, cmd *cli.Command) error { return run(ctx, cmd, drivers) },
+	}
+	return &cli.Command{Name: "auth", Usage: "test authentication", Commands: []*cli.Command{test}}
+}
+
+func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
+	switch {
+	case cmd.Args().Present():
+		return usage.Errorf("unexpected argument; use --user, --password or --token")
+	case cmd.String("config") == "":
+		return usage.Errorf("a configuration is required: -c FILE")
+	}
+	o, report, err := config.Load(cmd.String("config"), os.LookupEnv)
+	if err == nil {
+		err = report.Err()
+	}
+	if err != nil {
+		return err
+	}
+	login, err := loginOf(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	trace, err := try(ctx, cmd, drivers, o, login)
+	if err != nil {
+		return err
+	}
+	if len(trace.Entries) == 0 {
+		fmt.Fprintln(cmd.Root().ErrWriter, "warning: the configuration has no authentication")
+	}
+	switch err := trace.Print(cmd.Root().Writer); {
+	case trace.Outage:
+		return fmt.Errorf("authentication is unavailable: %s", observe.Text(trace.Refusal))
+	case trace.Rights == nil:
+		return fmt.Errorf("the login is refused: %s", observe.Text(trace.Refusal))
+	default:
+		return err
+	}
+}
+
+var connectionTypes = []auth.ConnectionType{
+	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS,
+}
+
+func loginOf(ctx context.Context, cmd *cli.Command) (login observe.Login, err error) {
+	login = observe.Login{
+		User: cmd.String("user"), Password: cmd.String("password"), Token: cmd.String("token"),
+		Client: cmd.String("name"), Type: auth.ConnectionType(strings.ToUpper(cmd.String("type"))),
+	}
+	if !slices.Contains(connectionTypes, login.Type) {
+		return login, usage.Errorf("--type must be one of %v", connectionTypes)
+	}
+	login.Address, err = netip.ParseAddr(cmd.String("address"))
+	if err != nil {
+		return login, usage.Errorf("--address must be an IP address, not %q", cmd.String("address"))
+	}
+	if login.User == "" || cmd.IsSet("password") || login.Token != "" {
+		return login, nil
+	}
+	login.Password, err = terminal.NewSecrets(cmd.Root().Reader, cmd.Root().ErrWriter).Read(ctx, "Password: ")
+	if err != nil && !errors.Is(err, io.EOF) {
+		return login, fmt.Errorf("reading the password: %w", err)
+	}
+	return login, nil
+}
+
+// try asks the running server, or else the authenticators of the file.
+func try(
+	ctx context.Context, cmd *cli.Command, drivers daemon.Drivers, o *config.Options, login observe.Login,
+) (*observe.LoginTrace, error) {
+	notes := cmd.Root().ErrWriter
+	if socket := o.Files.AdminSocket; socket != "" && !cmd.Bool("offline") {
+		conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
+		if err == nil {
+			_ = conn.Close() // nothing was sent
+			return askServer(ctx, cmd, o, login)
+		}
+		fmt.Fprintf(notes, "using the file, because no server answers: %v\n", err)
+	}
+	registry, err := host.NewRegistry(drivers)
+	if err != nil {
+		return nil, err
+	}
+	return node.TraceLogin(ctx, o, registry, driverLog{notes}, login)
+}
+
+func askServer(
+	ctx context.Context, cmd *cli.Command, o *config.Options, login observe.Login,
+) (*observe.LoginTrace, error) {
+	trace, notes := new(observe.LoginTrace), cmd.Root().ErrWriter
+	fmt.Fprintf(notes, "asking the running server at %s\n", o.Files.AdminSocket)
+	if err := connect.Ask(ctx, cmd, observe.LoginVerb, login, trace); err != nil {
+		return nil, err
+	}
+	if trace.Digest != o.Digest {
+		fmt.Fprintln(notes, "warning: the server's configuration differs from the file; --offline tests the file")
+	}
+	return trace, nil
+}
+
+// driverLog prints the warnings and errors of drivers.
+type driverLog struct{ out io.Writer }
+
+func (driverLog) Debug() bool            { return false }
+func (driverLog) Debugf(string, ...any)  {}
+func (driverLog) Noticef(string, ...any) {}
+
+func (l driverLog) Warnf(format string, args ...any) {
+	fmt.Fprintf(l.out, "warning: %s\n", observe.Text(fmt.Sprintf(format, args...)))
+}
+
+func (l driverLog) Errorf(format string, args ...any) { l.Warnf(format, args...) }

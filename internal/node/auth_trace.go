@@ -1,0 +1,110 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// loginTracer tries logins for `trellis auth test`.
+type loginTracer struct {
+	options  *config.Options
+	chain    *host.Authentication
+	accounts *account.Set
+	broker   *broker.Broker
+}
+
+// loginEndpoint tries a login on the running server.
+func (n *Node) loginEndpoint() system.Endpoint {
+	return system.About(observe.LoginVerb, func(login observe.Login) (any, error) {
+		if !n.serving.Load() {
+			return nil, ErrNotStarted
+		}
+		return loginTracer{n.Options(), n.auth, n.accounts, n.broker}.trace(n.ctx, login), nil
+	})
+}
+
+// TraceLogin opens the authenticators of a configuration without a server, and tries a login.
+func TraceLogin(
+	ctx context.Context, o *config.Options, registry *host.Registry, log host.Logger, login observe.Login,
+) (_ *observe.LoginTrace, err error) {
+	if err := validate(o, nil); err != nil {
+		return nil, err
+	}
+	if operatorMode(o) {
+		return nil, errors.New("in operator mode, only a running server with an admin_socket can try a login")
+	}
+	t := loginTracer{options: o, accounts: account.NewSet()}
+	definitions, err := accountDefinitions(o)
+	if err != nil {
+		return nil, err
+	}
+	change, err := t.accounts.Prepare(definitions)
+	if err != nil {
+		return nil, err
+	}
+	change.Commit()
+	options := configuredBrokerOptions(o)
+	t.broker, err = broker.New(broker.Options{
+		DontListen: true, Accounts: t.accounts, AuthTimeout: options.AuthTimeout,
+		NoAuthUser: options.NoAuthUser, NoAuthIsNKey: options.NoAuthIsNKey,
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer t.broker.Shutdown()
+	t.chain = host.NewAuthentication(host.NewPlugins(registry, log, CacheDir()), host.Environment{
+		Log: log, Broker: func() *broker.Broker { return t.broker }, Server: serverDescription(o),
+	})
+	defer func() { err = errors.Join(err, t.chain.Close(ctx)) }()
+	if err := applyInitial(ctx, t.chain, o); err != nil {
+		return nil, fmt.Errorf("cannot open the authenticators: %w", err)
+	}
+	return t.trace(ctx, login), nil
+}
+
+// trace takes the steps of a login on the client port, up to the binding to an account.
+func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.LoginTrace {
+	attempt := &auth.Attempt{
+		Type: login.Type, Remote: netip.AddrPortFrom(login.Address, 0), Name: login.Client,
+		User: login.User, Password: login.Password, Token: login.Token,
+	}
+	settings := t.broker.Sessions().Settings()
+	rules := session.Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey}
+	rules.ApplyDefaultUser(attempt)
+	ctx, cancel := context.WithTimeout(ctx, settings.AuthTimeout)
+	defer cancel()
+	entries, verdict, err := t.chain.Trace(ctx, attempt)
+	trace := &observe.LoginTrace{Digest: t.options.Digest, Entries: entries, Outage: outage.Is(err)}
+	switch {
+	case err != nil:
+		trace.Refusal = err.Error()
+	case verdict.Outcome != auth.Accept:
+		trace.Refusal = cmp.Or(verdict.Detail, verdict.Reason.String())
+	default:
+		trace.Rights, trace.Refusal = t.rights(verdict.Identity)
+	}
+	return trace
+}
+
+func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal string) {
+	name := cmp.Or(id.Account, account.Default)
+	in, found := t.accounts.Lookup(name)
+	if !found {
+		return nil, fmt.Sprintf("the account %q does not exist", name)
+	}
+	permissions := cmp.Or(in.Permits(id.Permissions), new(auth.Permissions))
+	return &observe.Rights{User: id.User, Account: name, Permissions: *permissions, Expires: id.Expires}, ""
+}

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/observe"
+)
+
+// reloadTimeout is how long a server waits for the others to reload a plugin. A command waits for a minute.
+const reloadTimeout = 50 * time.Second
+
+// serveReload reloads a plugin on this server, or on all servers of the cluster.
+func (p pluginControl) serveReload(r observe.Request) (any, error) {
+	switch r.Scope {
+	case "", observe.Server:
+		return nil, p.reloadAndLog(r.Name)
+	case observe.Cluster:
+		return p.reloadEverywhere(r.Name)
+	}
+	return nil, fmt.Errorf("unknown scope %q, want %s or %s", r.Scope, observe.Server, observe.Cluster)
+}
+
+func (p pluginControl) reloadAndLog(name string) error {
+	err := p.reloadPlugin(name)
+	if err != nil {
+		p.log.Errorf("Failed to reload plugin %s: %v", name, err)
+	}
+	return err
+}
+
+// reloadEverywhere returns a report for each server. One that has no error has reloaded the plugin.
+func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) {
+	own := observe.Report{Server: p.broker.Name(), ID: p.broker.ID()}
+	var reloading sync.WaitGroup
+	reloading.Go(func() {
+		if err := p.reloadAndLog(name); err != nil {
+			own.Error = err.Error()
+		}
+	})
+	ctx, cancel := context.WithTimeout(p.ctx, reloadTimeout)
+	defer cancel()
+	reports, err := p.askPeers(ctx, observe.ReloadVerb, observe.Request{Name: name})
+	reloading.Wait()
+	if err != nil {
+		return nil, err
+	}
+	return p.clusterResponse(append(reports, own)), nil
+}

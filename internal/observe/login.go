@@ -1,0 +1,91 @@
+package observe
+
+import (
+	"fmt"
+	"io"
+	"net/netip"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// LoginVerb asks for a [LoginTrace]. The request has a password, so only the admin socket serves it.
+const LoginVerb = "AUTH.TEST"
+
+// Login is a login to try.
+type Login struct {
+	User     string              `json:"user,omitempty"`
+	Password string              `json:"password,omitempty"`
+	Token    string              `json:"token,omitempty"`
+	Client   string              `json:"client,omitempty"`
+	Type     auth.ConnectionType `json:"type"`
+	Address  netip.Addr          `json:"address"`
+}
+
+// LoginTrace is what each entry of the chain says about a login, and the result.
+type LoginTrace struct {
+	// Digest identifies the configuration.
+	Digest  string       `json:"digest"`
+	Entries []LoginEntry `json:"entries"`
+	// Rights is nil if the login fails. Then Refusal says why, and Outage whether a client would try again.
+	Rights  *Rights `json:"rights,omitempty"`
+	Refusal string  `json:"refusal,omitempty"`
+	Outage  bool    `json:"outage,omitempty"`
+}
+
+// LoginEntry is the answer of one entry of the chain.
+type LoginEntry struct {
+	Name string `json:"name"`
+	// Outcome is that of a verdict, "error" or "not asked".
+	Outcome string `json:"outcome"`
+	Detail  string `json:"detail,omitempty"`
+}
+
+// Rights are what a connection gets, including the defaults of its account.
+type Rights struct {
+	User        string           `json:"user"`
+	Account     string           `json:"account"`
+	Permissions auth.Permissions `json:"permissions"`
+	Expires     time.Time        `json:"expires,omitzero"`
+}
+
+// Print prints the entries, and the rights if there are any.
+func (t *LoginTrace) Print(w io.Writer) error {
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "ENTRY\tANSWER")
+	for _, e := range t.Entries {
+		answer := e.Outcome
+		if e.Detail != "" {
+			answer += ": " + Text(e.Detail)
+		}
+		fmt.Fprintf(table, "%s\t%s\n", Text(e.Name), answer)
+	}
+	if r := t.Rights; r != nil {
+		fmt.Fprintf(table, "\nuser\t%s\naccount\t%s\n", Text(r.User), Text(r.Account))
+		fmt.Fprintf(table, "publish\t%s\n", describeSubjects(r.Permissions.Publish))
+		fmt.Fprintf(table, "subscribe\t%s\n", describeSubjects(r.Permissions.Subscribe))
+		if responses := r.Permissions.Responses; responses != nil {
+			fmt.Fprintf(table, "allow_responses\tmax %d, expires %v\n", responses.Max, responses.Expires)
+		}
+		if !r.Expires.IsZero() {
+			fmt.Fprintf(table, "expires\t%s\n", r.Expires.UTC().Format(time.RFC3339))
+		}
+	}
+	return table.Flush()
+}
+
+func describeSubjects(s auth.Subjects) string {
+	allowed := Text(strings.Join(s.Allow, ", "))
+	switch {
+	case s.Allow == nil:
+		allowed = "all subjects"
+	case len(s.Allow) == 0:
+		return "no subjects"
+	}
+	if len(s.Deny) == 0 {
+		return allowed
+	}
+	return allowed + " except " + Text(strings.Join(s.Deny, ", "))
+}
