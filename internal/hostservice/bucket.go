@@ -154,18 +154,20 @@ func (e *entry) size(key string) int64 { return int64(len(key) + len(e.value) + 
 
 // table has an entry for each subject of a bucket's stream.
 type table struct {
-	entries map[string]entry
-	bytes   int64
-	lease   *budget.Lease
-	charged int64 // to lease
+	entries  map[string]entry
+	bytes    int64
+	lease    *budget.Lease
+	charged  int64 // to lease
+	reserved int64 // the least to charge, while the table is being loaded
 }
 
 // charge makes the lease cover the table.
 func (t *table) charge() error {
-	t.lease.Return(max(t.charged-t.bytes, 0))
-	err := t.lease.Take(max(t.bytes-t.charged, 0))
+	due := max(t.bytes, t.reserved)
+	t.lease.Return(max(t.charged-due, 0))
+	err := t.lease.Take(max(due-t.charged, 0))
 	if err == nil {
-		t.charged = t.bytes
+		t.charged = due
 	}
 	return err
 }

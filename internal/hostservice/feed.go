@@ -63,7 +63,13 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 			f.table.lease.Release()
 		}
 	}()
-	var err error
+	// A copy that cannot fit is refused before it is loaded, or each attempt would fill the heap with garbage.
+	f.table.reserved = loadingSize(&info.State, w.set.limit)
+	err := f.table.charge()
+	if err != nil {
+		w.refuse(err)
+		return err
+	}
 	f.service, err = w.set.manager.broker().NewService(broker.ServiceOptions{
 		Name: "bucket " + w.set.bucket, Handle: func(m *broker.Message) { f.receive(ctx, m) },
 	})
@@ -93,14 +99,25 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 		w.giveUp(f.currentState())
 	}
 	if budget.IsRefusal(err) {
-		w.loaded = true
-		w.copy.set(nil, fmt.Errorf("%w: the copy of the bucket %q: %w", host.ErrLimit, w.set.bucket, err))
+		w.refuse(err)
 	}
 	if ctx.Err() == nil && !errors.Is(err, errSilent) {
 		cancel()                                             // the service must not wait for the watcher meanwhile
 		_ = w.client.DeleteConsumer(w.stream, consumer.Name) // or it expires
 	}
 	return err
+}
+
+// loadingSize estimates the size of a stream's table. That also covers the messages on their way to it.
+func loadingSize(state *api.StreamState, limit int64) int64 {
+	perKey := state.Bytes/max(state.Messages, 1) + entryOverhead
+	return min(int64(perKey)*int64(state.NumSubjects), limit)
+}
+
+// refuse makes look-ups fail for an error of the budget.
+func (w *watcher) refuse(err error) {
+	w.loaded = true
+	w.copy.set(nil, fmt.Errorf("%w: the copy of the bucket %q: %w", host.ErrLimit, w.set.bucket, err))
 }
 
 // receive passes a copy of a message from the service's goroutine to the watcher's.
@@ -138,6 +155,8 @@ func (f *feed) run(ctx context.Context) (err error) {
 }
 
 func (f *feed) goLive() {
+	f.table.reserved = 0
+	_ = f.table.charge() // it can only shrink
 	f.live = true
 	f.loaded = true
 	f.oversized = nil

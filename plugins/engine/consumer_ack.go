@@ -142,6 +142,7 @@ func (c *Consumer) areNewestDeliveriesLocked(seqs []uint64) bool {
 
 // Release ends the possibility to Return deliveries of a tentative page. It must be called before the next Fetch.
 func (c *Consumer) Release(p *Page) {
+	p.returnFrame()
 	if !p.held {
 		return
 	}

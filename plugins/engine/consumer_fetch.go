@@ -33,7 +33,8 @@ type Page struct {
 	frame  storage.Frame
 	seqs   []uint64 // backs fetch.seqs
 
-	verdicts []Verdict // of the records in frame
+	verdicts []Verdict    // of the records in frame
+	borrowed *pooledFrame // holds the page's own frame until Release; nil unless frame is borrowed
 }
 
 // Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
@@ -78,7 +79,7 @@ func (c *Consumer) fill(ctx context.Context, limit int, p *Page) error {
 			}
 			return nil
 		}
-		switch err := c.stream.reader.read(ctx, p.seqs, &p.frame); {
+		switch err := f.read(ctx); {
 		case err != nil:
 			if err := f.passOver(err); err != nil {
 				return fmt.Errorf("consumer %q: %w", c.name, err)

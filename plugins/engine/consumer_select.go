@@ -41,7 +41,7 @@ func (f *selectiveFetch) run(ctx context.Context) error {
 	}
 	p.More = true
 	if !f.inTail {
-		if err := f.consumer.stream.reader.read(ctx, p.seqs, &p.frame); err != nil {
+		if err := f.read(ctx); err != nil {
 			return f.passOver(err)
 		}
 	}

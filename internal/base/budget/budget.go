@@ -33,7 +33,8 @@ type Account struct {
 	cpuTime           atomic.Int64 // in nanoseconds
 	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
 
-	turns turnQueue
+	turns   turnQueue
+	buffers bufferQueue
 }
 
 // Usage is a snapshot of a budget, for monitoring.

@@ -165,3 +165,25 @@ func TestPausedWorkPassesItsTurnOnAndResumesInTime(t *testing.T) {
 		}
 	})
 }
+
+func TestBuffersAreGrantedInOrderAsMemoryIsReturned(t *testing.T) {
+	account := new(Table).Of("A")
+	var woken []int
+	var buffers []*Buffer
+	for n := range 5 {
+		b := account.NewBuffer(16<<20, func() { woken = append(woken, n) })
+		if err := b.Acquire(); errors.Is(err, ErrBuffersFull) != (n >= 2) {
+			t.Fatalf("buffer %d: %v", n, err)
+		}
+		buffers = append(buffers, b)
+	}
+	buffers[2].Release() // it gives up its place
+	buffers[0].Resize(100)
+	if !slices.Equal(woken, []int{3}) || buffers[3].Acquire() != nil || buffers[4].Acquire() == nil {
+		t.Fatalf("woken: %v", woken)
+	}
+	buffers[1].Release()
+	if !slices.Equal(woken, []int{3, 4}) {
+		t.Fatalf("woken: %v", woken)
+	}
+}

@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -233,4 +234,72 @@ func TestDeadLettersOfAnAccountWaitForRoom(t *testing.T) {
 	})
 	p.awaitEmptyBudget()
 	expectWithinCap(p)
+}
+
+func TestConsumersOfLargeMessagesShareTheirAccountsReadBuffers(t *testing.T) {
+	t.Parallel()
+	const messages = 2
+	consumers := testsize.Pick(400, 12_000)
+	p := startSingle(t, jetStream)
+	app := p.as("app")
+	stream := app.orders(slices.Repeat([]string{strings.Repeat("x", 1_000_000)}, messages)...)
+	for n := range consumers {
+		_, err := stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{
+			Name: fmt.Sprint("C", n), HeadersOnly: true, MemoryStorage: true, InactiveThreshold: time.Hour,
+		})
+		check(t, err)
+	}
+	sub := app.subscribe(app.conn.NewInbox())
+	for n := range consumers {
+		request := fmt.Appendf(nil, `{"batch":%d}`, messages)
+		check(t, app.conn.PublishRequest(fmt.Sprint("$JS.API.CONSUMER.MSG.NEXT.S.C", n), sub.Subject, request))
+	}
+	for range consumers * messages {
+		next(t, sub)
+	}
+	expectPeakBelow(p, testsize.Pick(200, 400)<<10)
+}
+
+func TestConsumersOfMirrorsAreBoundedBesideMaxConsumers(t *testing.T) {
+	t.Parallel()
+	app := startSingle(t, jetStream).as("app")
+	config := jetstream.StreamConfig{Name: "S", MaxConsumers: 1, Storage: jetstream.MemoryStorage}
+	stream, err := app.jetStream().CreateStream(t.Context(), config)
+	check(t, err)
+	for n := range 1024 + 2 {
+		request := fmt.Appendf(nil, `{"stream_name": "S", "config": {%q: true, "ack_policy": "none",
+			"deliver_subject": "d.%d", "inactive_threshold": %d}}`, []string{"direct", "sourcing"}[n%2], n, time.Hour)
+		m, err := app.conn.Request("$JS.API.CONSUMER.CREATE.S", request, server.Patience)
+		check(t, err)
+		if refused := strings.Contains(string(m.Data), "at most 1024 mirrors and sources"); refused != (n >= 1024) {
+			t.Fatalf("consumer %d: %s", n, m.Data)
+		}
+	}
+	_, err = stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "ordinary"})
+	check(t, err)
+}
+
+func TestCopiesOfBucketsThatCannotFitAreNotLoaded(t *testing.T) {
+	t.Parallel()
+	p := startSingle(t, jetStream+"budgets { max_memory: 16MB }\n"+
+		"deployments { accounts: [APP], rollback_window: 0s, max_grants { kv: [K] } }")
+	app := p.as("app")
+	bucket, err := app.jetStream().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "K"})
+	check(t, err)
+	for n := range 30 {
+		_, err = bucket.Put(t.Context(), fmt.Sprint(n), make([]byte, 500_000))
+		check(t, err)
+	}
+	created := app.subscribe("$JS.EVENT.ADVISORY.CONSUMER.CREATED.>")
+	app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"kv": ["K"]}`), scriptOf(t,
+		`export default (m, ctx) => { try { ctx.kv("K").get("0"); } catch (e) { return { text: e.message }; } }`))
+	poll.Until(t, func() error {
+		if got := string(app.pass("orders.new", "x").Data); !strings.Contains(got, "exceeds budgets.max_memory") {
+			return fmt.Errorf("got %q", got)
+		}
+		return nil
+	})
+	if n, _, _ := created.Pending(); n > 0 {
+		t.Errorf("%d loads have begun", n)
+	}
 }

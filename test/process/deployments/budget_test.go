@@ -27,13 +27,17 @@ const memoryCap = 1 << 20
 // expectWithinCap checks the peak memory of servers, where the system tells it.
 func expectWithinCap(all ...*process) {
 	for _, p := range all {
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
-		if found := regexp.MustCompile(`VmHWM:\s+(\d+) kB`).FindSubmatch(status); found != nil {
-			peak, _ := strconv.Atoi(string(found[1]))
-			p.t.Logf("%s has had %d MiB", p.name, peak>>10)
-			if peak > testsize.ForRace(1, 5)*memoryCap {
-				p.t.Errorf("%s has exceeded the memory cap", p.name)
-			}
+		expectPeakBelow(p, memoryCap)
+	}
+}
+
+func expectPeakBelow(p *process, kibibytes int) {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	if found := regexp.MustCompile(`VmHWM:\s+(\d+) kB`).FindSubmatch(status); found != nil {
+		peak, _ := strconv.Atoi(string(found[1]))
+		p.t.Logf("%s has had %d MiB", p.name, peak>>10)
+		if peak > testsize.ForRace(1, 5)*kibibytes {
+			p.t.Errorf("%s has exceeded the memory cap", p.name)
 		}
 	}
 }

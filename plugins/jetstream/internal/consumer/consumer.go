@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -46,26 +47,28 @@ type Consumer struct {
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
-	fetchCtx context.Context // ctx with the hook awaitDownload
+	fetchCtx context.Context // ctx with buffer and the hook awaitDownload
 
 	mailbox mailbox
 	failed  failedDeliveries
 
 	// The consumer's goroutine owns the remaining fields.
-	demand      delivery.Demand // pull or push
-	pull        *delivery.Pull  // nil for a push consumer
-	push        *delivery.Push  // nil for a pull consumer
-	out         delivery.Outbox
-	deadLetters deadLetters
-	selector    *selector.Selector // nil unless it has a filter, a transform or order per key
-	stalled     bool               // the log says that the selector does not work
-	deliveredAt int64              // last delivery; 0 if none
-	pausedUntil int64              // 0 unless paused
-	unserved    uint64             // connection of the latest pull request, until messages are next looked for; else 0
-	retryAt     int64              // earliest time to repeat a failed deletion for inactivity
-	stopped     bool               // deleted, being deleted or shut down
-	timer       clock.Timer
-	timerAt     int64 // when timer fires; nanotime.Never if it is not armed
+	demand       delivery.Demand // pull or push
+	pull         *delivery.Pull  // nil for a push consumer
+	push         *delivery.Push  // nil for a pull consumer
+	out          delivery.Outbox
+	buffer       *budget.Buffer // covers the messages in out that were read from the store
+	awaitsBuffer bool           // the current step has joined the queue for it
+	deadLetters  deadLetters
+	selector     *selector.Selector // nil unless it has a filter, a transform or order per key
+	stalled      bool               // the log says that the selector does not work
+	deliveredAt  int64              // last delivery; 0 if none
+	pausedUntil  int64              // 0 unless paused
+	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
+	retryAt      int64              // earliest time to repeat a failed deletion for inactivity
+	stopped      bool               // deleted, being deleted or shut down
+	timer        clock.Timer
+	timerAt      int64 // when timer fires; nanotime.Never if it is not armed
 }
 
 // newConsumer wraps a consumer of the engine. The result has no subscriptions yet. admitted may be nil.
@@ -82,7 +85,8 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	}
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.fetchCtx = remotewait.With(c.ctx, awaitDownload)
+	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
+	c.fetchCtx = remotewait.With(budget.With(c.ctx, c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(nanotime.From(e.Settings().KeptUntil))
 	c.deadLetters.consumer = c

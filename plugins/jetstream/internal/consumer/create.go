@@ -170,6 +170,9 @@ func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, cla
 	if s.streamIsFull(config, stream, claimed) || s.tierIsFull(config, claimed) {
 		return api.ErrMaximumConsumersLimit
 	}
+	if err := s.checkFollowers(config, stream, claimed); err != nil {
+		return err
+	}
 	if stream.Retention == api.WorkQueueRetention {
 		if err := config.CheckWorkQueue(s.competitors(config, nil, claimed)); err != nil {
 			return err

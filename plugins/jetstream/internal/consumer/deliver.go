@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
@@ -31,6 +32,9 @@ func (c *Consumer) step() (starved bool) {
 	}
 	c.flushOutbox()
 	c.engine.Release(&c.out.Page)
+	if !c.awaitsBuffer {
+		c.buffer.Release()
+	}
 	if c.stopped {
 		return false
 	}
@@ -52,6 +56,7 @@ func (c *Consumer) step() (starved bool) {
 // fillOutbox assigns as many messages as the clients want, and reports whether new messages should wake the consumer.
 func (c *Consumer) fillOutbox(now int64) (starved bool) {
 	c.unserved = 0
+	c.awaitsBuffer = false
 	wanted := c.demand.Wanted()
 	if wanted > 0 {
 		c.assign(wanted, now)
@@ -70,6 +75,9 @@ func (c *Consumer) fillOutbox(now int64) (starved bool) {
 	}
 	return starved
 }
+
+// pageSize is the number of bytes after which stores end a read.
+const pageSize = 1 << 20
 
 // backlogPause is how long a consumer waits for the deliver transforms of its account to catch up.
 const backlogPause = 2 * time.Millisecond
@@ -91,6 +99,8 @@ func (c *Consumer) assign(limit int, now int64) {
 	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
 		switch {
 		case errors.Is(err, selector.ErrWaiting):
+		case errors.Is(err, budget.ErrBuffersFull):
+			c.awaitsBuffer = true
 		case errors.Is(err, errDownloading):
 			c.wake(time.Time{})
 		case c.selector != nil || errors.Is(err, engine.ErrUnreadable):

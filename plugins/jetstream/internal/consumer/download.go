@@ -11,12 +11,16 @@ const downloadSlice = 100 * time.Millisecond
 // errDownloading ends a fetch whose messages are still on their way from an object store.
 var errDownloading = errors.New("the messages are being downloaded")
 
-// awaitDownload is the remotewait.Hook of a consumer's fetches.
-func awaitDownload(ready <-chan struct{}) error {
+// awaitDownload is the remotewait.Hook of a consumer's fetches. Other consumers can use its buffer meanwhile.
+func (c *Consumer) awaitDownload(ready <-chan struct{}) error {
+	c.buffer.Release()
 	timer := time.NewTimer(downloadSlice)
 	defer timer.Stop()
 	select {
 	case <-ready:
+		if c.buffer.Acquire() != nil {
+			return errDownloading
+		}
 		return nil
 	case <-timer.C:
 		return errDownloading

@@ -9,11 +9,11 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// maxCopiedFollowers is how many consumers of mirrors and sources a migration may add to a stream beside max_consumers.
-const maxCopiedFollowers = 1024
+// maxFollowers is how many consumers of mirrors and sources a stream may have beside max_consumers.
+const maxFollowers = 1024
 
 var errFollowers = api.ErrConsumerCreate.With(
-	fmt.Sprintf("a stream with max_consumers can be restored with at most %d mirrors and sources", maxCopiedFollowers))
+	fmt.Sprintf("a stream with max_consumers can have at most %d mirrors and sources", maxFollowers))
 
 // CheckTogether returns an error unless a stream may have all of these consumers, whose configurations are resolved.
 func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
@@ -29,7 +29,7 @@ func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
 		tier, tierLimit := stream.ConsumerTier(config.Replicas)
 		if !ordinary(config) {
 			followers++
-			if followers > maxCopiedFollowers && (streamLimit > 0 || tierLimit > 0) {
+			if followers > maxFollowers && (streamLimit > 0 || tierLimit > 0) {
 				return errFollowers
 			}
 			continue
@@ -39,6 +39,26 @@ func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
 		if streamLimit > 0 && total > streamLimit || tierLimit > 0 && byTier[tier] > tierLimit {
 			return api.ErrMaximumConsumersLimit
 		}
+	}
+	return nil
+}
+
+// checkFollowers returns an error if config is that of a mirror or source, and max_consumers has no room for it.
+func (s *Set) checkFollowers(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) error {
+	_, tierLimit := s.stream.ConsumerTier(config.Replicas)
+	if ordinary(config) || stream.MaxConsumers <= 0 && tierLimit <= 0 {
+		return nil
+	}
+	count := 0
+	for claim := range claimed {
+		if isOfSource(claim) {
+			count++
+		}
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if count+len(s.byName)-s.ordinaryCount >= maxFollowers {
+		return errFollowers
 	}
 	return nil
 }
