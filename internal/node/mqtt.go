@@ -59,10 +59,11 @@ func (m *mqttService) start(_ context.Context, o *config.Options) error {
 		Broker: n.broker, Clock: n.clock, Log: n.log, ServerName: n.broker.Name(), Topic: topic.Name,
 		Domain:     n.mqttDomains,
 		Standalone: isStandalone(o),
+		Cluster:    configuredName(o),
 		MaxSubject: settings.MaxSubject,
 		MaxPayload: func() int { return n.broker.Sessions().Settings().MaxPayload },
 		Replicas:   func() int { return mqttReplicas(n.host, n.Options()) },
-	}, mqttStateSettings(o.MQTT))
+	}, mqttStateSettings(o))
 	m.server = mqtt.NewServer(n.broker.Sessions(), m.state, settings)
 	m.tls.Store(m.tlsSettings(o))
 	n.mqtt = m
@@ -108,7 +109,7 @@ func (m *mqttService) prepare(_ context.Context, old, next *config.Options) (con
 	return OnCommit(func() {
 		m.tls.Store(tls)
 		m.node.closeUnpinned(old.MQTT.TLS, next.MQTT.TLS, auth.MQTT)
-		m.state.Reload(mqttStateSettings(next.MQTT))
+		m.state.Reload(mqttStateSettings(next))
 		m.state.PruneRetained(mayStillRetain(old, next))
 	}), nil
 }

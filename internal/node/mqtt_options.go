@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -88,12 +89,22 @@ func mqttSettings(o *config.Options) mqtt.Settings {
 // wholeSeconds rounds up, so that a short limit does not become none.
 func wholeSeconds(d time.Duration) int64 { return int64(math.Ceil(d.Seconds())) }
 
-func mqttStateSettings(c *config.MQTT) state.Settings {
+func mqttStateSettings(o *config.Options) state.Settings {
+	c := o.MQTT
 	return state.Settings{
 		AckWait: c.AckWait, APITimeout: c.JSAPITimeout, MaxAckPending: int(c.MaxAckPending),
 		StreamReplicas: int(c.Replicas), ConsumerMemoryStorage: c.ConsumerMemoryStorage,
 		ConsumerInactiveThreshold: c.ConsumerInactiveThreshold, RejectQoS2: c.RejectQoS2Publish,
+		Allows: mayPublish(o),
 	}
+}
+
+// configuredName returns the name that the configuration gives the cluster, or else the server. It may be empty.
+func configuredName(o *config.Options) string {
+	if isClustered(o) {
+		return o.Cluster.Name
+	}
+	return o.Identity.Name
 }
 
 // mqttReplicas returns the number of addresses behind the configured routes, from 1 to 3.
@@ -114,20 +125,33 @@ func mqttReplicas(network hostnet.Network, o *config.Options) int {
 // mayStillRetain returns a function that reports whether a user's retained message survives a reload. It does unless
 // the reload removes that user from the configuration, or the user may not publish on its subject.
 func mayStillRetain(old, next *config.Options) func(accountName, user, subject string) bool {
-	type key struct{ account, user string }
-	removed, permitted := make(map[key]bool), make(map[key]*account.Permissions)
-	for a, u := range old.AccountUsers() {
-		removed[key{a, u.Name}] = u.Name != ""
+	before, after := listedUsers(old), listedUsers(next)
+	return func(accountName, user, subject string) bool {
+		_, was := before[userKey{accountName, user}]
+		p, is := after[userKey{accountName, user}]
+		return (is || !was) && (p == nil || p.CanPublish([]byte(subject)))
 	}
+}
+
+// mayPublish returns a function that reports whether the configuration has a user who may publish on a subject.
+func mayPublish(o *config.Options) func(accountName, user, subject string) bool {
+	users := sync.OnceValue(func() map[userKey]*account.Permissions { return listedUsers(o) })
+	return func(accountName, user, subject string) bool {
+		p, listed := users()[userKey{accountName, user}]
+		return listed && (p == nil || p.CanPublish([]byte(subject)))
+	}
+}
+
+type userKey struct{ account, user string }
+
+// listedUsers returns the permissions of the configuration's named users. They are nil for one who has none.
+func listedUsers(o *config.Options) map[userKey]*account.Permissions {
+	users := make(map[userKey]*account.Permissions)
 	var compiler account.Compiler
-	for a, u := range next.AccountUsers() {
-		delete(removed, key{a, u.Name})
-		if u.Name != "" && u.Permissions != nil {
-			permitted[key{a, u.Name}], _ = compiler.Compile(u.Permissions) // the authenticator has accepted them
+	for a, u := range o.AccountUsers() {
+		if u.Name != "" {
+			users[userKey{a, u.Name}], _ = compiler.Compile(u.Permissions) // the authenticator has accepted them
 		}
 	}
-	return func(accountName, user, subject string) bool {
-		p := permitted[key{accountName, user}]
-		return !removed[key{accountName, user}] && (p == nil || p.CanPublish([]byte(subject)))
-	}
+	return users
 }

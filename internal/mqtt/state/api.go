@@ -19,6 +19,8 @@ type Config struct {
 	// Standalone says that no other server can reach the streams. Every record is then this server's, even if it was
 	// stored under another name: a server without server_name has a new one at each start.
 	Standalone bool
+	// Cluster names the servers that have the same users: it is the configured name of the cluster, or else the server.
+	Cluster string
 	// MaxSubject is the length in bytes of the longest text that may be part of a subject.
 	MaxSubject int
 	// MaxPayload returns the size in bytes of the largest message between servers. It is not used if Standalone is set.
@@ -41,6 +43,8 @@ type Settings struct {
 	ConsumerMemoryStorage     bool
 	ConsumerInactiveThreshold time.Duration
 	RejectQoS2                bool
+	// Allows reports whether the configuration has a user who may publish on a subject. Nil means that it has no users.
+	Allows func(account, user, subject string) bool
 }
 
 // Client encodes the packets of one connection. Any goroutine may call it, one call at a time for the Append methods.

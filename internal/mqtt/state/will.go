@@ -20,9 +20,17 @@ type storedWill struct {
 	Expiry   uint32        `json:"expiry,omitempty"`
 	User     string        `json:"user,omitempty"`
 	Due      time.Time     `json:"due"`
+	// Listed is set if the configuration has its user.
+	Listed *listing `json:"listed,omitempty"`
 
 	delay   time.Duration
 	subject []byte // as the client gave it, if permissions then allowed that; see mayPublishWill
+}
+
+// listing says whose configuration has allowed a will.
+type listing struct {
+	Cluster string `json:"cluster"` // see Config.Cluster
+	Subject string `json:"subject"`
 }
 
 type willMessage struct {
@@ -66,7 +74,31 @@ func (s *Session) prepareWill(w *Will) *storedWill {
 			will.subject = name
 		}
 	}
+	will.Listed = s.listing(will)
 	return will
+}
+
+// listing returns nil unless the configuration has the user of a will, and allows it.
+func (s *Session) listing(w *storedWill) *listing {
+	m := s.account.manager
+	id, _, _, _ := s.conn.Grant()
+	name := string(w.subject)
+	if id == nil || id.Delegated || !m.settings.Load().allows(s.account.name, w.User, name) {
+		return nil
+	}
+	return &listing{Cluster: m.config.Cluster, Subject: name}
+}
+
+// withdrawn reports whether a will's user, or its permission, has left the configuration since its CONNECT. A
+// server outside the will's cluster has other users, and cannot tell.
+func (a *account) withdrawn(w *storedWill) bool {
+	m := a.manager
+	return w.Listed != nil && w.Listed.Cluster == m.config.Cluster &&
+		!m.settings.Load().allows(a.name, w.User, w.Listed.Subject)
+}
+
+func (s *Settings) allows(account, user, subject string) bool {
+	return s.Allows != nil && s.Allows(account, user, subject)
 }
 
 // mayPublishWill reports whether the client has a will that its current login, permissions and payload limit
@@ -85,6 +117,11 @@ func (s *Session) mayPublishWill() bool {
 
 // publishWill publishes a will, and waits until its copies are stored.
 func (a *account) publishWill(w *storedWill) {
+	if a.withdrawn(w) {
+		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
+			w.User, a.name, w.Listed.Subject)
+		return
+	}
 	for _, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)
 		if w.Expiry > 0 {
