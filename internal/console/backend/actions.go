@@ -115,14 +115,16 @@ func checkUnmasked(r *request, a *actionRequest) error {
 	if err := checkName("bucket", a.Bucket); err != nil {
 		return err
 	}
-	subjects := []string{kvSubject(a.Bucket, a.Key)}
-	switch m, err := getMessage(r, kvStreamPrefix+a.Bucket, a.Seq); {
+	key := kvSubject(a.Bucket, a.Key)
+	m, err := getMessage(r, kvStreamPrefix+a.Bucket, a.Seq)
+	switch {
 	case err == nil:
-		subjects = append(subjects, subjectsOf(m)...)
-	case statusOf(err) != http.StatusNotFound && statusOf(err) != http.StatusForbidden: // else nothing was shown
+	case statusOf(err) == http.StatusNotFound, statusOf(err) == http.StatusForbidden: // nothing was shown
+		m = &api.StoredMsg{Subject: key}
+	default:
 		return err
 	}
-	if r.mayBeMasked(subjects...) {
+	if r.mayBeMasked(m, key) {
 		return failure(http.StatusConflict, "a transform may mask this value, so an edit could store the mask; "+
 			"nothing was written. Open the key again, and enter the whole new value")
 	}
@@ -204,7 +206,7 @@ func resend(r *request, a *actionRequest) (string, error) {
 	if err := checkLiteral("subject", subject); err != nil {
 		return "", err
 	}
-	if !a.DespiteMask && r.mayBeMasked(subjectsOf(dead)...) {
+	if !a.DespiteMask && r.mayBeMasked(dead) {
 		return "", failure(http.StatusConflict, "a transform may mask this dead letter, so this could store the "+
 			"mask; nothing was sent. Load the page again")
 	}

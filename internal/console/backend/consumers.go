@@ -156,7 +156,7 @@ func listDeadLetters(r *request) (any, error) {
 			return nil, nil
 		}
 		shown := newMessage(m, previewSize)
-		shown.MayBeMasked = r.mayBeMasked(append(subjectsOf(m), to)...)
+		shown.MayBeMasked = r.mayBeMasked(m, to)
 		return &deadLetter{
 			message: shown, Stream: holders.Streams[0], Reason: field(deadReasonHeader),
 			OriginalSubject: field(deadSubjectHeader), OriginalSeq: field(deadSequenceHeader),

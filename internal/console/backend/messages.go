@@ -60,24 +60,19 @@ func describeMessage(r *request) (any, error) {
 		return nil, err
 	}
 	shown := newMessage(m, detailSize)
-	shown.MayBeMasked = r.mayBeMasked(subjectsOf(m)...)
+	shown.MayBeMasked = r.mayBeMasked(m)
 	return shown, nil
 }
 
-// subjectsOf returns the subjects by which transforms select a message: its own, and those that it was copied from.
-func subjectsOf(m *api.StoredMsg) []string {
-	subjects := []string{m.Subject}
+// mayBeMasked reports whether the user may have got m in another form than it is stored. Transforms select it by its
+// subject, its origins, or the subjects under which it may be stored. Those of another domain are unknown.
+func (r *request) mayBeMasked(m *api.StoredMsg, subjects ...string) bool {
+	subjects = append(subjects, m.Subject)
 	for _, name := range origin.Of([]byte(m.Subject), m.Header) {
 		subjects = append(subjects, string(name))
 	}
-	return subjects
-}
-
-// mayBeMasked reports whether the user may see a message on one of some subjects in another form than it is stored.
-// The transforms of another domain are unknown.
-func (r *request) mayBeMasked(subjects ...string) bool {
 	transformed := func(subject string) bool { return r.host.MayTransform(r.identity.Account, subject) }
-	return r.conn.Domain() != "" || slices.ContainsFunc(subjects, transformed)
+	return r.conn.Domain() != "" || origin.Removed(m.Header) || slices.ContainsFunc(subjects, transformed)
 }
 
 func downloadMessage(w http.ResponseWriter, r *request) error {

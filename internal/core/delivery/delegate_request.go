@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -34,12 +35,34 @@ const (
 	acknowledges               // the same, if its body is "+NXT"
 )
 
+// isHub reports whether the source is a leaf node that has logged in here. Its clients act as that user.
+func (s *Source) isHub() bool { return s.leaf != nil && !s.leaf.Spoke }
+
+// restricted reports whether the source may have permissions.
+func (s *Source) restricted() bool { return s.permissions != nil || s.isHub() }
+
+// mayPublish reports whether a restricted source may publish on a subject.
+func (s *Source) mayPublish(name []byte) bool {
+	if s.leaf != nil {
+		return s.leaf.Gate.MayReceive(name)
+	}
+	return CanPublish(s.permissions, name)
+}
+
+// mayRead reports whether a restricted source may get the messages on a subject.
+func (s *Source) mayRead(name []byte) bool {
+	if s.leaf != nil {
+		return s.leaf.Gate.MaySend(name, "")
+	}
+	return !s.permissions.DeliveryDenied(name, "")
+}
+
 // delegationOn returns the kind of the requests on a subject of any domain, if the source's permissions may limit them.
 func (s *Source) delegationOn(name []byte) delegation {
 	isAck := header.HasPrefix(name, ackPrefix) && !header.HasPrefix(name, ackPrefix+"API.") // too frequent to search
 	has := func(part string) bool { return !isAck && bytes.Contains(name, []byte(part)) }
 	switch {
-	case s.permissions == nil || !header.HasPrefix(name, "$JS."):
+	case !s.restricted() || !header.HasPrefix(name, "$JS."):
 	case has(".API.CONSUMER.CREATE."), has(".API.CONSUMER.DURABLE.CREATE."):
 		return createsConsumer
 	case has(".API.CONSUMER.MSG.NEXT.") && s.stagesActive():
@@ -70,7 +93,7 @@ func (s *Source) deniesRequest(name []byte) bool {
 
 // deniesDeliveries reports whether the client may not have a consumer deliver to a subject. nats-server allows all.
 func (s *Source) deniesDeliveries(name []byte) bool {
-	return (isRequestSubject(name) || s.stagesActive() && s.evadesTransforms(name)) && !CanPublish(s.permissions, name)
+	return (isRequestSubject(name) || s.stagesActive() && s.evadesTransforms(name)) && !s.mayPublish(name)
 }
 
 // evadesTransforms reports whether deliveries to a subject would miss its publish transforms, or may leave the account
@@ -100,6 +123,23 @@ func (s *Source) screenHeader(m *Message) *Message {
 		return &marked
 	}
 	return m
+}
+
+// screenFromLeaf is screenHeader for a leaf node, which passes on what its clients write. It also makes copies of its
+// own, so the origins stay, as unverified ones.
+func (s *Source) screenFromLeaf(m *Message) {
+	m.schedules = m.StoredSubject == nil && !getresponse.IsMark(m.Reply) &&
+		bytes.Contains(m.Header(), []byte(scheduleTargetField))
+	if getresponse.IsMark(m.Reply) {
+		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+		if get != nil && origin.Present(get.Stored.Header) && s.mayTrustOrigins(get.Stored.Header) {
+			stored := get.Stored
+			stored.Header = origin.Unverified(stored.Header)
+			*m = *m.withBlock(get.With(&stored))
+		}
+	} else if origin.Present(m.Header()) && s.mayTrustOrigins(m.Header()) {
+		*m = *m.withBlock(origin.Unverified(m.Header()), m.Body())
+	}
 }
 
 // mayTrustOrigins reports whether a transform may select a message of the source by its origins, in this account or in
@@ -139,7 +179,7 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 	switch {
 	case len(deliveries) > 0 && s.deniesDeliveries(deliveries):
 		return deliveries
-	case len(deadLetters) > 0 && !CanPublish(s.permissions, deadLetters):
+	case len(deadLetters) > 0 && !s.mayPublish(deadLetters):
 		return deadLetters
 	}
 	return nil
@@ -153,10 +193,19 @@ func (s *Source) deniedSchedule(block []byte) []byte {
 	}
 	target, source := header.Get(block, scheduleTargetField), header.Get(block, scheduleSourceField)
 	switch {
-	case selected(target) && !CanPublish(s.permissions, target):
+	case selected(target) && !s.mayPublish(target):
 		return target
-	case selected(source) && s.permissions.DeliveryDenied(source, ""):
+	case selected(source) && !s.mayRead(source):
 		return source
 	}
 	return nil
+}
+
+// logDelegation reports the first request of a leaf node that is dropped for a subject which it names.
+func (p *Publisher) logDelegation(request, named []byte) {
+	if !p.delegationLogged {
+		p.delegationLogged = true
+		p.source.sender.Errorf("Permissions Violation: a request on %.256q names %.256q, which the leafnode user "+
+			"may not use; such requests are dropped", request, named)
+	}
 }

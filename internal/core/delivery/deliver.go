@@ -152,7 +152,7 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipDenied
 	case t.service != nil && s.stagesActive() && s.keepsFromService(d, m):
 		return skipDenied
-	case d.shadow != nil && getresponse.IsMark(m.Reply) && s.stagesActive() && s.keepsFromExport(d, m):
+	case d.shadow != nil && s.stagesActive() && s.keepsFromExport(d, m):
 		return skipDenied
 	}
 	return deliverable

@@ -1,6 +1,9 @@
 package delivery
 
 import (
+	"slices"
+
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -77,10 +80,13 @@ func (s *Source) missesPublish(account string, m *Message) bool {
 	})
 }
 
-// keepsFromImport reports whether m is the response to a get that must not become a request to another account.
+// keepsFromImport reports whether m is a stored message or a copy that must not become a request to another account.
 func (s *Source) keepsFromImport(r *serviceRoute, m *Message) bool {
-	if !s.stagesActive() || !getresponse.IsMark(m.Reply) {
+	if !s.stagesActive() {
 		return false
+	}
+	if !getresponse.IsMark(m.Reply) {
+		return s.leavesMask(m, m.Account, r.service.exporter.name, r.service.Local)
 	}
 	name, block, stored := storedIn(m)
 	selected := func(account string) bool { return selectedAt(s.pipeline, egressHooks, account, name, block) }
@@ -91,16 +97,35 @@ func (s *Source) keepsFromImport(r *serviceRoute, m *Message) bool {
 	return true
 }
 
-// keepsFromExport reports whether m, the response to a get, would leave a deliver transform behind in the account
-// that exports its reply subject to d. The pipeline must be active.
+// keepsFromExport reports whether m must not reach d through its stream import. A mirror or source may get all that the
+// exporter's API gives it. The pipeline must be active.
 func (s *Source) keepsFromExport(d *destination, m *Message) bool {
-	name, block, stored := storedIn(m)
-	selected := func(a *Account) bool { return selectedAt(s.pipeline, transform.OnDeliver, a.name, name, block) }
-	if !stored || !selected(d.shadow.shadowOf.stream.exporter) || selected(d.sub.account) {
+	stream := d.shadow.shadowOf.stream
+	return !d.sub.target.readsOriginals && s.leavesMask(m, stream.exporter.name, d.sub.account.name, stream.Remote)
+}
+
+// leavesMask reports whether m, a stored message or a copy, would leave an operator's deliver transform behind on its
+// way to another account. That does not count for the subjects that the import has, since their originals cross anyway.
+func (s *Source) leavesMask(m *Message, from, to, imported string) bool {
+	if m.HeaderSize == 0 && !m.isStored() {
 		return false
 	}
-	s.logKept(m)
-	return true
+	name, block, _ := storedIn(m)
+	subjects := origin.Of(name, block)
+	if name != nil {
+		subjects = append(subjects, name)
+	}
+	leaves := slices.ContainsFunc(subjects, func(name []byte) bool {
+		leftBehind := func(stage *pipeline.Stage) bool {
+			tenant, _ := stage.Tenant()
+			return tenant == "" && selects(stage, from, name) && !selects(stage, to, name)
+		}
+		return !subject.Matches(imported, name) && anyStage(s.pipeline, transform.OnDeliver, leftBehind)
+	})
+	if leaves {
+		s.logKept(m)
+	}
+	return leaves
 }
 
 // logKept warns once per account, and then logs for debugging.

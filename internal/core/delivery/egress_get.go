@@ -91,6 +91,9 @@ func (eg *egress) eachResponse(d *destination, m *Message, send func(*Message, *
 			if item.Changed&transform.Subject == 0 { // a transform sees a copy under its original subject
 				result.Subject = it.get.Stored.Subject
 			}
+			if item.Changed&transform.Header != 0 { // so that the console knows it for a mask
+				result.Header = origin.NoteRemoval(it.get.Stored.Header, result.Header)
+			}
 			block, body := it.get.With(&result)
 			respond(m.Reply, block, body)
 		}

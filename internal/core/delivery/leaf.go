@@ -70,6 +70,10 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return status
 	}
 	s.takeReplyPrefix(m)
+	m.schedules = false
+	if s.stagesActive() && s.isHub() {
+		s.screenFromLeaf(m)
+	}
 	if hasReplyPrefix(m.Subject) { // a response that no other server has delivered
 		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
 	}

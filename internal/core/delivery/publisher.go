@@ -53,7 +53,8 @@ type Publisher struct {
 	acks    bool
 	inspect bool // set whenever acks is
 
-	storedLogged bool // a leaf node's forbidden stored subject has been logged
+	storedLogged     bool // a leaf node's forbidden stored subject has been logged
+	delegationLogged bool // so has a forbidden subject in one of its requests
 }
 
 // Init prepares the publisher.
@@ -332,6 +333,8 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
 	case !s.role().MayReply(m.Reply), s.deniesRequest(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
+	case delegated != nil && s.leaf != nil: // a violation would let any of its clients end the connection
+		p.logDelegation(m.Subject, delegated)
 	case delegated != nil:
 		s.trace.Refuse(s.sender.DeniedSubject(delegated))
 	default:

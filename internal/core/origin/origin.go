@@ -17,6 +17,14 @@ const (
 	fieldPrefix = "Trellis-"
 )
 
+// Values of [Field] that are no subjects.
+const (
+	// fromLeaf follows the origins that a leaf node has sent. Any of its clients may have written them.
+	fromLeaf = "(leaf node)"
+	// removed stands for the origins that a transform has taken out of the response to a get.
+	removed = "(removed by a transform)"
+)
+
 // IsField reports whether a header field of this name is an origin.
 func IsField(name []byte) bool { return string(name) == Field || string(name) == SubjectField }
 
@@ -43,11 +51,56 @@ func Present(block []byte) bool {
 }
 
 // Of returns all origins of a message, oldest first. MQTT's copies name theirs in the subject.
-func Of(subject, block []byte) (origins [][]byte) {
+func Of(subject, block []byte) [][]byte {
+	origins, _ := Verified(subject, block)
+	return origins
+}
+
+// Verified is Of, and also returns the index of the first origin that has not come from a leaf node.
+func Verified(subject, block []byte) (origins [][]byte, first int) {
 	for name := range InHeader(block) {
-		origins = append(appendMQTT(origins, name), name)
+		switch string(name) {
+		case fromLeaf:
+			first = len(origins)
+		case removed:
+		default:
+			origins = append(appendMQTT(origins, name), name)
+		}
 	}
-	return appendMQTT(origins, subject)
+	return appendMQTT(origins, subject), first
+}
+
+// Unverified returns a header block in which all origins count as those of a leaf node.
+func Unverified(block []byte) []byte {
+	var last []byte
+	for name := range InHeader(block) {
+		last = name
+	}
+	if last == nil || string(last) == fromLeaf {
+		return block
+	}
+	return with(block, []byte(fromLeaf))
+}
+
+// NoteRemoval returns a transform's new header block, with a mark if it lacks an origin of the old one.
+func NoteRemoval(old, changed []byte) []byte {
+	left := slices.Collect(InHeader(changed))
+	for name := range InHeader(old) {
+		if !slices.ContainsFunc(left, func(other []byte) bool { return bytes.Equal(name, other) }) {
+			return with(changed, []byte(removed))
+		}
+	}
+	return changed
+}
+
+// Removed reports whether a header block has the mark of [NoteRemoval].
+func Removed(block []byte) bool {
+	for name := range InHeader(block) {
+		if string(name) == removed {
+			return true
+		}
+	}
+	return false
 }
 
 func appendMQTT(origins [][]byte, subject []byte) [][]byte {
@@ -62,13 +115,19 @@ func appendMQTT(origins [][]byte, subject []byte) [][]byte {
 // Add returns a header block with one more origin. If the block has it already, it is returned itself, so that copies
 // which go round in a circle do not grow.
 func Add(block, subject []byte) []byte {
+	present := false
 	for name := range InHeader(block) {
-		if bytes.Equal(name, subject) {
-			return block
-		}
+		present = present && string(name) != fromLeaf || bytes.Equal(name, subject)
 	}
+	if present {
+		return block
+	}
+	return with(block, subject)
+}
+
+func with(block, value []byte) []byte {
 	w := header.Extend(nil, block)
-	w.AddBytes(Field, subject)
+	w.AddBytes(Field, value)
 	return w.End()
 }
 

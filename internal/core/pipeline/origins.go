@@ -12,8 +12,10 @@ import (
 //
 // A stage runs once, and sees the message under the first subject that it selects. Users choose the subjects of copies,
 // so origins come before the message's own subject. The operator chooses that of an import, so exported comes after it.
+// The origins from a leaf node come last: they may add a stage, but must not change what one sees.
 type otherSubjects struct {
 	origins  [][]byte // see package origin
+	verified int      // the index of the first that is not from a leaf node
 	exported []byte   // the subject in the exporting account, or nil
 }
 
@@ -22,20 +24,21 @@ func (c *Chain) otherSubjectsOf(m *transform.Message) *otherSubjects {
 	if c.IgnoresOrigins || c.Hook == transform.OnPublish || c.Hook == transform.OnIngest {
 		return nil
 	}
-	origins := origin.Of(m.Subject, m.Header)
+	origins, verified := origin.Verified(m.Subject, m.Header)
 	if len(origins) == 0 {
 		return nil
 	}
-	return &otherSubjects{origins: origins}
+	return &otherSubjects{origins: origins, verified: verified}
 }
 
 // SetExported gives the message that was added last the subject which it has in the account that exports it.
 func (r *Run) SetExported(subject []byte) {
 	item := &r.items[len(r.items)-1]
-	others := otherSubjects{exported: subject}
+	var others otherSubjects
 	if item.others != nil {
-		others.origins = item.others.origins
+		others = *item.others
 	}
+	others.exported = subject
 	item.others = &others
 }
 
@@ -49,11 +52,22 @@ func (c *Chain) otherSubject(s *Stage, item *Item) []byte {
 	if string(item.Subject) == s.RejectsTo && string(header.Get(item.Header, RejectedByHeader)) == s.Name {
 		return nil
 	}
-	if i := slices.IndexFunc(item.others.origins, selects); i >= 0 {
-		return item.others.origins[i]
+	o := item.others
+	if verified := firstSelected(o.origins[o.verified:], selects); verified != nil {
+		return verified
 	}
-	if exported := item.others.exported; exported != nil && !selects(item.Subject) && selects(exported) {
-		return exported
+	switch {
+	case selects(item.Subject):
+		return nil
+	case o.exported != nil && selects(o.exported):
+		return o.exported
+	}
+	return firstSelected(o.origins[:o.verified], selects)
+}
+
+func firstSelected(subjects [][]byte, selects func([]byte) bool) []byte {
+	if i := slices.IndexFunc(subjects, selects); i >= 0 {
+		return subjects[i]
 	}
 	return nil
 }
@@ -70,8 +84,9 @@ func (c *Chain) presented(s *Stage, item *Item) transform.Message {
 // keepOwnSubject undoes the new subject that a stage has given next, the output for an item which it saw under another
 // subject. Later stages still select it by the new one.
 func keepOwnSubject(item, next *Item) {
-	origins := append(slices.Clip(item.others.origins), next.Subject)
-	next.others = &otherSubjects{origins: origins, exported: item.others.exported}
+	others := *item.others
+	others.origins = append(slices.Clip(others.origins), next.Subject)
+	next.others = &others
 	next.Subject = item.Subject
 	next.Changed = next.Changed&^transform.Subject | item.Changed&transform.Subject
 }

@@ -96,18 +96,24 @@ func TestAMaskIsNotWrittenBackWithoutAConfirmation(t *testing.T) {
 
 func TestACopyOfAMaskedKeyIsNotWrittenBackWithoutAConfirmation(t *testing.T) {
 	t.Parallel()
-	s := start(t, accounts("")+loginOn+`transforms: [{
-		name: mask, driver: rule, on: deliver, subjects: "$KV.b.card", config: {rules: [{payload: '{"card": "****"}'}]}
-	}]`)
-	b, nc := s.login("app"), s.client("app")
-	sources := []*jetstream.StreamSource{{Name: "b"}}
-	for _, config := range []jetstream.KeyValueConfig{{Bucket: "b"}, {Bucket: "copy", Sources: sources}} {
-		_, err := jetStream(t, nc).CreateKeyValue(t.Context(), config)
-		must(t, err)
+	for name, headers := range map[string]string{"kept": "", "removed": `, remove_headers: Trellis-Origin`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, accounts("")+loginOn+`transforms: [{
+				name: mask, driver: rule, on: deliver, subjects: "$KV.b.card"
+				config: {rules: [{payload: '{"card": "****"}'`+headers+`}]}
+			}]`)
+			b, nc := s.login("app"), s.client("app")
+			sources := []*jetstream.StreamSource{{Name: "b"}}
+			for _, config := range []jetstream.KeyValueConfig{{Bucket: "b"}, {Bucket: "copy", Sources: sources}} {
+				_, err := jetStream(t, nc).CreateKeyValue(t.Context(), config)
+				must(t, err)
+			}
+			request(t, nc, "$KV.b.card", cardInClear)
+			b.eventually("message?stream=KV_copy&seq=1", `"may_be_masked":true`)
+			edit := object{"bucket": "copy", "key": "card", "seq": 1, "payload": []byte(cardMasked)}
+			b.act("put_key", edit).is(http.StatusConflict, "could store the mask")
+			b.get("stream?stream=KV_copy").ok(`"last_seq":1`)
+		})
 	}
-	request(t, nc, "$KV.b.card", cardInClear)
-	b.eventually("message?stream=KV_copy&seq=1", `"may_be_masked":true`)
-	edit := object{"bucket": "copy", "key": "card", "seq": 1, "payload": []byte(cardMasked)}
-	b.act("put_key", edit).is(http.StatusConflict, "could store the mask")
-	b.get("stream?stream=KV_copy").ok(`"last_seq":1`)
 }

@@ -1,7 +1,10 @@
 package paths
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
+	"io"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -185,6 +188,29 @@ func TestAStoredMessageDoesNotLeaveItsMaskThroughAnExport(t *testing.T) {
 	natsgo.Expect(t, imported, "a.orders.end", "")
 }
 
+func TestAUserWhoMayPublishOnAnExportSendsNoOriginalsThere(t *testing.T) {
+	t.Parallel()
+	s := startSite(t, `{name: mask, driver: rule, on: deliver, accounts: [A], subjects: "orders.>",
+		config: {rules: [{payload: '"****"'}]}}`)
+	s.call(s.owner, "orders.x", card)
+	imported := natsgo.Subscribe(t, s.connect(renamer), "a.open.>")
+	seen := natsgo.Subscribe(t, s.clerk, "open.out.*")
+
+	s.must(s.clerk.PublishRequest("$JS.API.DIRECT.GET.ORDERS", "open.out.get", []byte(`{"seq": 1}`)))
+	natsgo.Expect(t, seen, "open.out.get", masked)
+	s.addConsumer(s.clerk, "ORDERS", "push", `"deliver_subject": "open.out.push"`)
+	push := natsgo.Subscribe(t, s.clerk, "open.out.push")
+	natsgo.Expect(t, push, "orders.x", masked)
+	natsgo.Expect(t, seen, "orders.x", masked)
+	s.addConsumer(s.clerk, "ORDERS", "pull", `"metadata": {"trellis.dead_letter": "open.out.dead"}`)
+	s.must(s.clerk.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS.pull", "open.out.pull", nil))
+	s.must(natsgo.Expect(t, seen, "orders.x", masked).Term())
+	natsgo.Expect(t, seen, "open.out.dead", masked)
+
+	natsgo.Publish(t, s.clerk, "open.end", "")
+	natsgo.Expect(t, imported, "a.open.end", "")
+}
+
 func TestAFailingMaskDoesNotQuoteTheMessageToItsReader(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, `{name: year, driver: rule, on: deliver, subjects: "orders.>",
@@ -337,14 +363,56 @@ func TestTheWillOfARemovedUserIsDiscarded(t *testing.T) {
 				will := &mqtt.Packet{Topic: "will/" + user, Payload: id, QoS: qos}
 				return mqtt.Open(t, s.mqttAddr, level, mqtt.Connect{ID: id, User: user, Password: password, Will: will})
 			}
-			open("device", "old", 4, 0)
-			open("device", "new", 5, 1)
+			devices := []*mqtt.Client{open("device", "old", 4, 0), open("device", "new", 5, 1)}
 			s.reload(device, replacement)
+			for _, c := range devices { // users are checked again in the background
+				_, err := io.Copy(io.Discard, c.Conn)
+				s.must(err)
+			}
 			// A session is taken over only when its connection has ended, and so has dealt with its will.
 			last := open(owner, "old", 4, 0)
 			open(owner, "new", 5, 0)
 			s.must(last.Conn.Close())
 			natsgo.Expect(t, wills, "will.owner", "old")
+		})
+	}
+}
+
+func TestAWaitingWillOfARemovedUserIsDiscarded(t *testing.T) {
+	t.Parallel()
+	const device = "{user: device, password: p}"
+	for name, replacement := range map[string]string{
+		"removed": "", "denied": `{user: device, password: p, permissions { publish { deny: "will.>" } }}`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSite(t, "")
+			wills := natsgo.Subscribe(t, s.owner, "will.>")
+			hour := uint32(3600)
+			for _, user := range []string{"device", owner} {
+				will := &mqtt.Packet{Topic: "will/" + user, Props: mqtt.Properties{WillDelayInterval: &hour}}
+				connect := mqtt.Connect{ID: user, User: user, Password: password, Will: will}
+				connect.Props.SessionExpiryInterval = &hour
+				s.must(mqtt.Open(t, s.mqttAddr, 5, connect).Conn.Close())
+			}
+			poll.Until(t, func() error {
+				var waiting int
+				for seq := range 8 {
+					response := s.ask(s.owner, "$JS.API.STREAM.MSG.GET.$MQTT_sess", fmt.Sprintf(`{"seq": %d}`, seq+1))
+					var stored struct{ Message struct{ Data []byte } }
+					s.must(json.Unmarshal([]byte(response), &stored))
+					waiting += bytes.Count(stored.Message.Data, []byte(`"due"`))
+				}
+				if waiting < 2 {
+					return fmt.Errorf("%d wills are stored", waiting)
+				}
+				return nil
+			})
+			s.reload(device, replacement)
+			for _, id := range []string{"device", owner} { // a clean start ends the delay
+				mqtt.Open(t, s.mqttAddr, 5, mqtt.Connect{ID: id, User: owner, Password: password})
+			}
+			natsgo.Expect(t, wills, "will.owner", "")
 		})
 	}
 }

@@ -26,7 +26,12 @@ const (
 var accountOf = map[string]string{owner: "A", limited: "A", stranger: "B", importer: "C"}
 
 // subjectsOf returns the patterns of all cells' subjects that end with a name.
-func subjectsOf(name string) string { return fmt.Sprintf(`"p.*.%s", "spBv1//0.*.NBIRTH.%[1]s"`, name) }
+func subjectsOf(name string) string {
+	return fmt.Sprintf(`"p.*.%s", "spBv1//0.*.NBIRTH.%[1]s", "$KV.*.%[1]s", "$O.*.C.%[1]s"`, name)
+}
+
+// rejectsRow is the row whose messages a transform rejects, and copies to their cell's subject of copies.
+const rejectsRow = "rejects_to out"
 
 // commonConfig returns the accounts, and for each hook a transform of the subjects that end with its name.
 func commonConfig(limitedPermissions string) string {
@@ -35,6 +40,12 @@ func commonConfig(limitedPermissions string) string {
 		transforms = append(transforms,
 			fmt.Sprintf("{name: on_%s, driver: stamp, on: %[1]s, subjects: [%s]}", hook, subjectsOf(hook)))
 	}
+	for _, r := range rules {
+		transforms = append(transforms, fmt.Sprintf(`{name: reject_%s, driver: rule, on: publish, subjects: "p.%s.*",
+			rejects_to: "copy.%[2]s.rejected", config: {rules: [{reject: "no"}]}}`, r, cellID(rejectsRow, r)))
+	}
+	transforms = append(transforms, // a message that it changed would pass deliver again
+		`{name: check, driver: rule, on: consumer, subjects: "p.>", config: {rules: [{when: "false", drop: true}]}}`)
 	return fmt.Sprintf(`
 		authorization { timeout: 30 }
 		accounts {

@@ -121,5 +121,6 @@ func TestEveryRuleHoldsOnEveryPath(t *testing.T) {
 	n := startNetwork(t)
 	rows := n.paths()
 	maps.Copy(rows, n.servicePaths())
+	maps.Copy(rows, storePaths(n.home))
 	checkTable(t, rows)
 }

@@ -42,6 +42,10 @@ func (n *network) servicePaths() map[string]path {
 			exempt: all(neverSent, exemptions{permission: "as in nats-server, unless a transform selects the target"}),
 		},
 		"atomic batch in": {send: batching(n.home), receive: batched(n.home)},
+		rejectsRow: {
+			send: natsPublisher(n.home.dial), receive: liveCopy(n.home, rejects), out: true,
+			exempt: all(copied, exemptions{onIngest: "the message is rejected before a stream gets it"}),
+		},
 	}
 	// A tenant's deliver transform moves the whole hook to a backlog. Behind a route, another server has the streams.
 	for prefix, p := range map[string]place{"": n.home, "backlog ": n.tenants, "routed ": n.neighbour} {
@@ -51,6 +55,8 @@ func (n *network) servicePaths() map[string]path {
 		}
 		selecting := map[string]string{"trellis.filter": `subject != ""`, "trellis.order_by": "subject"}
 		out("filtered consumer", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: selecting})), fromAPI)
+		checking := map[string]string{"trellis.transform": "check"}
+		out("consumer transform", fromStream(p, pullWith(jetstream.ConsumerConfig{Metadata: checking})), fromAPI)
 		out("batch get", fromStream(p, directGet(`{"seq": 1, "batch": 2}`)), fromAPI)
 		out("get of last messages", fromStream(p, directGet(`{"multi_last": ["p.>"]}`)), fromAPI)
 		out("get without headers", fromStream(p, directGet(`{"seq": 1, "no_hdr": true}`)), fromAPI)
@@ -79,6 +85,9 @@ func republish(c cell, p place) func() {
 	p.addStream(c, owner, config)
 	return func() {}
 }
+
+// rejects needs nothing but the transforms of the configuration.
+func rejects(cell, place) func() { return func() {} }
 
 func deadLetters(c cell, p place) func() {
 	s := p.addStream(c, owner, c.originals())
