@@ -36,6 +36,7 @@ type mover struct {
 	stream   *Stream
 	running  bool            // a goroutine is in run
 	tracking bool            // a copy is in progress, so removals are collected
+	final    bool            // the last pass has begun, so new messages stay on the local disk for the switch
 	removed  []storage.Range // since the last takeRemovalsLocked
 
 	interrupt context.CancelFunc // ends the current attempt, or the pause after it; nil before the first
@@ -107,6 +108,7 @@ func (mv *mover) attempt(ctx context.Context, to string) error {
 	}
 	s.mu.Lock()
 	mv.tracking, mv.removed = false, nil
+	mv.final = false
 	s.mu.Unlock()
 	ctx = s.engine.ctx // an interrupted attempt cleans up too
 	if err != nil {
@@ -170,13 +172,15 @@ func (m *move) run(ctx context.Context) error {
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
-	for range maxMovePasses {
+	for pass := 1; ; pass++ {
 		if err := s.Barrier(ctx); err != nil { // so that the pass does not copy messages whose removal is in flight
 			return err
 		}
-		last := s.State().Last
-		behind := last - m.copied
-		if err := m.copyMessages(ctx, s.moveReader(), last); err != nil {
+		final := s.State().Last-m.copied <= finalPassMessages || pass == maxMovePasses
+		s.mu.Lock()
+		s.mover.final = final
+		s.mu.Unlock()
+		if err := m.copyMessages(ctx, s.moveReader(), s.State().Last); err != nil {
 			return err
 		}
 		s.mu.Lock()
@@ -185,11 +189,10 @@ func (m *move) run(ctx context.Context) error {
 		if err := m.target.Apply(ctx, removals...); err != nil {
 			return err
 		}
-		if behind <= finalPassMessages {
-			break
+		if final {
+			return m.switchStores(ctx)
 		}
 	}
-	return m.switchStores(ctx)
 }
 
 // begin creates empty logs in the target, writes the marker to both stores, and starts tracking removals.
@@ -310,10 +313,11 @@ func (m *move) drainLocked(ctx context.Context) error {
 	return errMoveCancelled
 }
 
-// copyRestLocked makes the target's messages equal to the source's, and compares their totals.
+// copyRestLocked makes the target's messages equal to the source's, and compares their totals. It fails rather than
+// wait for an object store.
 func (m *move) copyRestLocked(ctx context.Context) error {
 	s := m.stream
-	if err := m.copyMessages(ctx, &s.store, s.state.Last); err != nil {
+	if err := m.copyMessages(withoutDownloads(ctx), &s.store, s.state.Last); err != nil {
 		return err
 	}
 	if err := m.target.Apply(ctx, s.mover.takeRemovalsLocked()...); err != nil {

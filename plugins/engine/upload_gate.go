@@ -39,6 +39,10 @@ func (s *Stream) setUploadGateLocked() {
 func (s *Stream) coverForUpload(ctx context.Context) uint64 {
 	k := &s.checkpoints
 	s.mu.Lock()
+	if s.mover.final {
+		s.mu.Unlock()
+		return 0
+	}
 	if k.phase == checkpointsDisabled || s.replica != nil && s.replica.divergence == incomplete {
 		s.mu.Unlock()
 		return storage.MaxSequence // no checkpoint will come, and a copy may be larger than the disk
@@ -74,6 +78,11 @@ func (r *Replica) holdsUpUploads() bool {
 	return s.store.remote && s.checkpoints.dueLocked(checkpoint.Restart)
 }
 
+// withoutDownloads returns a context in which a read that needs an object store fails with storage.ErrRemote.
+func withoutDownloads(ctx context.Context) context.Context {
+	return remotewait.With(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
+}
+
 // skipUploaded returns the sequence from which to read messages, given the one that the checkpoint asks for. It skips
 // the message that would only verify the checkpoint if that needs a download, and reads just its time.
 func (l *loader) skipUploaded(ctx context.Context, from uint64) (uint64, error) {
@@ -83,8 +92,7 @@ func (l *loader) skipUploaded(ctx context.Context, from uint64) (uint64, error) 
 	}
 	var f storage.Frame
 	q := storage.Query{Log: s.id.Log(layout.Messages), From: from, To: from, Fields: storage.AllFields}
-	local := remotewait.With(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
-	if err := s.store.Read(local, &q, &f); !errors.Is(err, storage.ErrRemote) {
+	if err := s.store.Read(withoutDownloads(ctx), &q, &f); !errors.Is(err, storage.ErrRemote) {
 		return from, nil
 	}
 	q.Fields = 0
