@@ -9,6 +9,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -84,11 +85,28 @@ func (w *world) command(s *server, args ...string) (output string, err error) {
 	defer cancel()
 	var out bytes.Buffer
 	args = append(args, "--server", "nats://admin:admin@"+s.name+":4222")
-	code := commands.Run(hostnet.WithNetwork(ctx, w.network.Host(clientHost)),
+	code := commands.Run(hostnet.WithNetwork(ctx, commandNetwork{w.network.Host(clientHost), w}),
 		daemon.Process{Args: args, Stdout: &out, Stderr: &out}, daemon.Drivers{})
 	w.tracef("trellis %s: %s", strings.Join(args, " "), &out)
 	if code != 0 {
 		return "", errors.New(out.String())
 	}
 	return out.String(), nil
+}
+
+// commandNetwork refuses connections to servers that would not greet at once, for the same reason as balancer.
+type commandNetwork struct {
+	hostnet.Network
+	w *world
+}
+
+func (n commandNetwork) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	name, _, _ := net.SplitHostPort(address)
+	for _, s := range n.w.servers {
+		p := s.running()
+		if p != nil && p.ready.Load() && !p.killed.Load() && (name == s.name || name == p.host.IP()) {
+			return n.Network.DialContext(ctx, network, address)
+		}
+	}
+	return nil, syscall.ECONNREFUSED
 }

@@ -86,11 +86,11 @@ func (d *disks) each(visit func(*faulty.Disk)) {
 	}
 }
 
-// snapshot returns the server's directory as a kill would leave it now.
-func (d *disks) snapshot() image {
+// snapshot returns the server's directory as a crash would leave it now.
+func (d *disks) snapshot(loss faulty.Loss) image {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.afterLocked(faulty.LoseNothing())
+	return d.afterLocked(loss)
 }
 
 func (d *disks) crash(loss faulty.Loss) {

@@ -21,7 +21,8 @@
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
 //   - The updates of a key-value bucket are linearizable.
-//   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
+//   - A server exits or refuses to start only with a full or failing disk, a damaged store, the wrong bucket, or a
+//     snapshot whose objects are all gone.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory

@@ -17,10 +17,11 @@ import (
 var _ = register(&finales, action{name: "lost majority", share: 0.25, applies: (*world).clustered, run: loseMajority})
 
 // loseMajority destroys all servers but one. The operator rescues the cluster, and adds empty servers. Streams then owe
-// the messages that the survivor's stores held.
+// the messages that the survivor's stores held: all of them, or the synced ones if it has lost power since.
 func loseMajority(w *world, d dice) {
 	var end func()
-	var files image
+	var files, synced image
+	var powerLosses int32
 	strike := func(s *server) {
 		p := s.running()
 		if p == nil || p.killed.Load() || w.copies.isDamaged() || !w.wiping.Load() && !w.copies.risk() {
@@ -29,7 +30,9 @@ func loseMajority(w *world, d dice) {
 		end = w.fault("lost majority", "all but %s", s)
 		w.stopping.Store(true)
 		killAll(w.without(s), faulty.LoseNothing())
-		files = p.disks.snapshot()
+		powerLosses = s.powerLosses.Load()
+		files = p.disks.snapshot(faulty.LoseNothing())
+		synced = p.disks.snapshot(faulty.LoseUnsynced())
 		for _, l := range w.ledgers.Range {
 			l.(*ledger).forfeit("the majority is lost")
 		}
@@ -43,12 +46,15 @@ func loseMajority(w *world, d dice) {
 		return
 	}
 	defer end()
-	w.salvage(files)
 	for _, s := range w.without(survivor) {
 		s.awaitExit()
 		image{}.writeTo(s.dir)
 	}
 	time.Sleep(20 * time.Second) // the other faults end
+	if survivor.powerLosses.Load() != powerLosses {
+		files = synced
+	}
+	w.salvage(files)
 	rescue := func() error {
 		defer w.operation("rescue", "on %s", survivor)()
 		_, err := w.command(survivor, "cluster", "rescue", "--yes")

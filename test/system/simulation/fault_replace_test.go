@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"regexp"
 	"time"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -37,14 +38,33 @@ func restore(w *world, d dice) {
 	}
 	defer w.copies.recovered()
 	w.logf("snapshot of %s", s)
-	backup := p.disks.snapshot()
+	backup := p.disks.snapshot(faulty.LoseNothing())
 	d.sleep(time.Second, 10*time.Second)
 	defer w.alone()()
 	w.await("all servers to be healthy before a restore", w.healthy)
 	if w.copies.dispensable(s) {
 		defer w.fault("restore", "%s", s)()
+		s.restoring.Store(true)
+		defer s.restoring.Store(false)
 		s.replaceFiles(backup)
 	}
+}
+
+var missingOwner = regexp.MustCompile(`lacks the owner object (\S+)\. .* with the text (\w+)`)
+
+// acceptBucket follows the advice of a restored server whose tiered store has deleted all its objects since the
+// snapshot. That server cannot tell its bucket from a wrong one, and so refuses to start.
+func (s *server) acceptBucket() bool {
+	problem, _ := s.lastProblem.Load().(string)
+	advice := missingOwner.FindStringSubmatch(problem)
+	if advice == nil || !s.restoring.Load() {
+		return false
+	}
+	s.w.logf("the bucket of %s is accepted", s)
+	s.w.objects.mu.Lock()
+	defer s.w.objects.mu.Unlock()
+	s.w.objects.bucket[advice[1]] = []byte(advice[2])
+	return true
 }
 
 func (s *server) replaceFiles(files image) {

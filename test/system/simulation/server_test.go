@@ -41,7 +41,9 @@ type server struct {
 
 	lastProblem atomic.Value // the latest warning or error in its log
 	wrongBucket atomic.Bool  // for the next start
+	restoring   atomic.Bool
 	diskState   atomic.Int32
+	powerLosses atomic.Int32
 }
 
 // process is one run of the daemon. Goroutines cannot be killed, so a killed process is cut off from the network and
@@ -55,6 +57,7 @@ type process struct {
 
 	wrongBucket bool
 
+	ready    atomic.Bool
 	killed   atomic.Bool
 	mayExit  atomic.Bool
 	stopping atomic.Bool
@@ -99,7 +102,8 @@ func (s *server) newProcess() (context.Context, *process) {
 func (s *server) reap(p *process, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !p.killed.Load() && !p.mayExit.Load() && (code != 0 || !p.stopping.Load()) {
+	excused := s.acceptBucket() || p.killed.Load() || p.mayExit.Load()
+	if !excused && (code != 0 || !p.stopping.Load()) {
 		s.w.violate(exited, "%s, with code %d: %v", s, code, s.lastProblem.Load())
 	}
 	s.w.tracef("%s has exited", s)
@@ -132,6 +136,9 @@ func (p *process) Write(text []byte) (int, error) {
 		if stream := catchUpLine.FindSubmatch(text); stream != nil {
 			p.disks.copying.Store(new(idField(string(stream[1]))))
 		}
+		if bytes.Contains(text, []byte("Server is ready")) {
+			p.ready.Store(true)
+		}
 		if !bytes.Contains(text, []byte("[INF]")) {
 			s.lastProblem.Store(string(text))
 		}
@@ -147,6 +154,7 @@ func (p *process) kill(loss faulty.Loss) {
 		p.host.Kill()
 	} else {
 		p.host.Unplug()
+		p.server.powerLosses.Add(1)
 	}
 	p.disks.crash(loss)
 	p.server.w.loseMemory(p.server)
