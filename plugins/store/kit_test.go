@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
 	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -90,7 +91,7 @@ func served(t *testing.T, kind dbserver.Kind) func(testing.TB) string {
 	if testing.Short() {
 		t.Skipf("%s takes long", kind.Name)
 	}
-	dsn := kind.Start(t).DSN
+	dsn := testdb.Start(t, kind).DSN
 	return func(testing.TB) string { return fmt.Sprintf(`{"dsn": %q, "prefix": "layer%d_"}`, dsn, tables.Add(1)) }
 }
 

@@ -50,6 +50,7 @@ func TestConformance(t *testing.T) {
 }
 
 func TestConformanceCompressed(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	s := suite(storage.SurvivesPower, map[string]any{"compression": "s2"})
 	s.Damage = nil // no record can be damaged alone: see TestDamageInACompressedSegment
 	s.Slow = true

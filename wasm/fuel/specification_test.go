@@ -67,6 +67,7 @@ func specificationFolder(t testing.TB) string {
 
 // Every assertion of the suites of WebAssembly 1.0 and 2.0, with each module metered.
 func TestSpecification(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	folder := specificationFolder(t)
 	host, err := os.ReadFile(filepath.Join(folder, "testdata", "spectest.wasm"))
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // submits is a store with another Submit.
@@ -388,6 +389,7 @@ func (c check) failure(t *testing.T, s Suite) string {
 
 // Every mistake is noticed, by some check of the kit.
 func TestMistakesAreFound(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	for _, planted := range mistakes() {
 		t.Run(planted.name, func(t *testing.T) {
 			d := newShelves()

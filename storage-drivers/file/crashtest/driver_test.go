@@ -62,6 +62,7 @@ func paging(s sizes) Opener {
 var openDriver = driver(tiny)
 
 func TestPowerLossWithOffsetsOnDemand(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	check := func(s sizes, batches int, faults bool) Check {
 		every := testsize.Pick(97, 3)
 		return Check{Open: paging(s), Batches: batches, Faults: faults, Losses: 2, Nested: 15, Every: every}
@@ -109,6 +110,7 @@ func TestFindsMistakes(t *testing.T) {
 
 // Whatever happens to a file, nothing wrong is served, and nothing is missing without a word.
 func TestDamage(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	for _, c := range []struct {
 		name    string
 		seed    uint64

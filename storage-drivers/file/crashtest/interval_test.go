@@ -50,6 +50,7 @@ func runInVirtualTime(t *testing.T, check *Check, seed uint64) (err error) {
 // A store that syncs at intervals packs its groups, and deletes short-lived files without syncing them. A kill loses
 // nothing that it has acknowledged, and a power loss only a suffix from after the last sync.
 func TestPowerLossBetweenSyncs(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	want, every := testsize.Pick(120, 8000), testsize.Pick(71, 3)
 	for name, c := range map[string]struct {
 		sizes    sizes

@@ -35,6 +35,7 @@ func reclaimSteps(d *faulty.Disk, counts map[string]int) {
 // The histories have pauses, on a virtual clock, in which the store compacts and shrinks its journal. Others have a size
 // limit that makes it do so while it is written.
 func TestPowerLossWhileReclaiming(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	want, every := testsize.Pick(120, 5000), testsize.Pick(71, 3)
 	for name, c := range map[string]struct {
 		open   Opener

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // try opens a store, and fails if a secret shows.
@@ -67,7 +68,7 @@ func execute(t *testing.T, s *dbserver.Server, statements ...string) {
 
 func TestWhoMayAndWhere(t *testing.T) {
 	t.Parallel()
-	s := dbserver.MariaDB.Start(t)
+	s := testdb.Start(t, dbserver.MariaDB)
 	as := func(user, database string) string {
 		_, place, _ := strings.Cut(s.DSN, "@")
 		return user + "@" + strings.TrimSuffix(place, "test") + database
@@ -133,7 +134,7 @@ func TestDurability(t *testing.T) {
 	} {
 		t.Run(strings.Join(c.options, " "), func(t *testing.T) {
 			t.Parallel()
-			s := dbserver.MariaDB.Start(t, c.options...)
+			s := testdb.Start(t, dbserver.MariaDB, c.options...)
 			refused(t, s.DSN, c.want)
 			if strings.Contains(c.want, "packet") {
 				return
@@ -146,7 +147,7 @@ func TestDurability(t *testing.T) {
 		})
 	}
 	t.Run("a binary log that is synced", func(t *testing.T) {
-		s := dbserver.MariaDB.Start(t, "log_bin=binlog", "sync_binlog=1")
+		s := testdb.Start(t, dbserver.MariaDB, "log_bin=binlog", "sync_binlog=1")
 		store, opening, err := try(t, fmt.Sprintf(`{"dsn": %q}`, s.DSN))
 		if err == nil && opening.Class != storage.SurvivesPower {
 			t.Errorf("class %v", opening.Class)
@@ -168,7 +169,7 @@ func TestFault(t *testing.T) {
 
 func TestAReloadChangesTheUserButNotTheDatabase(t *testing.T) {
 	t.Parallel()
-	s := dbserver.MariaDB.Start(t)
+	s := testdb.Start(t, dbserver.MariaDB)
 	_, place, _ := strings.Cut(s.DSN, "@")
 	execute(t, s, "DELETE FROM mysql.global_priv WHERE user = ''", "FLUSH PRIVILEGES", "CREATE DATABASE other",
 		"CREATE USER first, second", "GRANT ALL ON *.* TO first, second")

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // useStore writes to several logs over two openings, and reads each write back at once.
@@ -36,6 +37,7 @@ func useStore(t *testing.T, settings string) {
 
 func needServer(t *testing.T) {
 	t.Helper()
+	testsize.ExtendedOnly(t)
 	if server == nil {
 		t.Skipf("NOT TESTED: %s: the database server is not installed", t.Name())
 	}

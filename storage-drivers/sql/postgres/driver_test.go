@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/conformance/storagetest"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testrun"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -17,7 +18,8 @@ import (
 var server *dbserver.Server
 
 func TestMain(m *testing.M) {
-	os.Exit(testrun.InMemory(func() int { return rowtest.Main(m, dbserver.Postgres, &server) }))
+	start := func() (*dbserver.Server, error) { return testdb.Shared(dbserver.Postgres) }
+	os.Exit(testrun.InMemory(func() int { return rowtest.Main(m, start, &server) }))
 }
 
 var subject = func() rowtest.Subject {
@@ -50,7 +52,10 @@ func TestConformance(t *testing.T) {
 
 func TestTables(t *testing.T) { subject.Tables(t) }
 
-func TestServerKilled(t *testing.T) { subject.Killed(t, dbserver.Postgres) }
+func TestServerKilled(t *testing.T) {
+	testsize.ExtendedOnly(t)
+	subject.Killed(t, dbserver.Postgres)
+}
 
 func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
 	subject.Settings(t) // skips without a server

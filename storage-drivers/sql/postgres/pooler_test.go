@@ -16,6 +16,7 @@ import (
 // pooler starts PgBouncer in transaction mode in front of the shared server.
 func pooler(t *testing.T, options ...string) *dbserver.Server {
 	t.Helper()
+	testsize.ExtendedOnly(t)
 	if server == nil || server.Elsewhere() {
 		t.Skipf("NOT TESTED: %s: it needs a PostgreSQL of its own", t.Name())
 	}

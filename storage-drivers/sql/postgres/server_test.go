@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowtest"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // try opens a store, and fails if a secret shows.
@@ -71,7 +72,7 @@ func execute(t *testing.T, s *dbserver.Server, statements ...string) {
 // own is a server whose settings a test may change.
 func own(t *testing.T) (s *dbserver.Server, with func(change string) string) {
 	t.Helper()
-	s = dbserver.Postgres.Start(t)
+	s = testdb.Start(t, dbserver.Postgres)
 	return s, func(change string) string { return fmt.Sprintf(`{"dsn": %q}`, s.DSN+" "+change) }
 }
 

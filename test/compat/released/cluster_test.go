@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/test/compat/released/archive"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -155,6 +156,9 @@ func TestClustersOfEveryFormatOpenWhole(t *testing.T) {
 	for n := firstClusterFormat; n <= max(formats, firstClusterFormat); n++ {
 		for _, stop := range []string{clean, killed} {
 			t.Run(fmt.Sprint("format", n, "/", stop), func(t *testing.T) {
+				if n < formats {
+					testsize.ExtendedOnly(t)
+				}
 				t.Parallel()
 				checkClusterFixture(t, filepath.Join("testdata", fmt.Sprint("format", n)), stop)
 			})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/test/compat/released/archive"
 	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -38,6 +39,9 @@ func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 				}
 				for _, stop := range kind.stops() {
 					t.Run(filepath.Base(format)+"/"+stop, func(t *testing.T) {
+						if i+1 < len(formats) {
+							testsize.ExtendedOnly(t)
+						}
 						t.Parallel()
 						checkFixture(t, kind, database, format, stop)
 					})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // storeKind is one way to store data. It has a fixture for each of its ways of stopping.
@@ -154,7 +155,7 @@ func (k storeKind) startDatabase(t *testing.T) *databaseServer {
 	if k.external == nil {
 		return nil
 	}
-	return &databaseServer{k.external, k.external.kind.Start(t)}
+	return &databaseServer{k.external, testdb.Start(t, k.external.kind)}
 }
 
 // create makes an empty database and points the server in dir at it.

@@ -59,11 +59,17 @@ func TestNineCells(t *testing.T) {
 				if repeats {
 					testsize.FullOnly(t)
 				}
+				if contract == "Storage" {
+					testsize.ExtendedOnly(t)
+				}
 				kit(t, cell{runtimes.Process(t, kind), faulty, dir, dir})
 			})
 			t.Run(contract+"/wasm/"+kind, func(t *testing.T) {
 				if repeats {
 					testsize.FullOnly(t)
+				}
+				if contract == "Storage" {
+					testsize.ExtendedOnly(t)
 				}
 				driver := reflect.ValueOf(d).FieldByName(contract).Elem().Type()
 				guest := runtimes.Guest{Package: driver.PkgPath(), Contract: contract, Driver: "driver." + driver.Name() + "{}"}

@@ -28,6 +28,18 @@ func FullOnly(tb testing.TB) {
 	}
 }
 
+// Extended reports whether the extended tests run.
+func Extended() bool { return Full() || os.Getenv("TRELLIS_TEST_EXTENDED") != "" }
+
+// ExtendedOnly skips the test unless the extended tests run. It is for tests that need a database server, and for those
+// that repeat, at a cost of seconds, what a quicker test checks once.
+func ExtendedOnly(tb testing.TB) {
+	tb.Helper()
+	if !Extended() {
+		tb.Skip("an extended test (TRELLIS_TEST_EXTENDED=1)")
+	}
+}
+
 // BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the part guests of .ci/run. It is for tests that
 // run a compiler on a project outside this module, which is slow and may need a package registry.
 func BuildsProject(tb testing.TB) {

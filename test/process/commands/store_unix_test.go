@@ -10,10 +10,12 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // A migration that is killed goes on when it is run again, and a bar shows how far it is.
 func TestStoreMigrateKilled(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const records = 40000
 	for _, way := range [][2]string{{"main", "archive"}, {"archive", "vault"}} {

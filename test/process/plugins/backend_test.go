@@ -16,6 +16,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/howto"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // servers returns the documented settings of the database servers that are installed, and the names of their stores.
@@ -25,7 +27,7 @@ func servers(t *testing.T, d *howto.Dir) (settings string, names []string) {
 		name string
 		kind dbserver.Kind
 	}{{"postgres", dbserver.Postgres}, {"mysql", dbserver.MariaDB}} {
-		server, err := s.kind.Shared()
+		server, err := testdb.Shared(s.kind)
 		switch {
 		case err != nil:
 			t.Fatal(err)
@@ -140,6 +142,7 @@ func fill(ctx context.Context, t *testing.T, js jetstream.JetStream) {
 
 // The store of streams is exchanged by a word of the configuration, by a command, and live.
 func TestBackendSwapped(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 24 storage backend swapped by configuration", func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // All that nats.go builds on JetStream works on every kind of store.
@@ -22,7 +23,7 @@ func TestClientsOnEveryStore(t *testing.T) {
 		"memory": func(*testing.T) string { return `driver: memory` },
 		"sqlite": func(*testing.T) string { return `driver: sqlite, file: "data.db"` },
 		"postgres": func(t *testing.T) string {
-			return fmt.Sprintf(`driver: postgres, dsn: %q`, dbserver.Postgres.Start(t).DSN)
+			return fmt.Sprintf(`driver: postgres, dsn: %q`, testdb.Start(t, dbserver.Postgres).DSN)
 		},
 		"process": func(t *testing.T) string {
 			return fmt.Sprintf(`process: %q, args: [file], config: { dir: data }`, program(t))

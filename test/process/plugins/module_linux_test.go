@@ -13,10 +13,12 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // The module of a store is exchanged under a stream, and monitoring shows the one that serves.
 func TestModuleOfAStoreIsExchanged(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	path := runtimes.Guest{Package: "github.com/trellismq/trellis/test/kit/runtimes/moody", Contract: "Storage", Driver: "driver.Storage{}"}.Build(t, dir)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // database is the tables of one store in PostgreSQL.
@@ -56,7 +57,7 @@ func retry(t *testing.T, do func() error) {
 
 func TestPostgresChangesHands(t *testing.T) {
 	t.Parallel()
-	postgres := dbserver.Postgres.Start(t)
+	postgres := testdb.Start(t, dbserver.Postgres)
 	t.Run("a server that lost its connection does not take the store back", func(t *testing.T) {
 		t.Parallel()
 		secondServerKeepsTheStore(t, database{postgres, t, "two_"})

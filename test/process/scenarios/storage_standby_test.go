@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // folderOf returns the directory with the socket and the data of a PostgreSQL server.
@@ -25,7 +26,7 @@ func TestAConsumerWaitsWhileOnlyALaggingStandbyAnswers(t *testing.T) {
 	} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
-			primary, standby := dbserver.Postgres.Start(t), dbserver.Postgres.Start(t)
+			primary, standby := testdb.Start(t, dbserver.Postgres), testdb.Start(t, dbserver.Postgres)
 			dsn := fmt.Sprintf("%s host=%s,%s %s", primary.DSN, folderOf(primary), folderOf(standby), setting)
 			s := startTiered(t, fmt.Sprintf("main { driver: postgres, dsn: %q }", dsn))
 			s.create(-1)

@@ -16,6 +16,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/testdb"
 )
 
 // documentedQueries reads the statements of docs/guides/storage/sql.md, and puts a prefix before the names of views.
@@ -70,7 +71,7 @@ func TestDocumentedQueriesFindTheMessages(t *testing.T) {
 			t.Parallel()
 			option, dsn, prefix := "file", filepath.Join(t.TempDir(), "main.db"), ""
 			if c.kind != nil {
-				option, dsn, prefix = "dsn", c.kind.Start(t).DSN, "trellis_"
+				option, dsn, prefix = "dsn", testdb.Start(t, *c.kind).DSN, "trellis_"
 			}
 			s := startStreamServer(t, inOwnDir(t, fmt.Sprintf("main { driver: %s, %s: %q }", driver, option, dsn)))
 			s.fill(streamIn("AUDIT", ""))

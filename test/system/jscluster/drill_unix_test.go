@@ -48,6 +48,7 @@ func (c *client) lead(stream, server string) {
 // A publisher and a consumer go on while one server after the other is killed, frozen or wiped. The first round of each
 // fault hits the leader.
 func TestDrillLosesNothingAcknowledged(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := startProcesses(t, 3)
 	app := all[0].connect("app")

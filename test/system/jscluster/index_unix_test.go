@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -64,11 +65,11 @@ func TestIndexPagesWorkOnEveryDriver(t *testing.T) {
 		},
 		"postgres": func(t *testing.T) string {
 			testsize.FullOnly(t)
-			return fmt.Sprintf("driver: postgres, dsn: %q", dbserver.Postgres.Start(t).DSN)
+			return fmt.Sprintf("driver: postgres, dsn: %q", testdb.Start(t, dbserver.Postgres).DSN)
 		},
 		"mariadb": func(t *testing.T) string {
 			testsize.FullOnly(t)
-			return fmt.Sprintf("driver: mysql, dsn: %q", dbserver.MariaDB.Start(t).DSN)
+			return fmt.Sprintf("driver: mysql, dsn: %q", testdb.Start(t, dbserver.MariaDB).DSN)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -19,7 +20,8 @@ func startDatabase(t *testing.T, driver string) (block func(prefix string) strin
 	if testing.Short() {
 		t.Skip("starting a database takes long")
 	}
-	dsn := map[string]dbserver.Kind{"postgres": dbserver.Postgres, "mysql": dbserver.MariaDB}[driver].Start(t).DSN
+	kind := map[string]dbserver.Kind{"postgres": dbserver.Postgres, "mysql": dbserver.MariaDB}[driver]
+	dsn := testdb.Start(t, kind).DSN
 	return func(prefix string) string {
 		return fmt.Sprintf("{ driver: %s, dsn: %q, prefix: %q }", driver, dsn, prefix)
 	}

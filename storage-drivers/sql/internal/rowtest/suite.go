@@ -97,7 +97,7 @@ var stores atomic.Uint64
 func freshSettings(t testing.TB, server *dbserver.Server) string {
 	t.Helper()
 	if server == nil {
-		t.Skipf("NOT TESTED: %s: the database server is not installed", t.Name())
+		t.Skipf("NOT TESTED: %s: it needs an installed database server, and TRELLIS_TEST_EXTENDED=1", t.Name())
 	}
 	prefix := fmt.Sprintf("t%d_%d_", os.Getpid(), stores.Add(1))
 	if server.Elsewhere() {
@@ -135,9 +135,9 @@ func Named(t testing.TB, driver storage.Driver, settings string, statements ...s
 	return named
 }
 
-// Main runs the tests of a package with a server that all of them share, if one is installed.
-func Main(m *testing.M, kind dbserver.Kind, server **dbserver.Server) int {
-	started, err := kind.Shared()
+// Main runs the tests of a package with a server that all of them share, if start returns one.
+func Main(m *testing.M, start func() (*dbserver.Server, error), server **dbserver.Server) int {
+	started, err := start()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
