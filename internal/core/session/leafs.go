@@ -93,7 +93,7 @@ func (m *Manager) Limits(a *account.Account, id *auth.Identity) (payload, subscr
 }
 
 // AuthGeneration changes with anything that decides who may log in.
-func (m *Manager) AuthGeneration() uint64 { return m.authGeneration.Load() }
+func (m *Manager) AuthGeneration() uint64 { return m.authChanges.latest().number }
 
 // AddLeaf registers a connection. It reports false if the account has reached its limit across the cluster.
 func (m *Manager) AddLeaf(l Leaf, a *account.Account) bool {

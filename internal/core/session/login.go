@@ -61,11 +61,11 @@ func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) boo
 	c.SetRTT(m.clock.Now().Sub(c.started))
 	c.description.Store(newDescription(&credentials, anonymous.identity))
 	for {
-		generation := m.authGeneration.Load()
+		began := m.authChanges.latest()
 		if !l.tryAuthenticate(credentials, proxySignature) {
 			return false
 		}
-		if m.authGeneration.Load() == generation {
+		if !began.laterOneSelects(l.current().identity) {
 			return true
 		}
 		l.unbind() // the rules changed meanwhile, and the recheck may have missed this connection

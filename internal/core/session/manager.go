@@ -65,14 +65,13 @@ type Manager struct {
 	defaultAccount *delivery.Account
 	compiler       account.Compiler
 
-	settings    atomic.Pointer[Settings]
-	fallback    atomic.Pointer[FallbackResponder]
-	remoteConns sync.Map // account name to RemoteConnections
-	// authGeneration changes with anything that decides who may log in.
-	authGeneration atomic.Uint64
-	accepted       atomic.Uint64
-	slowConsumers  atomic.Int64
-	rechecks       sync.WaitGroup
+	settings      atomic.Pointer[Settings]
+	fallback      atomic.Pointer[FallbackResponder]
+	remoteConns   sync.Map // account name to RemoteConnections
+	authChanges   authChanges
+	accepted      atomic.Uint64
+	slowConsumers atomic.Int64
+	rechecks      sync.WaitGroup
 
 	mu struct {
 		sync.Mutex

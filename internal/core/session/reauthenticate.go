@@ -26,7 +26,7 @@ func (c *Conn) Reauthenticate(a auth.Attempt) bool {
 	a.Name, a.Proxy = l.attempt.Name, l.attempt.Proxy
 	l.attempt = &a
 	for !c.IsClosed() {
-		generation, g := m.authGeneration.Load(), l.current()
+		began, g := m.authChanges.latest(), l.current()
 		verdict, err := m.authenticate(&a, c.EffectiveLogin())
 		if err != nil {
 			l.fail(verdict, err)
@@ -37,7 +37,8 @@ func (c *Conn) Reauthenticate(a auth.Attempt) bool {
 			l.reject(verdict)
 			return false
 		}
-		if l.regrantAs(g, &a, id); l.current().attempt == &a && m.authGeneration.Load() == generation {
+		l.regrantAs(g, &a, id)
+		if l.current().attempt == &a && !began.laterOneSelects(id) {
 			break
 		}
 	}

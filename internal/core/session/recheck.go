@@ -29,12 +29,12 @@ const (
 // that fail or now belong to another account, and applies changed permissions to the others. During an outage they
 // stay for a grace period, and are checked again.
 func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
-	m.authGeneration.Add(1)
+	m.authChanges.add(selects)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.mu.closed {
 		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
-		// A login that has no grant yet will notice the new generation itself.
+		// A login that has no grant yet will notice the change itself.
 		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.login.grant.Load() == nil })
 		m.rechecks.Go(func() { m.recheckAll(dueRechecks(conns, leafs, selects)) })
 	}

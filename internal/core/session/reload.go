@@ -14,7 +14,7 @@ import (
 // limits and those whose proxy is no longer trusted. It returns the accounts whose imports changed.
 func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
 	m.settings.Store(&s)
-	m.authGeneration.Add(1)
+	m.authChanges.add(nil)
 	conns := m.Conns()
 	relinked = m.refreshAccounts(conns)
 	for _, c := range conns {
@@ -38,7 +38,7 @@ func (m *Manager) UpdateAccounts(changed []*account.Account) (relinked map[*deli
 	if len(active) == 0 {
 		return nil // later logins see the new definitions
 	}
-	m.authGeneration.Add(1)
+	m.authChanges.add(nil)
 	conns := m.Conns()
 	relinked = m.refreshAccounts(conns)
 	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return !active[c.login.current().account] })
@@ -55,7 +55,7 @@ func (m *Manager) RemoveAccounts(removed []*account.Account) {
 	if len(removed) == 0 {
 		return
 	}
-	m.authGeneration.Add(1)
+	m.authChanges.add(nil)
 	m.config.Dispatcher.RemoveAccounts(removed)
 	m.reviewLeafs()
 	for _, c := range m.Conns() {
