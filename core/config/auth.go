@@ -25,6 +25,8 @@ type Authenticator struct {
 	Recheck time.Duration
 	// MaxCalls limits the concurrent calls of the driver; 0 means no limit.
 	MaxCalls int64
+	// Grants are the host services that the driver may use; nil for none. Buckets and subjects begin with "ACCOUNT/".
+	Grants *Grants
 	// Config holds the driver's settings as written, nil for none: the driver's
 	// own table checks them.
 	Config *option.Value
@@ -33,6 +35,8 @@ type Authenticator struct {
 }
 
 var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Place { return &a.Place }), []option.Binding[*Authenticator]{
+	option.Into(scriptOption(), func(a *Authenticator) *string { return &a.Script }),
+	option.Into(authGrantsOption(), func(a *Authenticator) **Grants { return &a.Grants }),
 	option.Into(option.TextOrList("accounts").
 		Doc("Accounts that the driver may bind users to; default: all but the system account."),
 		func(a *Authenticator) *[]string { return &a.Accounts }),
@@ -62,6 +66,7 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 	IgnoreUnknown().
 	Check(func(a *Authenticator, n *option.Node) {
 		a.Settle("an authenticator", a.Written.Table(), n)
+		a.passRuntimeGrants(n, authGrantsSchema.Table())
 		if a.Timeout < 0 {
 			n.Errorf("timeout of an authenticator must not be negative")
 		}

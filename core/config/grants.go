@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Grants are the host services that a transform may use, in any runtime.
+// Grants are the host services that a transform or an authenticator may use, in any runtime.
 type Grants struct {
 	// KV names the key-value buckets that the transform may read.
 	KV []string
@@ -31,14 +31,7 @@ var grantsSchema = option.NewSchema([]option.Binding[*Grants]{
 		Check(bucketNames).
 		Doc("Key-value buckets that the transform may read, in the message's account."),
 		func(g *Grants) *[]string { return &g.KV }),
-	option.Into(option.Size("kv_memory").Default(DefaultKVMemory).Unit("bytes").
-		Check(func(n *option.Node, size int64) {
-			if size <= 0 {
-				n.Errorf("kv_memory must be positive")
-			}
-		}).
-		Doc("Memory limit of the server's copy of one bucket in one account."),
-		func(g *Grants) *int64 { return &g.KVMemory }),
+	kvMemoryRow(),
 	option.Into(option.Switch("counters").
 		Doc("Allow atomic counters."),
 		func(g *Grants) *bool { return &g.Counters }),
@@ -53,6 +46,48 @@ func grantsOption() *option.Of[*Grants] {
 		Doc("Host services that the transform may use. A WASM module has further grants: plugin.wasm.")
 }
 
+func kvMemoryRow() option.Binding[*Grants] {
+	return option.Into(option.Size("kv_memory").Default(DefaultKVMemory).Unit("bytes").
+		Check(func(n *option.Node, size int64) {
+			if size <= 0 {
+				n.Errorf("kv_memory must be positive")
+			}
+		}).
+		Doc("Memory limit of the server's copy of one bucket in one account."),
+		func(g *Grants) *int64 { return &g.KVMemory })
+}
+
+var authGrantsSchema = option.NewSchema([]option.Binding[*Grants]{
+	option.Into(option.TextOrList("kv").
+		Check(inAccounts("bucket", bucketNames)).
+		Doc("Key-value buckets that the authenticator may read, as ACCOUNT/bucket."),
+		func(g *Grants) *[]string { return &g.KV }),
+	kvMemoryRow(),
+	option.Into(option.TextOrList("ask").
+		Check(inAccounts("subject", patterns)).
+		Doc("Subject patterns to which the authenticator may send requests, as ACCOUNT/subject."),
+		func(g *Grants) *[]string { return &g.Ask }),
+}).IgnoreUnknown()
+
+func authGrantsOption() *option.Of[*Grants] {
+	return option.Struct(grantsKey, authGrantsSchema).
+		Doc("Host services that the authenticator may use. A WASM module has further grants: plugin.wasm.")
+}
+
+// inAccounts applies a check to the names in a list of "ACCOUNT/name".
+func inAccounts(what string, check func(*option.Node, []string)) func(*option.Node, []string) {
+	return func(n *option.Node, entries []string) {
+		for _, entry := range entries {
+			account, name, found := strings.Cut(entry, "/")
+			if !found || account == "" {
+				n.Errorf("%q does not name its account, want ACCOUNT/%s", entry, what)
+				continue
+			}
+			check(n, []string{name})
+		}
+	}
+}
+
 func bucketNames(n *option.Node, names []string) {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 	for _, name := range names {
@@ -62,9 +97,13 @@ func bucketNames(n *option.Node, names []string) {
 	}
 }
 
-// passRuntimeGrants adds the grants of a transform that are not host services to the settings of its runtime, whose
+// passRuntimeGrants adds the grants of a driver that are not host services to the settings of its runtime, whose
 // own table checks them.
-func (p *Place) passRuntimeGrants(block *option.Node) {
+func (p *Place) passRuntimeGrants(block *option.Node, services *option.Table) {
+	var names []string
+	for _, o := range services.Options() {
+		names = append(names, o.Name)
+	}
 	for _, grants := range block.Fields() {
 		if !strings.EqualFold(grants.Key, grantsKey) {
 			continue
@@ -72,12 +111,12 @@ func (p *Place) passRuntimeGrants(block *option.Node) {
 		rest := &option.Value{Kind: option.Map, Pos: grants.Pos}
 		for _, f := range grants.Fields() {
 			switch {
-			case grantsSchema.Table().Lookup(f.Key) != nil:
+			case services.Lookup(f.Key) != nil:
 			case p.Driver == "" && p.Process == "" && p.Address == "":
 				field := option.Field{Key: f.Key, Pos: f.Pos, Referenced: f.Referenced, Value: f.Value}
 				rest.Fields = append(rest.Fields, field)
 			case !f.Referenced:
-				f.Errorf("unknown grant %q, want one of: kv, kv_memory, counters, ask", f.Key)
+				f.Errorf("unknown grant %q, want one of: %s", f.Key, strings.Join(names, ", "))
 			}
 		}
 		if p.Beside != nil && len(rest.Fields) > 0 {

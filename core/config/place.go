@@ -14,7 +14,7 @@ type Place struct {
 	Process string
 	WASM    string
 	Address string
-	// Script is the path of a JavaScript or TypeScript file. Only a transform can have one.
+	// Script is the path of a JavaScript or TypeScript file. A store cannot have one.
 	Script string
 	// Required is false when the server starts without a driver that is not compiled in, if it has to.
 	Required bool
@@ -77,6 +77,10 @@ func PlaceRows[P any](at func(P) *Place) []option.Binding[P] {
 			Doc("If false, the server starts even if the plugin fails to load, and retries every 10s. Meanwhile logins that reach it fail and messages follow on_error."),
 			func(p *Place) *bool { return &p.Required }),
 	)
+}
+
+func scriptOption() *option.Of[string] {
+	return option.Text(scriptKey).Doc("Path of a JavaScript or TypeScript file. Further options: plugin.script.")
 }
 
 // Settle checks that the place is one, and takes from its block what table does not know: for

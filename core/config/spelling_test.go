@@ -440,7 +440,14 @@ var spelled = []struct {
 	{"transforms: [ { name: n, driver: d, on: publish, %s } ]", `
 		subjects = "a.*"
 	`},
+	{"auth: [ { %s } ]", `
+		script = s.ts`},
+	{"auth: [ { driver: d, grants: { %s } } ]", `
+		kv = [ "AUTH/keys" ]
+		kv_memory = 1MB
+		ask = "AUTH/users.>"`},
 	{"auth: [ { wasm: m.wasm, %s } ]", `
+		grants = {}
 		serves = userpass
 		required = false`},
 	{"transforms: [ { wasm: m.wasm, name: n, on: publish, subjects: s, %s } ]", `

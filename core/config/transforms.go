@@ -66,9 +66,7 @@ var connectionTypes = []auth.ConnectionType{
 }
 
 var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { return &t.Place }), []option.Binding[*Transform]{
-	option.Into(option.Text(scriptKey).
-		Doc("Path of a JavaScript or TypeScript file. Further options: plugin.script."),
-		func(t *Transform) *string { return &t.Script }),
+	option.Into(scriptOption(), func(t *Transform) *string { return &t.Script }),
 	option.Into(option.Text("name").Required().
 		Doc("Name used in logs and in errors sent to publishers."),
 		func(t *Transform) *string { return &t.Name }),
@@ -124,7 +122,7 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 	IgnoreUnknown().
 	Check(func(t *Transform, n *option.Node) {
 		t.Settle("a transform", t.Written.Table(), n)
-		t.passRuntimeGrants(n)
+		t.passRuntimeGrants(n, grantsSchema.Table())
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}

@@ -2,6 +2,7 @@ package hostservice
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/host"
 )
 
@@ -55,6 +57,9 @@ func (set *bucketSet) copyFor(account string) *bucketCopy {
 	}
 	c := &bucketCopy{now: set.manager.now, settled: make(chan struct{})}
 	c.err = fmt.Errorf("%w: the bucket %q is still being loaded", host.ErrNotReady, set.bucket)
+	if log := set.manager.changes; log != nil {
+		c.reporter = &reporter{log: log, account: account, bucket: set.bucket}
+	}
 	other, exists := set.copies.LoadOrStore(account, c)
 	if exists {
 		return other.(*bucketCopy)
@@ -77,7 +82,8 @@ func (set *bucketSet) close() {
 
 // bucketCopy is what look-ups see of one bucket in one account. Only its watcher changes it.
 type bucketCopy struct {
-	now func() time.Time
+	now      func() time.Time
+	reporter *reporter // nil unless the copy is for authenticators
 	// settled is closed when the first load has ended, or look-ups have waited for it for long enough.
 	settled   chan struct{}
 	isSettled atomic.Bool
@@ -103,6 +109,9 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 	if c.table == nil {
 		return nil, false, c.err
 	}
+	if c.reporter != nil && !c.table.isCurrent() {
+		return nil, false, errOutOfDate
+	}
 	e, ok := c.table.entries[key]
 	if !ok || e.deleted || e.expires != 0 && e.expires <= c.now().UnixNano() {
 		return nil, false, nil
@@ -123,6 +132,9 @@ func (c *bucketCopy) settle() {
 // set replaces the content. Without a table, look-ups fail with err, or find nothing if that is nil.
 func (c *bucketCopy) set(t *table, err error) {
 	c.mu.Lock()
+	if c.reporter != nil {
+		c.reporter.replace(c, t, err)
+	}
 	if c.table != nil && c.table != t {
 		c.table.lease.Release()
 	}
@@ -130,6 +142,19 @@ func (c *bucketCopy) set(t *table, err error) {
 	c.err = err
 	c.mu.Unlock()
 	c.settle()
+}
+
+// setMissing drops the content of a bucket that does not exist. For transforms it has no keys, and for authenticators
+// look-ups fail with the cause.
+func (c *bucketCopy) setMissing(cause error) {
+	switch {
+	case c.reporter == nil:
+		c.set(nil, nil)
+	case errors.Is(cause, api.ErrStreamNotFound):
+		c.set(nil, ErrNoBucket)
+	default:
+		c.set(nil, fmt.Errorf("%w: JetStream is unavailable in the account: %w", host.ErrNotReady, cause))
+	}
 }
 
 // free drops the content of a copy whose watcher has ended.
@@ -159,6 +184,16 @@ type table struct {
 	lease    *budget.Lease
 	charged  int64 // to lease
 	reserved int64 // the least to charge, while the table is being loaded
+
+	// For authenticators:
+	confirmed time.Time        // the last moment at which the table is known to have been current
+	changed   func(key string) // nil until look-ups use the table
+}
+
+func (t *table) noteChange(key string) {
+	if t.changed != nil {
+		t.changed(key)
+	}
 }
 
 // charge makes the lease cover the table.
@@ -178,6 +213,7 @@ func (t *table) put(key string, e entry) {
 	}
 	t.entries[key] = e
 	t.bytes += e.size(key)
+	t.noteChange(key)
 }
 
 // removeBefore removes the entries that have expired by now, or whose sequence is below first.
@@ -186,6 +222,7 @@ func (t *table) removeBefore(first uint64, now int64) {
 		if e.seq < first || e.expires != 0 && e.expires <= now {
 			delete(t.entries, key)
 			t.bytes -= e.size(key)
+			t.noteChange(key)
 		}
 	}
 }

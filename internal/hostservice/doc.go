@@ -8,5 +8,9 @@
 // A copy of a bucket is filled through the JetStream API, as a client's watcher is. It therefore works wherever the
 // bucket is: on this server, in the cluster, or behind a leaf node connection.
 //
-// Lock order: Services.mu, Manager.mu, bucketSet.mu, bucketCopy.mu. None is held while the broker sends.
+// Authenticators have their own manager and [LoginServices]. For them a missing key is a verdict, so their copies fail
+// unless they were recently confirmed to be current, and a bucket that does not exist is an error. A login records
+// its [Reads], and the manager reports [Changes]. A copy that begins or ceases to fail reports all its keys.
+//
+// Lock order: Services.mu, Manager.mu, bucketSet.mu, bucketCopy.mu, changeLog.mu. None is held while the broker sends.
 package hostservice

@@ -41,22 +41,26 @@ type feed struct {
 	messages chan *broker.Message
 	info     *api.StreamInfo // from before the consumer was created
 	table    *table
+	config   *api.ConsumerConfig
+	created  time.Time // of the consumer
 
 	received uint64 // the consumer sequence of the last delivery
-	consumer string // its name
 	initial  uint64 // the number of deliveries that complete the first load
 	live     bool   // look-ups use the table
 	heard    bool   // a message has arrived since the last check
 	expiring bool   // some entry has had a time to live
+
+	complete uint64      // the stream sequence up to which nothing remains to be delivered
+	awaited  *checkpoint // or nil
 }
 
-// follow creates a feed and applies its messages until it fails.
-func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
+// follow creates a feed and applies its messages until it fails. The stream was current at asOf.
+func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Time) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f := &feed{
 		watcher: w, messages: make(chan *broker.Message, feedBuffer), info: info,
-		table: &table{entries: make(map[string]entry), lease: w.set.payer.NewLease()},
+		table: &table{entries: make(map[string]entry), lease: w.set.payer.NewLease(), confirmed: asOf},
 	}
 	defer func() {
 		if !f.live {
@@ -83,16 +87,17 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo) error {
 	if err := f.service.Subscribe(w.account, inbox, ""); err != nil {
 		return err
 	}
-	consumer, err := w.client.CreateConsumer(w.stream, &api.ConsumerConfig{
-		Name: rand.Text(), Description: "copy of the bucket for transforms", DeliverSubject: inbox,
+	f.config = &api.ConsumerConfig{
+		Name: rand.Text(), Description: "copy of the bucket for " + w.set.manager.contract() + "s", DeliverSubject: inbox,
 		DeliverPolicy: api.DeliverLastPerSubject, FilterSubject: "$KV.*.>", AckPolicy: api.AckNone,
 		FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: consumerLinger,
 		Replicas: 1, MemoryStorage: true,
-	})
+	}
+	consumer, err := w.client.CreateConsumer(w.stream, f.config)
 	if err != nil {
 		return err
 	}
-	f.consumer = consumer.Name
+	f.created = consumer.Created
 	f.initial = consumer.Delivered.Consumer + consumer.NumPending
 	err = f.run(ctx)
 	if errors.Is(err, errTooLarge) {
@@ -135,7 +140,14 @@ func (f *feed) receive(ctx context.Context, m *broker.Message) {
 func (f *feed) run(ctx context.Context) (err error) {
 	checks := time.NewTicker(checkInterval)
 	defer checks.Stop()
+	var confirmations <-chan time.Time
+	if f.copy.reporter != nil {
+		ticker := time.NewTicker(confirmInterval)
+		defer ticker.Stop()
+		confirmations = ticker.C
+	}
 	for err == nil {
+		f.passCheckpoint()
 		if !f.live && f.received >= f.initial {
 			f.goLive()
 		}
@@ -147,6 +159,8 @@ func (f *feed) run(ctx context.Context) (err error) {
 			err = f.compare()
 		case <-checks.C:
 			err = f.check()
+		case <-confirmations:
+			err = f.confirm()
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -174,6 +188,7 @@ func (f *feed) apply(m *broker.Message) error {
 		return errGap
 	}
 	f.received = d.ConsumerSeq
+	f.complete = max(f.complete, d.StreamSeq)
 	tokens := strings.SplitN(string(m.Subject), ".", 3) // a mirror has the subjects of the original bucket
 	key := strings.Clone(tokens[len(tokens)-1])
 	e := f.entryOf(m, d)
@@ -247,7 +262,7 @@ func (f *feed) control(m *broker.Message) error {
 // recount asks why the consumer is idle before the table is complete. The rest may have been removed since, or the
 // store may be unable to read it, and then its keys must not look absent.
 func (f *feed) recount() error {
-	info, err := f.client.ConsumerInfo(f.stream, f.consumer)
+	info, err := f.client.ConsumerInfo(f.stream, f.config.Name)
 	switch {
 	case err != nil:
 		return err
@@ -276,6 +291,10 @@ func (f *feed) compare() error {
 	if err != nil {
 		return err
 	}
+	return f.compareWith(info)
+}
+
+func (f *feed) compareWith(info *api.StreamInfo) error {
 	was, is := &f.info.Config, &info.Config
 	if !info.Created.Equal(f.info.Created) || is.MaxAge != was.MaxAge || is.AllowMsgTTL != was.AllowMsgTTL {
 		return errChanged

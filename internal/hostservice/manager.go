@@ -20,6 +20,8 @@ type Manager struct {
 	broker func() *broker.Broker
 	now    func() time.Time
 	log    *slog.Logger
+	// changes is nil unless the manager serves authenticators.
+	changes *changeLog
 
 	jetStream atomic.Bool // this server runs JetStream
 	clustered atomic.Bool
@@ -42,6 +44,14 @@ func NewManager(broker func() *broker.Broker, now func() time.Time, log *slog.Lo
 func (m *Manager) Configure(o *config.Options) {
 	m.jetStream.Store(o.JetStream != nil && o.JetStream.Enabled)
 	m.clustered.Store(o.Cluster != nil)
+}
+
+// contract names the kind of driver that the manager serves.
+func (m *Manager) contract() string {
+	if m.changes != nil {
+		return "authenticator"
+	}
+	return "transform"
 }
 
 func (m *Manager) newRequester(name string) *requester.Requester {

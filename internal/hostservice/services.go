@@ -227,7 +227,7 @@ func (s *Services) requesterFor(account string) *requester.Requester {
 		s.requesters = make(map[string]*requester.Requester)
 	}
 	if s.requesters[account] == nil {
-		rq := s.manager.newRequester("transform " + s.transform)
+		rq := s.manager.newRequester(s.manager.contract() + " " + s.transform)
 		rq.ReachesServices = func(name []byte) bool { return !delivery.IsProtocolSubject(name) } // after an import
 		if s.Tenant != "" {
 			rq.Admit = s.admit

@@ -83,6 +83,9 @@ func (w *watcher) run(ctx context.Context) {
 			return
 		}
 		pause := checkInterval
+		if w.copy.reporter != nil {
+			pause = confirmInterval
+		}
 		retry := w.handle(w.synchronize(ctx))
 		if w.failing.IsZero() || time.Since(w.failing) < minPause {
 			backoff = minPause
@@ -108,6 +111,7 @@ func (w *watcher) advise(*broker.Message) {
 
 // synchronize loads the bucket and follows it. It returns why that has ended.
 func (w *watcher) synchronize(ctx context.Context) error {
+	asked := time.Now()
 	info, err := w.client.StreamInfo(w.stream)
 	if err != nil {
 		return err
@@ -115,7 +119,7 @@ func (w *watcher) synchronize(ctx context.Context) error {
 	if was := w.oversized; was != nil && info.State.Bytes >= was.Bytes {
 		return errTooLarge
 	}
-	return w.follow(ctx, info)
+	return w.follow(ctx, info, currentAsOf(info, asked))
 }
 
 // handle updates the copy for the error of synchronize, and reports whether to try again soon.
@@ -124,7 +128,7 @@ func (w *watcher) handle(err error) (retry bool) {
 	switch {
 	case errors.Is(err, api.ErrStreamNotFound), errors.Is(err, api.ErrNotEnabledForAccount),
 		errors.Is(err, api.ErrNotEnabled), errors.Is(err, api.ErrNoAccount):
-		w.copy.set(nil, nil)
+		w.copy.setMissing(err)
 		w.loaded = false
 		w.oversized = nil
 		w.recovered()
@@ -137,7 +141,7 @@ func (w *watcher) handle(err error) (retry bool) {
 		return false
 	case unreachable && !w.loaded && !w.set.manager.jetStream.Load():
 		// There is no JetStream, or none yet: a route or leaf node connection may bring it.
-		w.copy.set(nil, nil)
+		w.copy.setMissing(err)
 		w.warned = true
 	}
 	w.noteFailure(err)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -27,7 +28,9 @@ type Authentication struct {
 // NewAuthentication returns an Authentication that rejects all attempts until a configuration is committed.
 func NewAuthentication(drivers *Plugins, e Environment) *Authentication {
 	e.setDefaults()
-	return &Authentication{drivers: drivers, environment: e}
+	a := &Authentication{drivers: drivers, environment: e}
+	a.environment.services = hostservice.NewLoginManager(e.Broker, e.Now, NewLog(e.Log), a.keysChanged)
+	return a
 }
 
 // Required reports whether clients must present credentials.
@@ -50,7 +53,7 @@ func (a *Authentication) Authenticate(ctx context.Context, attempt *auth.Attempt
 		return auth.Verdict{Outcome: auth.Reject}, ErrNotServing
 	}
 	defer c.release()
-	return c.authenticate(ctx, attempt)
+	return c.authenticateTracked(ctx, attempt)
 }
 
 // hold returns the current chain, or nil. The caller must release it.

@@ -36,7 +36,7 @@ type cache struct {
 type cacheKey [sha256.Size]byte
 
 type cachedResult struct {
-	verdict auth.Verdict // accepts or rejects
+	result  // accepts or rejects
 	expires time.Time
 }
 
@@ -70,9 +70,9 @@ func (c *cache) get(
 		return start(ctx, attempt, func(res result) { c.dropIfOutdated(key, res) }).wait(ctx)
 	}
 	c.mu.Lock()
-	if verdict, ok := c.lookup(key); ok {
+	if res, ok := c.lookup(key); ok {
 		c.mu.Unlock()
-		return result{verdict: verdict}
+		return res
 	}
 	shared := c.calls[key]
 	if shared == nil {
@@ -110,13 +110,13 @@ func (c *cache) key(attempt *auth.Attempt) cacheKey {
 	return cacheKey(hash.Sum(nil))
 }
 
-// lookup returns the unexpired verdict for a key, if any. The caller holds mu.
-func (c *cache) lookup(key cacheKey) (auth.Verdict, bool) {
+// lookup returns the unexpired result for a key, if any. The caller holds mu.
+func (c *cache) lookup(key cacheKey) (result, bool) {
 	k, ok := c.young[key]
 	if !ok {
 		k, ok = c.old[key]
 	}
-	return k.verdict, ok && c.now().Before(k.expires)
+	return k.result, ok && c.now().Before(k.expires)
 }
 
 // complete stops sharing a call and caches its result. It does nothing if the call is no longer shared, because a
@@ -141,7 +141,7 @@ func (c *cache) complete(key cacheKey, shared *sharedCall, res result) {
 		c.young = make(map[cacheKey]cachedResult)
 		c.rotated = now
 	}
-	c.young[key] = cachedResult{res.verdict, until}
+	c.young[key] = cachedResult{res, until}
 }
 
 // dropIfOutdated drops a cached result that a re-authentication contradicts, so that the client cannot return with it.
@@ -152,7 +152,7 @@ func (c *cache) dropIfOutdated(key cacheKey, fresh result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.calls, key) // it may have begun before the change
-	if cached, ok := c.lookup(key); ok && !reflect.DeepEqual(cached, fresh.verdict) {
+	if cached, ok := c.lookup(key); ok && !reflect.DeepEqual(cached.verdict, fresh.verdict) {
 		delete(c.young, key)
 		delete(c.old, key)
 	}
@@ -175,11 +175,14 @@ func (c *cache) leave(key cacheKey, shared *sharedCall) {
 // invalidate drops the results for the identities that selects matches. It also drops all rejections, which carry no
 // identity, and stops sharing the calls in progress.
 func (c *cache) invalidate(selects func(*auth.Identity) bool) {
+	c.drop(func(res result) bool { return res.verdict.Identity == nil || selects(res.verdict.Identity) })
+}
+
+// drop drops the results that isStale matches, and stops sharing the calls in progress.
+func (c *cache) drop(isStale func(result) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	affected := func(_ cacheKey, k cachedResult) bool {
-		return k.verdict.Identity == nil || selects(k.verdict.Identity)
-	}
+	affected := func(_ cacheKey, k cachedResult) bool { return isStale(k.result) }
 	maps.DeleteFunc(c.young, affected)
 	maps.DeleteFunc(c.old, affected)
 	clear(c.calls)

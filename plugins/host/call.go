@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -24,6 +25,7 @@ func isInvalidVerdict(err error) bool { return errors.As(err, new(invalidVerdict
 type result struct {
 	verdict auth.Verdict
 	err     error
+	reads   *hostservice.Reads // the keys that the driver has looked up, or nil
 }
 
 // call is one call of a driver's Authenticate.
@@ -48,7 +50,7 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 			c.result = res
 			close(c.done)
 		}()
-		verdict, err := g.callDriver(ctx, attempt)
+		verdict, reads, err := g.callTracked(ctx, attempt)
 		if err == nil {
 			verdict, err = g.checkVerdict(verdict)
 			if err != nil {
@@ -57,7 +59,7 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 		} else {
 			verdict = auth.Verdict{Account: verdict.Account}
 		}
-		res = result{verdict, err}
+		res = result{verdict, err, reads}
 	}()
 	return c
 }

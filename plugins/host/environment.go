@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
@@ -36,6 +37,7 @@ type Environment struct {
 	Server sdk.Server
 
 	requester *requester.Requester
+	services  *hostservice.Manager
 }
 
 func (e *Environment) setDefaults() {
@@ -66,18 +68,23 @@ type driverHost struct {
 	grant       grant
 	resolves    bool // the driver resolves accounts from documents
 	cache       *cache
+	services    *hostservice.LoginServices // nil unless one is granted
 	closed      atomic.Bool
 }
 
 var _ sdk.Host = (*driverHost)(nil)
 
 func newDriverHost(e *Environment, p *planned) *driverHost {
-	return &driverHost{
+	h := &driverHost{
 		environment: e, log: NewLog(e.Log).With("authenticator", p.name),
 		link: p.name, scope: p.scope, grant: p.grant,
 		resolves: p.description.Capabilities&auth.ResolvesAccounts != 0,
 		cache:    newCache(&p.description, p.cache, e.Now),
 	}
+	if p.grants.Any() {
+		h.services = e.services.OpenLogins(p.name, p.grants, e.Load)
+	}
+	return h
 }
 
 // Log returns the server's logger, tagged with the link's name.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -39,7 +40,7 @@ func openGeneration(
 			err = tenure.Caught(r)
 		}
 		if err != nil {
-			g.host.closed.Store(true)
+			g.host.close()
 			err = fmt.Errorf("authenticator %s: %w", p.name, err)
 			if !p.pos.IsZero() {
 				err = fmt.Errorf("%s: %w", p.pos, err)
@@ -58,7 +59,7 @@ func openGeneration(
 }
 
 func (g *generation) close(ctx context.Context) error {
-	defer g.host.closed.Store(true)
+	defer g.host.close()
 	g.stopTicks()
 	return g.authenticator.Close(ctx)
 }
@@ -77,6 +78,7 @@ func (g *generation) authenticate(
 	}
 	ctx = wait.LimitQueueing(ctx)
 	res := g.host.cache.get(ctx, g.visibleAttempt(attempt, before), attempt.Before != nil, g.startCall)
+	hostservice.AddToLogin(ctx, res.reads)
 	return res.verdict, res.err
 }
 

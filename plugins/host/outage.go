@@ -16,7 +16,8 @@ const issuerTimeout = 2 * time.Second
 // failure returns the error of an attempt on which a link has failed. It is an outage unless there is a reason to
 // refuse the attempt.
 func (c *chain) failure(ctx context.Context, attempt *auth.Attempt, failed *generation, err error) error {
-	if isInvalidVerdict(err) || failed.refusesOnFailure() || !c.mayStillHold(ctx, attempt, failed) {
+	if isInvalidVerdict(err) || failed.refusesOnFailure() || hasLostItsBucket(attempt, failed, err) ||
+		!c.mayStillHold(ctx, attempt, failed) {
 		return err
 	}
 	return outage.Mark(err)

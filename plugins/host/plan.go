@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -34,12 +35,13 @@ type linkOptions struct {
 	users          userPatterns
 	scope          scope
 	grant          grant
-	timeout        time.Duration // 0 means that only the attempt's deadline applies
-	cache          time.Duration // how long results are cached; 0 disables caching
-	recheck        time.Duration // how often live connections are re-authenticated; 0 means never
-	maxCalls       int64         // limits concurrent calls; 0 means no limit
-	locals         []string      // see localUsers; set only for the compiled-in driver that serves them
-	allowsFallback bool          // if the link fails, a later one may still accept local users
+	grants         *config.Grants // host services; nil for none
+	timeout        time.Duration  // 0 means that only the attempt's deadline applies
+	cache          time.Duration  // how long results are cached; 0 disables caching
+	recheck        time.Duration  // how often live connections are re-authenticated; 0 means never
+	maxCalls       int64          // limits concurrent calls; 0 means no limit
+	locals         []string       // see localUsers; set only for the compiled-in driver that serves them
+	allowsFallback bool           // if the link fails, a later one may still accept local users
 }
 
 // Plan determines which authenticators the configuration needs, and validates their settings. It opens nothing. The
@@ -58,6 +60,7 @@ func (r *Plugins) Plan(o *config.Options) (*Plan, error) {
 		}
 	} else {
 		p.explicit(o)
+		p.checkGrantedAccounts(o)
 	}
 	if err := p.report.Err(); err != nil {
 		return nil, err
@@ -79,6 +82,7 @@ func (p *planner) explicit(o *config.Options) {
 			users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)},
 			timeout: entry.Timeout, cache: entry.Cache, recheck: entry.Recheck, maxCalls: entry.MaxCalls,
 		}
+		l.grants = entry.Grants
 		l.allowsFallback = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
 			part := cmp.Or(entry.Driver, entry.Serves)
@@ -152,5 +156,6 @@ func (l *planned) same(m *planned) bool {
 		l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
 		l.timeout == m.timeout && l.cache == m.cache && l.recheck == m.recheck && l.maxCalls == m.maxCalls &&
 		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
+		reflect.DeepEqual(l.grants, m.grants) &&
 		l.scope.equal(m.scope) && l.grant == m.grant && sameSettings(l.raw, m.raw)
 }

@@ -21,15 +21,19 @@ func (d *authDriver) Describe() auth.Description { return d.description }
 
 // Open implements auth.Driver.
 func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
-	s, err := d.open(ctx, proto.Auth, settings, h)
+	scoped := newAuthHost(h)
+	s, err := d.open(ctx, proto.Auth, settings, scoped)
 	if err != nil {
 		return nil, err
 	}
-	return &authenticator{s}, nil
+	return &authenticator{s, scoped}, nil
 }
 
 // authenticator is an authenticator that lives in a plugin.
-type authenticator struct{ *supervisor }
+type authenticator struct {
+	*supervisor
+	scoped *authHost
+}
 
 func (s *session) auth() pluginpb.AuthenticatorClient { return pluginpb.NewAuthenticatorClient(s.conn) }
 
@@ -37,6 +41,8 @@ func (s *session) auth() pluginpb.AuthenticatorClient { return pluginpb.NewAuthe
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	m := proto.EncodeAttempt(attempt)
 	m.Now = proto.EncodeTime(a.opening.host.Now())
+	m.Call = a.scoped.begin(ctx)
+	defer a.scoped.end(m.Call)
 	answer, err := call(ctx, a.supervisor, func(ctx context.Context, s *session) (*pluginpb.Verdict, error) {
 		return s.auth().Authenticate(ctx, m)
 	})

@@ -51,6 +51,8 @@ func (s *session) answer(request *pluginpb.Request) (*pluginpb.Answer, error) {
 		return s.lookup(r.Lookup)
 	case *pluginpb.Request_Increment:
 		return s.increment(r.Increment)
+	case *pluginpb.Request_VerifyPassword:
+		return s.verifyPassword(r.VerifyPassword)
 	}
 	return nil, fmt.Errorf("unknown host request: %w", host.ErrNotGranted)
 }
@@ -71,6 +73,9 @@ func (s *session) ask(m *pluginpb.Ask) (*pluginpb.Answer, error) {
 }
 
 func (s *session) lookup(m *pluginpb.Lookup) (*pluginpb.Answer, error) {
+	if h, ok := s.host.(*authHost); ok {
+		return h.lookup(m)
+	}
 	ctx, services, err := s.services(m.GetAccount())
 	if err != nil {
 		return nil, err

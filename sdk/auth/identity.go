@@ -35,6 +35,8 @@ type Identity struct {
 	// Generation and Driver identify the authenticator that issued the identity. The host sets them.
 	Generation uint64
 	Driver     string
+	// Lookups is the host's record of the keys that the login has read. It is opaque, and drivers leave it alone.
+	Lookups any `json:"-"`
 }
 
 // Limits are the limits of one identity. Zero sets no limit, and a negative value allows none. The account's and the

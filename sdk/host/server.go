@@ -23,14 +23,15 @@ type Request struct {
 
 // Speaker is the part of [Host] that acts with the server's identity: it sends requests, signs and encrypts. It is
 // granted only to a driver that is configured to call a service, such as an auth callout, and only for that service's
-// account and subject. A transform with the grant "ask" may call Ask, as described at [Services]. All other use fails
-// with ErrNotGranted. The private keys never leave the broker. All methods return ErrClosed once the driver is closed.
+// account and subject. A transform with the grant "ask" may call Ask, as described at [Services]. So may an
+// authenticator, which gives the subject as "ACCOUNT/subject" or sets Request.Account. All other use fails with
+// ErrNotGranted. The private keys never leave the broker. All methods return ErrClosed once the driver is closed.
 type Speaker interface {
 	// Server returns the server's identity.
 	Server() (Server, error)
 
 	// Ask publishes a request and returns the body of the first reply. It waits until ctx ends, even if there are no
-	// responders, except in a transform. It fails with ErrNoAccount if the account does not exist.
+	// responders, except under the grant "ask". It fails with ErrNoAccount if the account does not exist.
 	Ask(ctx context.Context, r Request) ([]byte, error)
 
 	// Sign signs data with the server's nkey, whose public key is Server.ID.

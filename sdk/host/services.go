@@ -6,20 +6,24 @@ import (
 	"time"
 )
 
-// ErrNotReady is returned by a look-up while the server has no complete copy of the bucket.
+// ErrNotReady is returned by a look-up while the server has no complete copy of the bucket. An authenticator also gets
+// it while the bucket does not exist, or the copy is out of date.
 var ErrNotReady = errors.New("not ready")
 
 // ErrLimit is returned by a call that would exceed a limit of its service.
 var ErrLimit = errors.New("limit exceeded")
 
-// Services are the host services of a transform; see [ServicesOf]. They are safe for concurrent use.
+// Services are the host services of a transform or an authenticator; see [ServicesOf]. They are safe for concurrent use.
 //
 // Each call acts in the account of the batch that is being transformed, so ctx must be the context of a Transform call
 // that has not returned, or derive from it. The same holds for [Speaker.Ask] under the grant "ask". A call without such
 // a context, or without its grant, fails with [ErrNotGranted].
+//
+// An authenticator can use Lookup, with the context of an Authenticate call and a bucket named "ACCOUNT/bucket". When
+// the key changes, the connection is authenticated again. If a look-up fails, so does the call, whatever it returns.
 type Services interface {
-	// Lookup returns the value of a key in a key-value bucket, from the server's copy of the bucket. A bucket that does
-	// not exist has no keys. The value must not be modified. The grant is "kv".
+	// Lookup returns the value of a key in a key-value bucket, from the server's copy of the bucket. For a transform, a
+	// bucket that does not exist has no keys. The value must not be modified. The grant is "kv".
 	Lookup(ctx context.Context, bucket, key string) (value []byte, found bool, err error)
 
 	// Increment atomically adds delta to a counter on this server, and returns its new value. A counter starts at 0.

@@ -39,7 +39,7 @@ func (a authenticatorServer) Authenticate(ctx context.Context, m *pluginpb.Attem
 	if err != nil {
 		return nil, err
 	}
-	verdict, err := authenticator.Authenticate(ctx, attempt)
+	verdict, err := authenticator.Authenticate(context.WithValue(ctx, callKey{}, m.GetCall()), attempt)
 	return proto.EncodeVerdict(&verdict, err), nil
 }
 

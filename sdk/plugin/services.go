@@ -10,7 +10,13 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-var _ host.Services = (*remoteHost)(nil)
+var (
+	_ host.Services         = (*remoteHost)(nil)
+	_ host.PasswordVerifier = (*remoteHost)(nil)
+)
+
+// callKey is the context key of the number of an Authenticate call.
+type callKey struct{}
 
 // accountKey is the context key of the account whose batch is being transformed.
 type accountKey struct{}
@@ -21,12 +27,13 @@ func accountOf(ctx context.Context) string {
 	return account
 }
 
-var errNoBatch = fmt.Errorf("%w: the transform has no grant, or the context is not a batch's", host.ErrNotGranted)
+var errNoBatch = fmt.Errorf("%w: the driver has no grant, or the context is not a call's", host.ErrNotGranted)
 
 // Lookup implements host.Services.
 func (h *remoteHost) Lookup(ctx context.Context, bucket, key string) ([]byte, bool, error) {
 	m := &pluginpb.Lookup{Account: accountOf(ctx), Bucket: []byte(bucket), Key: []byte(key)}
-	if m.Account == "" {
+	m.Call, _ = ctx.Value(callKey{}).(uint64)
+	if m.Account == "" && m.Call == 0 {
 		return nil, false, errNoBatch
 	}
 	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_Lookup{Lookup: m}})
@@ -41,4 +48,11 @@ func (h *remoteHost) Increment(ctx context.Context, key string, delta int64, ttl
 	}
 	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_Increment{Increment: m}})
 	return answer.GetCount(), err
+}
+
+// VerifyPassword implements host.PasswordVerifier.
+func (h *remoteHost) VerifyPassword(ctx context.Context, hash, password string) (bool, error) {
+	m := &pluginpb.VerifyPassword{Hash: []byte(hash), Password: []byte(password)}
+	answer, err := h.call(ctx, &pluginpb.Request{Request: &pluginpb.Request_VerifyPassword{VerifyPassword: m}})
+	return answer.GetFound(), err
 }

@@ -71,7 +71,9 @@ func (f *filler) fill(v reflect.Value) {
 		f.fill(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			f.fill(v.Field(i))
+			if v.Type().Field(i).Name != "Lookups" { // it stays in the broker
+				f.fill(v.Field(i))
+			}
 		}
 	default:
 		panic("no value for " + v.Type().String())

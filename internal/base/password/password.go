@@ -28,11 +28,16 @@ type Hash struct {
 
 // Verify reports whether hash was made of password. It may wait for other verifications.
 func Verify(hash, password string) (bool, error) {
+	return VerifyContext(context.Background(), hash, password)
+}
+
+// VerifyContext is Verify with a wait that ends with ctx.
+func VerifyContext(ctx context.Context, hash, password string) (bool, error) {
 	parsed, err := Parse(hash)
 	if err != nil {
 		return false, err
 	}
-	return parsed.Verify(context.Background(), password)
+	return parsed.Verify(ctx, password)
 }
 
 // Parse reads the text form of a hash.

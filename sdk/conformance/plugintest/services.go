@@ -5,12 +5,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Services describes the host services that a transform is granted in its tests.
+// Services describes the host services that a driver is granted in its tests. An authenticator names buckets and
+// subjects as "ACCOUNT/name".
 type Services struct {
 	// KV has the keys and values of each granted bucket.
 	KV map[string]map[string]string `json:"kv"`
@@ -38,6 +40,28 @@ func (d servedDriver) Describe() transform.Description {
 
 func (d servedDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
 	return d.Driver.Open(ctx, settings, &servedHost{Host: h, services: d.services, counts: make(map[string]int64)})
+}
+
+// servedAuthDriver is an authenticator driver whose host has the services.
+type servedAuthDriver struct {
+	auth.Driver
+	services *Services
+}
+
+func (d servedAuthDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (auth.Authenticator, error) {
+	services := &Services{KV: d.services.KV, Ask: d.services.Ask}
+	return d.Driver.Open(ctx, settings, servedAuthHost{&servedHost{Host: h, services: services}})
+}
+
+type servedAuthHost struct{ *servedHost }
+
+func (h servedAuthHost) Ask(ctx context.Context, r host.Request) ([]byte, error) {
+	if r.Account != "" {
+		r.Subject = r.Account + "/" + r.Subject
+	}
+	return h.servedHost.Ask(ctx, r)
 }
 
 // servedHost implements host.Services and Ask with the values of a test file.

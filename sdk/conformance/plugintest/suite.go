@@ -28,7 +28,7 @@ type Suite struct {
 	Invalid map[string]json.RawMessage `json:"invalid"`
 	// Now is the broker's time. If it is absent, the system clock is used.
 	Now time.Time `json:"now"`
-	// Services are the host services of a transform; nil for none.
+	// Services are the host services of a transform or an authenticator; nil for none.
 	Services *Services `json:"services"`
 	// Cases are the test cases of a transform or an authenticator.
 	Cases []json.RawMessage `json:"cases"`
@@ -130,6 +130,9 @@ var outcomes = map[string]auth.Outcome{"accept": auth.Accept, "reject": auth.Rej
 
 func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 	suite := authtest.Suite{Driver: p.Auth, Settings: s.settings(t), Invalid: s.invalid(), Now: s.Now}
+	if s.Services != nil {
+		suite.Driver = servedAuthDriver{p.Auth, s.Services}
+	}
 	for _, written := range s.caseSources() {
 		var c authCase
 		err := written.decode(&c)

@@ -265,12 +265,15 @@ static inline trellis_bytes trellis_string(const char *text) {
 
 enum { TRELLIS_FAILURE = 1, TRELLIS_VERDICT = 3 };
 
-/* Fails the current call with a reason, for example to refuse the settings. */
-static inline void trellis_refuse(const char *reason) {
+/* Fails the current call, other than one for messages, for example with the error of a host service. */
+static inline void trellis_fail_call(trellis_bytes reason) {
     uint32_t failure = trellis_begin(TRELLIS_FAILURE);
-    trellis_text(1, trellis_string(reason));
+    trellis_text(1, reason);
     trellis_end(failure);
 }
+
+/* Fails the current call with a reason, for example to refuse the settings. */
+static inline void trellis_refuse(const char *reason) { trellis_fail_call(trellis_string(reason)); }
 
 /* --- Authentication verdicts ------------------------------------------------------------------- */
 
@@ -435,20 +438,22 @@ static inline trellis_bytes trellis_next_tag(trellis_publisher_t *p) { return tr
 
 /* --- Host services (docs/plugins/services.md) -------------------------------------------------------
 
-   Call them in trellis_message only. A result is valid until the next call of a host service. */
+   Call them in trellis_message or trellis_authenticate only. An authenticator names a bucket or a subject with its
+   account, as in "AUTH/keys". A result is valid until the next call of a host service. */
 
 #define TRELLIS_IMPORT(name) __attribute__((import_module("trellis"), import_name(name)))
 
 TRELLIS_IMPORT("host") uint32_t trellis_host(const uint8_t *request, uint32_t size);
 TRELLIS_IMPORT("host_fetch") void trellis_host_fetch(uint8_t *into);
 
-enum { TRELLIS_CALL_ASK = 66, TRELLIS_CALL_LOOKUP = 70, TRELLIS_CALL_INCREMENT = 71 };
+enum { TRELLIS_CALL_ANNOUNCE = 64, TRELLIS_CALL_ASK = 66, TRELLIS_CALL_LOOKUP = 70, TRELLIS_CALL_INCREMENT = 71 };
+enum { TRELLIS_CALL_SHA256 = 72, TRELLIS_CALL_HMAC = 73, TRELLIS_CALL_VERIFY_PASSWORD = 74 };
 
 /* The result of a host service. */
 typedef struct {
     trellis_bytes error; /* the reason; at is 0 if the call succeeded */
-    trellis_bytes data;  /* the value of trellis_lookup, or the reply of trellis_ask */
-    int found;           /* trellis_lookup found the key */
+    trellis_bytes data;  /* the value of trellis_lookup, the reply of trellis_ask, or a digest */
+    int found;           /* trellis_lookup found the key, or trellis_verify_password a match */
     int64_t count;       /* the counter's value after trellis_increment */
 } trellis_result;
 
@@ -514,6 +519,37 @@ static inline trellis_result trellis_ask(trellis_bytes subject, trellis_bytes bo
     trellis_argument(4, subject);
     trellis_argument(6, body);
     return trellis_send_request(TRELLIS_CALL_ASK);
+}
+
+/* Has the connections of an authenticator checked again: those in an account and with an identity's key. An empty
+   argument matches all. */
+static inline trellis_result trellis_announce(trellis_bytes account, trellis_bytes key) {
+    trellis_begin_request();
+    trellis_argument(1, account);
+    trellis_argument(2, key);
+    return trellis_send_request(TRELLIS_CALL_ANNOUNCE);
+}
+
+static inline trellis_result trellis_compute(uint32_t call, trellis_bytes key, trellis_bytes data) {
+    trellis_begin_request();
+    trellis_argument(7, data);
+    trellis_argument(8, key);
+    return trellis_send_request(call);
+}
+
+/* Returns the 32 bytes of a digest. Like the next two functions, it is for authenticators only. */
+static inline trellis_result trellis_sha256(trellis_bytes data) {
+    return trellis_compute(TRELLIS_CALL_SHA256, (trellis_bytes){0, 0}, data);
+}
+
+/* Returns the 32 bytes of an HMAC with SHA-256. */
+static inline trellis_result trellis_hmac(trellis_bytes key, trellis_bytes data) {
+    return trellis_compute(TRELLIS_CALL_HMAC, key, data);
+}
+
+/* Checks a password against a bcrypt, Argon2id or PBKDF2 hash. The result's found is 1 if they match. */
+static inline trellis_result trellis_verify_password(trellis_bytes hash, trellis_bytes password) {
+    return trellis_compute(TRELLIS_CALL_VERIFY_PASSWORD, hash, password);
 }
 
 /* Fails the current message, so that on_error applies to it. Return from trellis_message after it. */

@@ -17,8 +17,9 @@ import (
 type broker struct{}
 
 var (
-	_ host.Host     = (*broker)(nil)
-	_ host.Services = (*broker)(nil)
+	_ host.Host             = (*broker)(nil)
+	_ host.Services         = (*broker)(nil)
+	_ host.PasswordVerifier = (*broker)(nil)
 )
 
 // Log returns a logger that writes to the broker's log. The broker adds the timestamp.
@@ -117,4 +118,9 @@ func (*broker) Lookup(_ context.Context, bucket, key string) ([]byte, bool, erro
 func (*broker) Increment(_ context.Context, key string, delta int64, ttl time.Duration) (int64, error) {
 	r, err := callBroker(frame.Appeal{Call: frame.Increment, Key: key, Delta: delta, TTL: ttl})
 	return r.Count, err
+}
+
+func (*broker) VerifyPassword(_ context.Context, hash, password string) (bool, error) {
+	r, err := callBroker(frame.Appeal{Call: frame.VerifyPassword, Key: hash, Data: []byte(password)})
+	return r.Found, err
 }

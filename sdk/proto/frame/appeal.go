@@ -21,6 +21,13 @@ const (
 	Increment                  // Key, Delta, TTL -> Count
 )
 
+// Calls that only an authenticator may make. They do what would take a guest too much fuel or code.
+const (
+	SHA256         Call = 72 + iota // Data -> Data
+	HMAC                            // Data, Key -> Data, with SHA-256
+	VerifyPassword                  // Data (the password), Key (the hash) -> Found, if they match
+)
+
 // Appeal is a request from a guest to the broker.
 type Appeal struct {
 	Call    Call

@@ -56,7 +56,7 @@ var callNames = map[Call]string{
 	List: "list", Delete: "delete", Tick: "tick",
 	Apply: "apply", Sync: "sync", Read: "read", Logs: "logs", Documents: "documents", Check: "check", Reopen: "reopen",
 	Announce: "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
-	Lookup: "lookup", Increment: "increment",
+	Lookup: "lookup", Increment: "increment", SHA256: "sha256", HMAC: "hmac", VerifyPassword: "verify password",
 }
 
 // Contract identifies a kind of driver that a plugin can serve.

@@ -53,7 +53,7 @@ func (f *filler) fill(t *testing.T, v reflect.Value) {
 		f.fill(t, v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).Name != "TimesOnly" { // only compiled-in drivers get it
+			if name := v.Type().Field(i).Name; name != "TimesOnly" && name != "Lookups" { // they stay in the broker
 				f.fill(t, v.Field(i))
 			}
 		}

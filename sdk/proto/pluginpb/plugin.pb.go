@@ -148,7 +148,7 @@ func (x Verdict_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Verdict_Outcome.Descriptor instead.
 func (Verdict_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{25, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type Verdict_Reason int32
@@ -221,7 +221,7 @@ func (x Verdict_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Verdict_Reason.Descriptor instead.
 func (Verdict_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{25, 1}
+	return file_plugin_proto_rawDescGZIP(), []int{26, 1}
 }
 
 type Export_Response int32
@@ -270,7 +270,7 @@ func (x Export_Response) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Export_Response.Descriptor instead.
 func (Export_Response) EnumDescriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{43, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{44, 0}
 }
 
 type DescribeRequest struct {
@@ -921,6 +921,7 @@ type Request struct {
 	//	*Request_Unseal
 	//	*Request_Lookup
 	//	*Request_Increment
+	//	*Request_VerifyPassword
 	Request       isRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1042,6 +1043,15 @@ func (x *Request) GetIncrement() *Increment {
 	return nil
 }
 
+func (x *Request) GetVerifyPassword() *VerifyPassword {
+	if x != nil {
+		if x, ok := x.Request.(*Request_VerifyPassword); ok {
+			return x.VerifyPassword
+		}
+	}
+	return nil
+}
+
 type isRequest_Request interface {
 	isRequest_Request()
 }
@@ -1078,6 +1088,10 @@ type Request_Increment struct {
 	Increment *Increment `protobuf:"bytes,9,opt,name=increment,proto3,oneof"`
 }
 
+type Request_VerifyPassword struct {
+	VerifyPassword *VerifyPassword `protobuf:"bytes,10,opt,name=verify_password,json=verifyPassword,proto3,oneof"`
+}
+
 func (*Request_Announce) isRequest_Request() {}
 
 func (*Request_Server) isRequest_Request() {}
@@ -1093,6 +1107,8 @@ func (*Request_Unseal) isRequest_Request() {}
 func (*Request_Lookup) isRequest_Request() {}
 
 func (*Request_Increment) isRequest_Request() {}
+
+func (*Request_VerifyPassword) isRequest_Request() {}
 
 type Announce struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1407,12 +1423,13 @@ func (x *Unseal) GetSender() string {
 }
 
 // Lookup reads a key of a key-value bucket. Like Increment and a transform's Ask, it must name the account of a batch
-// that the plugin has not answered yet.
+// that the plugin has not answered yet. An authenticator gives call instead, and the bucket as ACCOUNT/bucket.
 type Lookup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Account       string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`
 	Bucket        []byte                 `protobuf:"bytes,2,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Call          uint64                 `protobuf:"varint,4,opt,name=call,proto3" json:"call,omitempty"` // of an Attempt that the plugin has not answered yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1468,6 +1485,66 @@ func (x *Lookup) GetKey() []byte {
 	return nil
 }
 
+func (x *Lookup) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
+}
+
+// VerifyPassword checks a password against a bcrypt, Argon2id or PBKDF2 hash. Only an authenticator may send it.
+type VerifyPassword struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hash          []byte                 `protobuf:"bytes,1,opt,name=hash,proto3" json:"hash,omitempty"`
+	Password      []byte                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VerifyPassword) Reset() {
+	*x = VerifyPassword{}
+	mi := &file_plugin_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VerifyPassword) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VerifyPassword) ProtoMessage() {}
+
+func (x *VerifyPassword) ProtoReflect() protoreflect.Message {
+	mi := &file_plugin_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VerifyPassword.ProtoReflect.Descriptor instead.
+func (*VerifyPassword) Descriptor() ([]byte, []int) {
+	return file_plugin_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *VerifyPassword) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *VerifyPassword) GetPassword() []byte {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
 // Increment adds to a counter.
 type Increment struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1482,7 +1559,7 @@ type Increment struct {
 
 func (x *Increment) Reset() {
 	*x = Increment{}
-	mi := &file_plugin_proto_msgTypes[18]
+	mi := &file_plugin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1571,7 @@ func (x *Increment) String() string {
 func (*Increment) ProtoMessage() {}
 
 func (x *Increment) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[18]
+	mi := &file_plugin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1584,7 @@ func (x *Increment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Increment.ProtoReflect.Descriptor instead.
 func (*Increment) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{18}
+	return file_plugin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Increment) GetAccount() string {
@@ -1544,7 +1621,7 @@ type Answer struct {
 	Failure       *Failure               `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
 	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	Server        *Server                `protobuf:"bytes,4,opt,name=server,proto3" json:"server,omitempty"`
-	Found         bool                   `protobuf:"varint,5,opt,name=found,proto3" json:"found,omitempty"`   // Lookup has found the key
+	Found         bool                   `protobuf:"varint,5,opt,name=found,proto3" json:"found,omitempty"`   // Lookup has found the key, or VerifyPassword a match
 	Count         int64                  `protobuf:"zigzag64,6,opt,name=count,proto3" json:"count,omitempty"` // the counter's value after Increment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1552,7 +1629,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_plugin_proto_msgTypes[19]
+	mi := &file_plugin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1641,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[19]
+	mi := &file_plugin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1654,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{19}
+	return file_plugin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Answer) GetId() uint64 {
@@ -1637,7 +1714,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_plugin_proto_msgTypes[20]
+	mi := &file_plugin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1726,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[20]
+	mi := &file_plugin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1739,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{20}
+	return file_plugin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Server) GetId() string {
@@ -1724,7 +1801,7 @@ type TickRequest struct {
 
 func (x *TickRequest) Reset() {
 	*x = TickRequest{}
-	mi := &file_plugin_proto_msgTypes[21]
+	mi := &file_plugin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1736,7 +1813,7 @@ func (x *TickRequest) String() string {
 func (*TickRequest) ProtoMessage() {}
 
 func (x *TickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[21]
+	mi := &file_plugin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1749,7 +1826,7 @@ func (x *TickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickRequest.ProtoReflect.Descriptor instead.
 func (*TickRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{21}
+	return file_plugin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TickRequest) GetNow() *timestamppb.Timestamp {
@@ -1768,7 +1845,7 @@ type TickResponse struct {
 
 func (x *TickResponse) Reset() {
 	*x = TickResponse{}
-	mi := &file_plugin_proto_msgTypes[22]
+	mi := &file_plugin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1780,7 +1857,7 @@ func (x *TickResponse) String() string {
 func (*TickResponse) ProtoMessage() {}
 
 func (x *TickResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[22]
+	mi := &file_plugin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1793,7 +1870,7 @@ func (x *TickResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TickResponse.ProtoReflect.Descriptor instead.
 func (*TickResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{22}
+	return file_plugin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TickResponse) GetFailure() *Failure {
@@ -1830,14 +1907,16 @@ type Attempt struct {
 	// The client sent no credentials, and the broker presents no_auth_user for it.
 	Default bool `protobuf:"varint,19,opt,name=default,proto3" json:"default,omitempty"`
 	// The broker's time.
-	Now           *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=now,proto3" json:"now,omitempty"`
+	Now *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=now,proto3" json:"now,omitempty"`
+	// Identifies this call in a Lookup.
+	Call          uint64 `protobuf:"varint,21,opt,name=call,proto3" json:"call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_plugin_proto_msgTypes[23]
+	mi := &file_plugin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1849,7 +1928,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[23]
+	mi := &file_plugin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1862,7 +1941,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{23}
+	return file_plugin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Attempt) GetId() uint64 {
@@ -2005,6 +2084,13 @@ func (x *Attempt) GetNow() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Attempt) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
+}
+
 type TLS struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	PeerCertificates [][]byte               `protobuf:"bytes,1,rep,name=peer_certificates,json=peerCertificates,proto3" json:"peer_certificates,omitempty"` // verified, leaf first, DER
@@ -2017,7 +2103,7 @@ type TLS struct {
 
 func (x *TLS) Reset() {
 	*x = TLS{}
-	mi := &file_plugin_proto_msgTypes[24]
+	mi := &file_plugin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2115,7 @@ func (x *TLS) String() string {
 func (*TLS) ProtoMessage() {}
 
 func (x *TLS) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[24]
+	mi := &file_plugin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2128,7 @@ func (x *TLS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TLS.ProtoReflect.Descriptor instead.
 func (*TLS) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{24}
+	return file_plugin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TLS) GetPeerCertificates() [][]byte {
@@ -2093,7 +2179,7 @@ type Verdict struct {
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_plugin_proto_msgTypes[25]
+	mi := &file_plugin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2191,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[25]
+	mi := &file_plugin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2204,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{25}
+	return file_plugin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Verdict) GetOutcome() Verdict_Outcome {
@@ -2203,7 +2289,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_plugin_proto_msgTypes[26]
+	mi := &file_plugin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2301,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[26]
+	mi := &file_plugin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2314,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{26}
+	return file_plugin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Identity) GetUser() string {
@@ -2354,7 +2440,7 @@ type Permissions struct {
 
 func (x *Permissions) Reset() {
 	*x = Permissions{}
-	mi := &file_plugin_proto_msgTypes[27]
+	mi := &file_plugin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2366,7 +2452,7 @@ func (x *Permissions) String() string {
 func (*Permissions) ProtoMessage() {}
 
 func (x *Permissions) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[27]
+	mi := &file_plugin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2379,7 +2465,7 @@ func (x *Permissions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Permissions.ProtoReflect.Descriptor instead.
 func (*Permissions) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{27}
+	return file_plugin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Permissions) GetPublish() *Subjects {
@@ -2416,7 +2502,7 @@ type Subjects struct {
 
 func (x *Subjects) Reset() {
 	*x = Subjects{}
-	mi := &file_plugin_proto_msgTypes[28]
+	mi := &file_plugin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2514,7 @@ func (x *Subjects) String() string {
 func (*Subjects) ProtoMessage() {}
 
 func (x *Subjects) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[28]
+	mi := &file_plugin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2527,7 @@ func (x *Subjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subjects.ProtoReflect.Descriptor instead.
 func (*Subjects) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{28}
+	return file_plugin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Subjects) GetAllow() []string {
@@ -2475,7 +2561,7 @@ type Responses struct {
 
 func (x *Responses) Reset() {
 	*x = Responses{}
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2573,7 @@ func (x *Responses) String() string {
 func (*Responses) ProtoMessage() {}
 
 func (x *Responses) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[29]
+	mi := &file_plugin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2586,7 @@ func (x *Responses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Responses.ProtoReflect.Descriptor instead.
 func (*Responses) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{29}
+	return file_plugin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Responses) GetMax() int64 {
@@ -2526,7 +2612,7 @@ type ResolveRequest struct {
 
 func (x *ResolveRequest) Reset() {
 	*x = ResolveRequest{}
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2624,7 @@ func (x *ResolveRequest) String() string {
 func (*ResolveRequest) ProtoMessage() {}
 
 func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[30]
+	mi := &file_plugin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2637,7 @@ func (x *ResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveRequest.ProtoReflect.Descriptor instead.
 func (*ResolveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{30}
+	return file_plugin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ResolveRequest) GetAccount() string {
@@ -2571,7 +2657,7 @@ type ResolveResponse struct {
 
 func (x *ResolveResponse) Reset() {
 	*x = ResolveResponse{}
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2669,7 @@ func (x *ResolveResponse) String() string {
 func (*ResolveResponse) ProtoMessage() {}
 
 func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[31]
+	mi := &file_plugin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2682,7 @@ func (x *ResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolveResponse.ProtoReflect.Descriptor instead.
 func (*ResolveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{31}
+	return file_plugin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResolveResponse) GetAccount() *Account {
@@ -2622,7 +2708,7 @@ type DocumentRequest struct {
 
 func (x *DocumentRequest) Reset() {
 	*x = DocumentRequest{}
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2720,7 @@ func (x *DocumentRequest) String() string {
 func (*DocumentRequest) ProtoMessage() {}
 
 func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[32]
+	mi := &file_plugin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2733,7 @@ func (x *DocumentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentRequest.ProtoReflect.Descriptor instead.
 func (*DocumentRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{32}
+	return file_plugin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DocumentRequest) GetAccount() string {
@@ -2667,7 +2753,7 @@ type DocumentResponse struct {
 
 func (x *DocumentResponse) Reset() {
 	*x = DocumentResponse{}
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2679,7 +2765,7 @@ func (x *DocumentResponse) String() string {
 func (*DocumentResponse) ProtoMessage() {}
 
 func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[33]
+	mi := &file_plugin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2692,7 +2778,7 @@ func (x *DocumentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentResponse.ProtoReflect.Descriptor instead.
 func (*DocumentResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{33}
+	return file_plugin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DocumentResponse) GetDocument() []byte {
@@ -2720,7 +2806,7 @@ type SaveRequest struct {
 
 func (x *SaveRequest) Reset() {
 	*x = SaveRequest{}
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2818,7 @@ func (x *SaveRequest) String() string {
 func (*SaveRequest) ProtoMessage() {}
 
 func (x *SaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[34]
+	mi := &file_plugin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2831,7 @@ func (x *SaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveRequest.ProtoReflect.Descriptor instead.
 func (*SaveRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{34}
+	return file_plugin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SaveRequest) GetAccount() string {
@@ -2781,7 +2867,7 @@ type SaveResponse struct {
 
 func (x *SaveResponse) Reset() {
 	*x = SaveResponse{}
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +2879,7 @@ func (x *SaveResponse) String() string {
 func (*SaveResponse) ProtoMessage() {}
 
 func (x *SaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[35]
+	mi := &file_plugin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +2892,7 @@ func (x *SaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveResponse.ProtoReflect.Descriptor instead.
 func (*SaveResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{35}
+	return file_plugin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SaveResponse) GetAccount() string {
@@ -2845,7 +2931,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2943,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[36]
+	mi := &file_plugin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +2956,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{36}
+	return file_plugin_proto_rawDescGZIP(), []int{37}
 }
 
 type ListResponse struct {
@@ -2883,7 +2969,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2981,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[37]
+	mi := &file_plugin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +2994,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{37}
+	return file_plugin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListResponse) GetKept() []*ListResponse_Kept {
@@ -2934,7 +3020,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3032,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[38]
+	mi := &file_plugin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3045,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{38}
+	return file_plugin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DeleteRequest) GetRequest() []byte {
@@ -2981,7 +3067,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3079,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[39]
+	mi := &file_plugin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3092,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{39}
+	return file_plugin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DeleteResponse) GetBy() string {
@@ -3062,7 +3148,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3160,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[40]
+	mi := &file_plugin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3173,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{40}
+	return file_plugin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Account) GetName() string {
@@ -3213,7 +3299,7 @@ type StreamLimits struct {
 
 func (x *StreamLimits) Reset() {
 	*x = StreamLimits{}
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3311,7 @@ func (x *StreamLimits) String() string {
 func (*StreamLimits) ProtoMessage() {}
 
 func (x *StreamLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[41]
+	mi := &file_plugin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3324,7 @@ func (x *StreamLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamLimits.ProtoReflect.Descriptor instead.
 func (*StreamLimits) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{41}
+	return file_plugin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StreamLimits) GetTier() string {
@@ -3314,7 +3400,7 @@ type Trace struct {
 
 func (x *Trace) Reset() {
 	*x = Trace{}
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3412,7 @@ func (x *Trace) String() string {
 func (*Trace) ProtoMessage() {}
 
 func (x *Trace) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[42]
+	mi := &file_plugin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3425,7 @@ func (x *Trace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trace.ProtoReflect.Descriptor instead.
 func (*Trace) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{42}
+	return file_plugin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Trace) GetDestination() string {
@@ -3374,7 +3460,7 @@ type Export struct {
 
 func (x *Export) Reset() {
 	*x = Export{}
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3472,7 @@ func (x *Export) String() string {
 func (*Export) ProtoMessage() {}
 
 func (x *Export) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[43]
+	mi := &file_plugin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3485,7 @@ func (x *Export) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Export.ProtoReflect.Descriptor instead.
 func (*Export) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{43}
+	return file_plugin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Export) GetService() bool {
@@ -3482,7 +3568,7 @@ type Latency struct {
 
 func (x *Latency) Reset() {
 	*x = Latency{}
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3494,7 +3580,7 @@ func (x *Latency) String() string {
 func (*Latency) ProtoMessage() {}
 
 func (x *Latency) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[44]
+	mi := &file_plugin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3507,7 +3593,7 @@ func (x *Latency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Latency.ProtoReflect.Descriptor instead.
 func (*Latency) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{44}
+	return file_plugin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Latency) GetSubject() string {
@@ -3540,7 +3626,7 @@ type Import struct {
 
 func (x *Import) Reset() {
 	*x = Import{}
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3552,7 +3638,7 @@ func (x *Import) String() string {
 func (*Import) ProtoMessage() {}
 
 func (x *Import) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[45]
+	mi := &file_plugin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3565,7 +3651,7 @@ func (x *Import) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Import.ProtoReflect.Descriptor instead.
 func (*Import) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{45}
+	return file_plugin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Import) GetService() bool {
@@ -3636,7 +3722,7 @@ type Activation struct {
 
 func (x *Activation) Reset() {
 	*x = Activation{}
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3648,7 +3734,7 @@ func (x *Activation) String() string {
 func (*Activation) ProtoMessage() {}
 
 func (x *Activation) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[46]
+	mi := &file_plugin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3661,7 +3747,7 @@ func (x *Activation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Activation.ProtoReflect.Descriptor instead.
 func (*Activation) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{46}
+	return file_plugin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Activation) GetSigner() string {
@@ -3702,7 +3788,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3800,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[47]
+	mi := &file_plugin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3813,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{47}
+	return file_plugin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Mapping) GetSource() string {
@@ -3755,7 +3841,7 @@ type Destination struct {
 
 func (x *Destination) Reset() {
 	*x = Destination{}
-	mi := &file_plugin_proto_msgTypes[48]
+	mi := &file_plugin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3853,7 @@ func (x *Destination) String() string {
 func (*Destination) ProtoMessage() {}
 
 func (x *Destination) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[48]
+	mi := &file_plugin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3866,7 @@ func (x *Destination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Destination.ProtoReflect.Descriptor instead.
 func (*Destination) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{48}
+	return file_plugin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Destination) GetSubject() string {
@@ -3816,7 +3902,7 @@ type Frame struct {
 
 func (x *Frame) Reset() {
 	*x = Frame{}
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +3914,7 @@ func (x *Frame) String() string {
 func (*Frame) ProtoMessage() {}
 
 func (x *Frame) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[49]
+	mi := &file_plugin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +3927,7 @@ func (x *Frame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Frame.ProtoReflect.Descriptor instead.
 func (*Frame) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{49}
+	return file_plugin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Frame) GetId() uint64 {
@@ -3875,7 +3961,7 @@ type ListResponse_Kept struct {
 
 func (x *ListResponse_Kept) Reset() {
 	*x = ListResponse_Kept{}
-	mi := &file_plugin_proto_msgTypes[51]
+	mi := &file_plugin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3887,7 +3973,7 @@ func (x *ListResponse_Kept) String() string {
 func (*ListResponse_Kept) ProtoMessage() {}
 
 func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
-	mi := &file_plugin_proto_msgTypes[51]
+	mi := &file_plugin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3900,7 +3986,7 @@ func (x *ListResponse_Kept) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse_Kept.ProtoReflect.Descriptor instead.
 func (*ListResponse_Kept) Descriptor() ([]byte, []int) {
-	return file_plugin_proto_rawDescGZIP(), []int{37, 0}
+	return file_plugin_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *ListResponse_Kept) GetAccount() string {
@@ -3972,7 +4058,7 @@ const file_plugin_proto_rawDesc = "" +
 	"\n" +
 	"NO_ACCOUNT\x10\a\x12\r\n" +
 	"\tNOT_READY\x10\b\x12\t\n" +
-	"\x05LIMIT\x10\t\"\xce\x03\n" +
+	"\x05LIMIT\x10\t\"\x9c\x04\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x129\n" +
 	"\bannounce\x18\x02 \x01(\v2\x1b.trellis.plugin.v1.AnnounceH\x00R\bannounce\x12;\n" +
@@ -3982,7 +4068,9 @@ const file_plugin_proto_rawDesc = "" +
 	"\x04seal\x18\x06 \x01(\v2\x17.trellis.plugin.v1.SealH\x00R\x04seal\x123\n" +
 	"\x06unseal\x18\a \x01(\v2\x19.trellis.plugin.v1.UnsealH\x00R\x06unseal\x123\n" +
 	"\x06lookup\x18\b \x01(\v2\x19.trellis.plugin.v1.LookupH\x00R\x06lookup\x12<\n" +
-	"\tincrement\x18\t \x01(\v2\x1c.trellis.plugin.v1.IncrementH\x00R\tincrementB\t\n" +
+	"\tincrement\x18\t \x01(\v2\x1c.trellis.plugin.v1.IncrementH\x00R\tincrement\x12L\n" +
+	"\x0fverify_password\x18\n" +
+	" \x01(\v2!.trellis.plugin.v1.VerifyPasswordH\x00R\x0everifyPasswordB\t\n" +
 	"\arequest\"6\n" +
 	"\bAnnounce\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x10\n" +
@@ -4004,11 +4092,15 @@ const file_plugin_proto_rawDesc = "" +
 	"\trecipient\x18\x02 \x01(\tR\trecipient\"4\n" +
 	"\x06Unseal\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
-	"\x06sender\x18\x02 \x01(\tR\x06sender\"L\n" +
+	"\x06sender\x18\x02 \x01(\tR\x06sender\"`\n" +
 	"\x06Lookup\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\fR\x06bucket\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\fR\x03key\"z\n" +
+	"\x03key\x18\x03 \x01(\fR\x03key\x12\x12\n" +
+	"\x04call\x18\x04 \x01(\x04R\x04call\"@\n" +
+	"\x0eVerifyPassword\x12\x12\n" +
+	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x1a\n" +
+	"\bpassword\x18\x02 \x01(\fR\bpassword\"z\n" +
 	"\tIncrement\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12\x14\n" +
@@ -4032,7 +4124,7 @@ const file_plugin_proto_rawDesc = "" +
 	"\vTickRequest\x12,\n" +
 	"\x03now\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"D\n" +
 	"\fTickResponse\x124\n" +
-	"\afailure\x18\x01 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\"\xb4\x04\n" +
+	"\afailure\x18\x01 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\"\xc8\x04\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -4054,7 +4146,8 @@ const file_plugin_proto_rawDesc = "" +
 	"\x06before\x18\x11 \x01(\v2\x1b.trellis.plugin.v1.IdentityR\x06before\x122\n" +
 	"\x06judged\x18\x12 \x01(\v2\x1a.trellis.plugin.v1.VerdictR\x06judged\x12\x18\n" +
 	"\adefault\x18\x13 \x01(\bR\adefault\x12,\n" +
-	"\x03now\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"\x7f\n" +
+	"\x03now\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x12\n" +
+	"\x04call\x18\x15 \x01(\x04R\x04call\"\x7f\n" +
 	"\x03TLS\x12+\n" +
 	"\x11peer_certificates\x18\x01 \x03(\fR\x10peerCertificates\x12\x19\n" +
 	"\bmap_user\x18\x02 \x01(\bR\amapUser\x12\x18\n" +
@@ -4272,7 +4365,7 @@ func file_plugin_proto_rawDescGZIP() []byte {
 }
 
 var file_plugin_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_plugin_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_plugin_proto_goTypes = []any{
 	(Failure_Kind)(0),             // 0: trellis.plugin.v1.Failure.Kind
 	(Verdict_Outcome)(0),          // 1: trellis.plugin.v1.Verdict.Outcome
@@ -4296,55 +4389,56 @@ var file_plugin_proto_goTypes = []any{
 	(*Seal)(nil),                  // 19: trellis.plugin.v1.Seal
 	(*Unseal)(nil),                // 20: trellis.plugin.v1.Unseal
 	(*Lookup)(nil),                // 21: trellis.plugin.v1.Lookup
-	(*Increment)(nil),             // 22: trellis.plugin.v1.Increment
-	(*Answer)(nil),                // 23: trellis.plugin.v1.Answer
-	(*Server)(nil),                // 24: trellis.plugin.v1.Server
-	(*TickRequest)(nil),           // 25: trellis.plugin.v1.TickRequest
-	(*TickResponse)(nil),          // 26: trellis.plugin.v1.TickResponse
-	(*Attempt)(nil),               // 27: trellis.plugin.v1.Attempt
-	(*TLS)(nil),                   // 28: trellis.plugin.v1.TLS
-	(*Verdict)(nil),               // 29: trellis.plugin.v1.Verdict
-	(*Identity)(nil),              // 30: trellis.plugin.v1.Identity
-	(*Permissions)(nil),           // 31: trellis.plugin.v1.Permissions
-	(*Subjects)(nil),              // 32: trellis.plugin.v1.Subjects
-	(*Responses)(nil),             // 33: trellis.plugin.v1.Responses
-	(*ResolveRequest)(nil),        // 34: trellis.plugin.v1.ResolveRequest
-	(*ResolveResponse)(nil),       // 35: trellis.plugin.v1.ResolveResponse
-	(*DocumentRequest)(nil),       // 36: trellis.plugin.v1.DocumentRequest
-	(*DocumentResponse)(nil),      // 37: trellis.plugin.v1.DocumentResponse
-	(*SaveRequest)(nil),           // 38: trellis.plugin.v1.SaveRequest
-	(*SaveResponse)(nil),          // 39: trellis.plugin.v1.SaveResponse
-	(*ListRequest)(nil),           // 40: trellis.plugin.v1.ListRequest
-	(*ListResponse)(nil),          // 41: trellis.plugin.v1.ListResponse
-	(*DeleteRequest)(nil),         // 42: trellis.plugin.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 43: trellis.plugin.v1.DeleteResponse
-	(*Account)(nil),               // 44: trellis.plugin.v1.Account
-	(*StreamLimits)(nil),          // 45: trellis.plugin.v1.StreamLimits
-	(*Trace)(nil),                 // 46: trellis.plugin.v1.Trace
-	(*Export)(nil),                // 47: trellis.plugin.v1.Export
-	(*Latency)(nil),               // 48: trellis.plugin.v1.Latency
-	(*Import)(nil),                // 49: trellis.plugin.v1.Import
-	(*Activation)(nil),            // 50: trellis.plugin.v1.Activation
-	(*Mapping)(nil),               // 51: trellis.plugin.v1.Mapping
-	(*Destination)(nil),           // 52: trellis.plugin.v1.Destination
-	(*Frame)(nil),                 // 53: trellis.plugin.v1.Frame
-	nil,                           // 54: trellis.plugin.v1.Ask.HeaderEntry
-	(*ListResponse_Kept)(nil),     // 55: trellis.plugin.v1.ListResponse.Kept
-	nil,                           // 56: trellis.plugin.v1.Export.RevokedEntry
-	(*timestamppb.Timestamp)(nil), // 57: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 58: google.protobuf.Duration
+	(*VerifyPassword)(nil),        // 22: trellis.plugin.v1.VerifyPassword
+	(*Increment)(nil),             // 23: trellis.plugin.v1.Increment
+	(*Answer)(nil),                // 24: trellis.plugin.v1.Answer
+	(*Server)(nil),                // 25: trellis.plugin.v1.Server
+	(*TickRequest)(nil),           // 26: trellis.plugin.v1.TickRequest
+	(*TickResponse)(nil),          // 27: trellis.plugin.v1.TickResponse
+	(*Attempt)(nil),               // 28: trellis.plugin.v1.Attempt
+	(*TLS)(nil),                   // 29: trellis.plugin.v1.TLS
+	(*Verdict)(nil),               // 30: trellis.plugin.v1.Verdict
+	(*Identity)(nil),              // 31: trellis.plugin.v1.Identity
+	(*Permissions)(nil),           // 32: trellis.plugin.v1.Permissions
+	(*Subjects)(nil),              // 33: trellis.plugin.v1.Subjects
+	(*Responses)(nil),             // 34: trellis.plugin.v1.Responses
+	(*ResolveRequest)(nil),        // 35: trellis.plugin.v1.ResolveRequest
+	(*ResolveResponse)(nil),       // 36: trellis.plugin.v1.ResolveResponse
+	(*DocumentRequest)(nil),       // 37: trellis.plugin.v1.DocumentRequest
+	(*DocumentResponse)(nil),      // 38: trellis.plugin.v1.DocumentResponse
+	(*SaveRequest)(nil),           // 39: trellis.plugin.v1.SaveRequest
+	(*SaveResponse)(nil),          // 40: trellis.plugin.v1.SaveResponse
+	(*ListRequest)(nil),           // 41: trellis.plugin.v1.ListRequest
+	(*ListResponse)(nil),          // 42: trellis.plugin.v1.ListResponse
+	(*DeleteRequest)(nil),         // 43: trellis.plugin.v1.DeleteRequest
+	(*DeleteResponse)(nil),        // 44: trellis.plugin.v1.DeleteResponse
+	(*Account)(nil),               // 45: trellis.plugin.v1.Account
+	(*StreamLimits)(nil),          // 46: trellis.plugin.v1.StreamLimits
+	(*Trace)(nil),                 // 47: trellis.plugin.v1.Trace
+	(*Export)(nil),                // 48: trellis.plugin.v1.Export
+	(*Latency)(nil),               // 49: trellis.plugin.v1.Latency
+	(*Import)(nil),                // 50: trellis.plugin.v1.Import
+	(*Activation)(nil),            // 51: trellis.plugin.v1.Activation
+	(*Mapping)(nil),               // 52: trellis.plugin.v1.Mapping
+	(*Destination)(nil),           // 53: trellis.plugin.v1.Destination
+	(*Frame)(nil),                 // 54: trellis.plugin.v1.Frame
+	nil,                           // 55: trellis.plugin.v1.Ask.HeaderEntry
+	(*ListResponse_Kept)(nil),     // 56: trellis.plugin.v1.ListResponse.Kept
+	nil,                           // 57: trellis.plugin.v1.Export.RevokedEntry
+	(*timestamppb.Timestamp)(nil), // 58: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 59: google.protobuf.Duration
 }
 var file_plugin_proto_depIdxs = []int32{
 	8,  // 0: trellis.plugin.v1.FromBroker.open:type_name -> trellis.plugin.v1.OpenRequest
 	11, // 1: trellis.plugin.v1.FromBroker.close:type_name -> trellis.plugin.v1.CloseRequest
-	23, // 2: trellis.plugin.v1.FromBroker.answer:type_name -> trellis.plugin.v1.Answer
+	24, // 2: trellis.plugin.v1.FromBroker.answer:type_name -> trellis.plugin.v1.Answer
 	9,  // 3: trellis.plugin.v1.ToBroker.opened:type_name -> trellis.plugin.v1.Opened
 	12, // 4: trellis.plugin.v1.ToBroker.closed:type_name -> trellis.plugin.v1.Closed
 	14, // 5: trellis.plugin.v1.ToBroker.request:type_name -> trellis.plugin.v1.Request
-	57, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
+	58, // 6: trellis.plugin.v1.OpenRequest.now:type_name -> google.protobuf.Timestamp
 	13, // 7: trellis.plugin.v1.Opened.failure:type_name -> trellis.plugin.v1.Failure
 	10, // 8: trellis.plugin.v1.Opened.complaints:type_name -> trellis.plugin.v1.Complaint
-	58, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
+	59, // 9: trellis.plugin.v1.CloseRequest.timeout:type_name -> google.protobuf.Duration
 	13, // 10: trellis.plugin.v1.Closed.failure:type_name -> trellis.plugin.v1.Failure
 	0,  // 11: trellis.plugin.v1.Failure.kind:type_name -> trellis.plugin.v1.Failure.Kind
 	15, // 12: trellis.plugin.v1.Request.announce:type_name -> trellis.plugin.v1.Announce
@@ -4354,80 +4448,81 @@ var file_plugin_proto_depIdxs = []int32{
 	19, // 16: trellis.plugin.v1.Request.seal:type_name -> trellis.plugin.v1.Seal
 	20, // 17: trellis.plugin.v1.Request.unseal:type_name -> trellis.plugin.v1.Unseal
 	21, // 18: trellis.plugin.v1.Request.lookup:type_name -> trellis.plugin.v1.Lookup
-	22, // 19: trellis.plugin.v1.Request.increment:type_name -> trellis.plugin.v1.Increment
-	54, // 20: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
-	58, // 21: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
-	58, // 22: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
-	13, // 23: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
-	24, // 24: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
-	57, // 25: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
-	13, // 26: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
-	28, // 27: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
-	30, // 28: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
-	29, // 29: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
-	57, // 30: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
-	1,  // 31: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
-	30, // 32: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
-	2,  // 33: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
-	13, // 34: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
-	31, // 35: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
-	57, // 36: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
-	32, // 37: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
-	32, // 38: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
-	33, // 39: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
-	58, // 40: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
-	44, // 41: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
-	13, // 42: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 43: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 44: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
-	55, // 45: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
-	13, // 46: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
-	13, // 47: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
-	57, // 48: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
-	31, // 49: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
-	47, // 50: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
-	49, // 51: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
-	51, // 52: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
-	46, // 53: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
-	45, // 54: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
-	56, // 55: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
-	3,  // 56: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
-	58, // 57: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
-	48, // 58: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
-	50, // 59: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
-	57, // 60: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
-	57, // 61: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
-	52, // 62: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
-	57, // 63: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
-	4,  // 64: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
-	6,  // 65: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
-	27, // 66: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
-	34, // 67: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
-	36, // 68: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
-	38, // 69: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
-	40, // 70: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
-	42, // 71: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
-	25, // 72: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
-	53, // 73: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
-	53, // 74: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
-	53, // 75: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
-	5,  // 76: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
-	7,  // 77: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
-	29, // 78: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
-	35, // 79: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
-	37, // 80: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
-	39, // 81: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
-	41, // 82: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
-	43, // 83: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
-	26, // 84: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
-	53, // 85: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
-	53, // 86: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
-	53, // 87: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
-	76, // [76:88] is the sub-list for method output_type
-	64, // [64:76] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	23, // 19: trellis.plugin.v1.Request.increment:type_name -> trellis.plugin.v1.Increment
+	22, // 20: trellis.plugin.v1.Request.verify_password:type_name -> trellis.plugin.v1.VerifyPassword
+	55, // 21: trellis.plugin.v1.Ask.header:type_name -> trellis.plugin.v1.Ask.HeaderEntry
+	59, // 22: trellis.plugin.v1.Ask.timeout:type_name -> google.protobuf.Duration
+	59, // 23: trellis.plugin.v1.Increment.ttl:type_name -> google.protobuf.Duration
+	13, // 24: trellis.plugin.v1.Answer.failure:type_name -> trellis.plugin.v1.Failure
+	25, // 25: trellis.plugin.v1.Answer.server:type_name -> trellis.plugin.v1.Server
+	58, // 26: trellis.plugin.v1.TickRequest.now:type_name -> google.protobuf.Timestamp
+	13, // 27: trellis.plugin.v1.TickResponse.failure:type_name -> trellis.plugin.v1.Failure
+	29, // 28: trellis.plugin.v1.Attempt.tls:type_name -> trellis.plugin.v1.TLS
+	31, // 29: trellis.plugin.v1.Attempt.before:type_name -> trellis.plugin.v1.Identity
+	30, // 30: trellis.plugin.v1.Attempt.judged:type_name -> trellis.plugin.v1.Verdict
+	58, // 31: trellis.plugin.v1.Attempt.now:type_name -> google.protobuf.Timestamp
+	1,  // 32: trellis.plugin.v1.Verdict.outcome:type_name -> trellis.plugin.v1.Verdict.Outcome
+	31, // 33: trellis.plugin.v1.Verdict.identity:type_name -> trellis.plugin.v1.Identity
+	2,  // 34: trellis.plugin.v1.Verdict.reason:type_name -> trellis.plugin.v1.Verdict.Reason
+	13, // 35: trellis.plugin.v1.Verdict.failure:type_name -> trellis.plugin.v1.Failure
+	32, // 36: trellis.plugin.v1.Identity.permissions:type_name -> trellis.plugin.v1.Permissions
+	58, // 37: trellis.plugin.v1.Identity.expires:type_name -> google.protobuf.Timestamp
+	33, // 38: trellis.plugin.v1.Permissions.publish:type_name -> trellis.plugin.v1.Subjects
+	33, // 39: trellis.plugin.v1.Permissions.subscribe:type_name -> trellis.plugin.v1.Subjects
+	34, // 40: trellis.plugin.v1.Permissions.responses:type_name -> trellis.plugin.v1.Responses
+	59, // 41: trellis.plugin.v1.Responses.expires:type_name -> google.protobuf.Duration
+	45, // 42: trellis.plugin.v1.ResolveResponse.account:type_name -> trellis.plugin.v1.Account
+	13, // 43: trellis.plugin.v1.ResolveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 44: trellis.plugin.v1.DocumentResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 45: trellis.plugin.v1.SaveResponse.failure:type_name -> trellis.plugin.v1.Failure
+	56, // 46: trellis.plugin.v1.ListResponse.kept:type_name -> trellis.plugin.v1.ListResponse.Kept
+	13, // 47: trellis.plugin.v1.ListResponse.failure:type_name -> trellis.plugin.v1.Failure
+	13, // 48: trellis.plugin.v1.DeleteResponse.failure:type_name -> trellis.plugin.v1.Failure
+	58, // 49: trellis.plugin.v1.Account.expires:type_name -> google.protobuf.Timestamp
+	32, // 50: trellis.plugin.v1.Account.default_permissions:type_name -> trellis.plugin.v1.Permissions
+	48, // 51: trellis.plugin.v1.Account.exports:type_name -> trellis.plugin.v1.Export
+	50, // 52: trellis.plugin.v1.Account.imports:type_name -> trellis.plugin.v1.Import
+	52, // 53: trellis.plugin.v1.Account.mappings:type_name -> trellis.plugin.v1.Mapping
+	47, // 54: trellis.plugin.v1.Account.trace:type_name -> trellis.plugin.v1.Trace
+	46, // 55: trellis.plugin.v1.Account.streams:type_name -> trellis.plugin.v1.StreamLimits
+	57, // 56: trellis.plugin.v1.Export.revoked:type_name -> trellis.plugin.v1.Export.RevokedEntry
+	3,  // 57: trellis.plugin.v1.Export.response:type_name -> trellis.plugin.v1.Export.Response
+	59, // 58: trellis.plugin.v1.Export.threshold:type_name -> google.protobuf.Duration
+	49, // 59: trellis.plugin.v1.Export.latency:type_name -> trellis.plugin.v1.Latency
+	51, // 60: trellis.plugin.v1.Import.activation:type_name -> trellis.plugin.v1.Activation
+	58, // 61: trellis.plugin.v1.Activation.issued:type_name -> google.protobuf.Timestamp
+	58, // 62: trellis.plugin.v1.Activation.expires:type_name -> google.protobuf.Timestamp
+	53, // 63: trellis.plugin.v1.Mapping.destinations:type_name -> trellis.plugin.v1.Destination
+	58, // 64: trellis.plugin.v1.Export.RevokedEntry.value:type_name -> google.protobuf.Timestamp
+	4,  // 65: trellis.plugin.v1.Plugin.Describe:input_type -> trellis.plugin.v1.DescribeRequest
+	6,  // 66: trellis.plugin.v1.Plugin.Open:input_type -> trellis.plugin.v1.FromBroker
+	28, // 67: trellis.plugin.v1.Authenticator.Authenticate:input_type -> trellis.plugin.v1.Attempt
+	35, // 68: trellis.plugin.v1.Authenticator.Resolve:input_type -> trellis.plugin.v1.ResolveRequest
+	37, // 69: trellis.plugin.v1.Authenticator.Document:input_type -> trellis.plugin.v1.DocumentRequest
+	39, // 70: trellis.plugin.v1.Authenticator.Save:input_type -> trellis.plugin.v1.SaveRequest
+	41, // 71: trellis.plugin.v1.Authenticator.List:input_type -> trellis.plugin.v1.ListRequest
+	43, // 72: trellis.plugin.v1.Authenticator.Delete:input_type -> trellis.plugin.v1.DeleteRequest
+	26, // 73: trellis.plugin.v1.Authenticator.Tick:input_type -> trellis.plugin.v1.TickRequest
+	54, // 74: trellis.plugin.v1.Transformer.Transform:input_type -> trellis.plugin.v1.Frame
+	54, // 75: trellis.plugin.v1.Store.Submit:input_type -> trellis.plugin.v1.Frame
+	54, // 76: trellis.plugin.v1.Store.Ask:input_type -> trellis.plugin.v1.Frame
+	5,  // 77: trellis.plugin.v1.Plugin.Describe:output_type -> trellis.plugin.v1.DescribeResponse
+	7,  // 78: trellis.plugin.v1.Plugin.Open:output_type -> trellis.plugin.v1.ToBroker
+	30, // 79: trellis.plugin.v1.Authenticator.Authenticate:output_type -> trellis.plugin.v1.Verdict
+	36, // 80: trellis.plugin.v1.Authenticator.Resolve:output_type -> trellis.plugin.v1.ResolveResponse
+	38, // 81: trellis.plugin.v1.Authenticator.Document:output_type -> trellis.plugin.v1.DocumentResponse
+	40, // 82: trellis.plugin.v1.Authenticator.Save:output_type -> trellis.plugin.v1.SaveResponse
+	42, // 83: trellis.plugin.v1.Authenticator.List:output_type -> trellis.plugin.v1.ListResponse
+	44, // 84: trellis.plugin.v1.Authenticator.Delete:output_type -> trellis.plugin.v1.DeleteResponse
+	27, // 85: trellis.plugin.v1.Authenticator.Tick:output_type -> trellis.plugin.v1.TickResponse
+	54, // 86: trellis.plugin.v1.Transformer.Transform:output_type -> trellis.plugin.v1.Frame
+	54, // 87: trellis.plugin.v1.Store.Submit:output_type -> trellis.plugin.v1.Frame
+	54, // 88: trellis.plugin.v1.Store.Ask:output_type -> trellis.plugin.v1.Frame
+	77, // [77:89] is the sub-list for method output_type
+	65, // [65:77] is the sub-list for method input_type
+	65, // [65:65] is the sub-list for extension type_name
+	65, // [65:65] is the sub-list for extension extendee
+	0,  // [0:65] is the sub-list for field type_name
 }
 
 func init() { file_plugin_proto_init() }
@@ -4454,6 +4549,7 @@ func file_plugin_proto_init() {
 		(*Request_Unseal)(nil),
 		(*Request_Lookup)(nil),
 		(*Request_Increment)(nil),
+		(*Request_VerifyPassword)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -4461,7 +4557,7 @@ func file_plugin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_plugin_proto_rawDesc), len(file_plugin_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -7,6 +7,7 @@ from datetime import datetime
 from typing import ClassVar, Literal
 
 from . import driver
+from .host import Host
 
 Field = Literal["user", "password", "token", "nkey", "signature", "jwt", "tls", "remote"]
 
@@ -45,6 +46,8 @@ class Attempt:
     nonce: bytes = b""
     certificates: Sequence[bytes] = ()
     """The client's verified TLS chain in DER, leaf first."""
+    host: Host = field(default_factory=Host, repr=False, compare=False)
+    """The host services. `announce` also works after the call."""
 
 
 @dataclass(frozen=True, kw_only=True)

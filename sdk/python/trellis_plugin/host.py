@@ -1,4 +1,4 @@
-"""The host services of a transform (docs/plugins/services.md)."""
+"""The host services of transforms and authenticators (docs/plugins/services.md)."""
 
 import itertools
 import queue
@@ -12,7 +12,7 @@ import trellis_plugin.plugin_pb2 as pb
 
 
 class HostError(Exception):
-    """A host service has failed, or is not granted. If the transform does not catch it, `on_error` applies."""
+    """A host service has failed, or is not granted. If the driver does not catch it, its call fails."""
 
 
 class Broker:
@@ -68,15 +68,19 @@ class Broker:
 
 
 class Host:
-    """The host services in the account of a message. They work until `transform` returns, and raise HostError."""
+    """The host services for a message or an attempt. They work until the driver returns, and raise HostError.
 
-    def __init__(self, broker: Broker | None = None, account: str = "") -> None:
+    A transform's act in the account of the message. An authenticator names a bucket or a subject as "ACCOUNT/name".
+    """
+
+    def __init__(self, broker: Broker | None = None, account: str = "", call: int = 0) -> None:
+        self._attempt = call
         self._broker = broker
         self._account = account
 
     def lookup(self, bucket: str, key: str) -> bytes | None:
         """Returns the value of a key in a key-value bucket, or None. It needs the grant `kv`."""
-        lookup = pb.Lookup(account=self._account, bucket=encode(bucket), key=encode(key))
+        lookup = pb.Lookup(account=self._account, bucket=encode(bucket), key=encode(key), call=self._attempt)
         answer = self._call(pb.Request(lookup=lookup))
         return answer.data if answer.found else None
 
@@ -95,9 +99,18 @@ class Host:
         ask.timeout.FromTimedelta(timedelta(seconds=timeout))
         return self._call(pb.Request(ask=ask)).data
 
+    def verify_password(self, stored_hash: str, password: str) -> bool:
+        """Checks a password against a bcrypt, Argon2id or PBKDF2 hash. Only authenticators may call it."""
+        verify = pb.VerifyPassword(hash=encode(stored_hash), password=encode(password))
+        return self._call(pb.Request(verify_password=verify)).found
+
+    def announce(self, account: str = "", key: str = "") -> None:
+        """Has the authenticator's connections in an account and with a key checked again. "" matches all."""
+        self._call(pb.Request(announce=pb.Announce(account=account, key=key)))
+
     def _call(self, request: pb.Request) -> pb.Answer:
         if self._broker is None:
-            raise HostError("not granted: the message does not come from a broker")
+            raise HostError("not granted: the call does not come from a broker")
         return self._broker.call(request)
 
 

@@ -95,7 +95,7 @@ class Services:
         driver = self._instance(context)
         if not isinstance(driver, Authenticator):
             return pb.Verdict(failure=pb.Failure(text="no authenticator is open", kind="CLOSED"))
-        return verdicts.authenticate(driver, attempt)
+        return verdicts.authenticate(driver, attempt, self._brokers.get(instance_id(context)))
 
     def _tick(self, _request: pb.TickRequest, context: grpc.ServicerContext) -> pb.TickResponse:
         driver = self._instance(context)

@@ -6,16 +6,17 @@ import trellis_plugin.plugin_pb2 as pb
 
 from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Subjects, Verdict
 from .driver import describe_error, valid_text
+from .host import Broker, Host
 
 
-def authenticate(driver: Authenticator, attempt: pb.Attempt) -> pb.Verdict:
+def authenticate(driver: Authenticator, attempt: pb.Attempt, broker: Broker | None) -> pb.Verdict:
     try:
-        return encode_verdict(driver.authenticate(decode_attempt(attempt)))
+        return encode_verdict(driver.authenticate(decode_attempt(attempt, broker)))
     except Exception as error:  # noqa: BLE001 - reported to the broker
         return pb.Verdict(failure=pb.Failure(text=describe_error(error)))
 
 
-def decode_attempt(attempt: pb.Attempt) -> Attempt:
+def decode_attempt(attempt: pb.Attempt, broker: Broker | None) -> Attempt:
     return Attempt(
         now=attempt.now.ToDatetime(UTC),
         connection_type=attempt.type,
@@ -29,6 +30,7 @@ def decode_attempt(attempt: pb.Attempt) -> Attempt:
         signature=attempt.signature,
         nonce=attempt.nonce,
         certificates=list(attempt.tls.peer_certificates),
+        host=Host(broker, call=attempt.call),
     )
 
 

@@ -82,6 +82,8 @@ pub enum Verdict {
     Accept(Identity),
     /// Rejects the connection, with a detail for the log.
     Reject(Reason, String),
+    /// Gives no verdict, for example after the error of a host service. The client tries again.
+    Unavailable(String),
 }
 
 /// An authenticator. Export it with [`authenticate!`](crate::authenticate!).
@@ -111,8 +113,11 @@ impl<T: Authenticate> Served for Authenticator<T> {
             return Err(String::from("not supported"));
         }
         let verdict = self.0.authenticate(Attempt(question.nested(FIELD_ATTEMPT)), question.number(FIELD_NOW));
+        if let Verdict::Unavailable(reason) = verdict {
+            return Err(reason);
+        }
         reply.nested(FIELD_VERDICT, |w| match verdict {
-            Verdict::NotMine => {}
+            Verdict::NotMine | Verdict::Unavailable(_) => {}
             Verdict::Accept(identity) => {
                 w.number(1, 1);
                 w.nested(2, |w| write(&identity, w));

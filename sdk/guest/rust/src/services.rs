@@ -1,5 +1,5 @@
-//! Host services (docs/plugins/services.md). They work only in [`Transform::message`](crate::Transform::message), and
-//! act in the account of the message.
+//! Host services (docs/plugins/services.md). In [`Transform::message`](crate::Transform::message) they act in the
+//! account of the message. An authenticator names a bucket or a subject with its account, as in `AUTH/keys`.
 
 use crate::fields::{Fields, Writer};
 use crate::guest::{begin, end, HEADER};
@@ -17,9 +17,13 @@ extern "C" {
 }
 
 const KIND_FIELDS: u8 = 4;
+const CALL_ANNOUNCE: u16 = 64;
 const CALL_ASK: u16 = 66;
 const CALL_LOOKUP: u16 = 70;
 const CALL_INCREMENT: u16 = 71;
+const CALL_SHA256: u16 = 72;
+const CALL_HMAC: u16 = 73;
+const CALL_VERIFY_PASSWORD: u16 = 74;
 const FIELD_FAILURE: u16 = 1;
 const FIELD_DATA: u16 = 2;
 const FIELD_FOUND: u16 = 10;
@@ -66,6 +70,40 @@ pub fn ask(subject: &str, body: &[u8]) -> Result<Vec<u8>, Error> {
         request.bytes(6, body);
     })?;
     Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
+}
+
+/// Has an authenticator's connections checked again: those in an account and of a user. An empty argument matches all.
+pub fn announce(account: &str, user: &str) -> Result<(), Error> {
+    call(CALL_ANNOUNCE, |request| {
+        request.bytes(1, account.as_bytes());
+        request.bytes(2, user.as_bytes());
+    })?;
+    Ok(())
+}
+
+/// Returns the SHA-256 digest of data. Only authenticators may call it.
+pub fn sha256(data: &[u8]) -> Result<Vec<u8>, Error> {
+    let response = compute(CALL_SHA256, &[], data)?;
+    Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
+}
+
+/// Returns the HMAC of data, with SHA-256. Only authenticators may call it.
+pub fn hmac(key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
+    let response = compute(CALL_HMAC, key, data)?;
+    Ok(Fields::new(&response[HEADER..]).bytes(FIELD_DATA).to_vec())
+}
+
+/// Checks a password against a bcrypt, Argon2id or PBKDF2 hash. Only authenticators may call it.
+pub fn verify_password(hash: &str, password: &[u8]) -> Result<bool, Error> {
+    let response = compute(CALL_VERIFY_PASSWORD, hash.as_bytes(), password)?;
+    Ok(Fields::new(&response[HEADER..]).number(FIELD_FOUND) != 0)
+}
+
+fn compute(number: u16, key: &[u8], data: &[u8]) -> Result<Vec<u8>, Error> {
+    call(number, |request| {
+        request.bytes(7, data);
+        request.bytes(8, key);
+    })
 }
 
 /// Calls the broker and returns the frame of its response.

@@ -1,0 +1,130 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/password"
+	"github.com/trellismq/trellis/internal/hostservice"
+	"github.com/trellismq/trellis/sdk/auth"
+	sdk "github.com/trellismq/trellis/sdk/host"
+)
+
+var (
+	_ sdk.Services         = (*driverHost)(nil)
+	_ sdk.PasswordVerifier = (*driverHost)(nil)
+)
+
+// Lookup implements sdk.Services.
+func (h *driverHost) Lookup(ctx context.Context, bucket, key string) ([]byte, bool, error) {
+	if h.services == nil {
+		return nil, false, fmt.Errorf("%w: the bucket %.100q is not in grants.kv", sdk.ErrNotGranted, bucket)
+	}
+	return h.services.Lookup(ctx, bucket, key)
+}
+
+// Increment implements sdk.Services.
+func (*driverHost) Increment(context.Context, string, int64, time.Duration) (int64, error) {
+	return 0, fmt.Errorf("%w: authenticators have no counters", sdk.ErrNotGranted)
+}
+
+// VerifyPassword implements sdk.PasswordVerifier.
+func (*driverHost) VerifyPassword(ctx context.Context, hash, given string) (bool, error) {
+	return password.VerifyContext(ctx, hash, given)
+}
+
+// close ends the driver's use of the host.
+func (h *driverHost) close() {
+	h.closed.Store(true)
+	if h.services != nil {
+		h.services.Close()
+	}
+}
+
+// checkGrantedAccounts reports the accounts in the chain's grants that cannot exist.
+func (p *planner) checkGrantedAccounts(o *config.Options) {
+	resolves := func(l planned) bool { return l.description.Capabilities&auth.ResolvesAccounts != 0 }
+	if slices.ContainsFunc(p.plan.links, resolves) {
+		return
+	}
+	for _, entry := range o.Auth {
+		for _, name := range slices.Sorted(maps.Keys(hostservice.ByAccount(entry.Grants))) {
+			defined := slices.ContainsFunc(o.Accounts, func(a *config.Account) bool { return a.Name == name })
+			if !defined && name != config.DefaultAccount && name != systemAccount(o) {
+				p.report.Errorf(entry.Written.PosOf("grants"), "the account %q of a grant is not defined", name)
+			}
+		}
+	}
+}
+
+// callTracked calls the driver, and also returns the keys that it has read, or nil. A failed look-up fails the
+// call, because a driver that ignores the error would take the bucket for empty.
+func (g *generation) callTracked(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, *hostservice.Reads, error) {
+	if g.host.services == nil {
+		verdict, err := g.callDriver(ctx, attempt)
+		return verdict, nil, err
+	}
+	ctx, call := hostservice.BeginCall(ctx)
+	verdict, err := g.callDriver(ctx, attempt)
+	switch failure := call.Failure(); {
+	case errors.Is(failure, sdk.ErrNotGranted):
+		err = invalidVerdictError{failure}
+	case failure != nil:
+		err = failure
+	}
+	return verdict, &call.Reads, err
+}
+
+// authenticateTracked is authenticate for a connection, whose identity records the keys that any link has read: one
+// that passes an attempt on has decided on it too.
+//
+// The re-checks of a connection add to the record of its login. A change is thus noticed while a re-check is still
+// under way, and for a leaf node, which keeps its first identity.
+func (c *chain) authenticateTracked(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	reads := readsOf(attempt.Before)
+	if reads == nil {
+		reads = new(hostservice.Reads)
+	}
+	verdict, err := c.authenticate(hostservice.WithLogin(ctx, reads), attempt)
+	if verdict.Identity != nil {
+		id := *verdict.Identity // which the cache may share
+		id.Lookups = reads
+		verdict.Identity = &id
+	}
+	return verdict, err
+}
+
+// readsOf returns the keys on which an identity rests, or nil. id may be nil.
+func readsOf(id *auth.Identity) *hostservice.Reads {
+	if id == nil {
+		return nil
+	}
+	reads, _ := id.Lookups.(*hostservice.Reads)
+	return reads
+}
+
+// keysChanged drops the cached results that rest on changed keys, and then re-checks such connections.
+func (a *Authentication) keysChanged(changes hostservice.Changes) {
+	c := a.hold()
+	if c == nil {
+		return
+	}
+	defer c.release()
+	for _, g := range c.links {
+		if g.host.services != nil {
+			g.host.cache.drop(func(res result) bool { return changes.Affect(res.reads) })
+		}
+	}
+	a.environment.Recheck(func(id *auth.Identity) bool { return changes.Affect(readsOf(id)) })
+}
+
+// hasLostItsBucket reports whether a re-check has failed because the identity's own link reads a deleted bucket. The
+// connection's key went with that, so it gets no grace period.
+func hasLostItsBucket(attempt *auth.Attempt, failed *generation, err error) bool {
+	return attempt.Before != nil && attempt.Before.Driver == failed.name && errors.Is(err, hostservice.ErrNoBucket)
+}
