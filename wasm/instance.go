@@ -11,6 +11,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm/fuel"
@@ -51,6 +52,9 @@ type instance struct {
 	panicked []byte          // what a transform has printed since it began to panic
 	ruling   []byte          // the answer to its last appeal, not yet fetched
 	calling  context.Context // of who calls
+	// serviceFailed is set if a host service has been unavailable.
+	serviceFailed bool
+	announced     []host.Change // by a script, and not yet passed on
 }
 
 // instanceKey is the key of the context under which host functions find the instance that calls them.
@@ -150,6 +154,7 @@ func (i *instance) begin(ctx context.Context) {
 	i.deadline, i.moment, i.calling = time.Time{}, time.Time{}, ctx
 	i.charge.refusal = nil
 	i.panicked = nil
+	i.serviceFailed = false
 }
 
 // makeRoom returns size bytes of the guest's memory for a question. They are valid until the guest runs.

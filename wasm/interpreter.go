@@ -10,16 +10,18 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/artefact"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 
-// Interpreter is a module of the program itself that runs transforms written as scripts. It is compiled when the first
+// Interpreter is a module of the program itself that runs drivers written as scripts. It is compiled when the first
 // script is opened, and all scripts share that code. It is safe for concurrent use.
 //
 // The module is trusted to refuse calls that a script has no grant for. Its mutable state must be in its memory
 // between calls, because instances are copied. Besides the guest ABI it exports trellis_backtrace(0) -> address, which
-// returns the stack of a call that has trapped, after its length in four bytes.
+// returns the stack of a call that has trapped, after its length in four bytes. Its stack is the first MiB of
+// its memory.
 type Interpreter struct {
 	module []byte
 
@@ -30,7 +32,7 @@ type Interpreter struct {
 // NewInterpreter returns the interpreter that a module contains. It does not read the module yet.
 func NewInterpreter(module []byte) *Interpreter { return &Interpreter{module: module} }
 
-// Script is a transform for an [Interpreter].
+// Script is a transform or an authenticator for an [Interpreter].
 type Script interface {
 	// Settings returns what the interpreter is opened with, given the driver's settings as JSON.
 	Settings(config []byte, grants []artefact.Grant) []byte
@@ -63,6 +65,32 @@ const (
 
 // Load makes a plugin of a script. The artefact has the settings of [Runtime.Options]; its file is not read.
 func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Script) (*artefact.Plugin, error) {
+	p, err := in.newPlugin(a, s)
+	if err != nil {
+		return nil, err
+	}
+	d.State = transform.Stateful // global variables must not carry data from one account to another
+	d.Reads |= transform.Account
+	d.Effects = d.Effects || p.grants.state > 0
+	p.manifest.Transform = &d
+	return &artefact.Plugin{
+		Manifest: p.manifest, Grants: p.grants.list(), Status: p.status, Transform: &scriptDriver{p},
+	}, nil
+}
+
+// LoadAuth is Load for a script that authenticates.
+func (in *Interpreter) LoadAuth(a *artefact.Artefact, d auth.Description, s Script) (*artefact.Plugin, error) {
+	p, err := in.newPlugin(a, s)
+	if err != nil {
+		return nil, err
+	}
+	p.manifest.Auth = &d
+	return &artefact.Plugin{
+		Manifest: p.manifest, Grants: p.grants.list(), Status: p.status, Auth: scriptAuthDriver{&authDriver{p}},
+	}, nil
+}
+
+func (in *Interpreter) newPlugin(a *artefact.Artefact, s Script) (*plugin, error) {
 	g := &guest{
 		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures),
 		log: a.Log,
@@ -86,14 +114,7 @@ func (in *Interpreter) Load(a *artefact.Artefact, d transform.Description, s Scr
 		g.scalesFuel = true
 		g.limits.fuel = longFuel
 	}
-	d.State = transform.Stateful // global variables must not carry data from one account to another
-	d.Reads |= transform.Account
-	d.Effects = d.Effects || g.grants.state > 0
-	p := &plugin{guest: g, manifest: artefact.Manifest{Transform: &d}, since: time.Now()}
-	p.opened = make(map[*opened]struct{})
-	return &artefact.Plugin{
-		Manifest: p.manifest, Grants: g.grants.list(), Status: p.status, Transform: &scriptDriver{p},
-	}, nil
+	return &plugin{guest: g, since: time.Now(), opened: make(map[*opened]struct{})}, nil
 }
 
 // programFor returns the interpreter's compiled code as a program of g. It needs no closing, and no tenant pays

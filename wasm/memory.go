@@ -91,3 +91,17 @@ func (s *snapshot) restore(p *program, seat *seat) (*instance, error) {
 	i.at, i.room = s.at, s.room
 	return i, nil
 }
+
+// interpreterStack is the size of the stack at the start of an interpreter's memory. It is unused between calls.
+const interpreterStack = 1 << 20
+
+// reset returns an instance to the state of the snapshot. It reports false if the memory has grown, which cannot be
+// undone.
+func (s *snapshot) reset(i *instance) bool {
+	if len(i.linear.buffer) != len(s.memory) {
+		return false
+	}
+	copy(i.linear.buffer[interpreterStack:], s.memory[interpreterStack:])
+	i.at, i.room = s.at, s.room
+	return true
+}

@@ -93,7 +93,6 @@ type opened struct {
 	plugin   *plugin
 	program  *program
 	seat     *seat
-	contract frame.Contract
 	settings []byte
 	lease    *budget.Lease // for the source and the snapshot of a script
 	snapshot *snapshot     // of an opened script whose instances are copies; otherwise nil
@@ -118,7 +117,8 @@ func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *op
 	if err != nil {
 		return nil, err
 	}
-	o.contract, o.settings = contract, encoded
+	o.seat.contract = contract
+	o.settings = encoded
 	o.seat.secrets = settings.Redactor()
 	return o, nil
 }
@@ -182,7 +182,7 @@ func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
 		return nil, nil, err
 	}
 	r := new(frame.Reply)
-	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.contract, Settings: o.settings}
+	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.seat.contract, Settings: o.settings}
 	if err = i.call(context.Background(), &q, r, startFuel); err == nil {
 		err = r.Failure
 	}

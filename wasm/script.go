@@ -91,7 +91,7 @@ func (o *opened) openScript(ctx context.Context) (*instance, error) {
 func (o *opened) runTopLevel(ctx context.Context, i *instance) error {
 	s := o.plugin.script
 	settings := s.Settings(o.settings, o.plugin.grants.list())
-	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.contract, Settings: settings}
+	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.seat.contract, Settings: settings}
 	i.extraTime = scriptTimePerByte * time.Duration(len(settings))
 	var r frame.Reply
 	err := i.call(ctx, &q, &r, scriptOpenFuel)

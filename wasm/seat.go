@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
 // How much a guest may write to the log.
@@ -32,6 +33,8 @@ type seat struct {
 	grants grants
 	files  reach // nil when none are granted
 	shadow bool  // the guest is in a shadow run, and what it counts is discarded
+	// contract is that of the driver. It is zero while the guest only describes itself.
+	contract frame.Contract
 	// secrets removes the secret settings from what the guest says. It is nil before the guest has any.
 	secrets *strings.Replacer
 

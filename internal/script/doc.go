@@ -1,4 +1,5 @@
-// Package script is the runtime of transforms in JavaScript and TypeScript (docs/guides/transforms/scripts.md).
+// Package script is the runtime of transforms and authenticators in JavaScript and TypeScript
+// (docs/guides/transforms/scripts.md, docs/plugins/auth.md).
 //
 // It has package bundle turn a script into one file, and package wasm run that with the interpreter of package engine.
 // The limits and grants are those of a WASM module. This package describes the driver, and maps the interpreter's
@@ -12,5 +13,7 @@
 //     or after a trap, costs no parsing, however many libraries the script imports. The exception is a top level that
 //     draws random numbers, which copies would share.
 //   - A script's global variables outlive a call, so each account has its own instances.
+//   - An authenticator's instance gets the memory of the top level back after each call. That costs far less than a new
+//     instance, and no mistake in a script or a library can carry one user's data into the next login.
 //   - A publisher sees the file and line of an exception but not its text, which may quote data of other messages.
 package script

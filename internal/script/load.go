@@ -7,10 +7,13 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/internal/script/engine"
 	"github.com/trellismq/trellis/sdk/artefact"
+	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/wasm"
@@ -21,6 +24,7 @@ var interpreter = wasm.NewInterpreter(engine.Module)
 // program is a bundled script. It implements wasm.Script.
 type program struct {
 	*bundle.Bundle
+	authenticates bool
 }
 
 func load(a *artefact.Artefact) (*artefact.Plugin, error) {
@@ -38,7 +42,12 @@ func load(a *artefact.Artefact) (*artefact.Plugin, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Base(a.Location), err)
 	}
-	p, err := interpreter.Load(a, describe(b), program{b})
+	var p *artefact.Plugin
+	if strings.HasPrefix(a.Name, AuthPrefix) {
+		p, err = interpreter.LoadAuth(a, describeAuth(b), program{Bundle: b, authenticates: true})
+	} else {
+		p, err = interpreter.Load(a, describe(b), program{Bundle: b})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -75,11 +84,23 @@ func describe(b *bundle.Bundle) transform.Description {
 	return d
 }
 
+func describeAuth(b *bundle.Bundle) auth.Description {
+	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote}
+	return auth.Description{
+		Name:         "script",
+		Summary:      "the script " + b.Entry(),
+		Reads:        reads,
+		CacheKey:     append(slices.Clone(reads), auth.ReadsClient),
+		Options:      option.NewTable().IgnoreUnknown(),
+		Capabilities: auth.Reevaluates,
+	}
+}
+
 // Settings implements wasm.Script.
 func (p program) Settings(config []byte, grants []artefact.Grant) []byte {
 	var names []string
 	for _, grant := range grants {
 		names = append(names, grant.Name)
 	}
-	return engine.Settings(p.Linked(), config, names)
+	return engine.Settings(p.Linked(), config, names, p.authenticates)
 }

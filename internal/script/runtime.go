@@ -8,7 +8,11 @@ import (
 	"github.com/trellismq/trellis/wasm"
 )
 
-// Runtime loads scripts as transform drivers. The zero Runtime is ready, and safe for concurrent use.
+// AuthPrefix begins the name of an artefact that is to authenticate. A script has no manifest that could tell, and is
+// otherwise a transform.
+const AuthPrefix = "auth/"
+
+// Runtime loads scripts as drivers. The zero Runtime is ready, and safe for concurrent use.
 type Runtime struct{}
 
 // Name returns the key under which a configuration names a script.

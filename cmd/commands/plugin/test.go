@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/script"
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
 )
 
@@ -59,6 +61,9 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err != nil {
 				return err
 			}
+			if h.runtime.Name() == scriptRuntime && slices.ContainsFunc(suite.Cases, isAttempt) {
+				h.Name = script.AuthPrefix + h.Name
+			}
 			p, err := h.load(ctx)
 			if err != nil {
 				return err
@@ -70,6 +75,12 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			})
 		},
 	}
+}
+
+// isAttempt reports whether a test case is one of an authenticator.
+func isAttempt(testCase json.RawMessage) bool {
+	var c struct{ Attempt, Outcome json.RawMessage }
+	return json.Unmarshal(testCase, &c) == nil && (c.Attempt != nil || c.Outcome != nil)
 }
 
 // tested returns the plugin that is to be tested, and its cases.

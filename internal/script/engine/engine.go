@@ -15,9 +15,13 @@ var Module []byte
 var sources embed.FS
 
 // prelude joins the JavaScript files in a block, which hides their names from scripts and has the value of the last.
-func prelude() []byte {
+func prelude(authenticates bool) []byte {
 	code := []byte("{")
-	for _, name := range []string{"encoding.js", "locale.js", "url.js", "url_host.js", "url_query.js", "prelude.js"} {
+	names := []string{"encoding.js", "locale.js", "url.js", "url_host.js", "url_query.js"}
+	if authenticates {
+		names = append(names, "login.js")
+	}
+	for _, name := range append(names, "prelude.js") {
 		source, _ := sources.ReadFile(name) // it is embedded
 		code = append(code, source...)
 	}
@@ -27,9 +31,10 @@ func prelude() []byte {
 // BundleName is the file name of the script in a stack.
 const BundleName = "<bundle>"
 
-// Settings returns what the module is opened with. config is the transform's settings as JSON.
-func Settings(code, config []byte, grants []string) []byte {
-	options, _ := json.Marshal(map[string]any{"config": string(config), "grants": grants}) // these types cannot fail
+// Settings returns what the module is opened with. config is the driver's settings as JSON.
+func Settings(code, config []byte, grants []string, authenticates bool) []byte {
+	members := map[string]any{"config": string(config), "grants": grants, "authenticates": authenticates}
+	options, _ := json.Marshal(members) // these types cannot fail
 	end := []byte{0}
-	return slices.Concat(prelude(), end, options, end, code, end)
+	return slices.Concat(prelude(authenticates), end, options, end, code, end)
 }

@@ -3,7 +3,7 @@
 // C code calls. The value of this file is its only expression.
 
 /**
- * @typedef {object} Native the functions of src/native.h
+ * @typedef {object} Native the functions of src/native.h and src/login.h
  * @property {(reason: string) => undefined} reject
  * @property {(index: number) => any} batch
  * @property {() => object} publisher
@@ -19,13 +19,15 @@
  * @property {(into: Uint8Array) => void} random
  * @property {() => number} randomNumber
  * @property {(text: string) => Uint8Array} encode
+ * @property {(call: number, key: Uint8Array, data: Uint8Array) => string | boolean} compute
+ * @property {(account: string, key: string) => void} announce
  * @property {(bytes: Uint8Array, fatal: boolean, forScript?: boolean) => string} decode
  */
 
 // oxlint-disable-next-line no-unused-expressions
 (/** @param {Native} native @param {object} messagePrototype @param {string} optionsText */
 function (native, messagePrototype, optionsText) {
-  /** @type {{config: string, grants: string[] | null}} */
+  /** @type {{config: string, grants: string[] | null, authenticates: boolean}} */
   const options = JSON.parse(optionsText);
   const grants = options.grants ?? [];
 
@@ -241,9 +243,12 @@ function (native, messagePrototype, optionsText) {
     return [text, ...rest.map(show)].join(" ");
   }
 
+  /** @param {string} text */
+  const hide = (text) => (login ? login.hide(text) : text);
+
   /** @param {number} level */
   function logger(level) {
-    return (/** @type {unknown[]} */ ...values) => native.log(level, format(values).toWellFormed());
+    return (/** @type {unknown[]} */ ...values) => native.log(level, hide(format(values)).toWellFormed());
   }
 
   const levels = { debug: logger(-4), info: logger(0), warn: logger(4), error: logger(8) };
@@ -266,7 +271,8 @@ function (native, messagePrototype, optionsText) {
   function report(thrown, backtrace) {
     try {
       const isError = thrown instanceof Error;
-      const text = isError ? `${thrown.name}: ${thrown.message}` : `uncaught ${show(thrown)}`;
+      const described = isError ? `${thrown.name}: ${thrown.message}` : `uncaught ${show(thrown)}`;
+      const text = login ? login.describe(thrown, described) : described;
       return `${text.slice(0, 2000).toWellFormed()}\0${(isError && thrown.stack) || backtrace || parserStack}`;
     } catch {
       return `uncaught exception\0${backtrace || ""}`;
@@ -357,6 +363,8 @@ function (native, messagePrototype, optionsText) {
     },
   };
 
+  const login = options.authenticates ? loginFunctions(native, { context, toBytes, typeName }) : undefined;
+
   // --- Globals ---
 
   const fillRandom = granted("random", "crypto", native.random);
@@ -417,5 +425,6 @@ function (native, messagePrototype, optionsText) {
 
   return {
     context, jsonReplacer, parseHeaders, sameHeaders, formatHeaders, toBytes, typeName, watched, watchParser, report,
+    ...login,
   };
 });

@@ -1,7 +1,7 @@
-// Type declarations for Trellis transforms in TypeScript; see docs/guides/transforms/scripts.md.
+// Type declarations for Trellis scripts; see docs/guides/transforms/scripts.md and docs/plugins/auth.md.
 
 declare module "trellis" {
-  /** The default export of a script. It is called once for each message. */
+  /** The default export of a transform. It is called once for each message. */
   export type Transform<Config = any> = (msg: Message, ctx: Context<Config>) => Result | Promise<Result>;
 
   /** undefined keeps the message, null drops it, an object replaces it, and an array splits it. */
@@ -91,6 +91,59 @@ declare module "trellis" {
       set(key: string, value: unknown): void;
       delete(key: string): void;
     };
+  }
+
+  /** The default export of an authenticator. Each call starts with the variables as the top level has left them. */
+  export type Authenticator<Config = any> = (
+    attempt: Attempt,
+    ctx: AuthContext<Config>,
+  ) => AuthResult | Promise<AuthResult>;
+
+  /** An identity accepts, and undefined asks the next authenticator. Anything else, or an exception, refuses. */
+  export type AuthResult = undefined | void | Identity;
+
+  /** What a client has presented. Whatever it has not is "". */
+  export interface Attempt {
+    user: string;
+    password: string;
+    /** Over MQTT, the password. */
+    token: string;
+    /** The name that the client gives itself. */
+    client: string;
+    /** The IP address. */
+    address: string;
+    connection: "STANDARD" | "WEBSOCKET" | "MQTT" | "MQTT_WS" | "LEAFNODE" | "LEAFNODE_WS" | "IN_PROCESS";
+  }
+
+  /** A member may be left out, but not be undefined, null or "". */
+  export interface Identity {
+    user: string;
+    account?: string;
+    /** The allowed subjects: none if the list is empty, and all if it is left out. */
+    publish?: string[];
+    subscribe?: string[];
+    /** When the connection is closed. A number is in seconds since 1970. */
+    expires?: Date | number;
+  }
+
+  export type Bytes = string | ArrayBuffer | ArrayBufferView;
+
+  export interface AuthContext<Config = any>
+    extends Pick<Context<Config>, "config" | "log" | "now" | "count" | "state"> {
+    /** Rejects the attempt, whatever the script then returns. Only the log gets the reason. */
+    reject(reason?: string): undefined;
+    /** The bucket "ACCOUNT/bucket". If a look-up fails, the client must try again. It needs the grant "kv". */
+    kv(bucket: string): { get(key: string): Value | undefined };
+    /** Sends a request to "ACCOUNT/subject". An object is sent as JSON. It needs the grant "ask". */
+    ask(subject: string, body?: unknown): Value;
+    /** The digest, in lower-case hexadecimal. */
+    sha256(data: Bytes): string;
+    /** The HMAC with SHA-256, in lower-case hexadecimal. */
+    hmac(key: Bytes, data: Bytes): string;
+    /** Checks a password against a bcrypt, Argon2id or PBKDF2 hash. It throws if the hash is none of these. */
+    verifyPassword(hash: string, password: string): boolean;
+    /** Has this script's connections checked again after the login: all, or those of a user or an account. */
+    announce(change?: { user?: string; account?: string }): void;
   }
 }
 

@@ -37,6 +37,7 @@ func TestPythonProjects(t *testing.T) {
 		conforms(t, auth, "")
 		serves["auth"](t, server.Start(t, server.Options{Dir: auth, Args: []string{"-c", "mine.conf"}}))
 		rebuild(t, auth, "python_auth.py", testdata(t, "python_auth.json"))
+		checkAuthProbe(t, auth, "src/main.py", "testdata/auth_probe.py", `process: "./mine.pyz"`)
 	})
 	t.Run("transform", func(t *testing.T) {
 		conforms(t, transform, "")

@@ -50,3 +50,18 @@ func TestKitsHaveThePublisherAndAllServices(t *testing.T) {
 		})
 	}
 }
+
+// checkAuthProbe is checkProbe for an authenticator.
+func checkAuthProbe(t *testing.T, folder, file, source, place string) {
+	write(t, folder, file, readText(t, source))
+	trellis(t, folder, "plugin", "build")
+	kitcheck.RunAuth(t, server.Start(t, server.Options{Dir: folder, Config: kitcheck.AuthConfig(t, place)}).URL(""))
+}
+
+func TestAuthenticatorsInRustHaveAllServices(t *testing.T) {
+	testsize.BuildsProject(t)
+	t.Parallel()
+	need(t, "rust")
+	const place = `wasm: "target/wasm32-unknown-unknown/release/mine.wasm", limits: { timeout: "1m" }`
+	checkAuthProbe(t, newProject(t, "auth", "rust"), "src/lib.rs", "testdata/auth_probe.rs", place)
+}

@@ -19,7 +19,7 @@ const page = "docs/guides/transforms/scripts.md"
 
 func TestReadmeTransformMasksTheCard(t *testing.T) {
 	t.Parallel()
-	dir := folder(t, "mask.ts", block(t, "README.md", "export default"))
+	dir := folder(t, "mask.ts", block(t, "README.md", "negative total"))
 	s := start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "mask.ts"`)})
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")

@@ -17,7 +17,7 @@ import (
 // TestMain is also the program of the process plugin.
 func TestMain(m *testing.M) {
 	if os.Getenv(proto.Handshake.MagicCookieKey) != "" {
-		plugin.Serve(plugin.Drivers{Transform: probe.Driver{}})
+		plugin.Serve(plugin.Drivers{Transform: probe.Driver{}, Auth: probe.AuthDriver{}})
 	}
 	os.Exit(m.Run())
 }
@@ -27,6 +27,7 @@ func launch(t *testing.T, s *testcluster.Server, config string) *testcluster.Ser
 	t.Helper()
 	drivers := trellis.BuiltinDrivers()
 	drivers.Transform = append(drivers.Transform, probe.Driver{})
+	drivers.Auth = append(drivers.Auth, probe.AuthDriver{})
 	s.Drivers = &drivers
 	s.Settings.Config = config
 	s.Start()

@@ -98,7 +98,8 @@ func (p *Project) addConfiguration(f files) error {
 	if strings.HasSuffix(b.Artefact, ".ts") {
 		place = fmt.Sprintf("script: %q", b.Artefact)
 	}
-	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(contracts[p.Contract].configuration + steered)
+	text := cmp.Or(f[p.Name+".conf"], contracts[p.Contract].configuration)
+	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(text + steered)
 	return nil
 }
 

@@ -46,7 +46,7 @@ type files map[string]string
 
 // served lists the languages that have a kit for a contract.
 var served = map[string][]string{
-	"auth":      {"c", "go", "go-wasm", "python", "rust"},
+	"auth":      {"c", "go", "go-wasm", "python", "rust", "typescript"},
 	"storage":   {"c", "go", "go-wasm"},
 	"transform": {"assemblyscript", "c", "go", "go-wasm", "python", "rust", "typescript"},
 }

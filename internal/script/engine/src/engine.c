@@ -3,6 +3,7 @@
 #include <malloc.h>
 #include <stdlib.h>
 
+#include "login.h"
 #include "native.h"
 #include "promises.h"
 #include "result.h"
@@ -73,6 +74,7 @@ static bool run_prelude(trellis_bytes code, trellis_bytes options) {
         return false;
     JSValue arguments[] = {JS_NewObject(js), define_messages(), new_string(options)};
     JS_SetPropertyFunctionList(js, arguments[0], native_functions, COUNT_OF(native_functions));
+    JS_SetPropertyFunctionList(js, arguments[0], login_functions, COUNT_OF(login_functions));
     prelude = JS_Call(js, function, JS_UNDEFINED, COUNT_OF(arguments), arguments);
     if (JS_IsException(prelude))
         return false;
@@ -115,12 +117,23 @@ void trellis_open(trellis_bytes settings) {
     if (run_prelude(prelude_code, options) && run_module(code)) {
         literals_end_call();
         JS_RunGC(JS_GetRuntime(js));
+        if (!JS_IsUndefined(JS_GetPropertyStr(js, prelude, "beginLogin")))
+            reserve_login_memory();
         return;
     }
-    trellis_bytes report = take_report();
-    uint32_t failure = trellis_begin(TRELLIS_FAILURE);
-    trellis_text(1, report);
-    trellis_end(failure);
+    trellis_fail_call(take_report());
+}
+
+void trellis_authenticate(trellis_bytes attempt, int64_t now) {
+    JSValue result = begin_login(attempt);
+    if (!JS_IsException(result))
+        result = settle(JS_Call(js, handler, JS_UNDEFINED, 2, (JSValue[]){result, context}));
+    if (!JS_IsException(result))
+        result = call_prelude("verdictOf", 1, &result);
+    if (JS_IsException(result))
+        trellis_fail_call(take_report());
+    else
+        put_verdict(result);
 }
 
 void trellis_message(const trellis_message_t *m) {

@@ -152,15 +152,16 @@ NATIVE(random) {
 }
 
 /* Random numbers are fetched in blocks, because a call of the host costs far more than one number. */
+static uint32_t random_left;
+
 NATIVE(random_number) {
     static uint64_t block[32];
-    static uint32_t left;
-    if (left == 0) {
+    if (random_left == 0) {
         host_random((uint8_t *)block, sizeof block);
-        left = COUNT_OF(block);
+        random_left = COUNT_OF(block);
     }
-    left--;
-    return JS_NewFloat64(js, (double)(block[left] >> 11) * 0x1p-53);
+    random_left--;
+    return JS_NewFloat64(js, (double)(block[random_left] >> 11) * 0x1p-53);
 }
 
 NATIVE(encode) {

@@ -1,2 +1,2 @@
-// Package kitcheck checks a transform that behaves like package probe, in any language and runtime.
+// Package kitcheck checks a driver that behaves like package probe, in any language and runtime.
 package kitcheck

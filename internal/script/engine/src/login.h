@@ -1,0 +1,111 @@
+/* The natives and the verdict of a script that authenticates. login.js checks all values.
+
+   The host resets the memory after each login, so nothing here is freed. */
+#ifndef LOGIN_H
+#define LOGIN_H
+
+#include "native.h"
+
+/* Calls a host function of the kit's trellis_compute. Returns its digest in hexadecimal, or whether it has a match. */
+NATIVE(compute) {
+    uint32_t call = integer_of(arguments[0]);
+    trellis_bytes key = bytes_of(arguments[1]), data = bytes_of(arguments[2]);
+    if (!key.at || !data.at)
+        return JS_EXCEPTION;
+    trellis_result r = trellis_compute(call, key, data);
+    if (r.error.at)
+        return throw_failure(r.error);
+    if (call == TRELLIS_CALL_VERIFY_PASSWORD)
+        return JS_NewBool(js, r.found);
+    char text[64];
+    for (uint32_t i = 0; i < sizeof text; i++)
+        text[i] = "0123456789abcdef"[r.data.at[i / 2] >> (i % 2 ? 0 : 4) & 15];
+    return JS_NewStringLen(js, text, sizeof text);
+}
+
+NATIVE(announce) {
+    trellis_result r = trellis_announce(text_of(arguments[0]), text_of(arguments[1]));
+    return r.error.at ? throw_failure(r.error) : JS_UNDEFINED;
+}
+
+static const JSCFunctionListEntry login_functions[] = {
+    JS_CFUNC_DEF("compute", 3, native_compute),
+    JS_CFUNC_DEF("announce", 2, native_announce),
+};
+
+/* Takes the memory that a usual login needs. An instance whose memory grows during a login cannot be reset. */
+static void reserve_login_memory(void) {
+    enum { HEAP = 96 << 10, REQUESTS = 8 << 10, RESPONSES = 16 << 10 };
+    trellis_service.request = (trellis_region){checked(malloc(REQUESTS)), REQUESTS, 0};
+    trellis_service.response = (trellis_region){checked(malloc(RESPONSES)), RESPONSES, 0};
+    void *volatile spare = malloc(HEAP);
+    free(spare);
+}
+
+/* Returns the first argument of the script. */
+static JSValue begin_login(trellis_bytes attempt) {
+    static const uint32_t fields[] = {
+        TRELLIS_ATTEMPT_USER, TRELLIS_ATTEMPT_PASSWORD, TRELLIS_ATTEMPT_TOKEN,
+        TRELLIS_ATTEMPT_NAME, TRELLIS_ATTEMPT_REMOTE,   TRELLIS_ATTEMPT_TYPE,
+    };
+    JSValue texts[COUNT_OF(fields)];
+    for (uint32_t i = 0; i < COUNT_OF(fields); i++)
+        texts[i] = new_string(trellis_field(attempt, fields[i]));
+    random_left = 0; /* every login would draw what the top level has left */
+    return call_prelude("beginLogin", COUNT_OF(texts), texts);
+}
+
+/* The members of the array that verdictOf returns. */
+enum { LOGIN_REJECTION, LOGIN_USER, LOGIN_ACCOUNT, LOGIN_PUBLISH, LOGIN_SUBSCRIBE, LOGIN_EXPIRES, LOGIN_MEMBERS };
+
+/* Writes an allow list, unless it is undefined. */
+static void put_subjects(uint32_t number, JSValueConst list) {
+    if (JS_IsUndefined(list))
+        return;
+    int64_t length = 0;
+    JS_GetLength(js, list, &length);
+    uint32_t subjects = trellis_begin(number);
+    if (length == 0)
+        trellis_number(3, 1);
+    for (uint32_t i = 0; i < length; i++)
+        trellis_text(1, text_of(JS_GetPropertyUint32(js, list, i)));
+    trellis_end(subjects);
+}
+
+static void put_identity(const JSValue *members) {
+    trellis_bytes user = text_of(members[LOGIN_USER]);
+    uint32_t identity = trellis_begin(2);
+    trellis_text(1, user);
+    trellis_number(3, 1); /* monitoring shows this user, also for a token */
+    trellis_text(4, text_of(members[LOGIN_ACCOUNT]));
+    if (!JS_IsUndefined(members[LOGIN_PUBLISH]) || !JS_IsUndefined(members[LOGIN_SUBSCRIBE])) {
+        uint32_t permissions = trellis_begin(5);
+        put_subjects(1, members[LOGIN_PUBLISH]);
+        put_subjects(2, members[LOGIN_SUBSCRIBE]);
+        trellis_end(permissions);
+    }
+    if (!JS_IsUndefined(members[LOGIN_EXPIRES]))
+        trellis_number(8, integer_of(members[LOGIN_EXPIRES]) * 1000000);
+    trellis_text(13, user);
+    trellis_end(identity);
+}
+
+/* Writes a result of verdictOf. */
+static void put_verdict(JSValueConst result) {
+    if (JS_IsUndefined(result))
+        return;
+    JSValue members[LOGIN_MEMBERS];
+    for (uint32_t i = 0; i < LOGIN_MEMBERS; i++)
+        members[i] = JS_GetPropertyUint32(js, result, i);
+    uint32_t verdict = trellis_begin(TRELLIS_VERDICT);
+    if (JS_IsUndefined(members[LOGIN_REJECTION])) {
+        trellis_number(1, 1);
+        put_identity(members);
+    } else {
+        trellis_number(1, 2);
+        trellis_text(4, text_of(members[LOGIN_REJECTION]));
+    }
+    trellis_end(verdict);
+}
+
+#endif

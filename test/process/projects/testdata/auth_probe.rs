@@ -1,0 +1,33 @@
+//! Behaves like AuthDriver in test/system/services/probe.
+
+use trellis_guest::services::{announce, ask, hmac, lookup, sha256, verify_password, Error};
+use trellis_guest::{authenticate, Attempt, Authenticate, Identity, Reason, Verdict};
+
+struct Probe;
+
+fn decide(user: &str, password: &str) -> Result<Verdict, Error> {
+    let Some(hash) = lookup("AUTH/users", user.as_bytes())? else {
+        return Ok(Verdict::NotMine);
+    };
+    if !verify_password(&String::from_utf8_lossy(&hash), password.as_bytes())? {
+        return Ok(Verdict::Reject(Reason::BadCredentials, "wrong password".into()));
+    }
+    let digests = [sha256(user.as_bytes())?, hmac(b"key", user.as_bytes())?].concat();
+    let account = String::from_utf8_lossy(&ask("AUTH/account", &digests)?).into_owned();
+    if user == "announcer" {
+        announce("", "ann")?;
+    }
+    Ok(Verdict::Accept(Identity { user: user.into(), account, ..Identity::default() }))
+}
+
+impl Authenticate for Probe {
+    fn open(_settings: &[u8]) -> Result<Self, String> {
+        Ok(Probe)
+    }
+
+    fn authenticate(&mut self, attempt: Attempt, _now: u64) -> Verdict {
+        decide(attempt.user(), attempt.password()).unwrap_or_else(|error| Verdict::Unavailable(error.0))
+    }
+}
+
+authenticate!(Probe, r#"{"auth": {"name": "probe", "summary": "calls host services", "reads": ["user", "password"]}}"#);

@@ -1,0 +1,65 @@
+package scripts
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// checkDoor gives a user a token, logs in with it, and deletes it.
+func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
+	t.Helper()
+	js, err := natsgo.Connect(t, s.URL(""), nats.UserInfo("admin", adminPassword)).JetStream(nats.MaxWait(server.Patience))
+	must(t, err)
+	keys, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
+	must(t, err)
+	key := fmt.Sprintf("%x", sha256.Sum256([]byte("key-of-ann")))
+	_, err = keys.PutString(key, `{"user": "ann"}`)
+	must(t, err)
+
+	var ann *nats.Conn
+	poll.Until(t, func() error {
+		ann, err = nats.Connect(s.URL(""), nats.Token("key-of-ann"), nats.NoReconnect())
+		return err
+	})
+	defer ann.Close()
+	must(t, keys.Delete(key))
+	poll.Until(t, func() error {
+		if !ann.IsClosed() {
+			return errors.New("ann is still connected")
+		}
+		return nil
+	})
+}
+
+func TestReadmeAuthScriptFollowsItsBucket(t *testing.T) {
+	t.Parallel()
+	dir := folder(t, "door.ts", block(t, "README.md", "attempt.token"))
+	checkDoor(t, start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "door.ts"`)}), "secret")
+}
+
+func TestNewAuthProjectPassesItsCasesAndServes(t *testing.T) {
+	t.Parallel()
+	above := t.TempDir()
+	out, err := trellis(t, above, "plugin", "new", "auth", "--lang", "typescript", "mine")
+	if err != nil {
+		t.Fatal(out, err)
+	}
+	dir := filepath.Join(above, "mine")
+	checkDoor(t, start(t, server.Options{Dir: dir, Args: []string{"-c", "mine.conf"}}), "open sesame")
+	for command, want := range map[string]string{"build": "built", "test": "conforms to its contract"} {
+		out, err = trellis(t, dir, "plugin", command)
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%s: %v\n%s", command, err, out)
+		}
+	}
+}

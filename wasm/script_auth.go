@@ -1,0 +1,106 @@
+package wasm
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/proto/frame"
+)
+
+// scriptAuthDriver makes authenticators of a script.
+type scriptAuthDriver struct{ *authDriver }
+
+// Open implements auth.Driver. It runs the script's top level, and every call starts from the result.
+func (d scriptAuthDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (auth.Authenticator, error) {
+	o, err := d.plugin.open(ctx, frame.Auth, settings, h)
+	if err != nil {
+		return nil, err
+	}
+	first, err := o.openScript(ctx)
+	if err != nil {
+		return nil, errors.Join(err, o.close())
+	}
+	defer first.close()
+	o.snapshot = first.snapshot()
+	return &scriptAuthenticator{opened: o, pool: o.newPool(d.plugin.limits.instances)}, nil
+}
+
+// scriptAuthenticator is an authenticator whose guest is an interpreter. It resets an instance's memory after each
+// call, so that no variable carries anything from one login to the next.
+type scriptAuthenticator struct {
+	auth.NoAccounts
+	auth.NoTick
+	*opened
+	pool *pool
+}
+
+// Authenticate implements auth.Authenticator. An exception rejects the attempt, unless a host service has failed.
+func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	i, err := a.pool.take(ctx)
+	if err != nil {
+		return auth.Verdict{}, err
+	}
+	s := a.plugin.script
+	q := frame.Question{Call: frame.Authenticate, Now: a.seat.host.Now(), Attempt: attempt}
+	var r frame.Reply
+	i.linear.refused = false
+	err = i.call(ctx, &q, &r, a.plugin.limits.fuel)
+	if err != nil {
+		err = s.explainStop(i, err)
+		a.pool.discard(i)
+		a.plugin.failed(err)
+		return auth.Verdict{}, err
+	}
+	a.plugin.answered()
+	defer a.release(i)
+	a.announce(i, attempt)
+	if r.Failure == nil {
+		r.Verdict.Detail = a.seat.redact(r.Verdict.Detail)
+		return r.Verdict, nil
+	}
+	text, _ := s.Explain(r.Failure.Error())
+	if i.serviceFailed {
+		return auth.Verdict{}, errors.New(text)
+	}
+	return auth.Verdict{Outcome: auth.Reject, Detail: "script error: " + text}, nil
+}
+
+// announceDelay lets a login finish before its announcements take effect. Otherwise one that announces its own user
+// would be repeated without end.
+const announceDelay = 100 * time.Millisecond
+
+// announce passes on what the script has announced during a call, unless that was a re-check, which it would repeat.
+func (a *scriptAuthenticator) announce(i *instance, attempt *auth.Attempt) {
+	changes := i.announced
+	i.announced = nil
+	if len(changes) == 0 || attempt.Before != nil {
+		return
+	}
+	h := a.seat.host
+	time.AfterFunc(announceDelay, func() {
+		for _, change := range changes {
+			err := h.Announce(change)
+			if err != nil && !errors.Is(err, host.ErrClosed) {
+				h.Log().Warn("ctx.announce has failed", "account", change.Account, "error", err)
+			}
+		}
+	})
+}
+
+func (a *scriptAuthenticator) release(i *instance) {
+	clean := a.snapshot.reset(i)
+	if clean {
+		a.pool.put(i)
+	} else {
+		a.pool.discard(i)
+	}
+}
+
+// Close implements auth.Authenticator.
+func (a *scriptAuthenticator) Close(context.Context) error { return a.close() }
