@@ -18,4 +18,6 @@
 //   - TRELLIS_CONFIG names the default configuration file, so that the container image needs no shell.
 //   - Windows service controls become signals, so reload and lame duck mode have one implementation. That handler has
 //     run only under Wine; CI just compiles it.
+//
+// The daemon's flags come from the option table and not from a library, because they must behave as nats-server's do.
 package daemon

@@ -5,4 +5,19 @@
 // A [Node] is an ordered list of [Component] values (component.go). That list alone determines what starts, reloads
 // and stops in which order, which features a configuration may use, and what monitoring reports. To add a protocol,
 // write a function that returns its Component and add it to the list.
+//
+// # Design
+//
+//   - The network is injected, not switched globally. Tests run whole servers on virtual time, each as a host of an
+//     in-memory network. OCSP and the auth and SQL drivers still use the system's.
+//   - No sync.Mutex is held across a commit. Its waiters cannot give up, and stop virtual time. A change carries its
+//     checks to the meta leader's decision, or queues on a wait.Mutex.
+//   - Options of missing features are checked, and refused at the start. Ignoring them would be unsafe, and not parsing
+//     them would hide the file's other errors.
+//   - In a reload, every component first prepares its change, which may fail and has no visible effect. Then all commit
+//     or all abort.
+//   - While a cluster imports the data of nats-server, the components that need streams start later than the rest.
+//   - One injected clock per server drives pings, deadlines, ack waits and expiry. The core, the engine, JetStream,
+//     MQTT, account JWTs and NATS Streaming each run a timer wheel on it. Replication uses real time, as do the cluster
+//     nodes and bridges of NATS Streaming and the timeouts of its requests.
 package node

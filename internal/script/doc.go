@@ -16,4 +16,10 @@
 //   - An authenticator's instance gets the memory of the top level back after each call. That costs far less than a new
 //     instance, and no mistake in a script or a library can carry one user's data into the next login.
 //   - A publisher sees the file and line of an exception but not its text, which may quote data of other messages.
+//   - A number from JSON carries its text, through a patch of QuickJS. A BigInt or a wrapper would break arithmetic,
+//     and a table from floats to texts could not tell neighbouring IDs apart.
+//   - Invalid UTF-8 fails when it is written, not when it is read. A script that passes on what it cannot parse would
+//     otherwise let a message with one Latin-1 byte through unmasked.
+//   - A script's bytecode decides whether it is a guard for markers. A call that stops at the missing payload does not
+//     show which checks would have followed.
 package script

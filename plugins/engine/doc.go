@@ -67,4 +67,20 @@
 //   - Removed messages are copied for consumers that are caught up. Delaying the removal would make a stream's state
 //     depend on its readers.
 //   - Deliveries can be undone: the unsent messages of a page get their sequence numbers back, so clients see no gaps.
+//   - A consumer keeps what it has passed over as ranges in its document. A lost segment is then one entry, which no
+//     cumulative acknowledgement reaches, and the previous release still reads the consumer's log.
+//   - Copying a stream removes its lost messages. No store can be given a damaged record, and replicas must be equal.
+//   - The cost of a lookup follows its answer, not the size of the stream. Wildcards therefore use an inverted index of
+//     tokens. A trie must visit everything under a wildcard, which for *.*.rare is every subject.
+//   - The index is checkpointed in small steps, so a restart reads only the newest messages. A full image of 10 million
+//     messages takes 85 MB and would stall the stream.
+//   - Old parts of the index are immutable pages with a summary, so neither memory nor a restart grows much with a
+//     stream. One cache serves the engine and the file driver: separate budgets would each need tuning.
+//   - A consumer stores changes, not its whole state. nats-server writes the whole state at intervals: the cost grows
+//     with the pending messages, and a power loss drops confirmed acks. Here a confirmed ack is one small record.
+//   - With order per key, a late acknowledgement is deferred. Applying it would give two workers one key, and ignoring
+//     it would never let a slow worker finish.
+//   - Interest retention keeps no reference counts. It asks the other consumers, starting with the likely slowest.
+//     Nothing can drift, and nothing is recounted after a restart.
+//   - Declaring a message lost deletes nothing, so that an operator's mistake can be undone.
 package engine

@@ -13,4 +13,23 @@
 //
 // Only a driver knows which attempts are equal, so operators set how long results are cached, but not the key. A new
 // attempt does not join a call that has timed out for another caller.
+//
+// # Rules for plugins
+//
+// These answer problems in other plugin systems, among them EMQX, HiveMQ, Mosquitto, Pulsar, Envoy, Traefik and Nomad.
+//
+//   - There is one contract for every runtime. Otherwise users rebuild or fork to move a plugin out of process.
+//   - Plugins get batches, without waiting to fill them. A remote call per message halves the rate, or worse.
+//   - Capabilities are flags, never type assertions. A proxy satisfies every optional interface, and wrappers hide
+//     them.
+//   - Authentication has four outcomes, and errors fail closed. Otherwise an error counts as "not mine", or a rejection
+//     has no reason.
+//   - Required plugins open before any listener, so no client gets in before a security plugin is up.
+//   - Blocking calls are bounded and off the I/O loop, so one slow lookup does not stop the broker.
+//   - The driver names its cache key. A key that includes the socket misses on every reconnect.
+//   - A driver gets only the fields that it declares, so credentials do not reach plugins that do not need them.
+//   - Generations are immutable and closed by reference count, so reloads do not leak.
+//   - Starting needs no network, so a registry outage does not become a broker outage.
+//   - The host restarts plugins, with back-off, so a crashed plugin does not stay down.
+//   - The host never reattaches to processes of an earlier broker. A reused pid would get an unrelated process killed.
 package host

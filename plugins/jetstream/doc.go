@@ -36,4 +36,11 @@
 //
 // Lock order: JetStream.enableMu, account.changeMu, localCopy.serviceMu, migration.mu, JetStream.mu, account.mu. The
 // engine's callbacks take none of them.
+//
+// # Design
+//
+//   - The server that receives an API request forwards it and responds itself. So exactly one server responds, also
+//     during an election, and a server that is down gives an error in place of a timeout.
+//   - A consumer that waits for unavailable messages gives the reason in the header Trellis-Unavailable of its
+//     heartbeats, which is how a mirror or source learns it.
 package jetstream

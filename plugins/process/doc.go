@@ -23,4 +23,6 @@
 //     connection. Transforms and stores use frames, which they share with WASM.
 //   - A restarted store is readable at once, and writable after Reopen, so that the store layer can resend what was in
 //     flight.
+//   - Each opened driver gets its own process, at about 20 ms and 10 to 40 MB. Reload, drain and shutdown then work as
+//     for compiled-in drivers, and a crash affects one driver.
 package process

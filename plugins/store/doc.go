@@ -19,6 +19,10 @@
 //     a slow backup target stall every stream that has a limit.
 //   - A migration asks the catalogue which copy is live, so swapped store names cannot overwrite new data with old.
 //   - Logs export as JSON lines, because a bare log has no configuration or consumers for a stream archive.
+//   - A damaged store is set aside before its server can ask the others, since it must start to ask. So the catalogue
+//     remembers its replicas, and only a copy from a leader, or an operator, replaces them.
+//   - The cluster's metadata has its own store, which always syncs and is in no backup, so a restore cannot clone a
+//     server's identity.
 //
 // # Deleting data
 //

@@ -45,4 +45,10 @@
 //     block, and erasing a record rewrites its segment.
 //   - Crash tests must span several checkpoints, or they miss a lost sync before the journal is trimmed.
 //     CRASHTEST_STATES sets the length of TestPowerLoss.
+//   - One journal serves all logs. With 1,000 logs, syncing a file per log reaches 25,000 records/s, and one journal
+//     over a million. Segment files are written behind it, because reading one log out of 1,000 interleaved ones is 17
+//     times slower from a cold cache.
+//   - Compression runs in the background, on whole segments. It then adds no latency and no new crash states.
+//     Compressing each record gains little, because small messages repeat each other rather than themselves, and it
+//     would make SQL payloads unreadable.
 package file

@@ -54,4 +54,18 @@
 //   - An extent with damaged records is not rewritten without them: its object may only be misplaced.
 //   - The manifest is stored twice, because one flipped bit would otherwise cost all objects. The second copy of a
 //     table is in its object.
+//   - Uploads are read back in full. A status or an ETag can come from a proxy, and the local copy is the only other.
+//
+// # Timing
+//
+//   - An upload by size takes at least half of the limit or one full object, and streams with the oldest messages go
+//     first. An upload by age begins when old messages fill an object, or the oldest is overdue.
+//   - A message leaves only once the stored index covers it, which can take ten seconds on a follower.
+//   - With a size in keep_local, the file driver reclaims the space of uploaded messages as soon as that exceeds a
+//     quarter of it.
+//   - An object that is more than half removed is rewritten once it has been unchanged for 10 seconds, or after 10
+//     minutes. With sync: interval, deletions wait for twice that interval and 10 seconds.
+//   - One consumer reads up to a quarter of the cache ahead.
+//   - While the increments of one counter wait for a download, in order, other counters go on after 250 ms. In an
+//     atomic or fast batch, such an increment is rejected after another second.
 package tiered

@@ -18,4 +18,7 @@
 // recreated, and a renamed one is used until SIGUSR1; the link count tells them apart. The syslog client is our own:
 // the standard one is frozen, has no timeouts or Windows support, and loses a line when a TCP peer closes. log/slog
 // formats only JSON lines, as it would allocate for each text line.
+//
+// nats-server makes a system call per line while the connection waits. Here a failing destination loses lines, not
+// service. There is no logging library, because operators parse nats-server's line format and backup names.
 package logging

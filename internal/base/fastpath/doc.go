@@ -2,5 +2,41 @@
 //
 // A fast path is a shortcut that gives the same result as more general code beside it. The environment variable
 // TRELLIS_DISABLE_FAST_PATHS holds a comma-separated list of names, or "all". It is read once, when the process
-// starts. docs/design/fast-paths.md gives the condition, fallback and measured gain of each path.
+// starts. Package test/process/fastpaths sends the same random traffic to a server with every path and to one with
+// none, and compares the results. docs/design/fast-paths.md has the measured gains. A path that saves less than 5 % is
+// removed.
+//
+//	name                     condition                                 fallback
+//	raw-sockets              TCP on Linux                              net.Conn, and no shared poller
+//	shared-poller            reads of at most 4 KiB                    a goroutine per connection
+//	unregister-busy          64 polls with 4 or more events            Go's poller also watches
+//	sole-connection          alone in 64 polls, 2 ms apart at most     the shared poller
+//	write-coalescing         up to 2 KiB for a shared receiver         a write per publisher
+//	parallel-writes          a service writes to 6 or more             one goroutine writes
+//	producer-pause           over 256 KiB queued for a reader          the queue grows
+//	canonical-pub            PUB with single spaces and CRLF           the general parser
+//	match-cache              the publisher repeats a subject           a trie lookup per message
+//	direct-delivery          one subscriber or group, no filter        a check per receiver
+//	tail-reuse               the publisher's line is canonical         sizes are formatted again
+//	fanout-runs              consecutive messages, many subscribers    framing per subscriber
+//	inline-rewrite           a transform only renames, by subject      the ingress queue
+//	inline-publish           a sole publisher waits for each ack       the stream's goroutine
+//	inline-service-commit    up to 48 KiB, empty inbox                 an asynchronous append
+//	inline-commit            either of those, and an idle store        the store's goroutine
+//	inline-direct-get        last message of a literal subject         the service's goroutine
+//	literal-last-lookup      the same                                  a compiled filter
+//	value-cache              the value was read recently               a read from the store
+//	tail-cache               a consumer is caught up                   a read from the store
+//	leader-lease             a refusal within 2 ms of a round          a round to a majority
+//	write-once               256 KiB of large records at once          journal, then segment
+//	journal-write-through    32 one-page commits, ext4 or XFS          a buffered write
+//	drop-unread              a small log is truncated unread           its pages stay cached
+//	memory-regions           a memory stream of many pages             pages from the Go heap
+//	sqlite-wal-prefill       SQLite syncs every commit                 the log grows
+//	sql-array-insert         PostgreSQL                                multi-row VALUES
+//	usual-rmsg               RMSG or LMSG, no queues or headers        the general parser
+//	stan-inline-publish      a lone synchronous publisher              the service's goroutine
+//	stan-deliver-from-batch  a subscription is caught up               a read of the store
+//
+// The inline publish and commit pause while the store is slow: after two commits above 5 ms, or one above 25 ms.
 package fastpath

@@ -5,4 +5,11 @@
 // would run twice for little gain. The package postpones it, unless GOGC is set.
 //
 // It also has another CPU compute the tables of Ed25519, which the server needs for its identity before it can listen.
+//
+// # The idle server
+//
+// Go initialises every linked library, used or not. jsonschema compiles its metaschemas and rapid expands Unicode
+// tables, together 2.9 MB of allocations. A build without rapid's tables that also returns its free memory after the
+// start still needs about 2.1 times the private memory of nats-server in an empty cluster, and "trellis plugin test"
+// could not shrink a failing history without rapid. The slim build leaves out most of the other libraries.
 package faststart

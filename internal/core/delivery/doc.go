@@ -43,4 +43,13 @@
 //     message leaves it: removing a slow transform then drains it, and it keeps no old generation open.
 //   - A connection holds one pipeline version per read. Counting per message would cost two atomic operations, and no
 //     message may see parts of two versions.
+//   - The goroutine that reads a message also writes it, once per batch and without blocking. A standing writer
+//     goroutine costs 50 % more CPU per request.
+//   - An uncontended mutex costs 19 ns, against about 50 ns of work per small message. So permissions are cached per
+//     subject, and statistics are added once per batch.
+//   - A routed message skips mappings, publish transforms and service imports, so these run exactly once.
+//   - Each request through a service import gets a temporary reply subject that leads back.
+//   - When a service's inbox is full, the publisher stalls briefly and then its requests are refused. A service that
+//     never blocks, such as the transport between JetStream servers, runs on the publisher's goroutine.
+//   - A service without a Delegate gets no stored message that the account's transforms select.
 package delivery

@@ -28,6 +28,10 @@
 //     thread that finds nothing to do.
 //   - The PROXY header parser is our own. pires/go-proxyproto blocks on a buffered stream, and accepts headers that
 //     nats-server refuses.
+//   - Quiet connections share one epoll loop. With a goroutine each, every request causes a wake-up, and writes to one
+//     subscriber rarely combine.
+//   - TLS, WebSocket and MQTT are layers on the same connections. Authentication, permissions, transforms and output
+//     limits then need no second implementation.
 //
 // These were no faster, or slower: spinning, blocking epoll waits, two pollers, yielding before every flush, fixed
 // socket buffer sizes, GC tuning and profile-guided builds.

@@ -12,4 +12,14 @@
 //
 // A transform may yield in the middle of a batch. Its results so far are then delivered and freed before it goes on, so
 // no message fails for the size of another's output, and none is shown twice.
+//
+// # Design
+//
+//   - Permissions apply before transforms, and emit after them. Otherwise every user would need permission for the
+//     rewritten subjects.
+//   - on_error defaults to reject, so a failed check lets nothing through.
+//   - A rejection starts with "Permissions Violation for Publish to", because nats.go closes the connection on unknown
+//     errors. A rejected request gets a reply, since clients do not link an -ERR to a request.
+//   - After the publish hook, a new subject reroutes only service requests. A message would otherwise reach a
+//     subscriber only if another one happened to match the old subject.
 package pipeline

@@ -6,4 +6,10 @@
 //
 // If the parts go different ways, a server asks each stream and each other server for its outcome, and gives the
 // publisher one acknowledgement for all.
+//
+// # Design
+//
+//   - The mark is not a header, so no client can forge or see it.
+//   - A leading zero in the ack subject marks a part that others follow. Clients count the tokens of that subject, and
+//     the consumer's server may not know that another server has split its delivery.
 package split

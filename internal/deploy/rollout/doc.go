@@ -26,6 +26,35 @@
 //   - Anyone who may publish can make a version fail. So an automatic rollback needs evidence that the previous
 //     version does better, any server may veto it, and it never removes a transform.
 //   - An observer in the meta group is a leaf node. It replicates the records, and ignores them.
+//   - A stricter mask fails on crafted messages just as a broken one does. Only earlier messages and probes tell them
+//     apart. A version that works on real traffic stays, with an alert.
+//   - A server with its data serves core clients alone, or one survivor of an outage would be useless. Its streams wait
+//     for the deployments, because what is stored cannot be masked later.
 //
 // Lock order: Manager.applying, localStore.mu, Manager.mu.
+//
+// # Automatic rollback
+//
+// When a version reaches the thresholds of failure, the server runs the previous version on samples of the messages,
+// without effects. Each deployed transform keeps up to 16 samples: its first accepted messages, and then one every 10
+// seconds. A rollback needs all of this:
+//
+//   - There is a previous version, and the server has not restarted since it ran. A transform is never removed.
+//   - The new version is broken by one of the tests below, and on no server handles a message from before its
+//     deployment.
+//   - The thresholds are reached by messages that the previous version transforms. Those that it fails on, rejects or
+//     drops do not count. Nor do those that it passes unchanged, unless the new version fails whatever the message is.
+//   - The previous version selects at least the same hooks, subjects, accounts and kinds, has the same order and
+//     rejects_to, and brings back no on_error: pass. With the same module or driver, its config lacks no entry.
+//   - On no server does it fail on a sample that the new version has handled, pass one that the new version has
+//     withheld, or keep a word that the new version has removed. All such messages are compared, so a version stays
+//     once it has changed or withheld more than 64 on one server.
+//
+// The tests run on a copy without effects. The new version is broken if:
+//
+//   - It fails whatever the message is. A script fails before it has looked at any part or JSON member. A WASM module
+//     fails with the same fuel on three probes of different sizes.
+//   - It fails on ordinary traffic: on the probes, and on the samples from before its deployment. Those are not used if
+//     it has the grant ask, or reads parts that the previous version does not.
+//   - It is no mask or validator: it declares that it writes nothing, and passes the probes.
 package rollout

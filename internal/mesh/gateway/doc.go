@@ -10,4 +10,13 @@
 // # Locks
 //
 // Manager.mu precedes the router's lock and those of package peer.
+//
+// # Discovery and replies
+//
+// A server tells its own cluster and the other clusters about a cluster that connects to it, at once and every 30
+// seconds. It also learns the addresses of all servers of each cluster, and dials them in random order.
+//
+// A request can overtake the interest in its reply subject. For 2 seconds after a subscription, a matching reply
+// subject therefore crosses with the prefix _GR_.<cluster>.<server>., which leads the response back. Clients never see
+// it.
 package gateway

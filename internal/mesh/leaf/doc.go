@@ -9,4 +9,14 @@
 // dialling side connects again.
 //
 // Manager.mu guards the set of connections. It is not held for messages or interest.
+//
+// # Entry servers
+//
+// Each server of a leaf cluster gets its own copy of a message from the hub. For a subject that the cluster maps or
+// imports, the hub also chooses one entry server, through the queue group _sys_leaf_<hash>:
+//
+//   - A service import, or a request to $JS.<domain>.API, runs once, on the entry server.
+//   - For a queue group behind a mapping, the entry server chooses one member in the whole cluster.
+//   - For a mapping with weights or random, it draws one outcome, and delivers it to the whole cluster.
+//   - A plain subscriber behind any other mapping is served by its own server.
 package leaf

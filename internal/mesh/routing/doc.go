@@ -9,4 +9,7 @@
 // one is lost. If both sides fill the same slot at once, the connection of the server with the lower ID stays.
 //
 // Router.mu guards the whole mesh. It is not held for messages or interest, nor while observers run.
+//
+// On routes to a nats-server with JetStream, and on gateways to any nats-server, no interest in $JS.API.> and $JS.ACK.>
+// is exchanged, so each side serves its own streams.
 package routing

@@ -30,4 +30,7 @@
 //
 // Copies of other servers' directories are offered too. They count only for servers that offer none themselves, and
 // their streams are then moved to those servers.
+//
+// A stream with one replica stays on its server, and the leaders of the others are spread evenly. An index.db of any
+// size is read only if its checksum matches; otherwise it is ignored.
 package changeover

@@ -46,4 +46,8 @@
 // A session has no goroutine. Each account has one service, whose goroutine handles responses and deliveries. The lock
 // order is Session.mu, then the locks of the account, its requester and its retained index, which are never nested.
 // The lock of a share group is taken without any of these.
+//
+// # Design
+//
+//   - A consumer that is missing at resume is created again.
 package state

@@ -81,4 +81,35 @@
 //     metadata to say where the library continues (transport.go).
 //  14. A congested link would end its lease, so heartbeats are answered and repeated locally meanwhile (congestion.go).
 //  15. It may refuse one proposal and accept the next, so entries are numbered (invariant 2).
+//
+// # Design
+//
+//   - A refusal costs no write, and at most one round trip to a majority in 2 ms. With a round trip for each, refusals
+//     take at least 1.5 times the CPU of nats-server, which confirms nothing. The lease is short so that followers
+//     delay a vote by at most 4 ms, and failover stays fast. Only publishes that store nothing use it, because it
+//     depends on clocks.
+//   - The leader sends the commit index at once only to followers that answer direct gets, so a get after a put does
+//     not wait. Other followers receive it every 2 ms, and apply several entries together.
+//   - Failures are detected per server, not per group. Idle groups then send almost nothing, and all groups of a dead
+//     leader elect at once.
+//   - The remaining copy is read in full before others are deleted, because a current replica can be damaged where it
+//     was not read. The price is a slower scale-down.
+//   - Every replica starts on probation, because none can tell whether its store is a backup. The price is a wait of up
+//     to 4 seconds for a server that is down.
+//
+// # Probation
+//
+// Every replica that starts is on probation until it has caught up with a leader. It asks the other servers of its
+// group where their logs end, and votes for no replica whose log ends earlier. It waits for the answer of a server:
+//
+//   - that is down, until 4 seconds after its own server's start;
+//   - that is connected, and slow to answer or still opening its replica, for 30 seconds;
+//   - that is connected and has no replica, for 4 seconds, or 2 in a new group;
+//   - that is a voter, without a limit if this replica has no entry although the group has run.
+//
+// # The lease
+//
+// For 2 ms after a majority has confirmed the leader, publishes that store nothing are answered at once. That assumes
+// that the leader's monotonic clock or its wall clock keeps running, which holds for SIGSTOP and for a suspended
+// machine.
 package consensus

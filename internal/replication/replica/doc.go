@@ -22,4 +22,13 @@
 //
 // The group calls the engine directly. The owner's callbacks run on a separate goroutine, which exists only while there
 // is something to report, so they may wait for the stream.
+//
+// # Design
+//
+//   - Ephemeral consumers are replicated too, so they need no home server and survive a change of leader. Of an ordered
+//     consumer only an old position is, because its client repairs a mismatch at once. If the consumer were lost, the
+//     client would notice only after two missed heartbeats.
+//   - Payloads are written twice, to the Raft log and to the stream, with one sync. The stream's log cannot serve as
+//     both: it has holes, and must not show uncommitted messages. Large entries leave the file cache once they are
+//     synced, because they are rarely read and filling the cache costs more than the write.
 package replica

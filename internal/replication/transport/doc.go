@@ -13,4 +13,6 @@
 // each server, so replication never makes a route a slow consumer. A link is removed after ten minutes down.
 //
 // Lock order: Transport.receiving, then calls.mu or link.mu.
+//
+// The window is 8 MiB.
 package transport

@@ -5,4 +5,6 @@
 // nothing makes it use the network. [Inline] converts the first form into the second, for deployments.
 //
 // The build tag slim leaves the validators out, and makes every schema a configuration error.
+//
+// Patterns run on RE2 wherever it gives JavaScript's verdict, because backtracking can be bounded only by time.
 package schema

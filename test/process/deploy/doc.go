@@ -6,4 +6,11 @@
 // and some tools; without them the tests are skipped with NOT TESTED.
 //
 // The tests that need minutes or a machine run when TRELLIS_DEPLOY is set.
+//
+// # The chart and the compose file
+//
+// The tests lint and render both, and validate the manifests strictly against the schemas of Kubernetes 1.25 and 1.37,
+// which do not cover the PodMonitor. They check the probes, TLS, encryption, plugins, gateways, reloads, restarts and
+// the import of nats-server's volumes. helm install, upgrade and uninstall are checked only for chart 0.1.0, outside
+// the tests, against a Kubernetes 1.34 control plane without nodes, under the restricted Pod Security Standard.
 package deploy

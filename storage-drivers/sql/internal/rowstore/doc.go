@@ -48,4 +48,20 @@
 //   - SQLite keeps rows in arrival order with an index, because searching a clustered table reads whole rows.
 //   - Migrations are our own short list. pressly/goose has fixed table names, while stores share a database by prefix,
 //     and it locks only on PostgreSQL.
+//   - There is a row per record. Blobs of many records are twice as fast, but SQL could not query them.
+//   - SQL reads carry their own check for a lagging database. A check per connection would miss a proxy that routes
+//     each statement, and a transaction per read would add three round trips.
+//
+// # Tables
+//
+// The tables are the same in all databases, apart from type names.
+//
+//	table           one row per                         columns
+//	store           store                               epoch, holder, batch_epoch, batch
+//	logs            log                                 no, id (16 bytes), label, first, last, count, bytes
+//	records         record                              log, seq, time, subject, header, payload, sum, size
+//	documents       document                            name, revision, value, sum
+//	document_names  document that must exist            name
+//	removals        list of ranges still to be deleted  log, no, ranges, sum
+//	migrations      applied schema change               version, name
 package rowstore
