@@ -45,4 +45,44 @@
 // The first request that opens a copy is the commit point. A failure before it reopens the old side, but for the
 // streams that have moved earlier. After it, both sides could take messages under the same sequences, so only the
 // operator decides to go back.
+//
+// # Refusals
+//
+// The command refuses each of these, and names the remedy that stands in brackets.
+//
+//   - A work queue or interest stream without a stream that copies it, or the reverse (move them together, with all
+//     their accounts; or drain it and remove the source for the move).
+//   - One of two streams of which one republishes into the other (move them together, or remove republish for the
+//     move).
+//   - Messages that an unknown stream has republished, or an excluded one that may republish into another account (move
+//     it too; --ignore if nothing of it arrives any more).
+//   - An empty stream, work queue or interest stream that an account which is not given can publish into (add the users
+//     of that account and of the system account; --ignore STREAM if it does not republish there).
+//   - A transform of a stream or consumer that the new side lacks (deploy it there, or --ignore).
+//   - A deliver transform on the old side (remove it for the move; --ignore if it exempts the user).
+//   - Trellis's first release as the old side, which does not report its transforms (upgrade it; --ignore
+//     unreported-transforms if the two items above do not apply).
+//   - A last_per_subject consumer that has not finished its selection, after deletions, on a mirror, or in a cluster
+//     with updates within a second of its creation (let it read on; --ignore CONSUMER accepts superseded messages).
+//   - An interest stream whose message may have reached one consumer's max_deliver while another still holds it (let
+//     the slower consumers catch up, if need be with the publishers stopped).
+//   - Republishing in a circle, or by a copy of a stream that stays (remove republish for the move).
+//   - A source whose position is unknown: its newest messages are gone, and it is behind, full or failing (let it catch
+//     up and make room, or stop its consumers and publish one more message upstream).
+//   - A source with a duplicate_window that is behind, and may have dropped its next message (let it catch up and make
+//     room; --ignore STREAM accepts the duplicate).
+//   - An external upstream that may be in another given account (allow the request or subscription that it names).
+//   - A schedule or delete marker that is republished into a closed stream (try again when none is due).
+//   - A subject that is not UTF-8, in a work queue or interest stream (set allow_direct, or finish that message).
+//   - Streams that exceed the new side's limits, alone or together (raise the limit, or lower max_bytes; --replicas;
+//     --drop-placement).
+//   - A setting that the new side refuses, such as max_consumers or max_msg_size below what is there (change it on the
+//     old side).
+//   - A stream or consumer without a leader (bring its servers back).
+//   - Another stream with the same name or subjects on the new side (delete it there).
+//   - A stream that has moved, and was then deleted on the new side (--exclude; or rollback, to copy it again).
+//   - Users of the two sides in different orders (correct the order).
+//   - Copies, when the old side has no streams (correct --from, or delete them).
+//   - A stream that is open on both sides (rollback with --to).
+//   - A consumer that delivers on both sides (pause or delete it on the old side).
 package online
