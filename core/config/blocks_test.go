@@ -198,7 +198,8 @@ var refusals = []struct {
 		`1:73: unknown choice "y", want one of: pass, drop, reject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a}, {name: a, driver: b, on: publish, subjects: a} ]", []string{`1:62: two transforms are named "a"`}},
 	{"", "auth: [ {driver: a, args: []} ]", []string{`1:20: unknown field "args"`}},
-	{"", "auth: [ {timeout: 1s} ]", []string{`1:8: an authenticator needs exactly one of driver, process, wasm and address`}},
+	{"", "auth: [ {timeout: 1s} ]",
+		[]string{`1:8: an authenticator needs exactly one of driver, process, wasm and address, or a script`}},
 	{"", "auth: [ {driver: a, cache: \"-1s\"} ]", []string{`1:8: cache of an authenticator must not be negative`}},
 	{"", "auth: [ {driver: a, recheck: 5m} ]", []string{`1:20: recheck must be a duration in quotes, such as "5m"; ` +
 		`without them, 5m is five million`}},
@@ -207,7 +208,8 @@ var refusals = []struct {
 	{"", "auth: [ {driver: a, max_calls: 0} ]", []string{`1:8: max_calls of an authenticator must be between 1 and ` +
 		`2147483647; leave it out for no limit`}},
 	{"", "auth: [ {driver: a, serves: b} ]", []string{`1:8: serves requires process, wasm or address, and no config`}},
-	{"", "auth: [ {driver: a, wasm: b} ]", []string{`1:8: an authenticator needs exactly one of driver, process, wasm and address`}},
+	{"", "auth: [ {driver: a, wasm: b} ]",
+		[]string{`1:8: an authenticator needs exactly one of driver, process, wasm and address, or a script`}},
 	{"", "cache_memory: -1", []string{`1:0: cache_memory can not be negative`}},
 }
 

@@ -6,13 +6,16 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 func TestAHeartbeatCompletesACopyOnlyIfNoKeyIsPending(t *testing.T) {
 	t.Parallel()
 	heartbeat := []byte("NATS/1.0 100 Idle Heartbeat\r\nNats-Last-Consumer: 2\r\n\r\n")
 	for pending, complete := range map[int]bool{0: true, 3: false} {
-		f := &feed{watcher: &watcher{stream: "KV_B"}, consumer: "C", received: 2, initial: 5}
+		f := &feed{watcher: &watcher{stream: "KV_B"}, config: &api.ConsumerConfig{Name: "C"}}
+		f.received = 2
+		f.initial = 5
 		f.client.Transport = func(jsclient.Operation, string, []byte) ([]byte, error) {
 			return fmt.Appendf(nil, `{"config":{},"delivered":{"consumer_seq":2},"num_pending":%d}`, pending), nil
 		}

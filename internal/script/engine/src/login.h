@@ -40,6 +40,8 @@ static void reserve_login_memory(void) {
     trellis_service.response = (trellis_region){checked(malloc(RESPONSES)), RESPONSES, 0};
     void *volatile spare = malloc(HEAP);
     free(spare);
+    /* A top level that ends just below the threshold would make every login collect garbage. */
+    JS_SetGCThreshold(JS_GetRuntime(js), JS_GetGCThreshold(JS_GetRuntime(js)) + HEAP);
 }
 
 /* Returns the first argument of the script. */
