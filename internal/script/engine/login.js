@@ -6,16 +6,18 @@
  * @property {any} context the second argument of a transform
  * @property {(data: unknown) => Uint8Array} toBytes
  * @property {(value: unknown) => string} typeName
+ * @property {(data: Uint8Array | undefined) => object | undefined} valueOf
  */
 
 /** @param {Native} native @param {Shared} shared */
 // oxlint-disable-next-line no-unused-vars -- prelude.js calls it
-function loginFunctions(native, { context, toBytes, typeName }) {
+function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   const calls = { sha256: 72, hmac: 73, verifyPassword: 74 };
   const members = ["user", "account", "publish", "subscribe", "expires"];
+  const isUnknown = (/** @type {string} */ member) => !members.includes(member);
   /** The end of the times that the broker can hold, in milliseconds. */
   const maxTime = 9e12;
-  const noBytes = new Uint8Array(1).subarray(1);
+  const content = (/** @type {unknown} */ data) => (typeof data === "string" ? data : toBytes(data));
 
   /** @type {string | undefined} */
   let rejection;
@@ -44,13 +46,9 @@ function loginFunctions(native, { context, toBytes, typeName }) {
 
   /** @param {string} what @param {unknown} value */
   function name(what, value) {
-    const written = text(what, value);
-    if (written === "") throw new TypeError(`${what} must not be empty`);
-    // oxlint-disable-next-line no-control-regex
-    if (!written.isWellFormed() || /[\0-\x1f\x7f-\x9f]/.test(written)) {
-      throw new TypeError(`${what} has a control character or half of a character`);
-    }
-    return written;
+    if (typeof value === "string" && value !== "" && native.isPrintable(value)) return value;
+    const fault = text(what, value) === "" ? "must not be empty" : "has a control character or half of a character";
+    throw new TypeError(`${what} ${fault}`);
   }
 
   /** @param {string} what @param {unknown} list */
@@ -59,7 +57,7 @@ function loginFunctions(native, { context, toBytes, typeName }) {
       throw new TypeError(`${what} must be a list, not ${typeName(list)}: use [] for no subjects, or leave it out`);
     }
     const checked = [];
-    for (let i = 0; i < list.length; i++) checked.push(name(`a subject in ${what}`, list[i]));
+    for (let i = 0; i < list.length; i++) checked.push(name("a subject", list[i]));
     return checked;
   }
 
@@ -84,14 +82,13 @@ function loginFunctions(native, { context, toBytes, typeName }) {
   function verdictOf(result) {
     if (rejection !== undefined) return [hide(rejection)];
     if (result === undefined) return undefined;
-    const isObject = typeof result === "object" && result !== null;
-    if (!isObject || ![Object.prototype, null].includes(Object.getPrototypeOf(result))) {
+    const prototype = typeof result === "object" && result !== null && Object.getPrototypeOf(result);
+    if (prototype !== Object.prototype && prototype !== null) {
       throw new TypeError(`the result must be a plain object with user, or undefined, not ${typeName(result)}`);
     }
-    for (const member of Reflect.ownKeys(result)) {
-      if (!members.includes(String(member))) {
-        throw new TypeError(`the result has the unknown member "${String(member)}", want: ${members.join(", ")}`);
-      }
+    const unknown = Object.getOwnPropertyNames(result).find(isUnknown);
+    if (unknown !== undefined) {
+      throw new TypeError(`the result has the unknown member "${unknown}", want: ${members.join(", ")}`);
     }
     return [
       undefined,
@@ -103,11 +100,13 @@ function loginFunctions(native, { context, toBytes, typeName }) {
     ];
   }
 
-  /** @param {string[]} texts */
-  function beginLogin(...texts) {
-    const [user, password, token, client, remote, connection] = texts;
+  /**
+   * @param {string} user @param {string} password @param {string} token @param {string} client
+   * @param {string} remote an address with a port, or "" @param {string} connection
+   */
+  function beginLogin(user, password, token, client, remote, connection) {
     secrets = [password, token];
-    const address = remote.startsWith("[") ? remote.slice(1, remote.lastIndexOf("]")) : remote.split(":")[0];
+    const address = remote[0] === "[" ? remote.slice(1, remote.lastIndexOf("]")) : remote.slice(0, remote.indexOf(":"));
     return { user, password, token, client, address, connection };
   }
 
@@ -118,17 +117,14 @@ function loginFunctions(native, { context, toBytes, typeName }) {
       rejection = `${reason}`.toWellFormed();
     },
     /** @param {string} bucket */
-    kv(bucket) {
-      const { get } = context.kv(bucket);
-      return { get: (/** @type {unknown} */ key) => get(text("a key", key)) };
-    },
+    kv: (bucket) => ({ get: (/** @type {unknown} */ key) => valueOf(native.lookup(`${bucket}`, text("a key", key))) }),
     /** @param {unknown} data */
-    sha256: (data) => native.compute(calls.sha256, noBytes, toBytes(data)),
+    sha256: (data) => native.compute(calls.sha256, "", content(data)),
     /** @param {unknown} key @param {unknown} data */
-    hmac: (key, data) => native.compute(calls.hmac, toBytes(key), toBytes(data)),
+    hmac: (key, data) => native.compute(calls.hmac, content(key), content(data)),
     /** @param {unknown} hash @param {unknown} password */
     verifyPassword: (hash, password) =>
-      native.compute(calls.verifyPassword, toBytes(text("a hash", hash)), toBytes(text("a password", password))),
+      native.compute(calls.verifyPassword, text("a hash", hash), text("a password", password)),
     /** @param {{user?: string, account?: string}} change */
     announce(change = {}) {
       if (typeof change !== "object" || Object.keys(change).some((key) => key !== "user" && key !== "account")) {

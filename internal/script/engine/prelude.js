@@ -19,7 +19,8 @@
  * @property {(into: Uint8Array) => void} random
  * @property {() => number} randomNumber
  * @property {(text: string) => Uint8Array} encode
- * @property {(call: number, key: Uint8Array, data: Uint8Array) => string | boolean} compute
+ * @property {(call: number, key: Uint8Array | string, data: Uint8Array | string) => string | boolean} compute
+ * @property {(text: string) => boolean} isPrintable
  * @property {(account: string, key: string) => void} announce
  * @property {(bytes: Uint8Array, fatal: boolean, forScript?: boolean) => string} decode
  */
@@ -363,7 +364,7 @@ function (native, messagePrototype, optionsText) {
     },
   };
 
-  const login = options.authenticates ? loginFunctions(native, { context, toBytes, typeName }) : undefined;
+  const login = options.authenticates ? loginFunctions(native, { context, toBytes, typeName, valueOf }) : undefined;
 
   // --- Globals ---
 

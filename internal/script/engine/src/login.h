@@ -6,10 +6,18 @@
 
 #include "native.h"
 
+/* Returns the bytes of a string or a Uint8Array, or {0, 0} after an exception. */
+static trellis_bytes content_of(JSValueConst value) {
+    if (!JS_IsString(value))
+        return bytes_of(value);
+    trellis_bytes text = text_of(value);
+    return text.at && check_output(text) ? text : (trellis_bytes){0, 0};
+}
+
 /* Calls a host function of the kit's trellis_compute. Returns its digest in hexadecimal, or whether it has a match. */
 NATIVE(compute) {
     uint32_t call = integer_of(arguments[0]);
-    trellis_bytes key = bytes_of(arguments[1]), data = bytes_of(arguments[2]);
+    trellis_bytes key = content_of(arguments[1]), data = content_of(arguments[2]);
     if (!key.at || !data.at)
         return JS_EXCEPTION;
     trellis_result r = trellis_compute(call, key, data);
@@ -28,7 +36,19 @@ NATIVE(announce) {
     return r.error.at ? throw_failure(r.error) : JS_UNDEFINED;
 }
 
+/* Reports whether a string has only whole characters, and no control character. */
+NATIVE(is_printable) {
+    trellis_bytes text = text_of(arguments[0]);
+    for (uint32_t i = 0; i < text.size; i++) {
+        uint8_t c = text.at[i];
+        if (c < 0x20 || c == 0x7f || (c == 0xc2 && text.at[i + 1] < 0xa0))
+            return JS_FALSE;
+    }
+    return JS_NewBool(js, text.at && is_utf8(text));
+}
+
 static const JSCFunctionListEntry login_functions[] = {
+    JS_CFUNC_DEF("isPrintable", 1, native_is_printable),
     JS_CFUNC_DEF("compute", 3, native_compute),
     JS_CFUNC_DEF("announce", 2, native_announce),
 };
