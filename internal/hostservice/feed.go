@@ -88,9 +88,9 @@ func (w *watcher) follow(ctx context.Context, info *api.StreamInfo, asOf time.Ti
 		return err
 	}
 	f.config = &api.ConsumerConfig{
-		Name: rand.Text(), Description: "copy of the bucket for " + w.set.manager.contract() + "s", DeliverSubject: inbox,
-		DeliverPolicy: api.DeliverLastPerSubject, FilterSubject: "$KV.*.>", AckPolicy: api.AckNone,
-		FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: consumerLinger,
+		Name: rand.Text(), Description: "copy of the bucket for " + w.set.manager.contract() + "s",
+		DeliverSubject: inbox, DeliverPolicy: api.DeliverLastPerSubject, FilterSubject: "$KV.*.>",
+		AckPolicy: api.AckNone, FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: consumerLinger,
 		Replicas: 1, MemoryStorage: true,
 	}
 	consumer, err := w.client.CreateConsumer(w.stream, f.config)

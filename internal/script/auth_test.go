@@ -126,8 +126,8 @@ func TestOnlyAnObjectWithAUserAccepts(t *testing.T) {
 
 		`return ctx.ask("A/b")`:                   "error: Error: down ...",
 		`for (;;);`:                               "error: ...",
-		`ctx.verifyPassword("plain", "plain")`:    "reject: script error: Error: the password hash is not in a known...",
-		`return {user: "a", publsh: []}`:          `reject: script error: TypeError: the result has the unknown member...`,
+		`ctx.verifyPassword("plain", "plain")`:    "reject: script error: Error: the password hash is not...",
+		`return {user: "a", publsh: []}`:          `reject: script error: TypeError: the result has the unknown...`,
 		`return {user: "a", publish: undefined}`:  "reject: script error: TypeError: publish must be a list, not...",
 		`return {user: "a", expires: Date.now()}`: "reject: script error: RangeError: expires must be a Date...",
 	} {

@@ -13,7 +13,7 @@ var ErrNotReady = errors.New("not ready")
 // ErrLimit is returned by a call that would exceed a limit of its service.
 var ErrLimit = errors.New("limit exceeded")
 
-// Services are the host services of a transform or an authenticator; see [ServicesOf]. They are safe for concurrent use.
+// Services are the host services of a driver; see [ServicesOf]. They are safe for concurrent use.
 //
 // Each call acts in the account of the batch that is being transformed, so ctx must be the context of a Transform call
 // that has not returned, or derive from it. The same holds for [Speaker.Ask] under the grant "ask". A call without such

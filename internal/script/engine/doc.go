@@ -3,7 +3,7 @@
 //
 // The module is opened with three texts, each ended by a NUL: the prelude (the JavaScript files), its options as JSON,
 // and the script as an ES module. A failure is the error's text, a NUL and QuickJS's stack; a backtrace is only the
-// stack.
+// stack. For an authenticator, the prelude includes login.js, and the host must reset the memory after each call.
 //
 // # Design
 //

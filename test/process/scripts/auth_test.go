@@ -18,7 +18,8 @@ import (
 // checkDoor gives a user a token, logs in with it, and deletes it.
 func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 	t.Helper()
-	js, err := natsgo.Connect(t, s.URL(""), nats.UserInfo("admin", adminPassword)).JetStream(nats.MaxWait(server.Patience))
+	admin := natsgo.Connect(t, s.URL(""), nats.UserInfo("admin", adminPassword))
+	js, err := admin.JetStream(nats.MaxWait(server.Patience))
 	must(t, err)
 	keys, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
 	must(t, err)

@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 407},
+	{"changes of state inside an if or switch", countHiddenChanges, 406},
 	{"assignments of three or more values", countWideAssignments, 228},
 	{"lines over 120 columns", countLongLines, 690},
 }

@@ -184,7 +184,7 @@ func TestGrantsOfAnAuthenticatorNameAnAccountThatExists(t *testing.T) {
 		`counters: true`:  `unknown grant "counters", want one of: kv, kv_memory, ask`,
 	} {
 		s := reserveSingle(t, testcluster.Options{})
-		s.Settings.Config = "accounts { A {} }\nauth: [{ driver: token, config: { token: t }, grants: { " + grants + " } }]"
+		s.Settings.Config = "accounts { A {} }\nauth: [{ driver: userpass, grants: { " + grants + " } }]"
 		err := s.TryStart()
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", grants, err, want)

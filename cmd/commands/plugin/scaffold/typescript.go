@@ -48,7 +48,7 @@ const doorCases = `{
 }
 `
 
-const doorConfiguration = `# Accepts the tokens whose SHA-256 digests are keys of a bucket. As admin, with the nats command:
+const doorConfiguration = `# Accepts the tokens whose SHA-256 digests are keys of a bucket. To add one, as admin:
 #   nats kv add keys
 #   nats kv put keys "$(printf %s key-of-ann | sha256sum | cut -c 1-64)" '{"user": "ann"}'
 jetstream { store_dir: state }
