@@ -62,6 +62,14 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 			return noSample(), err
 		}
 	}
+	if sc.users != 0 {
+		backend := &loginBackend{source: sc.users}
+		defer backend.close()
+		if err := backend.prepare(&p, dir); err != nil {
+			return noSample(), err
+		}
+		sc.start = func(l *load, _ generator) error { return backend.start(ctx, l) }
+	}
 	running := max(len(sc.topology), 1)
 	if sc.joins > 0 {
 		running--

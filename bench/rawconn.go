@@ -13,6 +13,9 @@ import (
 // connectLine returns what every raw connection introduces itself with.
 func (a address) connectLine() string {
 	credentials := `"user":"` + a.login() + `","pass":"` + benchPassword + `",`
+	if a.token != "" {
+		credentials = `"auth_token":"` + a.token + `",`
+	}
 	if a.open {
 		credentials = ""
 	}

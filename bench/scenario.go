@@ -26,6 +26,7 @@ type scenario struct {
 	topology topology      // nil for a single server
 	joins    int           // if positive, measure the start of the last server beside this many subscriptions
 	instead  experiment    // measures in place of a load; nil for none
+	users    userSource    // if set, the load is logins of these users, and there is no start
 	start    func(*load, generator) error
 	intrude  func(*load) error // adds to the load as the measurement begins; nil for nothing
 }
@@ -51,7 +52,7 @@ const herdSize = 5_000
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
-		replicatedScenarios(), mqttScenarios(), webSocketScenarios())
+		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios())
 }
 
 // deliveryScenarios are those without streams.

@@ -89,6 +89,8 @@ type address struct {
 	open bool        // the server knows no users, so there are no credentials to send
 	tls  *tls.Config // of clients; nil for plain connections
 	user string      // who connects, benchUser when empty
+	// token is sent in place of a user and a password, unless it is empty.
+	token string
 	// monitor is where the server is watched, the zero value for nowhere.
 	monitor netip.AddrPort
 	mqtt    netip.AddrPort // the zero value without an MQTT listener
