@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
@@ -147,7 +148,7 @@ func TestConformanceOnServers(t *testing.T) {
 		{"mysql", "JSON", dbserver.MariaDB},
 	} {
 		t.Run(c.database, func(t *testing.T) {
-			s := c.kind.Start(t)
+			s := testdb.Start(t, c.kind)
 			execute := func(statements ...string) {
 				if err := s.Execute(t.Context(), statements...); err != nil {
 					t.Fatal(err)
