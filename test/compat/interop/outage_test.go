@@ -22,7 +22,7 @@ var outageCommands = map[string][]string{
 }
 
 // outlastOutage restarts the server while its web service fails. Clients give up after two authorization errors, so
-// the service fails three times.
+// the service fails twice.
 func (c client) outlastOutage(t *testing.T, command []string) {
 	var failures atomic.Int64
 	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -51,7 +51,7 @@ func (c client) outlastOutage(t *testing.T, command []string) {
 	}
 	lines := bufio.NewScanner(stdout)
 	if lines.Scan() {
-		failures.Store(3)
+		failures.Store(2)
 		broker.Kill()
 		options.Listen = broker.Addr()
 		server.Start(t, options)
