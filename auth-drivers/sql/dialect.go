@@ -2,6 +2,7 @@ package sql
 
 import (
 	"cmp"
+	"context"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
@@ -97,4 +99,17 @@ func mysqlConnector(dsn string) (driver.Connector, error) {
 	}
 	config.Params["autocommit"] = "1" // or else a connection stays in the snapshot of its first query
 	return mysql.NewConnector(config)
+}
+
+// connectTimeout limits an attempt to connect.
+const connectTimeout = 5 * time.Second
+
+// timedConnector applies connectTimeout. The pool connects for waiting logins without a deadline, one at a time, so a
+// server that accepts and stays silent would block it for good.
+type timedConnector struct{ driver.Connector }
+
+func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	return c.Connector.Connect(ctx)
 }

@@ -52,7 +52,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
 	}
-	db, connections := sql.OpenDB(connector), int(maxConnectionsOption.Get(settings))
+	db, connections := sql.OpenDB(timedConnector{connector}), int(maxConnectionsOption.Get(settings))
 	db.SetMaxOpenConns(connections)
 	db.SetMaxIdleConns(connections)
 	db.SetConnMaxLifetime(connectionLifetime)
