@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -77,8 +78,11 @@ func TestStockClientsReturnAfterARestartWhileTheWebServiceIsDown(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s, users := startWithWebUsers(t, "max_calls: 4")
 		var clients []*nats.Conn
+		// Asking a client that is logging in would wait for its mutex, and stop virtual time.
+		var returned atomic.Int64
+		count := nats.ReconnectHandler(func(*nats.Conn) { returned.Add(1) })
 		for i := range testsize.Pick(50, 1000) {
-			nc, err := vnet.Connect(s.URL(), s.Dialer(), nats.UserInfo(fmt.Sprint("u", i), "pw"))
+			nc, err := vnet.Connect(s.URL(), s.Dialer(), nats.UserInfo(fmt.Sprint("u", i), "pw"), count)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -89,8 +93,8 @@ func TestStockClientsReturnAfterARestartWhileTheWebServiceIsDown(t *testing.T) {
 		s.Stop()
 		s.Start()
 		time.Sleep(10 * time.Second)
-		for _, nc := range clients {
-			expectConnected(t, nc, false)
+		if n := returned.Load(); n > 0 {
+			t.Errorf("%d clients got in during the outage", n)
 		}
 		users.set("", http.StatusOK)
 		time.Sleep(20 * time.Second)
