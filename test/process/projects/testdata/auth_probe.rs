@@ -6,8 +6,9 @@ use trellis_guest::{authenticate, Attempt, Authenticate, Identity, Reason, Verdi
 struct Probe;
 
 fn decide(user: &str, password: &str) -> Result<Verdict, Error> {
-    let Some(hash) = lookup("AUTH/users", user.as_bytes())? else {
-        return Ok(Verdict::NotMine);
+    let hash = match lookup("AUTH/users", user.as_bytes())? {
+        Some(hash) => hash,
+        None => return Ok(Verdict::NotMine),
     };
     if !verify_password(&String::from_utf8_lossy(&hash), password.as_bytes())? {
         return Ok(Verdict::Reject(Reason::BadCredentials, "wrong password".into()));
