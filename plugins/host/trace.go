@@ -18,7 +18,7 @@ func (a *Authentication) Trace(ctx context.Context, attempt *auth.Attempt) ([]ob
 	defer c.release()
 	entries := make([]observe.LoginEntry, len(c.links))
 	for at, g := range c.links {
-		entries[at] = observe.LoginEntry{Name: g.name, Outcome: "not asked", Detail: "an earlier entry has decided"}
+		entries[at] = observe.LoginEntry{Name: g.name, Outcome: "not asked", Detail: "the chain has ended before"}
 		if !g.users.has(attempt.User) {
 			entries[at].Detail = "its option users does not match"
 		}

@@ -195,7 +195,7 @@ func TestAuthTestShowsEachEntryAndTheRights(t *testing.T) {
 	expect("lost", backendPassword, false, `refused: the account "NOWHERE" does not exist`, "--offline")
 	expect("root", backendPassword, false, `http +error: .*not among its accounts.*refused`)
 	s.Write("server.conf", config+"max_payload: 1000\n")
-	expect("admin", "admin-secret", true, `differs from the file.*not asked: an earlier entry.*publish +all subjects`)
+	expect("admin", "admin-secret", true, `differs from the file.*not asked: the chain has ended.*publish +all subjects`)
 	s.Stop()
 	service.Close()
 	expect("ann", backendPassword, false, `^using the file.*http +error: .*authentication is unavailable`)

@@ -131,7 +131,17 @@ func try(
 	if err != nil {
 		return nil, err
 	}
-	return node.TraceLogin(ctx, o, registry, driverLog{notes}, login)
+	trace, err := node.TraceLogin(ctx, o, registry, driverLog{notes}, login)
+	if err == nil && trace.Rights == nil && needsServer(o) {
+		fmt.Fprintln(notes, "warning: grants and auth callout work only in a running server with an admin_socket")
+	}
+	return trace, err
+}
+
+// needsServer reports whether an authenticator may ask for buckets or other clients.
+func needsServer(o *config.Options) bool {
+	hasGrants := func(a *config.Authenticator) bool { return a.Grants != nil }
+	return slices.ContainsFunc(o.Auth, hasGrants) || o.Authorization != nil && o.Authorization.Callout != nil
 }
 
 func askServer(
