@@ -46,9 +46,11 @@ func (m *Manager) Configure(o *config.Options) {
 	m.clustered.Store(o.Cluster != nil)
 }
 
+func (m *Manager) servesLogins() bool { return m.changes != nil }
+
 // contract names the kind of driver that the manager serves.
 func (m *Manager) contract() string {
-	if m.changes != nil {
+	if m.servesLogins() {
 		return "authenticator"
 	}
 	return "transform"

@@ -229,6 +229,7 @@ func (s *Services) requesterFor(account string) *requester.Requester {
 	if s.requesters[account] == nil {
 		rq := s.manager.newRequester(s.manager.contract() + " " + s.transform)
 		rq.ReachesServices = func(name []byte) bool { return !delivery.IsProtocolSubject(name) } // after an import
+		rq.FailOnServiceError = s.manager.servesLogins()
 		if s.Tenant != "" {
 			rq.Admit = s.admit
 		}

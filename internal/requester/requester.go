@@ -28,6 +28,8 @@ type Requester struct {
 	InboxPrefix string
 	// FailFast makes an error of a request without a receiver, and of a reply with a status.
 	FailFast bool
+	// FailOnServiceError makes an error of a reply with the error headers of the NATS services API.
+	FailOnServiceError bool
 	// Admit, if set, returns the request to send in place of m.
 	Admit func(ctx context.Context, m transform.Message) (transform.Message, error)
 	// ReachesServices is that of [broker.ServiceOptions].
@@ -123,6 +125,10 @@ func (rq *Requester) deliver(m *broker.Message) {
 		return
 	}
 	switch status, _ := header.Status(m.Header()); {
+	case rq.FailOnServiceError && isServiceError(m.Header()):
+		// The description may quote the request.
+		code := header.Get(m.Header(), serviceErrorCode)
+		replies <- reply{err: fmt.Errorf("the service reports the error %.8q", code)}
 	case !rq.FailFast || len(status) == 0:
 		replies <- reply{body: slices.Clone(m.Body())}
 	case string(status) == "503":
@@ -130,6 +136,12 @@ func (rq *Requester) deliver(m *broker.Message) {
 	default:
 		replies <- reply{err: fmt.Errorf("the reply has the status %.200q", status)}
 	}
+}
+
+const serviceErrorCode = "Nats-Service-Error-Code"
+
+func isServiceError(block []byte) bool {
+	return header.Has(block, "Nats-Service-Error") || header.Has(block, serviceErrorCode)
 }
 
 func (rq *Requester) forget(inbox string) {

@@ -21,6 +21,7 @@ type Authentication struct {
 	drivers     *Plugins
 	environment Environment
 	stats       statsTable
+	provisional provisionalLogins
 	current     atomic.Pointer[chain]
 	opened      uint64 // number of generations opened; used only by Prepare
 }
@@ -30,6 +31,7 @@ func NewAuthentication(drivers *Plugins, e Environment) *Authentication {
 	e.setDefaults()
 	a := &Authentication{drivers: drivers, environment: e}
 	a.environment.services = hostservice.NewLoginManager(e.Broker, e.Now, NewLog(e.Log), a.keysChanged)
+	a.provisional.recheck = e.Recheck
 	return a
 }
 
@@ -53,7 +55,7 @@ func (a *Authentication) Authenticate(ctx context.Context, attempt *auth.Attempt
 		return auth.Verdict{Outcome: auth.Reject}, ErrNotServing
 	}
 	defer c.release()
-	return c.authenticateTracked(ctx, attempt)
+	return a.authenticateTracked(ctx, c, attempt)
 }
 
 // hold returns the current chain, or nil. The caller must release it.

@@ -50,14 +50,9 @@ func (c *chain) release() {
 	}
 }
 
-// authenticate calls the links in order until one recognizes the credentials; after that it calls only the links that
-// review verdicts. It skips links whose user patterns do not match. If a link fails, the attempt is rejected, unless
-// the link has a fallback: then only the fallback can accept.
-func (c *chain) authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	return c.ask(ctx, attempt, func(int, result) {})
-}
-
-// ask is authenticate, and passes the answer of each link that it calls to answered.
+// ask calls the links in order until one recognizes the credentials; after that it calls only the links that review
+// verdicts. It skips links whose user patterns do not match. If a link fails, the attempt is rejected, unless the link
+// has a fallback: then only the fallback can accept. It passes the answer of each link that it calls to answered.
 func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at int, r result)) (auth.Verdict, error) {
 	if len(c.links) == 0 {
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{}}, nil
@@ -89,8 +84,10 @@ func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at
 		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != fallback.name {
 			return auth.Verdict{Outcome: auth.Reject}, c.failure(ctx, attempt, failed, failure)
 		}
-		fallback.host.log.Warn("Local user accepted despite a failed plugin",
-			"user", attempt.User, "error", failure)
+		if attempt.Before == nil { // re-checks follow until the link has recovered
+			fallback.host.log.Warn("Local user accepted despite a failed plugin",
+				"user", attempt.User, "error", failure)
+		}
 	}
 	if verdict.Outcome != auth.NotMine {
 		return verdict, nil

@@ -80,21 +80,30 @@ func (g *generation) callTracked(ctx context.Context, attempt *auth.Attempt) (au
 	return verdict, &call.Reads, err
 }
 
-// authenticateTracked is authenticate for a connection, whose identity records the keys that any link has read: one
+// authenticateTracked asks the chain about a connection, whose identity records the keys that any link has read: one
 // that passes an attempt on has decided on it too.
 //
 // The re-checks of a connection add to the record of its login. A change is thus noticed while a re-check is still
 // under way, and for a leaf node, which keeps its first identity.
-func (c *chain) authenticateTracked(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+func (a *Authentication) authenticateTracked(
+	ctx context.Context, c *chain, attempt *auth.Attempt,
+) (auth.Verdict, error) {
 	reads := readsOf(attempt.Before)
 	if reads == nil {
 		reads = new(hostservice.Reads)
 	}
-	verdict, err := c.authenticate(hostservice.WithLogin(ctx, reads), attempt)
-	if verdict.Identity != nil {
-		id := *verdict.Identity // which the cache may share
-		id.Lookups = reads
-		verdict.Identity = &id
+	var failed bool
+	verdict, err := c.ask(hostservice.WithLogin(ctx, reads), attempt, func(_ int, r result) {
+		failed = failed || r.err != nil
+	})
+	if verdict.Identity == nil {
+		return verdict, err
+	}
+	id := *verdict.Identity // which the cache may share
+	id.Lookups = reads
+	verdict.Identity = &id
+	if failed {
+		a.provisional.add(reads)
 	}
 	return verdict, err
 }
@@ -121,10 +130,4 @@ func (a *Authentication) keysChanged(changes hostservice.Changes) {
 		}
 	}
 	a.environment.Recheck(func(id *auth.Identity) bool { return changes.Affect(readsOf(id)) })
-}
-
-// hasLostItsBucket reports whether a re-check has failed because the identity's own link reads a deleted bucket. The
-// connection's key went with that, so it gets no grace period.
-func hasLostItsBucket(attempt *auth.Attempt, failed *generation, err error) bool {
-	return attempt.Before != nil && attempt.Before.Driver == failed.name && errors.Is(err, hostservice.ErrNoBucket)
 }

@@ -15,6 +15,8 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   const calls = { sha256: 72, hmac: 73, verifyPassword: 74 };
   const members = ["user", "account", "publish", "subscribe", "expires"];
   const isUnknown = (/** @type {string} */ member) => !members.includes(member);
+  /** A shorter secret would be found in ordinary words, and be revealed by the gaps. */
+  const minHiddenLength = 4;
   /** The end of the times that the broker can hold, in milliseconds. */
   const maxTime = 9e12;
   const content = (/** @type {unknown} */ data) => (typeof data === "string" ? data : toBytes(data));
@@ -26,7 +28,8 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
 
   /** Removes the attempt's password and token from a text for the log. @param {string} text */
   function hide(text) {
-    const forms = secrets.filter(Boolean).flatMap((secret) => [JSON.stringify(secret).slice(1, -1), secret]);
+    const hidden = secrets.filter((secret) => secret.length >= minHiddenLength);
+    const forms = hidden.flatMap((secret) => [JSON.stringify(secret).slice(1, -1), secret]);
     forms.sort((a, b) => b.length - a.length);
     return forms.reduce((rest, form) => rest.replaceAll(form, "\uFFFF"), text).replaceAll("\uFFFF", "[REDACTED]");
   }

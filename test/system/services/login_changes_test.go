@@ -3,6 +3,8 @@ package services
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -190,4 +192,31 @@ func TestGrantsOfAnAuthenticatorNameAnAccountThatExists(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", grants, err, want)
 		}
 	}
+}
+
+func TestALocalUserWhoPassedAFailingScriptIsCheckedUntilItDecides(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "ban.js")
+	const source = `export default (a, ctx) => ctx.ask("AUTH/banned").text() === a.user ? ctx.reject() : undefined`
+	must(t, os.WriteFile(path, []byte(source), 0o644))
+	script := placeOf(t, "script", path)
+	vnet.Test(t, func(t *testing.T) {
+		s := startSingle(t, `accounts { AUTH { users: [{user: admin, password: pw}, {user: eve, password: pw}] } }
+			auth: [{ `+script+`, grants: { ask: "AUTH/banned" } }, { driver: userpass }]`)
+		admin := s.Connect(nats.UserInfo("admin", "pw"), nats.NoReconnect())
+		eve := s.Connect(nats.UserInfo("eve", "pw"), nats.NoReconnect())
+		time.Sleep(3 * time.Minute)
+		expectConnected(t, true, admin, eve)
+		var requests atomic.Int64
+		_, err := admin.Subscribe("banned", func(m *nats.Msg) {
+			requests.Add(1)
+			_ = m.Respond([]byte("eve"))
+		})
+		must(t, err)
+		time.Sleep(time.Minute)
+		expectConnected(t, false, eve)
+		expectConnected(t, true, admin)
+		if n := requests.Load(); n != 2 {
+			t.Errorf("%d checks after the recovery, want one for each user", n)
+		}
+	})
 }

@@ -40,8 +40,12 @@ func RunAuth(t *testing.T, url string) {
 	awaitLogin(t, url, "ann", "secret", "unavailable") // no responder
 
 	var account atomic.Value
-	account.Store("APP")
+	account.Store("")
 	_, err = admin.Subscribe("account", func(m *nats.Msg) {
+		if account.Load() == "" {
+			_ = m.RespondMsg(&nats.Msg{Header: nats.Header{"Nats-Service-Error": {"the database is down"}}})
+			return
+		}
 		for _, user := range users {
 			if want := probe.Digests(user); bytes.Equal(m.Data, want) || string(m.Data) == hex.EncodeToString(want) {
 				_ = m.Respond([]byte(account.Load().(string)))
@@ -50,6 +54,8 @@ func RunAuth(t *testing.T, url string) {
 	})
 	admin.must(err)
 	natsgo.Flush(t, admin.Conn)
+	awaitLogin(t, url, "ann", "secret", "unavailable")
+	account.Store("APP")
 	ann, bob := awaitLogin(t, url, "ann", "secret", ""), awaitLogin(t, url, "bob", "secret", "")
 
 	admin.must(kv.Delete("bob"))
