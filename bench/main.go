@@ -40,13 +40,14 @@ type options struct {
 	deploy    bool
 	console   bool
 	migrate   bool
-	size      float64 // of the scale or cluster suite, as a fraction of the full size
-	transform bool    // run the transform suite
-	compiled  string  // binary of compiled/main.go
-	index     bool    // run the index suite
-	keep      string  // directory in which that suite keeps its stores
-	tiered    bool    // run the tiered suite
-	tenth     bool    // the cluster suite also runs at a tenth of the size
+	size      float64       // of the scale or cluster suite, as a fraction of the full size
+	transform bool          // run the transform suite
+	compiled  string        // binary of compiled/main.go
+	index     bool          // run the index suite
+	keep      string        // directory in which that suite keeps its stores
+	tiered    bool          // run the tiered suite
+	soak      time.Duration // of the soak; 0 for none
+	tenth     bool          // the cluster suite also runs at a tenth of the size
 }
 
 func main() {
@@ -105,6 +106,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
 	flags.BoolVar(&o.tiered, "tiered", false, "run the tiered suite: rates, disk use and requests with an object store")
 	flags.BoolVar(&o.tenth, "tenth", true, "run the cluster suite at a tenth of the size too")
+	flags.DurationVar(&o.soak, "soak", 0, "run a light mixed load on three servers for this long, and watch their use")
 	flags.BoolVar(&o.list, "list", false, "list the scenarios instead of running them")
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
@@ -119,7 +121,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if o.consumers {
 		o.server = "trellis"
 	}
-	if o.index || o.tiered {
+	if o.index || o.tiered || o.soak > 0 {
 		o.server = "trellis"
 	}
 	err := o.check()
@@ -169,6 +171,8 @@ func (o options) check() error {
 		return errors.New("-tiered cannot be used with another suite or -futex")
 	case o.console && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.index):
 		return errors.New("-console cannot be used with another suite or -futex")
+	case o.soak < 0:
+		return errors.New("-soak must not be negative")
 	case o.timing.warmup < 0:
 		return errors.New("-warmup must not be negative")
 	case !slices.Contains([]string{"raw", "nats.go", "both"}, o.generator):
@@ -330,6 +334,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	programs, err := o.programs(ctx, dir)
 	if err != nil {
 		return err
+	}
+	if o.soak > 0 {
+		return benchSoak(ctx, o, programs[len(programs)-1], dir, out, log)
 	}
 	if o.migrate {
 		return benchMigration(ctx, o, programs, dir, out, log)

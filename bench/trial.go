@@ -15,6 +15,7 @@ type trial struct {
 	size      int           // at full size, in the trial's own unit; 0 if it has no size
 	synced    bool          // Trellis syncs before it acknowledges
 	roundTrip time.Duration // between the servers; 0 for direct routes
+	config    string        // is added to that of each server
 	rows      []target
 	run       func(*clusterSite) ([]float64, error) // returns a figure per row
 }
@@ -38,7 +39,9 @@ var trialSizes = [2]struct {
 }{{"a tenth", 0.1}, {"full size", 1}}
 
 // trials lists the cluster suite in the order of its table.
-func trials() []trial { return slices.Concat(waitingTrials(), writingTrials(), costTrials()) }
+func trials() []trial {
+	return slices.Concat(waitingTrials(), probeTrials(), writingTrials(), costTrials())
+}
 
 func (o options) selects(t target) bool {
 	return o.run.MatchString(t.name) && !o.skip.MatchString(t.name)
@@ -120,7 +123,7 @@ func (r clusterRun) measure(ctx context.Context, t trial, p program, size int) (
 func benchCluster(ctx context.Context, o options, programs []program, dir string, out, log io.Writer) (failed error) {
 	report := report{out: out, markdown: o.markdown}
 	report.facts(programs, fmt.Sprintf(
-		"three new servers per trial, rounds in turn, %d of them, at %g of the full size; no accounts", o.rounds, o.size))
+		"three new servers per trial, rounds in turn, %d of them, at %g of the full size", o.rounds, o.size))
 	run, table := clusterRun{o, programs, dir, log}, clusterTable{programs: programs}
 	for _, t := range trials() {
 		if !slices.ContainsFunc(t.rows, o.selects) {

@@ -32,6 +32,7 @@ type clusterSite struct {
 func openClusterSite(ctx context.Context, t trial, p program, dir string) (*clusterSite, error) {
 	p.open = true
 	p.monitor = true
+	p.more = []byte(t.config)
 	p.streams = &keeping{sync: "2m"}
 	if t.synced {
 		p.streams = durable.of(p.name)
