@@ -39,8 +39,9 @@ func numbered(s *Session) storeio.Session {
 	return storeio.Session{Store: s.Store, Epoch: s.Opening.Epoch}
 }
 
-// maxBatchBytes bounds the messages in one write batch, unless the store's limit is lower.
-const maxBatchBytes = 32 << 20
+// maxBatchBytes bounds the messages in one write batch, unless the store's limit is lower. The writes of other streams
+// cannot pass a batch that has begun.
+const maxBatchBytes = 4 << 20
 
 // streamStore is the store that holds a stream. Stream.mu guards everything outside the Handle.
 type streamStore struct {

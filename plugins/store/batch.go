@@ -2,8 +2,10 @@ package store
 
 import (
 	"errors"
+	"slices"
 	"sort"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -20,6 +22,7 @@ type pendingBatch struct {
 	batch       storage.Batch // the copy that the driver gets
 	pos         position      // zero until the batch is submitted to the driver
 	err         error         // the driver's error, or why the batch was refused before it reached the driver
+	queuedAt    time.Time     // zero unless its time in the queue is measured
 	driverDone  func(error)   // the callback passed to the driver
 }
 
@@ -78,10 +81,13 @@ func (q *batchQueue) popFront() {
 	}
 }
 
-// popBack removes the newest batch.
-func (q *batchQueue) popBack() {
-	q.list[len(q.list)-1] = nil
-	q.list = q.list[:len(q.list)-1]
+// remove removes a batch that is near the end.
+func (q *batchQueue) remove(pb *pendingBatch) {
+	i := len(q.list) - 1
+	for q.list[i] != pb {
+		i--
+	}
+	q.list = slices.Delete(q.list, i, i+1)
 }
 
 // all returns the batches, oldest first.
@@ -134,20 +140,22 @@ func (s *Store) submit(sess *Session, batch *storage.Batch, done func(error)) er
 		return nil
 	}
 	s.pendingBytes += pb.size
-	s.queue.push(pb)
 	s.watchLocked()
-	if s.phase == recovering || s.queue.next() != pb || s.blockedLocked(pb) {
+	queued := s.offerLocked(pb)
+	if !queued || s.phase == recovering || s.queue.next() != pb || s.blockedLocked(pb) {
 		pb.batch.Lend = nil // another goroutine will submit it
+		sess.delayed = pb.number
 		s.startDrainLocked()
 		s.mu.Unlock()
-		return nil // it is submitted after recovery, or once snapshots have spilled what it removes
+		return nil // it is submitted in its turn, after recovery, or once snapshots have spilled what it removes
 	}
 	s.assignPositionLocked(pb)
 	s.mu.Unlock()
 	if s.submitToDriver(pb) == storage.ErrBusy {
 		s.mu.Lock()
-		s.queue.popBack()
-		s.pendingBytes -= pb.size
+		s.queue.remove(pb)
+		s.releaseLocked(pb)
+		s.passTurnsLocked()
 		sess.number--
 		sess.pending--
 		s.changed.Broadcast()
@@ -168,7 +176,7 @@ func (s *Store) admitLocked(pb *pendingBatch) error {
 		return storage.ErrClosed
 	case s.phase == offline:
 		return stoppedBy(s.cause)
-	case s.pendingBytes > 0 && s.pendingBytes+pb.size > s.budget:
+	case s.pendingBytes > 0 && s.pendingBytes+pb.size > s.budgetForLocked(pb):
 		return storage.ErrBusy
 	}
 	return nil
@@ -244,6 +252,7 @@ func (s *Store) onDriverDone(pb *pendingBatch, err error) {
 	}
 	s.queue.popFront()
 	s.recordAppliedLocked(pb)
+	s.passTurnsLocked()
 	confirms := pb.changesLogs && pb.batch.Durability == storage.Durable && s.opening.Class == storage.SurvivesPower
 	s.mu.Unlock()
 	if confirms {
@@ -260,7 +269,7 @@ func (s *Store) recordAppliedLocked(pb *pendingBatch) {
 		s.durable = pb.pos
 	}
 	s.noProgress = false
-	s.pendingBytes -= pb.size
+	s.releaseLocked(pb)
 	s.counts.Batches++
 	s.counts.Records += uint64(pb.records)
 	s.counts.Bytes += uint64(pb.size - batchOverhead)

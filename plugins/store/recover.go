@@ -165,7 +165,7 @@ func (s *Store) removeRefusedLocked() []batchFailure {
 			remaining = append(remaining, pb)
 			continue
 		}
-		s.pendingBytes -= pb.size
+		s.releaseLocked(pb)
 	}
 	s.queue.replace(remaining)
 	return failures
@@ -191,7 +191,7 @@ func (s *Store) goOffline(cause error) {
 		if pb.session.stopped == nil { // the session was closed without waiting for its batches
 			pb.session.stopped = stoppedBy(cause)
 		}
-		s.pendingBytes -= pb.size
+		s.releaseLocked(pb)
 		failures = append(failures, batchFailure{pb, pb.session.stopped})
 	}
 	s.queue.replace(nil)
@@ -256,7 +256,7 @@ func (s *Store) beginEpochLocked(opening storage.Opening) (applied []*pendingBat
 	}
 	for _, pb := range rest {
 		if err := pb.session.stopped; err != nil {
-			s.pendingBytes -= pb.size
+			s.releaseLocked(pb)
 			lost = append(lost, batchFailure{pb, err})
 		} else {
 			remaining = append(remaining, pb)
@@ -295,11 +295,12 @@ func (s *Store) submitQueued(ctx context.Context, during phase) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for pb := s.queue.next(); pb != nil && s.phase == during && !s.blockedLocked(pb); pb = s.queue.next() {
+		before := s.inFlight // read first, since they may complete just after the driver's refusal
 		s.assignPositionLocked(pb)
 		s.mu.Unlock()
 		err := s.submitToDriver(pb)
 		s.mu.Lock()
-		switch before := s.inFlight; {
+		switch {
 		case err == nil:
 		case err != storage.ErrBusy:
 			return

@@ -27,6 +27,7 @@ type Session struct {
 	epoch   uint64
 	number  uint64        // number of the last accepted batch
 	pending int           // accepted batches that have not completed
+	delayed uint64        // number of the last batch that was not passed to the driver at once
 	last    storage.State // session epoch and number of the last batch known to be applied
 	lastPos position      // driver position of that batch
 	unknown []batchRef    // failed batches that the driver may have applied
@@ -172,12 +173,17 @@ func (sess *Session) sync(ctx context.Context, stopErr func() error) error {
 	}
 }
 
-// awaitOnline waits until the driver accepts batches, and returns its epoch. It fails if the session cannot continue.
+// awaitOnline waits until the driver accepts batches and has the session's, and returns its epoch. It fails if the
+// session cannot continue.
 func (sess *Session) awaitOnline(ctx context.Context, stopErr func() error) (uint64, error) {
 	s := sess.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ready := func() bool { return s.phase != recovering || sess.closed || stopErr() != nil }
+	delayed := storage.State{Epoch: sess.epoch, Number: sess.delayed}
+	ready := func() bool {
+		passed := delayed.Number == 0 || sess.pending == 0 || positionOf(delayed).within(sess.last)
+		return s.phase != recovering && passed || sess.closed || stopErr() != nil
+	}
 	if err := s.waitLocked(ctx, ready); err != nil {
 		return 0, err
 	}
@@ -215,6 +221,7 @@ func (sess *Session) Reopen(ctx context.Context) (storage.Opening, error) {
 	}
 	sess.epoch = s.nextEpochLocked()
 	sess.number = 0
+	sess.delayed = 0
 	sess.stopped = nil
 	return storage.Opening{
 		Epoch: sess.epoch, Previous: sess.last, Class: s.opening.Class, Damage: s.opening.Damage,

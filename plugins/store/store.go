@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/storelimit"
+	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -53,6 +55,7 @@ type Store struct {
 	inner       storage.Store  // the driver's store
 	catalogue   *Catalogue     // updated when logs are created and dropped; may be nil
 	remote      storage.Remote // nil unless the driver uses an object store
+	heldBytes   *atomic.Int64  // of the batches that wait for their turn; the driver reads it
 
 	ctx            context.Context    // canceled by Close
 	recoverySignal chan struct{}      // wakes recoveryLoop
@@ -80,8 +83,9 @@ type Store struct {
 	sessions       map[*Session]struct{}
 	sessionEpoch   uint64 // the last epoch given to a session
 	queue          batchQueue
+	turns          turns.Scheduler[*Session, *pendingBatch]
 	inFlight       int  // batches submitted to the driver whose callback has not run
-	pendingBytes   int  // total size of the queued batches
+	pendingBytes   int  // total size of the queued and held batches
 	noProgress     bool // no batch or sync has succeeded since the last reopen
 	reopening      bool // an attempt to reopen is in progress
 	reopenAttempts uint64
@@ -120,7 +124,8 @@ type Counts struct {
 
 // Open opens a store with a driver.
 func Open(ctx context.Context, o Options) (*Store, error) {
-	inner, opening, err := o.Driver.Open(ctx, o.Settings, o.Host)
+	heldBytes := new(atomic.Int64)
+	inner, opening, err := o.Driver.Open(storelimit.WithBacklog(ctx, heldBytes), o.Settings, o.Host)
 	if err != nil {
 		return nil, fmt.Errorf("store %q: %w", o.Name, err)
 	}
@@ -130,7 +135,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		clock: o.Clock, log: o.Log, inner: inner, catalogue: o.catalogue, remote: opening.Remote,
 		ctx: running, recoverySignal: make(chan struct{}, 1), cancel: cancel, recoveryDone: make(chan struct{}),
 		opening: opening, epoch: opening.Epoch, sessions: make(map[*Session]struct{}),
-		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous),
+		sessionEpoch: opening.Epoch * sessionEpochs, durable: positionOf(opening.Previous), heldBytes: heldBytes,
 	}
 	if s.budget == 0 {
 		s.budget = DefaultBudget
@@ -249,7 +254,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.mu.Lock()
 	for _, pb := range s.queue.all() {
 		left = append(left, batchFailure{pb, storage.ErrClosed})
-		s.pendingBytes -= pb.size
+		s.releaseLocked(pb)
 	}
 	s.queue.replace(nil)
 	s.mu.Unlock()
@@ -265,6 +270,7 @@ func (s *Store) setPhaseLocked(p phase, cause error) {
 	s.phase = p
 	s.cause = cause
 	s.since = s.clock.Now()
+	s.passTurnsLocked()
 	s.changed.Broadcast()
 }
 

@@ -96,6 +96,7 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 		packer:  packer{lock: make(chan struct{}, 1)},
 		limiter: limiter{limit: storelimit.From(ctx), waste: storelimit.Waste(ctx), progress: make(chan struct{}, 1)},
 	}
+	s.gauge.backlog = storelimit.Backlog(ctx)
 	s.effective = s.budget(nil).sizes
 	s.committing = s.commitHere
 	return s

@@ -39,6 +39,11 @@
 // instance, and one voter campaigns at once. Time that frames spend in the queue of a narrow link counts towards no
 // limit.
 //
+// # Fair turns
+//
+// All groups share the link to a server. Their appends take turns for a window of unanswered bytes, which a group with
+// little under way does not wait for (turn.go). Only the sender decides that, so it works with every release.
+//
 // # Log and catch-up
 //
 // The log is trimmed once all members have it. For a member that is down it is kept up to GroupOptions.LogBytes,

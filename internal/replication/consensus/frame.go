@@ -73,6 +73,8 @@ type frame struct {
 	entries  []*raft.Log
 	position []byte // encoded, in probes, and in answers to probes and cuts
 	body     []byte // of the machine; a leaderState in a heartbeat; a checksum in appends outside a pipeline; a promise
+
+	turn *turn // of a leader's append with entries; it is not encoded, and Group.call ends it
 }
 
 // isHeartbeat relies on index 1 never being in a log: any other append follows an entry.

@@ -323,6 +323,16 @@ func (l *raftLog) fill(ctx context.Context, entries []*raft.Log, maxBytes int64)
 
 func lacksData(e *raft.Log) bool { return e.Type == raft.LogCommand && e.Data == nil }
 
+// prefixSize returns about how many bytes an append takes of some entries.
+func (l *raftLog) prefixSize(entries []*raft.Log) int {
+	entries, _ = l.prefix(entries, appendBytes)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end := l.lastLocked() + 1
+	size := l.offsetLocked(min(entries[len(entries)-1].Index+1, end)) - l.offsetLocked(min(entries[0].Index, end))
+	return int(max(size, entryOverhead))
+}
+
 // prefix cuts entries at about maxBytes, and returns the range of those among the rest that lack their data.
 func (l *raftLog) prefix(entries []*raft.Log, maxBytes int64) (_ []*raft.Log, missing storage.Range) {
 	l.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 )
 
@@ -26,8 +27,8 @@ const (
 	forgetTicks  = 2400 // a server that is down is pinged for so long after the last question about it
 
 	closeTimeout = 10 * time.Second
-	// peerWindow is how many bytes of requests may wait for one server's answers before no further entries are sent to
-	// it. A slow server then falls behind in its logs, rather than filling the network's queue.
+	// peerWindow is the most bytes of entries that may wait for one server's answers; see turn. A slow server then
+	// falls behind in its logs, rather than filling the network's queue.
 	peerWindow = 24 << 20
 )
 
@@ -67,8 +68,7 @@ type peer struct {
 	heardAt      time.Time // of the last frame
 	watched      uint64    // the tick of the first question or frame
 	pinged       uint64    // the tick of the last regular ping
-	unanswered   int       // bytes of requests
-	room         signal    // unanswered has fallen below peerWindow
+	turns        turns.Scheduler[GroupID, *turn]
 	flow         flow
 	warned       bool // about an unreadable frame
 }
@@ -77,7 +77,6 @@ type peer struct {
 type call struct {
 	to      string
 	peer    *peer
-	size    int
 	ticks   uint64       // that the server has to answer
 	sent    uint64       // the tick
 	arrived uint64       // a tick at which the server had the request; 0 if that is not known
@@ -232,7 +231,6 @@ func (n *Node) send(to string, f *frame) { n.network.Send(to, f.encodeParts(unco
 
 // call sends a request. done is called once, possibly before call returns, and must not block.
 func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
-	size := f.size()
 	n.mu.Lock()
 	p := n.peers[to]
 	if p == nil || !p.up || n.closed {
@@ -242,37 +240,9 @@ func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
 	}
 	n.lastCall++
 	f.call = n.lastCall
-	n.calls[f.call] = call{to: to, peer: p, size: size, ticks: ticks, sent: n.ticks, done: done}
-	p.unanswered += size
+	n.calls[f.call] = call{to: to, peer: p, ticks: ticks, sent: n.ticks, done: done}
 	n.mu.Unlock()
 	n.send(to, f)
-}
-
-func (n *Node) endCallLocked(id uint64, c *call) {
-	delete(n.calls, id)
-	c.peer.unanswered -= c.size
-	if c.peer.unanswered < n.peerWindow {
-		c.peer.room.notify()
-	}
-}
-
-// awaitRoom waits until entries may be sent to a server. Every call is answered or expires, so the wait ends.
-func (n *Node) awaitRoom(ctx context.Context, server string) error {
-	for {
-		n.mu.Lock()
-		p := n.peers[server]
-		if p == nil || p.unanswered < n.peerWindow {
-			n.mu.Unlock()
-			return nil
-		}
-		room := p.room.next()
-		n.mu.Unlock()
-		select {
-		case <-room:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 }
 
 func (n *Node) receive(from string, data []byte) {
@@ -301,7 +271,7 @@ func (n *Node) receive(from string, data []byte) {
 	c, answered := n.calls[f.call]
 	answered = answered && f.kind == kindAnswer && c.to == from
 	if answered {
-		n.endCallLocked(f.call, &c)
+		delete(n.calls, f.call)
 	}
 	n.mu.Unlock()
 
@@ -350,7 +320,7 @@ func (n *Node) failCalls(match func(call) bool) {
 	for id, c := range n.calls {
 		if match(c) {
 			failed = append(failed, c)
-			n.endCallLocked(id, &c)
+			delete(n.calls, id)
 		}
 	}
 	n.mu.Unlock()

@@ -118,23 +118,29 @@ func (in *instance) pause(retry <-chan struct{}, attempt int) {
 	}
 }
 
-// appendFrame prepares an append. It may shorten req.Entries, which the library reads again after the call.
+// appendFrame prepares an append. It may shorten req.Entries, which the library reads again after the call. One with
+// entries waits for its turn, and must be passed to Group.call.
 func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*frame, error) {
+	var share *turn
 	if len(req.Entries) > 0 {
 		if req.PrevLogEntry == 0 {
 			return nil, errEntryGone
 		}
-		if err := in.group.node.awaitRoom(in.ctx, to.Server); err != nil {
+		var err error
+		share, err = in.group.node.awaitTurn(in.ctx, to.Server, in.group.id, in.disk.log.prefixSize(req.Entries))
+		if err != nil {
 			return nil, err
 		}
 		entries, err := in.disk.log.fill(in.ctx, req.Entries, appendBytes)
 		if err != nil {
+			in.group.node.endTurn(share, false)
 			return nil, err
 		}
 		req.Entries = entries
 	}
 	f := &frame{
 		kind: kindAppend, term: req.Term, index: req.PrevLogEntry, logTerm: req.PrevLogTerm, entries: req.Entries,
+		turn: share,
 	}
 	f.commit = in.commitFor(req.LeaderCommitIndex, f.end())
 	f.applied = in.group.stored.Load()
@@ -283,11 +289,14 @@ func (g *Group) stamp(d *disk, f *frame) bool {
 // no answer.
 func (g *Group) call(d *disk, to Member, f *frame, ticks uint64, done func(*frame)) {
 	f.to = to.Incarnation
+	share := f.turn
 	if !g.stamp(d, f) {
+		g.node.endTurn(share, false)
 		done(nil)
 		return
 	}
 	g.node.call(to.Server, f, ticks, func(answer *frame) {
+		g.node.endTurn(share, answer != nil && answer.outcome == delivered && answer.success)
 		if answer != nil && answer.outcome == otherGeneration {
 			g.noteGeneration(to.Server, answer.generation)
 		}
