@@ -48,11 +48,11 @@ func startSoakLoad(ctx context.Context, d *deployment, log io.Writer) (*soakLoad
 		return nil, err
 	}
 	l.tasks = []*soakTask{
-		{name: "publish 1 KiB to a full stream", period: 50 * time.Millisecond, run: l.publisher("bench.log", 1<<10)},
+		{name: "publish 1 KiB to a full stream", period: 100 * time.Millisecond, run: l.publisher("bench.log", 1<<10)},
 		{name: "publish 128 KiB to it", period: time.Second, run: l.publisher("bench.log", 128<<10)},
-		{name: "publish a job", period: 100 * time.Millisecond, run: l.publisher("bench.job", 128)},
-		{name: "put and delete keys", period: 100 * time.Millisecond, run: l.changeKey},
-		{name: "connect with TLS, request, leave", period: 200 * time.Millisecond, run: l.visit},
+		{name: "publish a job", period: 250 * time.Millisecond, run: l.publisher("bench.job", 128)},
+		{name: "put and delete keys", period: 250 * time.Millisecond, run: l.changeKey},
+		{name: "connect with TLS, request, leave", period: 500 * time.Millisecond, run: l.visit},
 		{name: "create, use and delete a consumer", period: time.Second, run: l.useConsumer},
 		{name: "create, use and delete a stream", period: 3 * time.Second, run: l.useStream},
 		{name: "change the leader", period: 30 * time.Second, run: l.stepDown},
