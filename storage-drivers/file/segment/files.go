@@ -38,6 +38,7 @@ type Files struct {
 	sizes         map[uint64]int64 // length of each file
 	bytes         int64            // their sum
 	next          uint64
+	ahead         ahead
 	trial         []uint64      // taken since Try; nil outside of Try
 	dirDirty      bool          // files were created since the directory was synced
 	syncErr       error         // a sync failed, so it is unknown what is durable

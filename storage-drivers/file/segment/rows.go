@@ -87,14 +87,16 @@ func (f *Files) Link(rows []*Row, durable bool) error {
 				return fmt.Errorf("segment: %w", err)
 			}
 		}
-		unlinked = unlinked || !s.linked
+		if !s.linked && !f.wasLinkedAhead(s.File) {
+			unlinked = true
+		}
 		s.linked = true // an error stops the store
 		s.headerSynced = s.headerSynced || syncHeader
 	}
 	if !unlinked {
 		return nil
 	}
-	return f.syncDir()
+	return f.syncDirAhead()
 }
 
 // prepare creates the file of an extent with its header, if it is new.

@@ -35,6 +35,9 @@ func (f *Files) Take() uint64 {
 func (f *Files) TakeNew() uint64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if id, ok := f.takeAheadLocked(); ok {
+		return id
+	}
 	f.next++
 	return f.next - 1
 }
@@ -118,7 +121,7 @@ func (f *Files) Resize(size, keep int64) {
 	f.keep = keep
 }
 
-// Shrink removes all spares.
+// Shrink removes all spares, and the files that were created ahead.
 func (f *Files) Shrink() { f.Expire(0) }
 
 // DiscardSpares ensures that no file that has been recycled is reused. The next Recycle unlinks them.
@@ -141,6 +144,10 @@ func (f *Files) Expire(maxAge int) {
 	defer f.unlink()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.ahead.demand = 0
+	if maxAge == 0 {
+		f.removeAheadLocked()
+	}
 	for i := range f.spares {
 		f.spares[i].age++
 	}
@@ -156,6 +163,7 @@ func (f *Files) Expire(maxAge int) {
 // remove closes a file and leaves it to unlink. One that is in use stays, and is found again by Retain.
 func (f *Files) remove(id uint64) {
 	delete(f.discard, id)
+	delete(f.ahead.linked, id)
 	if file := f.open[id]; file != nil {
 		file.dirty = false
 		if file.users > 0 || f.close(file) != nil {
@@ -206,6 +214,7 @@ func (f *Files) Retain(used map[uint64]bool) error {
 			ids = append(ids, id)
 		}
 	}
+	f.ahead = ahead{}
 	f.spares = f.spares[:0] // no file may be listed twice
 	f.recycle(ids)
 	return nil
