@@ -9,7 +9,7 @@ const (
 	// Small is how many bytes a flow may have under way without waiting for the window.
 	Small = 64 << 10
 	// minWindow is the least window in bytes, unless the limit is lower.
-	minWindow = 2 << 20
+	minWindow = 1 << 20
 	// The window shrinks when a write takes longer than both minDelay and delayFactor times the shortest.
 	minDelay    = 5 * time.Millisecond
 	delayFactor = 4

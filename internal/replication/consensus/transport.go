@@ -13,7 +13,7 @@ import (
 
 const (
 	// appendBytes is the size at which an append takes no further entry.
-	appendBytes = 2 << 20
+	appendBytes = 1 << 20
 	// A call that failed is repeated when its receiver announces itself, and otherwise after a pause that grows.
 	minRetryPause = 50 * time.Millisecond
 	maxRetryPause = 2 * time.Second
