@@ -53,7 +53,7 @@ func TestConformance(t *testing.T) {
 	cases := []authtest.Case{
 		{Name: "no restrictions", Attempt: answer(200, "\ufeff{}\r\n"), Outcome: auth.Accept,
 			Identity: &auth.Identity{User: "200", Key: "200"}},
-		{Name: "empty lists", Attempt: answer(200, `{"publish": [], "subscribe": [], "expires": null}`),
+		{Name: "empty lists", Attempt: answer(200, `{"publish": [], "subscribe": []}`),
 			Outcome: auth.Accept, Identity: &auth.Identity{
 				User: "200", Key: "200", Permissions: &auth.Permissions{Publish: none, Subscribe: none},
 			}},
@@ -124,6 +124,11 @@ func TestUnclearResponsesAreErrors(t *testing.T) {
 		`{"publish": ["a b"]}`:               "not a valid subject",
 		`{"account": null}`:                  "account is empty or null",
 		`{"account": ""}`:                    "account is empty or null",
+		`{"user": null}`:                     "user is empty or null",
+		`{"user": ""}`:                       "user is empty or null",
+		`{"user": "a\r\nb"}`:                 "control character",
+		`{"expires": null}`:                  "seconds since 1970",
+		`{"expires": 0}`:                     "seconds since 1970",
 		`{"user": 1}`:                        "user must be a string",
 		`{"expires": 1767225600000}`:         "seconds since 1970",
 		`{"expires": "2026-01-01"}`:          "seconds since 1970",

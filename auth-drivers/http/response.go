@@ -49,10 +49,11 @@ func parseResponse(text []byte) (*backend.Record, error) {
 func setMember(record *backend.Record, name string, value []byte) error {
 	switch name {
 	case "user":
-		if json.Unmarshal(value, &record.User) != nil {
+		var user string
+		if json.Unmarshal(value, &user) != nil {
 			return errors.New("user must be a string")
 		}
-		return nil
+		return record.SetUser(user)
 	case "account":
 		var account string
 		if json.Unmarshal(value, &account) != nil {
@@ -63,12 +64,10 @@ func setMember(record *backend.Record, name string, value []byte) error {
 		return record.SetSubjects(name, value)
 	case "expires":
 		var seconds float64
-		if json.Unmarshal(value, &seconds) != nil || seconds < 0 || seconds > latestExpiry {
-			return errors.New("expires must be a number of seconds since 1970")
+		if json.Unmarshal(value, &seconds) != nil || seconds <= 0 || seconds > latestExpiry {
+			return errors.New("expires must be a number of seconds since 1970; leave it out for never")
 		}
-		if seconds != 0 {
-			record.Expires = time.Unix(int64(seconds), 0)
-		}
+		record.Expires = time.Unix(int64(seconds), 0)
 		return nil
 	}
 	return fmt.Errorf("unknown member %q, expected user, account, publish, subscribe or expires", name)

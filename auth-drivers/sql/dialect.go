@@ -13,9 +13,11 @@ import (
 	"regexp"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 	"modernc.org/sqlite"
 )
@@ -113,3 +115,18 @@ func (c timedConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	defer cancel()
 	return c.Connector.Connect(ctx)
 }
+
+// isUnfitArgument reports whether a query has failed because no row can match an argument, as with a token that is no
+// UUID for a column of that type.
+func isUnfitArgument(err error, arguments []any) bool {
+	const dataException, mixedCollations, impossibleConversion = "22", 1267, 3988
+	if failure, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return strings.HasPrefix(failure.Code, dataException) && boundParameter.MatchString(failure.Where)
+	}
+	failure, ok := errors.AsType[*mysql.MySQLError](err)
+	beyondASCII := strings.ContainsFunc(fmt.Sprint(arguments...), func(r rune) bool { return r > unicode.MaxASCII })
+	return ok && beyondASCII && (failure.Number == mixedCollations || failure.Number == impossibleConversion)
+}
+
+// boundParameter matches the context of a PostgreSQL error that has occurred while binding.
+var boundParameter = regexp.MustCompile(`^unnamed portal parameter \$\d`)

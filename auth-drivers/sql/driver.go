@@ -86,6 +86,9 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 
 func (a *authenticator) lookUp(ctx context.Context, attempt *auth.Attempt, arguments []any) (auth.Verdict, error) {
 	found, hashed, err := a.query.fetch(ctx, a.db, arguments)
+	if err != nil && isUnfitArgument(err, arguments) {
+		return auth.Verdict{Outcome: auth.NotMine}, nil
+	}
 	if err != nil {
 		return auth.Verdict{}, err
 	}

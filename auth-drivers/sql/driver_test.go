@@ -145,9 +145,10 @@ func TestConformanceOnServers(t *testing.T) {
 	for _, c := range []struct {
 		database, list string
 		kind           dbserver.Kind
+		narrow         string // a type that cannot hold every token
 	}{
-		{"postgres", "JSONB", dbserver.Postgres},
-		{"mysql", "JSON", dbserver.MariaDB},
+		{"postgres", "JSONB", dbserver.Postgres, "UUID"},
+		{"mysql", "JSON", dbserver.MariaDB, "VARCHAR(50) CHARACTER SET latin1"},
 	} {
 		t.Run(c.database, func(t *testing.T) {
 			s := testdb.Start(t, c.kind)
@@ -160,10 +161,15 @@ func TestConformanceOnServers(t *testing.T) {
 			conform(t, c.database, s.DSN)
 
 			if c.database == "postgres" { // whose errors quote parameters
-				const query = byName + " AND 1 = :password::int"
+				const query = byName + " AND 1 = (:password || name)::int"
 				quoting, _ := authtest.Open(t, cheapDecoy{}, settings(c.database, s.DSN, query))
 				expect(t, quoting, login("ann"), "[REDACTED]")
 			}
+
+			execute("CREATE TABLE tokens (name TEXT, token " + c.narrow + ")")
+			const byToken = "SELECT name AS user FROM tokens WHERE token = :token"
+			tokens, _ := authtest.Open(t, Driver{}, settings(c.database, s.DSN, byToken))
+			expect(t, tokens, auth.Attempt{Token: "\U0001F511"}, "not mine")
 
 			a, _ := authtest.Open(t, cheapDecoy{}, settings(c.database, s.DSN, byName))
 			expect(t, a, login("ann"), "accept")

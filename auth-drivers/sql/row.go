@@ -77,10 +77,10 @@ func (q *query) columns(rows *sql.Rows) ([]string, error) {
 
 // record returns the user that r describes.
 func (r row) record() (*backend.Record, error) {
-	record := &backend.Record{User: r["user"]}
+	record := new(backend.Record)
 	var errs []error
-	if user, selected := r["user"]; selected && user == "" {
-		errs = append(errs, errors.New("user is empty or null"))
+	if user, selected := r["user"]; selected {
+		errs = append(errs, record.SetUser(user))
 	}
 	if account, selected := r["account"]; selected {
 		errs = append(errs, record.SetAccount(account))

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -16,6 +18,15 @@ type Record struct {
 	User, Account      string
 	Publish, Subscribe []string
 	Expires            time.Time
+}
+
+// SetUser sets a name that the backend has given. It passes null as "".
+func (r *Record) SetUser(name string) error {
+	if name == "" {
+		return errors.New("user is empty or null")
+	}
+	r.User = name
+	return nil
 }
 
 // SetAccount sets an account that the backend has named. It passes null as "".
@@ -46,6 +57,9 @@ func (r *Record) Accept(attempt *auth.Attempt) (auth.Verdict, error) {
 	user := cmp.Or(r.User, attempt.User)
 	if user == "" {
 		return auth.Verdict{}, errors.New("the user has no name")
+	}
+	if strings.ContainsFunc(user, unicode.IsControl) {
+		return auth.Verdict{}, errors.New("the user's name has a control character")
 	}
 	id := &auth.Identity{User: user, Renamed: user != attempt.User, Key: user, Account: r.Account, Expires: r.Expires}
 	if r.Publish != nil || r.Subscribe != nil {

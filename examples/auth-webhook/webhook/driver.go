@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -141,8 +140,8 @@ func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []
 	return response.StatusCode, answer, err
 }
 
-// parseDecision refuses what could be a restriction that it does not understand: an unknown member, or null in place
-// of a list, which is how many services encode an empty one.
+// parseDecision refuses what could be a restriction that it does not understand: an unknown member, or one that is
+// null or "", which is how many services encode an empty list or a failed look-up.
 func parseDecision(body []byte) (*decision, error) {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(body, &members); err != nil {
@@ -152,8 +151,8 @@ func parseDecision(body []byte) (*decision, error) {
 		return nil, errors.New("it is null")
 	}
 	for name, value := range members {
-		if string(value) == "null" && (strings.EqualFold(name, "publish") || strings.EqualFold(name, "subscribe")) {
-			return nil, fmt.Errorf("%s is null: send [] for no subjects, or leave it out for all", name)
+		if text := string(value); text == "null" || text == `""` {
+			return nil, fmt.Errorf("%q is %s: send a value, such as [] for no subjects, or leave it out", name, text)
 		}
 	}
 	decoder := json.NewDecoder(bytes.NewReader(body))

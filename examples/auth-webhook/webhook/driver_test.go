@@ -83,7 +83,9 @@ func TestEmptyListsPermitNothingAndUnclearOnesFail(t *testing.T) {
 	if got := verdict.Identity.Permissions; !reflect.DeepEqual(got, &auth.Permissions{Publish: none, Subscribe: none}) {
 		t.Errorf("the permissions are %#v", got)
 	}
-	for _, response := range []string{`null`, `{"publish":null}`, `{"pubish":[]}`, `{"error":"no such user"}`} {
+	for _, response := range []string{
+		`null`, `{"publish":null}`, `{"pubish":[]}`, `{"error":"no such user"}`, `{"user":null}`, `{"account":""}`,
+	} {
 		if verdict, err := a.Authenticate(t.Context(), &auth.Attempt{User: "echo", Password: response}); err == nil {
 			t.Errorf("%s gives %+v", response, verdict)
 		}
