@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -40,6 +41,7 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 			own.Error = err.Error()
 		}
 	})
+	unreached := p.unreachedServers()
 	ctx, cancel := context.WithTimeout(p.ctx, reloadTimeout)
 	defer cancel()
 	reports, err := p.askPeers(ctx, observe.ReloadVerb, observe.Request{Name: name})
@@ -47,5 +49,18 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 	if err != nil {
 		return nil, err
 	}
+	// Such a server may be running with the old plugin, also if it has connected meanwhile.
+	for _, name := range append(unreached, p.unreachedServers()...) {
+		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
+			reports = append(reports, observe.Report{Server: name, Error: "not connected"})
+		}
+	}
 	return p.clusterResponse(append(reports, own)), nil
+}
+
+func (n *Node) unreachedServers() []string {
+	if router := n.Router(); router != nil {
+		return router.Unreached()
+	}
+	return nil
 }

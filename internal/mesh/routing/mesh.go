@@ -101,6 +101,7 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 		r.gossipLocked(rt)
 	}
 	if !known {
+		r.forgetLostLocked(info)
 		r.notifyServerLocked(server, true)
 		r.awaitDedicatedLocked(server)
 	}
@@ -267,6 +268,7 @@ func (r *Router) unregisterLocked(rt *route) {
 		return
 	}
 	delete(r.remotes, server.info.ID)
+	r.noteLostLocked(server.info, rt.reason)
 	r.notifyServerLocked(server, false)
 	r.updateTopologyLocked()
 	if !server.pooled && r.settings.Load().PoolSize > 0 {

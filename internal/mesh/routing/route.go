@@ -288,8 +288,8 @@ func (rt *route) Closed(reason peer.Reason) {
 	if rt.dialer != nil && rt.account != "" && !rt.confirmed && reason == peer.ParseError { // it got -ERR
 		defer r.dedicatedRefusedLocked(rt.remote, rt.account)
 	}
-	r.unregisterLocked(rt)
 	rt.reason = reason
+	r.unregisterLocked(rt)
 	if !rt.confirmed {
 		close(rt.done)
 	}

@@ -36,8 +36,9 @@ type Router struct {
 	name      string
 	dynamic   bool // name is generated, and yields to others
 	lameDuck  bool
-	routes    map[*route]struct{} // registered or not
-	remotes   map[string]*remote  // by server ID
+	routes    map[*route]struct{}   // registered or not
+	remotes   map[string]*remote    // by server ID
+	lost      map[string]lostServer // by server ID
 	dialers   map[*dialer]struct{}
 	topology  Topology // as last reported
 	observers []*observer
@@ -56,6 +57,7 @@ func New(c Config, o Options) (*Router, error) {
 	r := &Router{
 		config: c, log: c.Log, clock: c.Dispatcher.Clock(), host: peer.NewHost(c.Dispatcher, c.Log), name: o.Name,
 		routes: make(map[*route]struct{}), remotes: make(map[string]*remote), dialers: make(map[*dialer]struct{}),
+		lost: make(map[string]lostServer),
 	}
 	r.settings.Store(s)
 	r.untrack = c.Dispatcher.WatchAccounts(func(a *delivery.Account, _ bool) { a.LocalInterest().Track() })

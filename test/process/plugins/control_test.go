@@ -179,4 +179,14 @@ func TestPluginReloadWithAllReachesEveryServer(t *testing.T) {
 		t.Errorf("reload prints\n%s", output)
 	}
 	expectPrefixes("emca", "emca", "emca")
+
+	servers[0].Kill()
+	until(t, func() (string, bool) {
+		output, _ := as(t, servers[1], "admin", "status")
+		return output, !strings.Contains(output, " n1 ")
+	})
+	output, ok = as(t, servers[1], "admin", "reload", "--all", "prefix")
+	if ok || !strings.Contains(output, "n1      failed: not connected") {
+		t.Errorf("without a configured peer, reload prints\n%s", output)
+	}
 }

@@ -1,0 +1,59 @@
+package routing
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/peer"
+)
+
+// lostServerMemory is how long a server that has fallen silent still counts as a member, if no configured route leads
+// to it. Nothing tells it from one that was switched off for good.
+const lostServerMemory = time.Hour
+
+// lostServer is a server whose last route has closed.
+type lostServer struct {
+	name, url string
+	since     time.Time
+	left      bool // it has closed the route itself, as at a shutdown
+}
+
+func (r *Router) noteLostLocked(info *peerproto.Info, reason peer.Reason) {
+	r.forgetLostLocked(info)
+	r.lost[info.ID] = lostServer{
+		name: info.Name, url: info.IP, since: r.clock.Now(), left: info.LameDuck || reason == peer.PeerClosed,
+	}
+}
+
+// forgetLostLocked removes the earlier runs of a server, and the entries that are too old.
+func (r *Router) forgetLostLocked(info *peerproto.Info) {
+	maps.DeleteFunc(r.lost, func(_ string, s lostServer) bool {
+		return s.name == info.Name || s.url == info.IP || r.clock.Now().Sub(s.since) > lostServerMemory
+	})
+}
+
+// Unreached returns the servers that may be running but have no route: those that a configured route leads to, and
+// those that have fallen silent. One whose name is not known is given by its configured address.
+func (r *Router) Unreached() (servers []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range r.lost {
+		if !s.left && r.clock.Now().Sub(s.since) <= lostServerMemory {
+			servers = append(servers, s.name)
+		}
+	}
+	for d := range r.dialers {
+		if !d.explicit || r.remoteAtLocked(d) != nil {
+			continue
+		}
+		if s, known := r.lost[d.remoteID]; known {
+			servers = append(servers, s.name)
+		} else {
+			servers = append(servers, d.url.Host)
+		}
+	}
+	slices.Sort(servers)
+	return slices.Compact(servers)
+}
