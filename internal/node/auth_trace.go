@@ -78,7 +78,7 @@ func TraceLogin(
 // trace takes the steps of a login on the client port, up to the binding to an account.
 func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.LoginTrace {
 	attempt := &auth.Attempt{
-		Type: login.Type, Remote: netip.AddrPortFrom(login.Address, 0), Name: login.Client,
+		Type: auth.Standard, Remote: netip.AddrPortFrom(login.Address, 0), Name: login.Client,
 		User: login.User, Password: login.Password, Token: login.Token,
 	}
 	settings := t.broker.Sessions().Settings()
@@ -104,6 +104,9 @@ func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal strin
 	in, found := t.accounts.Lookup(name)
 	if !found {
 		return nil, fmt.Sprintf("the account %q does not exist", name)
+	}
+	if limit := in.Limits().MaxConnections; limit >= 0 && in.Connections() >= limit {
+		return nil, fmt.Sprintf("the account %q has reached its limit of %d connections", name, limit)
 	}
 	permissions := cmp.Or(in.Permits(id.Permissions), new(auth.Permissions))
 	return &observe.Rights{User: id.User, Account: name, Permissions: *permissions, Expires: id.Expires}, ""

@@ -14,14 +14,13 @@ import (
 // LoginVerb asks for a [LoginTrace]. The request has a password, so only the admin socket serves it.
 const LoginVerb = "AUTH.TEST"
 
-// Login is a login to try.
+// Login is a login to try on the client port.
 type Login struct {
-	User     string              `json:"user,omitempty"`
-	Password string              `json:"password,omitempty"`
-	Token    string              `json:"token,omitempty"`
-	Client   string              `json:"client,omitempty"`
-	Type     auth.ConnectionType `json:"type"`
-	Address  netip.Addr          `json:"address"`
+	User     string     `json:"user,omitempty"`
+	Password string     `json:"password,omitempty"`
+	Token    string     `json:"token,omitempty"`
+	Client   string     `json:"client,omitempty"`
+	Address  netip.Addr `json:"address"`
 }
 
 // LoginTrace is what each entry of the chain says about a login, and the result.

@@ -174,8 +174,8 @@ func runIn(t *testing.T, dir, input string, args ...string) (output string, ok b
 func TestAuthTestShowsEachEntryAndTheRights(t *testing.T) {
 	t.Parallel()
 	config, service := httpExample(t, "docs/guides/auth/README.md")
-	config = strings.NewReplacer("[APP]", "[APP, NOWHERE]", "authorization {", "authorization { timeout: 30,").
-		Replace(config) + "admin_socket: admin\n"
+	config = strings.NewReplacer("[APP]", "[APP, NOWHERE]", "authorization {", "authorization { timeout: 30,",
+		"APP {}", "APP { limits { max_connections: 1 } }").Replace(config) + "admin_socket: admin\n"
 	s := server.Start(t, server.Options{Env: backendEnvironment, Config: config})
 	expect := func(user, password string, wantOK bool, want string, flags ...string) {
 		t.Helper()
@@ -194,6 +194,8 @@ func TestAuthTestShowsEachEntryAndTheRights(t *testing.T) {
 	expect("bob", "wrong", false, `http +not mine\n.*refused: no authenticator recognizes`)
 	expect("lost", backendPassword, false, `refused: the account "NOWHERE" does not exist`, "--offline")
 	expect("root", backendPassword, false, `http +error: .*not among its accounts.*refused`)
+	natsgo.Connect(t, s.URL("any:"+backendPassword))
+	expect("ann", backendPassword, false, `refused: the account "APP" has reached its limit`)
 	s.Write("server.conf", config+"max_payload: 1000\n")
 	expect("admin", "admin-secret", true, `differs from the file.*not asked: the chain has ended.*publish +all subjects`)
 	s.Stop()

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -21,12 +20,11 @@ import (
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/sdk/auth"
 )
 
-const testHelp = `Shows what each entry of the chain says, and the resulting rights. Exits with 0 only if a client would
-get in. If the configuration's admin_socket responds, that server is asked. Otherwise the command opens the
-authenticators itself, and those that need key-value buckets or other clients fail.
+const testHelp = `Shows what each entry of the chain says about a login on the client port, and the resulting rights.
+Exits with 0 only if it is accepted. If the configuration's admin_socket responds, that server is asked. Otherwise the
+command opens the authenticators itself, and those that need key-value buckets or other clients fail.
 
 With --user and neither a password nor a token, the password is asked for, or read from standard input.
 
@@ -45,7 +43,6 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "token", Usage: "`TOKEN` to send"},
 			&cli.StringFlag{Name: "name", Usage: "`NAME` that the client gives itself"},
 			&cli.StringFlag{Name: "address", Value: "127.0.0.1", Usage: "`IP` address of the client"},
-			&cli.StringFlag{Name: "type", Value: "standard", Usage: "connection `TYPE`, such as websocket or mqtt"},
 			&cli.BoolFlag{Name: "offline", Usage: "use the file even if its server runs"},
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error { return run(ctx, cmd, drivers) },
@@ -88,17 +85,10 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	}
 }
 
-var connectionTypes = []auth.ConnectionType{
-	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS,
-}
-
 func loginOf(ctx context.Context, cmd *cli.Command) (login observe.Login, err error) {
 	login = observe.Login{
 		User: cmd.String("user"), Password: cmd.String("password"), Token: cmd.String("token"),
-		Client: cmd.String("name"), Type: auth.ConnectionType(strings.ToUpper(cmd.String("type"))),
-	}
-	if !slices.Contains(connectionTypes, login.Type) {
-		return login, usage.Errorf("--type must be one of %v", connectionTypes)
+		Client: cmd.String("name"),
 	}
 	login.Address, err = netip.ParseAddr(cmd.String("address"))
 	if err != nil {
