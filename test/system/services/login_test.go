@@ -235,6 +235,7 @@ func TestDeletingAKeyClosesItsConnectionsOnEveryServer(t *testing.T) {
 }
 
 func TestAServerCutOffFromItsClusterAdmitsNoUserOfTheBucket(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	script := doorScript(t)
 	vnet.Test(t, func(t *testing.T) {
 		c, k := startDoors(t, script)
