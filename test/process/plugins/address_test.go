@@ -89,7 +89,7 @@ func TestAddressesThatFail(t *testing.T) {
 		"no address":   {`address: "plugin"`, "missing port in address"},
 		"no file":      {`address: "127.0.0.1:1", tls { cert_file: a, key_file: b, ca_file: c }`, "open a: no such file"},
 		"unknown":      {`address: "unix:/s", sha256: x`, `unknown field "sha256"`},
-		"grants":       {`process: "/bin/true", grants: { files: "." }`, `unknown field "grants"`}, // nothing would enforce them
+		"grants":       {`process: "/bin/true", grants: { files: "." }`, `unknown grant "files"`}, // nothing would enforce them
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
