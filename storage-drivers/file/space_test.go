@@ -271,6 +271,7 @@ var spaceWorkloads = map[string]func(s *sized){
 }
 
 func TestSpaceReturnsWithinAMinute(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	for name, then := range map[string]struct {
 		more map[string]any
 		wait func(s *sized)

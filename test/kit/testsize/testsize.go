@@ -32,7 +32,7 @@ func FullOnly(tb testing.TB) {
 func Extended() bool { return Full() || os.Getenv("TRELLIS_TEST_EXTENDED") != "" }
 
 // ExtendedOnly skips the test unless the extended tests run. It is for tests that need a database server, and for those
-// that repeat, at a cost of seconds, what a quicker test checks once.
+// that take seconds of CPU time.
 func ExtendedOnly(tb testing.TB) {
 	tb.Helper()
 	if !Extended() {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // example is one command of the page, with what the page shows behind it.
@@ -65,6 +66,7 @@ func (e example) form() *regexp.Regexp {
 
 // Each page is typed into one shell, from its first example to its last, together with the pages that continue it.
 func TestPages(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for _, pages := range [][]string{
 		{"tutorial.md"},

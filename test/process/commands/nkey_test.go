@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"github.com/nats-io/nkeys"
+
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestKeysOfEachType(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for kind, letter := range map[string]string{
 		"user": "U", "account": "A", "server": "N", "cluster": "C", "operator": "O", "curve": "X", "x25519": "X",

@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const (
@@ -304,6 +305,7 @@ func TestMigratingAnEmptyStoreFails(t *testing.T) {
 }
 
 func TestKilledMoveIsUndoneAtTheStartOrResumed(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	s := newSwap(t, plainJetStream)
 	s.create("DELETED")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // storehouse is a directory with a configuration that has stores of several kinds.
@@ -96,6 +97,7 @@ func (r result) digest(t *testing.T) string {
 
 // What goes in comes out again, by each way there is, on each driver, sealed and not.
 func TestStoreCommands(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for _, store := range []string{"main", "archive", "vault", "safe"} {
 		t.Run(store, func(t *testing.T) {
@@ -295,6 +297,7 @@ func TestStoreRepair(t *testing.T) {
 
 // The same for a document between two others, also where it is known only by the hash of its key.
 func TestStoreRepairOfDocuments(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	h := newStorehouse(t)
 	h.store(t, "verify", "--store", "archive").expect(t, succeeds)

@@ -54,6 +54,7 @@ var orders = []string{
 }
 
 func TestTop(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 11 watching a server live", func(t *testing.T) {
 		d := howto.Follow(t, 11).Dir(t)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // every is every command, as it is called.
@@ -24,6 +25,7 @@ func TestHelpFlagFollowsAnArgument(t *testing.T) {
 }
 
 func TestHelp(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := run(t, "help").expect(t, succeeds, "Server Options:", "\nCommands:\n")
 	if other := run(t, "--help"); other != all {
@@ -64,6 +66,7 @@ func TestAFileInPlaceOfACommandSuggestsTheFlag(t *testing.T) {
 }
 
 func TestWrongUse(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for _, test := range []struct {
 		args  string

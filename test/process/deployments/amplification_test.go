@@ -261,6 +261,7 @@ func TestConsumersOfLargeMessagesShareTheirAccountsReadBuffers(t *testing.T) {
 }
 
 func TestConsumersOfMirrorsAreBoundedBesideMaxConsumers(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	app := startSingle(t, jetStream).as("app")
 	config := jetstream.StreamConfig{Name: "S", MaxConsumers: 1, Storage: jetstream.MemoryStorage}

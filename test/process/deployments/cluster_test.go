@@ -124,6 +124,7 @@ func deployEventually(u *user, request api.DeployRequest, module []byte) {
 }
 
 func TestUpgradesUnderLoadLoseNothing(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := startCluster(t, block+"max_payload: 64KB\n")
 	wasm := module(t, "stamp")
@@ -162,6 +163,7 @@ func TestUpgradesUnderLoadLoseNothing(t *testing.T) {
 }
 
 func TestKillDuringADeploymentChangesAllServersOrNone(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := startCluster(t, block)
 	wasm := module(t, "stamp")

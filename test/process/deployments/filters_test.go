@@ -168,6 +168,7 @@ func TestHeldMessagesStayWithinTheBudgetAndInOrder(t *testing.T) {
 const costlyFilter = `json.matches(r"(a|b){1,60}c")`
 
 func TestCostlyFiltersWaitForTheirAccountsShareOfTheCPU(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	p := newProcess(t, "n1", jetStream+"budgets { accounts { APP { max_cpu: 2 } } }")
 	p.options.Config = strings.Replace(p.options.Config, "OTHER { ", "OTHER { jetstream: enabled, ", 1)
@@ -210,6 +211,7 @@ func TestCostlyFiltersWaitForTheirAccountsShareOfTheCPU(t *testing.T) {
 }
 
 func TestLargeOutputsForConsumersAreHandledInSteps(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const size = 500_000
 	messages := testsize.Pick(48, 2560)

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func script(t *testing.T, body string) []byte {
@@ -45,6 +46,7 @@ func expectOutcome(t *testing.T, p *process, name, payload string, action api.Ac
 }
 
 func TestRollbackNeedsFailuresThatNoPublisherHasChosen(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const (
 		good, crafted = `{"card":"4111","ssn":"123"}`, `{"ssn":1}`

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -181,6 +182,7 @@ func (s *numberedStream) awaitFlow() {
 }
 
 func TestRollingUpgrade(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 16 rolling upgrade with a temporary third server", func(t *testing.T) {
 		doc := howto.Follow(t, 16)

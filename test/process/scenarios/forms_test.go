@@ -11,11 +11,13 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/howto"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // TestForms compares the digests of documented files, of the TOML forms in testdata, and of the conversions of both.
 // A digest covers the tree of options, so it shows a difference in any of them.
 func TestForms(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 #4 configuration files also run as TOML", func(t *testing.T) {
 		for name, scenario := range map[string]int{"single": 3, "users": 4, "token": 4, "perms": 5, "full": 6} {

@@ -21,6 +21,7 @@ import (
 const plaintext = "Plaintext passwords detected, use nkeys or bcrypt"
 
 func TestOneLogin(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 3 one user or token from flags or a file", func(t *testing.T) {
 		doc := howto.Follow(t, 3)

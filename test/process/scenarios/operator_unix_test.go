@@ -15,11 +15,13 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // What nsc writes into its folder is written by the test.
 func TestOperator(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 13 operator with an account server", func(t *testing.T) {
 		doc := howto.Follow(t, 13)

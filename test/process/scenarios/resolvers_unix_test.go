@@ -14,11 +14,13 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // The files are those that nsc generates; what nsc sends is sent by a client.
 func TestResolvers(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	t.Run("spec 10 scenario 14 memory and directory resolvers", func(t *testing.T) {
 		doc := howto.Follow(t, 14)

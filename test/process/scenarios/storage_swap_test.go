@@ -196,6 +196,7 @@ var digest = regexp.MustCompile(`sha256:[0-9a-f]{64}`)
 // The default store is exchanged by a word of the configuration, and what it held is moved, there and back; whoever
 // writes is killed again and again, and loses nothing that was acknowledged.
 func TestDefaultStoreSwapped(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	choose := func(name string) {

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func TestOnlyStreamsInTieredStoresReserveNoDisk(t *testing.T) {
@@ -40,6 +41,7 @@ func TestOnlyStreamsInTieredStoresReserveNoDisk(t *testing.T) {
 }
 
 func TestBucketsAndMirrorsSurviveAKeyRotationAndAnOnlineBackup(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	if runtime.GOOS == "windows" {
 		t.Skip("NOT TESTED: an online backup needs the admin socket")

@@ -10,10 +10,12 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/tieredtest"
 )
 
 func TestAStartAfterACrashNeedsNoObject(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	fake := s3test.NewFake(t)
 	s := startTiered(t, tieredStore(fake.URL))

@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -110,6 +111,7 @@ func TestDeletionsReachTheObjects(t *testing.T) {
 }
 
 func TestASealedStoreIsBackedUpAndRestoredUnderAnotherPrefix(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	fake := s3test.NewFake(t)
 	s := startTiered(t, tieredStore(fake.URL), "key: secret")
@@ -137,6 +139,7 @@ func TestASealedStoreIsBackedUpAndRestoredUnderAnotherPrefix(t *testing.T) {
 }
 
 func TestMaxFileCountsLocalBytesAndMaxBytesCountsAll(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	fake := s3test.NewFake(t)
 	s := startTiered(t, tieredStore(fake.URL), "max_file: 512KB")

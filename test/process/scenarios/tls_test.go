@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/howto"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -133,6 +134,7 @@ func document(t *testing.T, url string, config *tls.Config) map[string]any {
 }
 
 func TestClientCertificates(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	ca, other := certstest.NewAuthority(t, "root"), certstest.NewAuthority(t, "other")
 	leafA := certstest.Localhost()

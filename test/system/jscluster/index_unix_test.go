@@ -57,6 +57,7 @@ func (p *process) store(verb string, args ...string) {
 }
 
 func TestIndexPagesWorkOnEveryDriver(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for name, settings := range map[string]func(t *testing.T) string{
 		"encrypted sqlite": func(*testing.T) string { return "driver: sqlite, file: main.db, seal { key: secret }" },
@@ -91,6 +92,7 @@ func TestIndexPagesWorkOnEveryDriver(t *testing.T) {
 }
 
 func TestIndexPagesSurviveBackupsAndAMigration(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	p, app := startSmallCache(t, "default: main\nmain { driver: file, dir: main }\nother { driver: file, dir: other }")
 	app.must("STREAM.CREATE.S", streamConfig("S", 1, ""), nil)
@@ -120,6 +122,7 @@ func TestIndexPagesSurviveBackupsAndAMigration(t *testing.T) {
 
 // A stop writes index pages, and so does the start after one that was cut short.
 func TestKillsWhileIndexPagesAreWrittenLoseNothing(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	p, app := startSmallCache(t, "main { driver: file, dir: main }")
 	app.must("STREAM.CREATE.S", streamConfig("S", 1, ""), nil)

@@ -73,6 +73,7 @@ func (all processes) awaitMover() (mover *process) {
 }
 
 func TestMoveToAnotherStoreSurvivesKills(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := startProcesses(t, 3)
 	all.addLiteStore()

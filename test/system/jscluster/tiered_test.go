@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/s3test"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/tieredtest"
 )
 
@@ -81,6 +82,7 @@ func TestReplicasKeepTheirOwnObjectsAndRepairThemFromEachOther(t *testing.T) {
 }
 
 func TestReplicasWithoutACheckpointWaitOutAnOutage(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const messages = 200
 	fake, dir := s3test.NewFake(t), t.TempDir()
@@ -127,6 +129,7 @@ func TestReplicasWithoutACheckpointWaitOutAnOutage(t *testing.T) {
 }
 
 func TestFiveReplicasMoveIntoAndOutOfATieredStoreWhileTheyScale(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	fake, dir := s3test.NewFake(t), t.TempDir()
 	c := reserveCluster(t, 5)
