@@ -38,6 +38,7 @@ type options struct {
 	cluster   bool
 	consumers bool
 	deploy    bool
+	memory    bool
 	console   bool
 	migrate   bool
 	size      float64       // of the scale or cluster suite, as a fraction of the full size
@@ -99,6 +100,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.transform, "transforms", false, "run the transform suite: CPU per message against compiled-in Go")
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
+	flags.BoolVar(&o.memory, "memory", false, "run the memory suite: what stays after churn, and the peak in a flood")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
@@ -112,7 +114,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
-	if o.deploy || o.console {
+	if o.deploy || o.console || o.memory {
 		o.server = "trellis"
 	}
 	if o.cluster && !isSet(flags, "rounds") {
@@ -163,6 +165,8 @@ func (o options) check() error {
 		return errors.New("-transforms cannot be used with another suite, -futex, -open, -mosquitto or -store")
 	case o.deploy && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.open || o.storage != ""):
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
+	case o.memory && (o.scale || o.futex || o.cluster || o.deploy || o.console || o.open || o.storage != ""):
+		return errors.New("-memory cannot be used with another suite, -futex, -open or -store")
 	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
 		return errors.New("-index cannot be used with another suite, -futex or -store")
 	case o.migrate && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both"):
@@ -274,6 +278,12 @@ func (o options) names() (names []string) {
 	if o.console {
 		return o.consoleRowNames()
 	}
+	if o.memory {
+		for _, r := range o.memoryRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.deploy {
 		for _, r := range o.deployRows() {
 			names = append(names, r.name)
@@ -343,6 +353,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.console {
 		return benchConsole(ctx, o, programs[0], dir, out, log)
+	}
+	if o.memory {
+		return benchMemory(ctx, o, programs[0], dir, out, log)
 	}
 	if o.deploy {
 		return benchDeployments(ctx, o, programs[0], dir, out, log)
