@@ -1,12 +1,15 @@
 package daemon
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/budget"
 	_ "github.com/trellismq/trellis/internal/base/faststart" // postpones the first collection
+	"github.com/trellismq/trellis/internal/base/memlimit"
 	"github.com/trellismq/trellis/internal/node"
 )
 
@@ -15,13 +18,18 @@ const spareHeap = 16 << 20
 
 // paceCollector has garbage take as much memory as is worth it, from now on. The runtime lets it take as much as everything in use does. But collecting costs
 // what there is to look through for pointers, and that is little of what streams have: names and numbers. So it is this part alone that garbage may equal.
-func paceCollector() {
+// It also reports the size of the heap to the memory budget. With fixed, it does only that.
+func paceCollector(fixed bool) {
 	at := ordinaryPace
 	var collected func(*collection)
 	collected = func(*collection) {
 		runtime.SetFinalizer(new(collection), collected)
 		values := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(values)
+		budget.SetLiveHeap(int64(values[0].Value.Uint64()))
+		if fixed {
+			return
+		}
 		next := pace(values[0].Value.Uint64(), values[1].Value.Uint64())
 		if next < at-closePace || next > at+closePace || next == ordinaryPace && at != next {
 			at = next
@@ -45,6 +53,20 @@ func pace(live, scanned uint64) int {
 		return ordinaryPace
 	}
 	return int(ordinaryPace * (scanned + spareHeap) / live)
+}
+
+// memoryLimitComponent makes the garbage collector keep the process within the server's memory.
+func memoryLimitComponent() node.Component {
+	return node.Component{
+		Name: "memory limit",
+		Start: func(_ context.Context, o *config.Options) error {
+			memlimit.Apply(node.MemoryLimit(o))
+			return nil
+		},
+		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
+			return node.OnCommit(func() { memlimit.Apply(node.MemoryLimit(next)) }), nil
+		},
+	}
 }
 
 // smallHeap is the heap size, in bytes, below which returning memory after the start is not worth a collection.

@@ -17,9 +17,7 @@ type Drivers = host.Drivers
 // Main runs the program with the drivers that are compiled in, and ends the
 // process. It is the whole of a main function.
 func Main(drivers Drivers) {
-	if os.Getenv("GOGC") == "" {
-		paceCollector()
-	}
+	paceCollector(os.Getenv("GOGC") != "")
 	signals := make(chan os.Signal, pendingSignals)
 	signal.Notify(signals, handled()...)
 	args := os.Args[1:]

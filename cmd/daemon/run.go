@@ -153,7 +153,9 @@ func (p Process) serve(
 func newNode(ctx context.Context, c node.Config, program string) *node.Node {
 	profiler := &profiler{log: c.Log}
 	ports := &portsFile{log: c.Log, program: program, profiler: profiler}
-	c.Process = []node.Component{profiler.component(), pidFileComponent(c.Log), ports.component(), heapComponent()}
+	c.Process = []node.Component{
+		profiler.component(), pidFileComponent(c.Log), ports.component(), heapComponent(), memoryLimitComponent(),
+	}
 	ports.node = node.New(ctx, c)
 	return ports.node
 }

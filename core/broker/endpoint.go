@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
 )
@@ -25,6 +29,7 @@ type endpoint struct {
 		sync.Mutex
 		subs    map[string]*delivery.Subscription // by subscriptionKey
 		sources map[*delivery.Account]*delivery.Source
+		retired outbox.Traffic   // published in accounts that have been removed
 		message delivery.Message // scratch
 		memory  []byte           // scratch that backs the messages being sent
 		closed  bool
@@ -94,6 +99,26 @@ func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
 			sub.UpdateShadows()
 		}
 	}
+}
+
+// forget frees what the endpoint keeps for removed accounts.
+func (e *endpoint) forget(removed []*account.Account) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for a, source := range e.mu.sources {
+		if slices.Contains(removed, a.Account) {
+			source.Close()
+			e.mu.retired.Add(source.Received())
+			delete(e.mu.sources, a)
+		}
+	}
+	maps.DeleteFunc(e.mu.subs, func(_ string, sub *delivery.Subscription) bool {
+		gone := slices.Contains(removed, sub.Account().Account)
+		if gone {
+			sub.Remove()
+		}
+		return gone
+	})
 }
 
 // Publish sends a copy of a message in an account. reply may be empty and header nil. A subject or reply with white
@@ -168,6 +193,7 @@ func (e *endpoint) sendLocked(source *delivery.Source, batch []Outgoing, size in
 		}
 		if err := delivery.CheckSubjects(to, unchecked); err != nil {
 			e.broker.options.Logger.Errorf("Message in account %q not sent: %v", accountName, err)
+			e.broker.dispatcher.Drops().Count(drops.InvalidSubject, 1)
 			o.Reached = false
 			continue
 		}
@@ -212,6 +238,7 @@ func (e *endpoint) sourceLocked(a *delivery.Account) (*delivery.Source, error) {
 func (e *endpoint) traffic() (in, out outbox.Traffic) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	in = e.mu.retired
 	for _, source := range e.mu.sources {
 		in.Add(source.Received())
 	}

@@ -28,6 +28,7 @@ type inbox struct {
 	behind  bool           // more messages waited after the last write
 	message Message        // scratch
 	closed  atomic.Bool
+	handled atomic.Int64 // messages that the service has got
 }
 
 // TryWrite implements [Transport].
@@ -83,6 +84,7 @@ func (in *inbox) handleFrames(b []byte) []byte {
 		if n == 0 {
 			break
 		}
+		in.handled.Add(1)
 		in.handle(&in.message)
 		in.batch.Add(outbox.Traffic{Messages: 1, Bytes: int64(n)})
 		b = b[n:]

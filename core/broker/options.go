@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -98,7 +99,7 @@ const (
 	DefaultPingMax        = 2
 	DefaultWriteDeadline  = 10 * time.Second
 	DefaultAuthTimeout    = 2 * time.Second
-	DefaultCacheMemory    = 64 << 20
+	DefaultCacheMemory    = delivery.DefaultCacheMemory
 )
 
 func (o *Options) setDefaults() {

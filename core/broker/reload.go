@@ -75,4 +75,12 @@ func (b *Broker) Redefine(accounts []*account.Account) {
 }
 
 // Retire forgets removed accounts and closes their connections, without an error to the clients.
-func (b *Broker) Retire(accounts []*account.Account) { b.sessions.RemoveAccounts(accounts) }
+func (b *Broker) Retire(accounts []*account.Account) {
+	if len(accounts) == 0 {
+		return
+	}
+	b.sessions.RemoveAccounts(accounts)
+	for e := range b.endpoints.snapshot() {
+		e.forget(accounts)
+	}
+}

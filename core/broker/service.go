@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -16,8 +18,8 @@ import (
 // ServiceOptions describe a [Service]. Every message is valid only during the call that receives it.
 type ServiceOptions struct {
 	Name string
-	// MaxPending bounds the inbox in bytes; default 16 MiB. When it is full, publishers are stalled for a bounded
-	// time, and then requests are refused.
+	// MaxPending bounds the inbox in bytes; default 16 MiB. When it is full, requests are refused. Clients with
+	// other messages wait for as long as the service makes progress, as all do at the server's memory budget.
 	MaxPending int64
 	// Refusal is the response to a refused request; default status 503.
 	Refusal Refusal
@@ -79,10 +81,13 @@ func (b *Broker) NewService(o ServiceOptions) (*Service, error) {
 	s.inbox.handle, s.inbox.drained, s.release = o.Handle, o.Drained, queue.Release
 	s.inbox.direct = o.NonBlocking
 	s.inbox.pending = s.Target().Pending
+	limits := &outbox.Limits{MaxPending: o.MaxPending, Refuse: true}
+	if !o.NonBlocking {
+		limits.Pool = &b.dispatcher.Budgets().Server().Inboxes
+	}
 	s.init(b, delivery.TargetConfig{
-		Kind: delivery.KindService, Transport: &s.inbox, Framer: inboxFramer{},
-		Limits: &outbox.Limits{MaxPending: o.MaxPending, Refuse: true},
-		Owner:  (*serviceReceiver)(s), Service: (*serviceReceiver)(s),
+		Kind: delivery.KindService, Transport: &s.inbox, Framer: inboxFramer{}, Limits: limits,
+		Owner: (*serviceReceiver)(s), Service: (*serviceReceiver)(s),
 	})
 	s.echo, s.reachesServices = !o.NoEcho, o.ReachesServices
 	return s, b.endpoints.add(&s.endpoint, s.Close)
@@ -126,7 +131,15 @@ func (s *Service) Answer(m *Message, batch []Outgoing) error {
 }
 
 // Close removes the service. Messages in its inbox are lost.
-func (s *Service) Close() { s.close() }
+func (s *Service) Close() {
+	sent, pending := s.target.Outbox().Stats()
+	lost := sent.Messages - s.inbox.handled.Load()
+	if s.close() && s.target.IsStream() && pending > 0 && lost > 0 {
+		s.broker.dispatcher.Drops().Report(drops.StreamClosed, lost, s.target.ID(), func() string {
+			return s.options.Name + ": it has ended on this server"
+		})
+	}
+}
 
 func tagKey(tag uint32) []byte { return delivery.TagKey(tag) }
 
@@ -142,6 +155,9 @@ func (r *serviceReceiver) Try(frame []byte, batch *netio.PollBatch) bool {
 	m.pollBatch = batch
 	handled := readFrame(frame, m) == len(frame) && r.options.Try(m)
 	m.pollBatch = nil
+	if handled {
+		r.inbox.handled.Add(1)
+	}
 	return handled
 }
 
@@ -158,6 +174,20 @@ func (r *serviceReceiver) HandleInline(frame []byte, link *netio.Link) bool {
 	}
 	link.Detach()
 	o.Now(m, r.release)
+	r.inbox.handled.Add(1)
+	return true
+}
+
+func (r *serviceReceiver) AllRequests(bufs [][]byte) bool {
+	for _, frames := range bufs { // each has whole frames
+		for len(frames) >= frameHeaderSize {
+			n := readLengths(frames)
+			if n.reply == 0 {
+				return false
+			}
+			frames = frames[min(n.frameSize(), len(frames)):]
+		}
+	}
 	return true
 }
 
@@ -165,13 +195,21 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 	type request struct{ account, reply string }
 	var requests []request
 	var m Message
+	var lost int64
 	frames := bytes.Join(bufs, nil)
 	for n := readFrame(frames, &m); n > 0; n = readFrame(frames, &m) {
 		frames = frames[n:]
 		r.refused.Add(1)
 		if len(m.Reply) > 0 {
 			requests = append(requests, request{m.Account, string(m.Reply)})
+		} else {
+			lost++
 		}
+	}
+	if lost > 0 {
+		r.broker.dispatcher.Drops().Report(drops.InboxFull, lost, r.target.ID(), func() string {
+			return fmt.Sprintf("%s in account %q: its inbox is full", r.options.Name, m.Account)
+		})
 	}
 	if len(requests) == 0 {
 		return

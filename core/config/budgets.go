@@ -6,6 +6,8 @@ import "github.com/trellismq/trellis/sdk/option"
 type Budgets struct {
 	// Budget applies to every account.
 	Budget
+	// ServerMemory is the memory of the whole server in bytes. 0 is not set, and -1 is no limit.
+	ServerMemory int64
 	// Accounts overrides it, by the account's name or, in operator mode, its public key.
 	Accounts map[string]*Budget
 }
@@ -30,8 +32,13 @@ func budgetRows(memoryDefault, cpuDefault string) []option.Binding[*Budget] {
 var accountBudgetSchema = option.NewSchema(budgetRows("as for all.", "as for all."))
 
 var budgetsSchema = option.NewSchema(
-	option.Within(func(b *Budgets) *Budget { return &b.Budget }, budgetRows("256MB.", "half of all cores.")...),
+	option.Within(func(b *Budgets) *Budget { return &b.Budget },
+		budgetRows("256MB, and a share of a quarter of server_memory.", "half of all cores.")...),
 	[]option.Binding[*Budgets]{
+		option.Into(option.Size("server_memory").Check(unlimitedOr(between(32<<20, 1<<50))).
+			Doc("Memory of the whole server, which sizes its queues and caches; -1 is unlimited; "+
+				"default: the least of the container's limit, GOMEMLIMIT and the machine's memory."),
+			func(b *Budgets) *int64 { return &b.ServerMemory }),
 		option.Into(option.Custom("accounts", "map of blocks", readAccountBudgets).Fields(accountBudgetSchema.Table()).
 			Doc("Budgets of single accounts, by name or, in operator mode, by public key."),
 			func(b *Budgets) *map[string]*Budget { return &b.Accounts }),
@@ -40,7 +47,7 @@ var budgetsSchema = option.NewSchema(
 
 var budgetsRows = []option.Binding[*Options]{
 	option.Into(option.Struct("budgets", budgetsSchema).
-		Doc("The memory and CPU time that the server spends on each account."),
+		Doc("The memory and CPU time that the server spends, in all and on each account."),
 		func(o *Options) **Budgets { return &o.Budgets }),
 }
 

@@ -455,6 +455,7 @@ var spelled = []struct {
 	{"transforms: [ { name: n, on: publish, subjects: s, %s } ]", `
 		script = s.ts`},
 	{"budgets { %s }", `
+		server_memory = 1GB
 		max_memory = 1GB
 		max_cpu = 50
 		accounts = { A: { max_memory: 1MB } }`},
@@ -476,6 +477,7 @@ var spelled = []struct {
 		rollback_window = "1m"
 		rollback_percent = 50`},
 	{"budgets { %s }", `
+		server_memory = 1GB
 		max_memory = 1GB
 		max_cpu = 50
 		accounts = { A: { max_cpu: -1 } }`},

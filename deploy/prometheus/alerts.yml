@@ -25,6 +25,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has detected slow consumers, which may have lost messages."
+      - alert: TrellisMessagesDropped
+        expr: increase(gnatsd_dropped_messages_total[5m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped messages: {{ $labels.cause }}. Its log names the receivers."
+      - alert: TrellisMemoryPressure
+        expr: gnatsd_memory_pressure == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses over three quarters of its memory, and has shrunk its caches."
       - alert: TrellisConnectionsNearLimit
         expr: gnatsd_varz_connections / (gnatsd_varz_max_connections > 0) > 0.9
         for: 5m

@@ -2,10 +2,12 @@ package mqtt
 
 import (
 	"bytes"
+	"fmt"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/mqtt/packet"
 	"github.com/trellismq/trellis/internal/mqtt/property"
@@ -134,7 +136,10 @@ func (c *codec) appendPublish(dst []byte, s *encoderScratch) []byte {
 	}
 	size := s.Size(c.version)
 	if !c.fits(size) || size > packet.MaxLength {
-		c.conn.Debugf("A message on %q is not delivered: its packet of %d bytes is too large", s.subject, size)
+		c.server.sessions.Dispatcher().Drops().Report(drops.TooLarge, 1, c.conn.ID(), func() string {
+			return fmt.Sprintf("MQTT connection %d: a packet of %d bytes on %.256q is too large for it",
+				c.conn.ID(), size, s.subject)
+		})
 		return dst
 	}
 	if c.traced() {

@@ -15,10 +15,13 @@ import (
 // defaultBudgetMemory, which the garbage collector may double, lets a server survive one account within 1 GiB.
 const defaultBudgetMemory = 256 << 20
 
-// budgetsComponent sets the limits of the accounts' budgets, before anything is charged to them.
+// budgetsComponent sets the limits of the server's and the accounts' budgets, before anything is charged to them.
 func budgetsComponent(n *Node) Component {
 	apply := func(o *config.Options) {
-		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account) }
+		server := n.budgets().Server()
+		server.SetLimit(memoryBudget(o))
+		usual := min(cmp.Or(server.Accounts.Limit(), defaultBudgetMemory), defaultBudgetMemory)
+		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account, usual) }
 		n.budgets().SetLimits(limitsOf)
 		n.warnOfUnusedBudgets(o)
 	}
@@ -36,8 +39,8 @@ func budgetsComponent(n *Node) Component {
 
 func (n *Node) budgets() *budget.Table { return n.broker.Sessions().Dispatcher().Budgets() }
 
-// budgetLimits returns the limits of an account. The most specific option wins.
-func budgetLimits(o *config.Options, account string) budget.Limits {
+// budgetLimits returns the limits of an account. The most specific option wins, and then the usual memory.
+func budgetLimits(o *config.Options, account string, usualMemory int64) budget.Limits {
 	var own, common config.Budget
 	if o.Budgets != nil {
 		common = o.Budgets.Budget
@@ -49,7 +52,8 @@ func budgetLimits(o *config.Options, account string) budget.Limits {
 	}
 	halfOfAllCores := 50 * int64(runtime.GOMAXPROCS(0))
 	return budget.Limits{
-		Memory: max(cmp.Or(own.MaxMemory, common.MaxMemory, defaultBudgetMemory), 0),
+		Memory: max(cmp.Or(own.MaxMemory, common.MaxMemory, usualMemory), 0),
+		Shared: own.MaxMemory == 0 && common.MaxMemory == 0,
 		CPU:    max(cmp.Or(own.MaxCPU, tenantCPU, common.MaxCPU, halfOfAllCores), 0),
 	}
 }

@@ -30,6 +30,7 @@ func engineComponent(n *Node) Component {
 			}
 			began := time.Now()
 			ctx = budget.With(ctx, n.budgets())
+			n.stores.IndexCache().SetServer(n.budgets().Server())
 			n.engine, closeEngine, err = open(pagecache.With(ctx, n.stores.IndexCache()), engine.Options{
 				Stores: NewStoreSet(n.stores), Clock: n.clock, Log: host.NewLog(n.log),
 				Tiering: localState{},

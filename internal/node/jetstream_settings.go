@@ -3,9 +3,9 @@ package node
 import (
 	"cmp"
 	"errors"
-	"runtime/debug"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/memlimit"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -25,7 +25,11 @@ func jetStreamSettings(o *config.Options) jetstream.Settings {
 	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
 	settings.MaxInfos = cmp.Or(int(j.InfoQueueLimit), settings.MaxRequests)
 	if settings.MaxMemory == config.Unset {
-		settings.MaxMemory = defaultLimit(min(machineMemory(), debug.SetMemoryLimit(-1)))
+		available := min(machineMemory(), memlimit.Runtime())
+		if configured := serverMemory(o); configured > 0 {
+			available = configured
+		}
+		settings.MaxMemory = defaultLimit(available)
 	}
 	if settings.MaxFile == config.Unset {
 		settings.MaxFile = defaultLimit(freeSpace(store.Directory(o)))

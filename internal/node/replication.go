@@ -167,6 +167,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	})
 	r.Node = consensus.NewNode(consensus.Options{
 		Server: s.broker.Name(), Network: r.Transport, Logger: log, Loading: true,
+		Memory: s.budgets().Server(),
 	})
 	unobserve := func() {}
 	if router := s.Router(); router != nil {

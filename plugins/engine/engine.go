@@ -104,6 +104,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.budgets = budget.From[*budget.Table](ctx)
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
+	e.tailBudget.Server, e.valueBudget.Server = e.budgets.Server(), e.budgets.Server()
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.completers = commit.NewWorkers(e.tasks.Go, e.ctx.Done())
 	if err := e.discover(ctx); err != nil {

@@ -3,11 +3,14 @@ package jetstream
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -42,7 +45,7 @@ type publisher struct {
 }
 
 func newPublisher(s *stream) *publisher {
-	p := &publisher{stream: s, window: intake.NewWindow(), acks: wire.NewPubAcks(s.Name, s.Domain)}
+	p := &publisher{stream: s, window: intake.NewWindow(&s.Memory().Writes), acks: wire.NewPubAcks(s.Name, s.Domain)}
 	options := batch.Options{Env: s.Stream, Acks: p.acks, Usage: &s.js.batchUsage, Limits: s.js.batchLimits}
 	p.fast = batch.NewFastSet(options)
 	p.atomic = batch.NewAtomicSet(options, func(m *engine.Message, h *wire.PublishHeaders) {
@@ -175,6 +178,8 @@ func (p *publisher) decline(b *engine.Batch) {
 	for i := range b.Messages {
 		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
 			out = append(out, p.notStored(m))
+		} else if m.Tag == nil {
+			p.reportDrop(drops.StreamClosed, engine.ErrFollowing)
 		}
 	}
 	p.stream.Send(p.stream.service, out)
@@ -235,6 +240,7 @@ func (p *publisher) respond(m *engine.Message) {
 		tag.Committed(m.Outcome.Err)
 	default:
 		if len(m.Reply) == 0 {
+			p.reportDrop(drops.StreamRefused, m.Outcome.Err)
 			return
 		}
 		start := len(p.arena)
@@ -243,6 +249,17 @@ func (p *publisher) respond(m *engine.Message) {
 		}
 		p.out = append(p.out, broker.Outgoing{Subject: m.Reply, Body: slices.Clip(p.arena[start:])})
 	}
+}
+
+// reportDrop reports the failure, if there is one, of a message whose publisher gets no response.
+func (p *publisher) reportDrop(cause drops.Cause, err error) {
+	if err == nil || err == batch.ErrHandled {
+		return
+	}
+	s := p.stream
+	s.Drops().Report(cause, 1, (*delivery.Target)(s.service.Target()).ID(), func() string {
+		return fmt.Sprintf("stream %q in account %q: %s", s.Name, s.Account, redact.Rejection(err))
+	})
 }
 
 // respondToResignation handles a client's message that failed because the leadership ended, and reports whether m is

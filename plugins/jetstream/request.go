@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/dispatch"
@@ -109,6 +110,7 @@ func (r *request) enqueue(e *endpoint) {
 		r.serve(e)
 	}
 	if dropped := js.dispatcher.Submit(job, limit); dropped > 0 {
+		js.env.Drops().Count(drops.APIQueueFull, int64(dropped))
 		js.Log.Warn("The JetStream API queue is full; waiting requests were dropped", "requests", dropped)
 		js.env.PublishEvent(js.Broker.SystemAccount(), wire.AdvisoryPrefix+"API.LIMIT_REACHED", func() any {
 			advisory := js.env.NewAdvisory("api_limit_reached")

@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // namespace begins the names of metrics. It is the one that the usual exporter of
@@ -79,6 +81,9 @@ type collector struct {
 	health    []healthCheck
 	accountz  []described[*accountSample]
 	budgets   []described[*AccountBudget]
+	memory    []described[*budget.Server]
+	pools     []described[*budget.Pool]
+	drops     []described[int64]
 	clients   []described[*ConnInfo]
 	outbound  []described[RemoteGateway]
 	inbound   []described[RemoteGateway]
@@ -110,6 +115,9 @@ func newCollector(m *Monitor) *collector {
 		health:    newHealthChecks(),
 		accountz:  describe("accountz", accountzMetrics, "account_id", "account_name"),
 		budgets:   describe("budget", budgetMetrics, "account"),
+		memory:    describe("memory", memoryMetrics),
+		pools:     describe("memory_pool", poolMetrics, "pool"),
+		drops:     describe("dropped", dropMetrics, "cause"),
 		clients:   describe("connz", clientMetrics(), clientLabels...),
 		outbound:  describe("gatewayz_outbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
 		inbound:   describe("gatewayz_inbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
@@ -138,6 +146,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	options, _ := c.monitor.source.Options()
 	c.collectAccountz(to, options.Monitoring.MetricsLimit, id)
 	c.collectBudgets(to, options.Monitoring.MetricsLimit, id)
+	c.collectMemory(to, id)
+	c.collectDrops(to, id)
 	c.collectClients(to, options.Monitoring.MetricsConnections, id)
 	c.collectGatewayConns(to)
 	collect(to, c.conns, c.monitor.connSums(), id)

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"maps"
 	"runtime"
-	"runtime/debug"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/memlimit"
 	"github.com/trellismq/trellis/internal/replication/report"
 )
 
@@ -278,8 +278,7 @@ func (v *Varz) configureTLS(l *config.Listener) {
 
 // memoryLimit is the bound of the runtime's memory, 0 when there is none.
 func memoryLimit() int64 {
-	const unlimited = 1<<63 - 1
-	if limit := debug.SetMemoryLimit(-1); limit != unlimited {
+	if limit := memlimit.Runtime(); limit != memlimit.None {
 		return limit
 	}
 	return 0

@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // A server that has joined is probed until it answers; the timeout doubles with each attempt.
@@ -70,7 +71,7 @@ func parseReport(body []byte) (*peerReport, error) {
 func (s *System) joinCluster() error {
 	id := s.Broker.ID()
 	c := &cluster{
-		system: s, table: newPeerTable(id, s.Broker.Sessions().SetRemoteConnections), inbox: "$SYS._INBOX_." + id,
+		system: s, table: newPeerTable(id, s.Broker.Sessions().SetRemoteConnections), inbox: inboxPrefix + id,
 		discovered: make(chan struct{}, 1), counting: make(chan struct{}, maxSubscriberCounts),
 		pending: make(map[string]chan []byte),
 	}
@@ -90,7 +91,25 @@ func (s *System) joinCluster() error {
 		}
 	}
 	s.cluster = c
+	s.Broker.Sessions().Dispatcher().SetPauseSender(c.sendPause)
 	return nil
+}
+
+// A server has its inbox under inboxPrefix and its ID. One that does not know pauseSuffix ignores the message.
+const inboxPrefix, pauseSuffix = "$SYS._INBOX_.", ".PAUSE"
+
+func (c *cluster) sendPause(server string, p delivery.Pause) {
+	body, _ := json.Marshal(p)                                                             // strings always encode
+	_ = c.service.Publish(c.system.account, inboxPrefix+server+pauseSuffix, "", nil, body) // fails only at shutdown
+}
+
+func (c *cluster) applyPause(body []byte) {
+	var p delivery.Pause
+	if err := json.Unmarshal(body, &p); err != nil {
+		c.system.Log.Warnf("Ignoring a malformed request to pause publishers: %v", err)
+		return
+	}
+	c.system.Broker.Sessions().Dispatcher().ApplyPause(p)
 }
 
 // Peers returns the other servers that are known to be active, ordered by name.
@@ -106,6 +125,8 @@ func (c *cluster) handle(m *broker.Message) {
 	switch {
 	case subject == remoteSubscribersSubject:
 		c.answerRemoteSubscribers(string(m.Reply), m.Body())
+	case subject == c.inbox+pauseSuffix:
+		c.applyPause(m.Body())
 	case strings.HasPrefix(subject, c.inbox+"."):
 		c.deliverReply(subject, m.Body())
 	case len(m.Body()) == 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -154,6 +155,7 @@ func (p *rejectPublisher) drain(account string) {
 			p.log.Error("rejected messages were not copied", "account", account, "count", len(q.copies), "error", err)
 		}
 		if q.lost > 0 {
+			p.broker().Sessions().Dispatcher().Drops().Count(drops.RejectsFull, int64(q.lost))
 			p.log.Error("rejected messages were not copied: too many are waiting", "account", account, "count", q.lost)
 		}
 	}

@@ -11,10 +11,14 @@ import (
 type Limits struct {
 	Memory int64 // in bytes
 	CPU    int64 // in percent of one core
+	// Shared also limits the memory to the account's share of [Server.Accounts].
+	Shared bool
 }
 
 // Table holds the budgets of one server's accounts.
 type Table struct {
+	server Server
+
 	mu       sync.Mutex // guards the fields below
 	limitsOf func(account string) Limits
 	accounts map[string]*Account
@@ -23,12 +27,15 @@ type Table struct {
 // Account is the budget of one account on one server. It is safe for concurrent use.
 type Account struct {
 	name   string
+	server *Server
 	origin time.Time // of paidUntil
 
 	compiling chan struct{} // held during Payer.Compile
 
 	maxMemory, maxCPU atomic.Int64
 	memory, refusals  atomic.Int64
+	share             Share // follows memory
+	shared            atomic.Bool
 	inFlight          atomic.Int64 // the part of memory that AddInFlight has taken
 	cpuTime           atomic.Int64 // in nanoseconds
 	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
@@ -46,6 +53,14 @@ type Usage struct {
 	Refusals int64 // of memory
 }
 
+// Server returns the budget of the whole server. It is nil for a nil table.
+func (t *Table) Server() *Server {
+	if t == nil {
+		return nil
+	}
+	return &t.server
+}
+
 // Of returns the budget of an account. It stays valid across changes of the limits.
 func (t *Table) Of(name string) *Account {
 	if t == nil {
@@ -56,7 +71,8 @@ func (t *Table) Of(name string) *Account {
 	if account := t.accounts[name]; account != nil {
 		return account
 	}
-	account := &Account{name: name, compiling: make(chan struct{}, 1), origin: time.Now()}
+	account := &Account{name: name, server: &t.server, compiling: make(chan struct{}, 1), origin: time.Now()}
+	account.share.Pool = &t.server.Accounts
 	if t.limitsOf != nil {
 		account.setLimits(t.limitsOf(name))
 	}
@@ -99,6 +115,7 @@ func (t *Table) Usage() map[string]Usage {
 
 func (a *Account) setLimits(limits Limits) {
 	a.maxMemory.Store(limits.Memory)
+	a.shared.Store(limits.Shared)
 	previous := a.maxCPU.Swap(limits.CPU)
 	if previous != limits.CPU {
 		a.forgiveDebt()

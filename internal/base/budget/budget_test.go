@@ -187,3 +187,45 @@ func TestBuffersAreGrantedInOrderAsMemoryIsReturned(t *testing.T) {
 		t.Fatalf("woken: %v", woken)
 	}
 }
+
+func TestAFullPoolHoldsBackOnlyThoseAboveAnEqualShare(t *testing.T) {
+	var s Server
+	s.SetLimit(16_000)
+	large, small := &Share{Pool: &s.Inboxes}, &Share{Pool: &s.Inboxes}
+	large.Set(900)
+	if large.Exceeds(100, 0) || !large.Exceeds(100, 200) {
+		t.Error("one holder does not get exactly the whole pool")
+	}
+	small.Add(300)
+	if !large.Exceeds(100, 0) || small.Exceeds(100, 0) || large.Exceeds(300, 0) {
+		t.Errorf("wrong verdicts at %d of %d bytes", s.Inboxes.Used(), s.Inboxes.Limit())
+	}
+}
+
+func TestPressureShrinksCachesAndQueuesButNoAccount(t *testing.T) {
+	var s Server
+	s.SetLimit(1 << 50)
+	sizes := func() [3]int64 { return [3]int64{s.CacheLimit(1 << 50), s.Inboxes.Limit(), s.Accounts.Limit()} }
+	before := sizes()
+	SetLiveHeap(1<<50 - 1)
+	defer SetLiveHeap(0)
+	if got := sizes(); got != [3]int64{before[0] / 4, before[1] / 4, before[2]} || !s.UnderPressure() {
+		t.Errorf("%v have become %v", before, got)
+	}
+}
+
+func TestAccountsWithoutALimitOfTheirOwnShareAQuarterOfTheServer(t *testing.T) {
+	var table Table
+	table.Server().SetLimit(4000)
+	table.SetLimits(func(name string) Limits { return Limits{Memory: 1000, Shared: name != "own"} })
+	if err := errors.Join(table.Of("first").Reserve(900), table.Of("second").Reserve(200)); err != nil {
+		t.Fatal(err)
+	}
+	var refusal *MemoryError
+	if err := table.Of("first").Reserve(1); !errors.As(err, &refusal) || !refusal.Shared {
+		t.Errorf("the large account got %v", err)
+	}
+	if err := errors.Join(table.Of("second").Reserve(200), table.Of("own").Reserve(1000)); err != nil {
+		t.Error(err)
+	}
+}

@@ -6,7 +6,8 @@ import (
 	"sync"
 )
 
-// maxBuffered is the number of bytes in an account's read buffers above which further reads wait.
+// maxBuffered is the number of bytes in an account's read buffers above which further reads wait. A small
+// server lowers it like the size of a cache.
 const maxBuffered = 32 << 20
 
 // ErrBuffersFull is the result of a read that has to wait for the wake-up of its [Buffer].
@@ -52,7 +53,7 @@ func (b *Buffer) Acquire() error {
 	switch {
 	case b.bytes > 0:
 		return nil
-	case q.waiting.Len() == 0 && q.bytes < maxBuffered:
+	case q.waiting.Len() == 0 && b.account.hasBuffersLocked():
 		b.resizeLocked(b.wanted)
 		return nil
 	case b.place == nil:
@@ -74,7 +75,7 @@ func (b *Buffer) Resize(bytes int64) {
 		b.place = nil
 	}
 	b.resizeLocked(bytes)
-	for q.waiting.Len() > 0 && q.bytes < maxBuffered {
+	for q.waiting.Len() > 0 && b.account.hasBuffersLocked() {
 		next := q.waiting.Remove(q.waiting.Front()).(*Buffer)
 		next.place = nil
 		next.resizeLocked(next.wanted)
@@ -84,6 +85,8 @@ func (b *Buffer) Resize(bytes int64) {
 
 // Release returns the memory, or leaves the queue.
 func (b *Buffer) Release() { b.Resize(0) }
+
+func (a *Account) hasBuffersLocked() bool { return a.buffers.bytes < a.server.CacheLimit(maxBuffered) }
 
 func (b *Buffer) resizeLocked(bytes int64) {
 	b.account.buffers.bytes += bytes - b.bytes

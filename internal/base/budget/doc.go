@@ -5,5 +5,10 @@
 // is known only afterwards. An account may therefore run ahead of its share for a moment, and its next work waits until
 // that debt is paid. Work that many goroutines could start at once also takes a [Turn], and gives it up to [Pause].
 //
+// The [Server] divides the memory of the whole server. Its queues and caches keep their own limits, and obey a [Pool]
+// only when that is used up. So a large server behaves as if there were none, and a small one slows only the streams
+// that hold the most. The heap belongs to the process, so the program reports its size; an embedded server never
+// shrinks its parts.
+//
 // A nil [Table] or [Account] has no limits, and counts nothing.
 package budget

@@ -9,9 +9,14 @@ import (
 type MemoryError struct {
 	Account             string
 	Needed, Used, Limit int64
+	Shared              bool // the limit is that of all accounts together
 }
 
 func (e *MemoryError) Error() string {
+	if e.Shared {
+		return fmt.Sprintf("account %q exceeds its share of budgets.server_memory: %d bytes are needed, it has %d, "+
+			"and all accounts may have %d", e.Account, e.Needed, e.Used, e.Limit)
+	}
 	return fmt.Sprintf("account %q exceeds budgets.max_memory: %d bytes are needed, and %d of %d are in use",
 		e.Account, e.Needed, e.Used, e.Limit)
 }
@@ -27,8 +32,13 @@ func (a *Account) Reserve(bytes int64) error {
 			a.refusals.Add(1)
 			return &MemoryError{Account: a.name, Needed: bytes, Used: used, Limit: limit}
 		}
+		if bytes > 0 && a.shared.Load() && a.share.Exceeds(100, bytes) {
+			a.refusals.Add(1)
+			return &MemoryError{Account: a.name, Needed: bytes, Used: used, Limit: a.share.Pool.Limit(), Shared: true}
+		}
 		reserved := a.memory.CompareAndSwap(used, used+bytes)
 		if reserved {
+			a.share.Add(bytes)
 			return nil
 		}
 	}
@@ -38,15 +48,12 @@ func (a *Account) Reserve(bytes int64) error {
 func (a *Account) Force(bytes int64) {
 	if a != nil {
 		a.memory.Add(bytes)
+		a.share.Add(bytes)
 	}
 }
 
 // Release returns memory that Reserve or Force has taken.
-func (a *Account) Release(bytes int64) {
-	if a != nil {
-		a.memory.Add(-bytes)
-	}
-}
+func (a *Account) Release(bytes int64) { a.Force(-bytes) }
 
 // Spare returns how much memory is left for work that can do with less. That leaves a quarter of the limit to the work
 // that cannot.
@@ -55,8 +62,11 @@ func (a *Account) Spare() int64 {
 		return math.MaxInt64
 	}
 	limit := a.maxMemory.Load()
-	if limit == 0 {
+	switch {
+	case limit == 0:
 		return math.MaxInt64
+	case a.shared.Load() && a.share.Exceeds(75, 0):
+		return 0
 	}
 	return max(limit-limit/4-a.memory.Load(), 0)
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/base/budget"
 )
 
 // DefaultLimit is the budget in bytes unless one is configured.
@@ -12,9 +14,10 @@ const DefaultLimit = 64 << 20
 
 // Cache accounts for pages and evicts them. It is safe for concurrent use. It always keeps the newest page.
 type Cache struct {
-	mu    sync.Mutex
-	queue list.List // of *ticket, the next to be evicted first
-	stats Stats
+	mu     sync.Mutex
+	queue  list.List // of *ticket, the next to be evicted first
+	stats  Stats
+	server *budget.Server // may lower DefaultLimit; nil if there is none
 }
 
 // Stats describes a cache.
@@ -45,17 +48,33 @@ func (c *Cache) SetLimit(limit int64) {
 	c.makeRoomLocked(0)
 }
 
+// SetServer lets a server's memory budget lower the default limit.
+func (c *Cache) SetServer(s *budget.Server) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.server = s
+	c.makeRoomLocked(0)
+}
+
+func (c *Cache) limitLocked() int64 {
+	if c.stats.Limit == DefaultLimit {
+		return c.server.CacheLimit(DefaultLimit)
+	}
+	return c.stats.Limit
+}
+
 // Stats returns the current figures.
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	stats := c.stats
-	stats.Pages = c.queue.Len()
+	stats.Limit, stats.Pages = c.limitLocked(), c.queue.Len()
 	return stats
 }
 
 func (c *Cache) makeRoomLocked(bytes int64) {
-	for chances := c.queue.Len(); c.queue.Len() > 0 && c.stats.Bytes+bytes > c.stats.Limit; chances-- {
+	limit := c.limitLocked()
+	for chances := c.queue.Len(); c.queue.Len() > 0 && c.stats.Bytes+bytes > limit; chances-- {
 		t := c.queue.Front().Value.(*ticket)
 		used := t.used.Swap(false)
 		if used && chances > 0 {

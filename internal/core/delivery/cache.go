@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/fastpath"
 )
 
@@ -20,13 +21,14 @@ var matchCaching = fastpath.Enabled("match-cache")
 
 // cacheBudget is the memory, in bytes, that the match caches of all sources share.
 type cacheBudget struct {
-	limit int64
-	used  atomic.Int64
+	limit  int64
+	server *budget.Server // may lower the limit; nil if that is configured
+	used   atomic.Int64
 }
 
 // reserve reports whether n bytes were available.
 func (b *cacheBudget) reserve(n int) bool {
-	if b.used.Add(int64(n)) <= b.limit {
+	if b.used.Add(int64(n)) <= b.server.CacheLimit(b.limit) {
 		return true
 	}
 	b.release(n)
@@ -112,11 +114,25 @@ func (c *matchCache) evict() {
 		if n--; n < 0 {
 			return
 		}
-		delete(c.entries, key)
-		c.count(-1)
-		c.size -= e.size
-		c.budget.release(e.size)
+		c.remove(key, e)
 	}
+}
+
+// dropStale drops the entries whose interest has changed.
+func (c *matchCache) dropStale() {
+	c.last = nil
+	for key, e := range c.entries {
+		if !e.stamp.Fresh() {
+			c.remove(key, e)
+		}
+	}
+}
+
+func (c *matchCache) remove(key string, e *matchEntry) {
+	delete(c.entries, key)
+	c.count(-1)
+	c.size -= e.size
+	c.budget.release(e.size)
 }
 
 func (c *matchCache) count(n int) {

@@ -1,6 +1,11 @@
 package delivery
 
-import "github.com/trellismq/trellis/internal/core/getresponse"
+import (
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/getresponse"
+)
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
@@ -124,6 +129,9 @@ func (s *Source) offerGroup(g *queueGroup, m *Message) bool {
 			return true
 		}
 	}
+	if first := &g.members[start]; s.dispatcher.limits.Load().NoStall && s.check(first, m) == skipCongested {
+		s.reportCongested(first)
+	}
 	return false
 }
 
@@ -132,7 +140,19 @@ func (s *Source) offer(d *destination, m *Message) bool {
 	if s.trace != nil {
 		return s.offerTraced(d, m)
 	}
-	return s.check(d, m) == deliverable && s.send(d, m)
+	reason := s.check(d, m)
+	if reason == skipCongested && d.sub.queue == "" {
+		s.reportCongested(d)
+	}
+	return reason == deliverable && s.send(d, m)
+}
+
+func (s *Source) reportCongested(d *destination) {
+	t := d.sub.target
+	s.dispatcher.drops.Report(drops.NoStall, 1, t.id, func() string {
+		return fmt.Sprintf("the subscription to %.256q of connection %d in account %q: it is slow, and "+
+			"no_fast_producer_stall is set", d.sub.subject, t.id, d.sub.account.name)
+	})
 }
 
 // check returns the reason to skip d, if there is one.

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -27,6 +28,9 @@ type Logger interface {
 	Errorf(format string, args ...any)
 	Debugf(format string, args ...any)
 }
+
+// DefaultCacheMemory is the size of the match caches that the server's memory budget may lower.
+const DefaultCacheMemory = 64 << 20
 
 // Config is the fixed configuration of a [Dispatcher].
 type Config struct {
@@ -67,6 +71,9 @@ type Dispatcher struct {
 	clusterName  atomic.Value // string
 	latency      remoteLatency
 	budgets      budget.Table
+	drops        *drops.Log
+	sweeper      sweeper
+	pauses       pauseTable
 
 	mu struct {
 		sync.Mutex
@@ -81,6 +88,12 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
 	d.replySuffix = ShortHash(config.ServerName) + measuredSuffix
 	d.cacheBudget.limit = config.CacheMemory
+	if config.CacheMemory == DefaultCacheMemory {
+		d.cacheBudget.server = d.budgets.Server()
+	}
+	d.drops = drops.New(config.Clock.Now, config.Log.Warnf)
+	d.sweeper.clock = config.Clock
+	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)
 	d.SetLimits(limits)
 	return d
@@ -91,6 +104,9 @@ func (d *Dispatcher) SetLimits(l Limits) { d.limits.Store(&l) }
 
 // Budgets returns the budgets of the server's accounts.
 func (d *Dispatcher) Budgets() *budget.Table { return &d.budgets }
+
+// Drops returns the counts of the messages that the server has lost.
+func (d *Dispatcher) Drops() *drops.Log { return d.drops }
 
 // ClusterName returns the current name of the server's cluster, or "". A generated name can change.
 func (d *Dispatcher) ClusterName() string {

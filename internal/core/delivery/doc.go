@@ -49,7 +49,8 @@
 //     subject, and statistics are added once per batch.
 //   - A routed message skips mappings, publish transforms and service imports, so these run exactly once.
 //   - Each request through a service import gets a temporary reply subject that leads back.
-//   - When a service's inbox is full, the publisher stalls briefly and then its requests are refused. A service that
+//   - When a service's inbox is full, a client waits, and another server is asked to pause its clients. A service that
 //     never blocks, such as the transport between JetStream servers, runs on the publisher's goroutine.
+//   - A sweep frees what the caches of idle sources still refer to. Weak pointers would cost on every message.
 //   - A service without a Delegate gets no stored message that the account's transforms select.
 package delivery

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -130,6 +131,7 @@ func (s *Source) leavesMask(m *Message, from, to, imported string) bool {
 
 // logKept warns once per account, and then logs for debugging.
 func (s *Source) logKept(m *Message) {
+	s.dispatcher.drops.Count(drops.Masked, 1)
 	logf := s.dispatcher.config.Log.Debugf
 	warned := s.account.loggedKept.Swap(true)
 	if !warned {

@@ -30,7 +30,6 @@ type output struct {
 	source   *Source
 	own      staged // for the source's own target
 	byTarget map[*Target]*staged
-	sweepAt  int            // size of byTarget at which closed targets are removed
 	touched  []*staged      // those with output in this batch
 	counted  []*destination // those with a pending count
 	size     int            // bytes staged for all targets
@@ -43,6 +42,7 @@ type output struct {
 	stalled   time.Duration // in this batch
 	stalls    atomic.Int64
 	slowScore int
+	pausedOn  string // a subject of this batch on which another server has asked for a pause
 
 	crossAccount bool           // some target may be in another account
 	sent         outbox.Traffic // not yet added to the account
@@ -73,6 +73,7 @@ func (o *output) flushCounts() {
 	o.endRun()
 	for _, d := range o.counted {
 		d.flushCount()
+		o.source.noteDelivery(d)
 	}
 	o.counted = emptied(o.counted)
 }
@@ -82,14 +83,6 @@ func (o *output) flush() {
 	o.flushCounts()
 	o.writeAll()
 	o.size, o.stalled = 0, 0
-	if len(o.byTarget) > o.sweepAt {
-		for t := range o.byTarget {
-			if t.closed.Load() {
-				delete(o.byTarget, t)
-			}
-		}
-		o.sweepAt = 2*len(o.byTarget) + 64
-	}
 }
 
 // recordStaged adds all staged output to the statistics. It precedes the writes, so that a client which has received
@@ -124,7 +117,7 @@ func (o *output) writeAll() {
 		o.writeRecorded(st)
 		st.release()
 	}
-	o.touched = o.touched[:0]
+	o.touched = emptied(o.touched)
 	if len(o.deferred) > 0 {
 		runtime.Gosched()
 		o.deferred.Flush()
@@ -176,12 +169,15 @@ func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 		clear(bufs)
 		return
 	}
-	var producer outbox.Producer
-	if o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall {
-		producer = o
-	}
-	if t.out.Send(bufs, n, producer) == outbox.Refused {
-		t.service.Refuse(bufs)
+	switch {
+	case t.service != nil:
+		o.sendToService(t, bufs, n)
+	case t.out.TakesWaiters() && s.canWait():
+		o.sendToRoute(t, bufs, n)
+	case o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall:
+		t.out.Send(bufs, n, o)
+	default:
+		t.out.Send(bufs, n, nil)
 	}
 	clear(bufs)
 }

@@ -16,7 +16,7 @@ import (
 // Peer describes the server behind a target. Only Permissions and Imports may change after [Target.SetPeer].
 type Peer struct {
 	Dialect        peerproto.Dialect
-	Name           string
+	ID, Name       string
 	ImpliedAccount bool         // frames do not name the account
 	Tracing        bool         // it understands message tracing
 	MessageOrigin  bool         // it is a route that takes the origin of a leaf node's messages

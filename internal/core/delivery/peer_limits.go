@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/split"
@@ -177,6 +178,7 @@ func (s *Source) stageInParts(d *destination, m *Message) {
 
 func (s *Source) logExcess(d *destination, m *Message, cause string) {
 	t, now := d.sub.target, s.link.BatchTime
+	s.dispatcher.drops.Count(drops.TooLarge, 1)
 	last := t.peer.excessLogged.Load()
 	if now-last >= int64(refusalLogInterval) && t.peer.excessLogged.CompareAndSwap(last, now) {
 		s.dispatcher.config.Log.Errorf("A message on %.256q in account %q is not sent to %.256q: %s",

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
@@ -39,6 +40,11 @@ type Source struct {
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
 	listed   bool               // in Dispatcher.publishers
+
+	// inUse keeps a sweep from the pipeline and the caches. The owner holds it during a batch, Bind and Close.
+	inUse    sync.Mutex
+	swept    bool // in sweeper.sources
+	pruneDue atomic.Bool
 
 	matcher  matcher
 	output   output
@@ -115,6 +121,10 @@ func newServiceSource(d *Dispatcher, a *Account) *Source {
 
 // Bind moves the source to an account. Nil permissions allow everything.
 func (s *Source) Bind(a *Account, permissions *account.Permissions) {
+	if !s.inBatch {
+		s.inUse.Lock()
+		defer s.unlock()
+	}
 	s.account, s.permissions = a, permissions
 	s.matcher.cache.moveTo(a)
 	s.findTenant()
@@ -143,6 +153,7 @@ func (s *Source) Stalls() int64 { return s.output.stalls.Load() }
 // Begin starts a batch, or resumes it after a wait. The whole batch uses the pipeline that is current at its start.
 func (s *Source) Begin() {
 	if !s.inBatch {
+		s.inUse.Lock()
 		s.inBatch = true
 		s.usePipeline(s.dispatcher.acquirePipeline())
 	}
@@ -232,27 +243,42 @@ func (s *Source) Flush() {
 
 // End flushes and ends the batch.
 func (s *Source) End() {
-	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*largePayload
-	s.Flush()
-	s.releasePipeline()
+	bytes := s.in.Bytes
+	if s.inBatch {
+		s.finishBatch()
+		s.setSwept(s.swept || s.pipeline != nil || s.output.byTarget != nil || s.matcher.cache.entries != nil)
+		s.unlock()
+	} else {
+		s.link.LargePayloads = false
+		s.Flush()
+	}
+	if s.output.pausedOn != "" {
+		s.awaitResumption(bytes)
+	}
 }
 
-func (s *Source) releasePipeline() {
+func (s *Source) finishBatch() {
+	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*largePayload
+	s.Flush()
 	if s.stagesActive() {
 		s.pipeline.Release()
+		if s.pipeline != s.dispatcher.pipeline.Load() { // its sweep may be over
+			s.pruneDue.Store(true)
+		}
 	}
 	s.inBatch = false
 }
 
 // Close ends any batch and releases the caches.
 func (s *Source) Close() {
+	if !s.inBatch {
+		s.inUse.Lock()
+	}
+	defer s.inUse.Unlock()
 	s.abortSplits()
-	s.End()
+	s.finishBatch()
 	s.unlistPublisher()
-	s.matcher.clearStageCaches()
-	s.matcher.cache.clear()
-	s.output.byTarget = nil
-	s.pipeline, s.egress.chains = nil, nil // a closed connection must not keep removed transforms in memory
+	s.dropCaches()
 }
 
 // id returns a number that no other source of the process has.

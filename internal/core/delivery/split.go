@@ -3,9 +3,11 @@ package delivery
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -164,7 +166,7 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 		var ackTo []byte
 		switch {
 		case failure != "":
-			s.dispatcher.config.Log.Debugf("No stream gets the split message on %q: %s", sm.subject, failure)
+			s.reportFailedSplit(sm, h, failure)
 			h.mark.Parts = split.Aborted
 			if h.answers {
 				c.fail(h, failure)
@@ -180,6 +182,16 @@ func (s *Source) finishSplit(sm *splitMessage, outcomeTo []byte) {
 	}
 	if c != nil {
 		c.take(s, nil, 0)
+	}
+}
+
+// reportFailedSplit counts a message as dropped unless its publisher gets an answer, or a transform is the cause.
+func (s *Source) reportFailedSplit(sm *splitMessage, h *partHolder, failure string) {
+	s.dispatcher.config.Log.Debugf("No stream gets the split message on %q: %s", sm.subject, failure)
+	if !h.answers && failure != partRejected {
+		s.dispatcher.drops.Report(drops.SplitFailed, 1, h.to.sub.target.id, func() string {
+			return fmt.Sprintf("the stream on %.256q in account %q: %s", sm.subject, h.to.sub.account.name, failure)
+		})
 	}
 }
 

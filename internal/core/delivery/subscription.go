@@ -124,6 +124,7 @@ func (s *Subscription) Remove() {
 	s.closed.Store(true)
 	_ = s.account.interest.Remove(s) // fails only if it was already removed
 	s.removeShadows()
+	s.target.sweeper.schedule()
 }
 
 // RemoveAll removes the subscriptions of a connection in batches.

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -20,6 +21,7 @@ type Target struct {
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
 	out        outbox.Outbox
+	sweeper    *sweeper
 
 	readsOriginals  bool // see Delegate.ReadOriginals
 	sendsNoRequests bool // see SendNoRequests
@@ -85,6 +87,8 @@ type Service interface {
 	HandleInline(frame []byte, link *netio.Link) bool
 	// Refuse receives the frames that did not fit into the service's queue.
 	Refuse(bufs [][]byte)
+	// AllRequests reports whether each of the frames has a reply subject, on which it would learn of a refusal.
+	AllRequests(bufs [][]byte) bool
 	// Traces reports whether the service takes part in message traces.
 	Traces() bool
 	// Trace returns what a stream would do with m, or nil. key is that of the subscription.
@@ -106,6 +110,7 @@ type TargetConfig struct {
 func (t *Target) Init(d *Dispatcher, c TargetConfig) {
 	t.id, t.kind = d.lastID.Add(1), c.Kind
 	t.framer, t.subscriber, t.service = c.Framer, c.Subscriber, c.Service
+	t.sweeper = &d.sweeper
 	t.out.Init(c.Transport, c.Owner, c.Limits, d.config.Clock)
 }
 
@@ -137,4 +142,19 @@ func (t *Target) SetLogged(on bool) { t.logged.Store(on) }
 func (t *Target) LastDelivery() int64 { return t.lastDelivery.Load() }
 
 // MarkClosed lets sources forget the target. Its subscriptions must have been removed.
-func (t *Target) MarkClosed() { t.closed.Store(true) }
+func (t *Target) MarkClosed() {
+	t.closed.Store(true)
+	t.sweeper.targetClosed()
+}
+
+// IsStream reports whether the target is the service of a stream.
+func (t *Target) IsStream() bool { return t.bundles != nil }
+
+// CountSlowConsumer counts the queue of a target that is closed for being slow as dropped. A queue holds bytes, so the
+// number of messages is estimated from their mean size.
+func (d *Dispatcher) CountSlowConsumer(t *Target) {
+	const usualFraming = 32 // bytes around a payload
+	sent, pending := t.out.Stats()
+	size := sent.Bytes/max(sent.Messages, 1) + usualFraming
+	d.drops.Count(drops.SlowConsumer, max(min(pending/size, sent.Messages), 1))
+}

@@ -32,6 +32,8 @@ func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
 	}
 	if old := d.pipeline.Swap(next); old != nil {
 		old.Release()
+		d.ingestChains.clear()
+		d.sweeper.schedule()
 	}
 }
 
@@ -171,6 +173,12 @@ func (cp *chainPool) get(p *pipeline.Pipeline, account string) *pipeline.Chain {
 		return idle[len(idle)-1]
 	}
 	return pipeline.NewChain(p, pipeline.HookPoint{Hook: transform.OnIngest, Account: account})
+}
+
+func (cp *chainPool) clear() {
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	cp.pipeline, cp.idle = nil, nil
 }
 
 func (cp *chainPool) put(p *pipeline.Pipeline, c *pipeline.Chain) {

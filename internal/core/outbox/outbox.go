@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
@@ -18,6 +19,7 @@ type Outbox struct {
 	clock     *timing.Clock
 	deadline  clock.Timer // armed while the writer goroutine runs
 	gated     atomic.Bool // mirrors mu.gate != nil
+	inbox     *inboxState // nil without Limits.Refuse and Limits.Pool
 
 	mu struct {
 		sync.Mutex
@@ -67,6 +69,7 @@ type Limits struct {
 	MaxPending int64         // bytes
 	Deadline   time.Duration // for the oldest queued byte; 0 for none
 	Refuse     bool          // a full queue refuses new output instead of overflowing
+	Pool       *budget.Pool  // that the queue also counts in; may be nil
 }
 
 // Result is the outcome of Send.
@@ -82,6 +85,9 @@ const (
 // Init prepares the outbox.
 func (o *Outbox) Init(t Transport, owner Owner, limits *Limits, c *timing.Clock) {
 	o.transport, o.owner, o.limits, o.clock = t, owner, limits, c
+	if limits.Refuse || limits.Pool != nil {
+		o.inbox = &inboxState{share: budget.Share{Pool: limits.Pool}, turn: make(chan struct{}, 1)}
+	}
 }
 
 // Transport returns the transport that the outbox writes to.
@@ -97,13 +103,18 @@ func (o *Outbox) Send(bufs [][]byte, n Traffic, producer Producer) Result {
 	if producer != nil && o.mu.pending > pauseMark && !o.mu.closing {
 		o.throttleLocked(producer)
 	}
+	return o.sendAndUnlock(bufs, n, 0)
+}
+
+// sendAndUnlock is the part of Send that never blocks. The queue may exceed MaxPending by allowance bytes.
+func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
 	o.flushDeferredLocked() // deferred output of the same sender must come first
 	if o.mu.closing {
 		o.mu.Unlock()
 		return Dropped
 	}
 	if o.mu.writing {
-		return o.enqueueAndUnlock(bufs, n)
+		return o.enqueueAndUnlock(bufs, n, allowance)
 	}
 	o.mu.writing = true
 	o.mu.sent.Add(n)
@@ -135,7 +146,7 @@ func (o *Outbox) Post(b []byte) {
 		return
 	}
 	if o.mu.writing {
-		o.enqueueAndUnlock([][]byte{b}, Traffic{})
+		o.enqueueAndUnlock([][]byte{b}, Traffic{}, 0)
 		return
 	}
 	o.mu.writing = true
@@ -168,6 +179,7 @@ func (o *Outbox) Close(flush bool) {
 		o.mu.discard = true
 	}
 	o.releaseProducersLocked()
+	o.shrunkLocked()
 	o.flushDeferredLocked()
 	if !o.mu.writing {
 		o.dropQueueLocked()

@@ -17,8 +17,8 @@ type chunk struct {
 }
 
 // enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
-func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic) Result {
-	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending {
+func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
+	if o.refusesLocked(int64(Size(bufs)), allowance) {
 		if o.limits.Refuse {
 			o.mu.Unlock()
 			return Refused
@@ -59,6 +59,9 @@ func (o *Outbox) appendLocked(bufs [][]byte) {
 		}
 	}
 	o.updateGateLocked()
+	if o.inbox != nil {
+		o.inbox.share.Set(o.mu.pending)
+	}
 }
 
 // writeHeadLocked passes the first chunk to write, with the lock released, and removes the bytes written.
@@ -75,6 +78,7 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	head.off += n
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
+	o.shrunkLocked()
 	if o.mu.gate != nil && o.mu.pending <= o.limits.highWater() {
 		o.openGateLocked()
 	}
@@ -95,4 +99,5 @@ func (o *Outbox) dropQueueLocked() {
 		o.mu.queue[i].buf.Free()
 	}
 	o.mu.queue, o.mu.pending = nil, 0
+	o.shrunkLocked()
 }

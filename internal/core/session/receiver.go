@@ -45,8 +45,12 @@ func (r *receiver) countSlowConsumer() {
 	r.Account().AddSlowConsumer()
 }
 
+// countLoss is for a slow consumer that is about to be closed.
+func (r *receiver) countLoss() { r.manager.config.Dispatcher.CountSlowConsumer(&r.target) }
+
 func (r *receiver) Overflow() {
 	r.countSlowConsumer()
+	r.countLoss()
 	r.conn().Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", r.target.Outbox().Limits().MaxPending)
 	r.conn().Close(SlowPending)
 }
@@ -56,6 +60,7 @@ func (r *receiver) BacklogFull(cause error) {
 		return
 	}
 	r.countSlowConsumer()
+	r.countLoss()
 	r.conn().Noticef("Slow Consumer Detected: the deliver transforms of its account are behind: %v", cause)
 	r.conn().Close(SlowPending)
 }
@@ -72,6 +77,7 @@ func (r *receiver) Overdue(b outbox.Backlog) (keep bool) {
 		r.countSlowConsumer()
 	}
 	c.Noticef(format, "Detected", deadline, b.Chunks, b.Bytes)
+	r.countLoss()
 	c.Close(SlowDeadline)
 	return false
 }

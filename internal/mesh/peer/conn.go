@@ -126,9 +126,12 @@ func (h *Host) NewConn(socket *netio.Conn, role Role, config Config) *Conn {
 		inner = socket.NegotiableTransport()
 	}
 	c.transport.init(inner, c.clock)
+	limits := &outbox.Limits{MaxPending: config.Limits.MaxPending, Deadline: config.Limits.WriteDeadline}
+	if config.Kind == delivery.KindRouter { // a distant site must not set the pace of this one's clients
+		limits.Pool = &h.dispatcher.Budgets().Server().Routes
+	}
 	c.target.Init(h.dispatcher, delivery.TargetConfig{
-		Kind: config.Kind, Transport: &c.transport, Owner: (*outboxOwner)(c),
-		Limits: &outbox.Limits{MaxPending: config.Limits.MaxPending, Deadline: config.Limits.WriteDeadline},
+		Kind: config.Kind, Transport: &c.transport, Owner: (*outboxOwner)(c), Limits: limits,
 	})
 	c.input.init(c)
 	c.interest.conn = c
@@ -161,7 +164,7 @@ func (c *Conn) Establish(r Remote) {
 		r.Limits = c.limits.Load().Announced()
 	}
 	p := &delivery.Peer{
-		Dialect: c.input.parser.Dialect, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
+		Dialect: c.input.parser.Dialect, ID: r.ID, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates,

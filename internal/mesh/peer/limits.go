@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -85,6 +86,7 @@ func (c *Conn) withinAllowance(op *peerproto.Op) bool {
 
 // refuseMessage reports a dropped message to the log and to the peer. On a leaf node connection, -ERR is not fatal.
 func (c *Conn) refuseMessage(description string) {
+	c.host.dispatcher.Drops().Count(drops.TooLarge, 1)
 	if c.reportsExcess() {
 		c.Errorf("Dropping a message above the maximum payload of %d bytes: %s",
 			c.limits.Load().MaxPayload, description)

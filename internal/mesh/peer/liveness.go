@@ -75,6 +75,7 @@ func (o *outboxOwner) Overflow() {
 	c := (*Conn)(o)
 	c.countSlow()
 	c.Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", c.config.Limits.MaxPending)
+	c.host.dispatcher.CountSlowConsumer(&c.target)
 	c.Close(SlowPending)
 }
 
@@ -84,6 +85,7 @@ func (o *outboxOwner) Overdue(b outbox.Backlog) (keep bool) {
 	state := "State"
 	if c.limits.Load().CloseSlow {
 		state = "Detected"
+		c.host.dispatcher.CountSlowConsumer(&c.target)
 		defer c.Close(SlowDeadline)
 	} else {
 		defer c.checkProgress(c.clock.Now())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -97,6 +98,8 @@ type Options struct {
 	Logger  *slog.Logger // nil discards
 	// StoreLogBytes limits the Raft logs of all groups in one store. The default is 256 MiB.
 	StoreLogBytes int64
+	// Memory bounds the entries on their way to each server, and those that are kept for followers. It may be nil.
+	Memory *budget.Server
 	// Loading says that the server does not know yet which replicas it has stored. It must call Node.Expect.
 	Loading bool
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -37,7 +38,7 @@ func (g *Group) newDisk(storeEpoch uint64) *disk {
 		writer: w,
 		log: &raftLog{
 			writer: w, budget: g.budget, changed: &g.news, first: 1, batchBytes: g.options.BatchBytes,
-			unsynced: g.options.Unsynced,
+			unsynced: g.options.Unsynced, cached: budget.Share{Pool: g.node.cache},
 		},
 		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), mistakes: g.node.mistakes},
 		positionKey: []byte(prefix + "/position"),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -24,7 +25,8 @@ type raftLog struct {
 	id      storage.LogID
 	writer  *writer
 	budget  *logBudget
-	changed *signal // notified when entries are appended or become durable
+	cached  budget.Share // the durable entries that have their data in memory, as of the last trim
+	changed *signal      // notified when entries are appended or become durable
 
 	batchBytes int  // see GroupOptions.BatchBytes
 	unsynced   bool // see GroupOptions.Unsynced
@@ -278,6 +280,7 @@ func (l *raftLog) reset(at *position) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.budget.used.Add(-l.bytesFromLocked(l.first))
+	l.cached.Set(0)
 	l.first = at.index + 1
 	l.slots = nil
 	l.start = 0

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 )
@@ -39,6 +40,7 @@ type Node struct {
 	logger        *slog.Logger
 	storeLogBytes int64
 	peerWindow    int
+	cache         *budget.Pool  // of the logs; may be nil
 	promiseTime   time.Duration // see lease
 	random        *rand.Rand
 	mistakes      invariant.Mistakes
@@ -95,6 +97,10 @@ func NewNode(o Options) *Node {
 		groups: make(map[GroupID]*Group), peers: make(map[string]*peer), budgets: make(map[string]*logBudget),
 		// An answer to an earlier process matches no call.
 		calls: make(map[uint64]call), lastCall: random.Uint64N(1 << 48),
+	}
+	if o.Memory != nil {
+		n.cache = &o.Memory.Replication
+		n.peerWindow = int(o.Memory.BufferLimit(2*peerWindow) / 2) // a follower holds as much for each leader
 	}
 	n.network.Listen(n.receive, n.down)
 	go n.run(ctx)

@@ -65,7 +65,10 @@ func (l *raftLog) trim(r retention) bool {
 	defer l.mu.Unlock()
 	applied := min(r.applied, l.durable)
 	needed := min(r.needed, applied)
-	for l.cachedFrom <= l.durable && (l.cachedFrom <= needed || l.bytesFromLocked(l.cachedFrom) > cacheBytes) {
+	for l.cachedFrom <= needed {
+		l.evictLocked()
+	}
+	for l.cacheIsFullLocked() {
 		l.evictLocked()
 	}
 
@@ -100,6 +103,13 @@ func (l *raftLog) trim(r retention) bool {
 	ops = append(ops, storage.Op{Kind: storage.TruncateBefore, Log: l.id, Seq: first})
 	l.writer.enqueue(storage.Deferred, ops, nil)
 	return true
+}
+
+// cacheIsFullLocked reports whether the durable entries in memory exceed their limit, or their share of the server's.
+func (l *raftLog) cacheIsFullLocked() bool {
+	durable := max(l.bytesFromLocked(l.cachedFrom)-l.bytesFromLocked(min(l.durable, l.lastLocked())+1), 0)
+	l.cached.Set(durable)
+	return durable > 0 && (l.bytesFromLocked(l.cachedFrom) > cacheBytes || l.cached.Exceeds(100, 0))
 }
 
 // evictLocked forgets the data of the oldest cached entry.

@@ -4,13 +4,15 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Budget counts the bytes that caches of one kind hold across all streams.
 type Budget struct {
-	Limit int64 // bytes; caches admit nothing while more is in use
-	used  atomic.Int64
+	Limit  int64          // bytes; caches admit nothing while more is in use
+	Server *budget.Server // may lower the limit; nil if there is none
+	used   atomic.Int64
 }
 
 // Add charges bytes to the budget, or refunds them if negative.
@@ -20,7 +22,7 @@ func (b *Budget) Add(bytes int) { b.used.Add(int64(bytes)) }
 func (b *Budget) Used() int64 { return b.used.Load() }
 
 // Exceeded reports whether more than Limit is in use.
-func (b *Budget) Exceeded() bool { return b.used.Load() > b.Limit }
+func (b *Budget) Exceeded() bool { return b.used.Load() > b.Server.CacheLimit(b.Limit) }
 
 // recordOverhead is the size of a storage.Record without the bytes that it points to.
 const recordOverhead = 96

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 )
 
 // Server holds the facilities that all streams of a server share.
@@ -30,6 +31,12 @@ type Transforms interface {
 
 // Now returns the current time in Unix ns.
 func (s *Server) Now() int64 { return s.Clock.Now().UnixNano() }
+
+// Drops returns the counts of the messages that the server has lost.
+func (s *Server) Drops() *drops.Log { return s.Broker.Sessions().Dispatcher().Drops() }
+
+// Memory returns the server's memory budget.
+func (s *Server) Memory() *budget.Server { return s.Broker.Sessions().Dispatcher().Budgets().Server() }
 
 // DelegateOf returns the delegate that reads and publishes for the users of an account.
 func (s *Server) DelegateOf(account string) delivery.Delegate {

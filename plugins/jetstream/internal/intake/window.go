@@ -3,6 +3,7 @@ package intake
 import (
 	"sync"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -13,8 +14,8 @@ const (
 	MessageOverhead = 256
 )
 
-// Window applies backpressure: it blocks the writers of a stream while WindowBytes are in flight. Publishers then
-// stall as they do for any slow subscriber. It is safe for concurrent use.
+// Window applies backpressure: it blocks the writers of a stream while WindowBytes, or its share of a pool, are in
+// flight. Publishers then wait for the inbox. It is safe for concurrent use.
 type Window struct {
 	mu        sync.Mutex
 	released  sync.Cond // broadcast when batches commit
@@ -22,11 +23,12 @@ type Window struct {
 	sizes     []int     // of the batches in flight, oldest first
 	committed uint64    // batches so far
 	closed    bool
+	share     budget.Share // follows bytes
 }
 
-// NewWindow returns an empty window.
-func NewWindow() *Window {
-	w := new(Window)
+// NewWindow returns an empty window. pool may be nil.
+func NewWindow(pool *budget.Pool) *Window {
+	w := &Window{share: budget.Share{Pool: pool}}
 	w.released.L = &w.mu
 	return w
 }
@@ -54,6 +56,7 @@ func (w *Window) Acquire(b *engine.Batch) bool {
 		return false
 	}
 	w.bytes += size
+	w.share.Set(int64(w.bytes))
 	w.sizes = append(w.sizes, size)
 	return true
 }
@@ -73,7 +76,9 @@ func (w *Window) Fits(size int) bool {
 	return w.fitsLocked(size)
 }
 
-func (w *Window) fitsLocked(size int) bool { return w.bytes == 0 || w.bytes+size <= WindowBytes }
+func (w *Window) fitsLocked(size int) bool {
+	return w.bytes == 0 || w.bytes+size <= WindowBytes && !w.share.Exceeds(100, int64(size))
+}
 
 // Release frees the room of the n oldest batches.
 func (w *Window) Release(n int) {
@@ -82,6 +87,7 @@ func (w *Window) Release(n int) {
 	for _, size := range w.sizes[:n] {
 		w.bytes -= size
 	}
+	w.share.Set(int64(w.bytes))
 	w.sizes = append(w.sizes[:0], w.sizes[n:]...)
 	w.committed += uint64(n)
 	w.released.Broadcast()

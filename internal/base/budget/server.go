@@ -1,0 +1,149 @@
+package budget
+
+import "sync/atomic"
+
+// The parts of a server's memory, as divisors. The rest is for connections, the indexes of streams, memory stores, the
+// copies that a write makes on its way to the disk, and the garbage collector.
+const (
+	inboxPart    = 16
+	routePart    = 64
+	writePart    = 32
+	cachePart    = 32 // for each kind of cache or buffer
+	accountsPart = 4
+
+	// pressureDivisor shrinks all parts but the accounts' while the live heap takes three quarters of the memory.
+	pressureDivisor = 4
+)
+
+// liveHeap is the size in bytes of the process's heap after the last collection, or 0 if that is not reported.
+var liveHeap atomic.Int64
+
+// SetLiveHeap reports the size of the process's heap after a collection.
+func SetLiveHeap(bytes int64) { liveHeap.Store(bytes) }
+
+// Server is the memory budget of one server. The zero Server has no limit. It is safe for concurrent use.
+type Server struct {
+	Inboxes     Pool // messages that wait for streams and other services
+	Routes      Pool // messages that wait to be written to routes
+	Writes      Pool // messages that streams have taken, and not yet committed
+	Replication Pool // committed Raft entries that are kept for followers
+	Accounts    Pool // the accounts' budgets; it binds those without a configured limit
+
+	cache part
+	limit atomic.Int64
+}
+
+// SetLimit divides so many bytes. 0 removes the limit. Memory that is in use stays in use.
+func (s *Server) SetLimit(bytes int64) {
+	s.limit.Store(bytes)
+	pressure := bytes / 4 * 3
+	s.Inboxes.set(bytes/inboxPart, pressure)
+	s.Routes.set(bytes/routePart, pressure)
+	s.Writes.set(bytes/writePart, pressure)
+	s.Replication.set(bytes/cachePart, pressure)
+	s.Accounts.set(bytes/accountsPart, 0)
+	s.cache.set(bytes/cachePart, pressure)
+}
+
+// Limit returns the size of the budget in bytes, or 0.
+func (s *Server) Limit() int64 { return s.limit.Load() }
+
+// UnderPressure reports whether the parts are shrunk.
+func (s *Server) UnderPressure() bool { return s.cache.shrunk() }
+
+// CacheLimit returns how many bytes a cache may hold now, given its usual size. A nil Server has no limit.
+func (s *Server) CacheLimit(usual int64) int64 {
+	if s == nil {
+		return usual
+	}
+	if limit := s.cache.Limit(); limit > 0 {
+		return min(usual, limit)
+	}
+	return usual
+}
+
+// BufferLimit is CacheLimit for a buffer that keeps its size.
+func (s *Server) BufferLimit(usual int64) int64 {
+	if s == nil || s.Limit() == 0 {
+		return usual
+	}
+	return min(usual, s.Limit()/cachePart)
+}
+
+// part is a size that shrinks under pressure.
+type part struct {
+	bytes    atomic.Int64
+	pressure atomic.Int64 // the live heap above which it shrinks; 0 for never
+}
+
+func (p *part) set(bytes, pressure int64) {
+	p.bytes.Store(bytes)
+	p.pressure.Store(pressure)
+}
+
+func (p *part) shrunk() bool {
+	pressure := p.pressure.Load()
+	return pressure > 0 && liveHeap.Load() > pressure
+}
+
+// Limit returns the present size in bytes, or 0 for no limit.
+func (p *part) Limit() int64 {
+	if p.shrunk() {
+		return p.bytes.Load() / pressureDivisor
+	}
+	return p.bytes.Load()
+}
+
+// Pool is a part of a server's memory that many holders share. One of them may use all of it. When it is used up, those
+// with more than an equal share have to wait or shrink, and the others do not notice.
+type Pool struct {
+	part
+	used, holders atomic.Int64
+}
+
+// Used returns the bytes that all holders have.
+func (p *Pool) Used() int64 { return p.used.Load() }
+
+// Share is what one holder has of a pool. It is safe for concurrent use.
+type Share struct {
+	// Pool must not change once the share is used. Nil has no limit.
+	Pool  *Pool
+	bytes atomic.Int64
+}
+
+// Set records how many bytes the holder has.
+func (s *Share) Set(bytes int64) { s.changed(s.bytes.Swap(bytes), bytes) }
+
+// Add records a change of them.
+func (s *Share) Add(bytes int64) {
+	now := s.bytes.Add(bytes)
+	s.changed(now-bytes, now)
+}
+
+func (s *Share) changed(before, now int64) {
+	if s.Pool == nil || before == now {
+		return
+	}
+	s.Pool.used.Add(now - before)
+	switch {
+	case before == 0:
+		s.Pool.holders.Add(1)
+	case now == 0:
+		s.Pool.holders.Add(-1)
+	}
+}
+
+// Exceeds reports whether, with more bytes, the pool would hold over a percentage of its limit, and the holder over an
+// equal share of that.
+func (s *Share) Exceeds(percent, more int64) bool {
+	return s.Pool != nil && s.above(s.Pool.Limit()/100*percent, more)
+}
+
+// Overflows is Exceeds for a holder that would have to drop messages. Pressure does not lower that level.
+func (s *Share) Overflows(percent int64) bool {
+	return s.Pool != nil && s.above(s.Pool.bytes.Load()/100*percent, 0)
+}
+
+func (s *Share) above(limit, more int64) bool {
+	return limit > 0 && s.Pool.used.Load()+more > limit && s.bytes.Load()+more > limit/max(s.Pool.holders.Load(), 1)
+}

@@ -1,0 +1,71 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/outbox"
+	"github.com/trellismq/trellis/internal/core/timing"
+)
+
+// A client waits for room in a service's inbox, so its socket is not read meanwhile. For other servers, see pause.go.
+
+// maxInboxWait ends a wait for an inbox that takes nothing. Its service may be waiting for the publisher.
+const maxInboxWait = 30 * time.Second
+
+// sendToService passes bufs to the inbox of a service.
+func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
+	s := o.source
+	refusable := func() bool { return t.service.AllRequests(bufs) }
+	var result outbox.Result
+	switch {
+	case s.peer != nil:
+		result = t.out.SendFromPeer(bufs, n, refusable)
+	case s.canWait():
+		result = t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), refusable)
+	default:
+		result = t.out.Send(bufs, n, nil)
+	}
+	if result == outbox.Refused {
+		t.service.Refuse(bufs)
+	}
+}
+
+// canWait reports whether the source is a client that may be held until a receiver has room.
+func (s *Source) canWait() bool {
+	return s.kind == KindClient && s.sender != nil && !s.dispatcher.limits.Load().NoStall
+}
+
+// sendToRoute waits only for the server's memory budget. At its own limit, a route is a slow consumer like any other.
+func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) {
+	t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return true })
+}
+
+// inboxWaiter is the output of a client as an [outbox.Waiter].
+type inboxWaiter output
+
+// Done is called before each wait, so it also leaves the goroutine of a poller, and writes what it has deferred.
+func (w *inboxWaiter) Done() <-chan struct{} {
+	w.source.link.Detach()
+	w.deferred.Flush()
+	return w.source.sender.Done()
+}
+
+func (w *inboxWaiter) Wait(progress <-chan struct{}) bool {
+	d := w.source.dispatcher
+	w.stalls.Add(1)
+	d.stalls.Add(1)
+	return awaitFor(d.config.Clock, maxInboxWait, progress, w.Done())
+}
+
+// awaitFor reports whether event is closed within a time, and before done is.
+func awaitFor(clock *timing.Clock, limit time.Duration, event, done <-chan struct{}) bool {
+	timeout, release := clock.After(limit)
+	defer release()
+	select {
+	case <-event:
+		return true
+	case <-timeout:
+	case <-done:
+	}
+	return false
+}

@@ -1,0 +1,209 @@
+package delivery
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// A route or gateway carries the messages of many clients, and must not wait for a stream's inbox. Instead its server
+// is asked to pause the stream's publishers.
+
+const (
+	// A request to pause is repeated every pauseRenewal, and ends after pauseDuration.
+	pauseRenewal, pauseDuration = time.Second, 3 * time.Second
+	// After a pause, the bytes that clients may send double from slowStartBytes, for the time slowStart. Otherwise they
+	// would empty their sockets into the inbox before the next request can arrive.
+	slowStartBytes               = 256 << 10
+	slowStartDoubling, slowStart = 20 * time.Millisecond, 200 * time.Millisecond
+)
+
+// Pause asks a server to pause, or to resume, its clients that publish on a stream's subject.
+type Pause struct {
+	Account string `json:"account"`
+	Subject string `json:"subject"`
+	Resume  bool   `json:"resume,omitempty"`
+}
+
+// pauseTable holds the requests to pause between this server and others.
+type pauseTable struct {
+	mu    sync.Mutex // guards the fields below, and changes of Account.paused
+	send  func(server string, p Pause)
+	asked map[askedPause]bool
+}
+
+type askedPause struct {
+	server string
+	sub    *Subscription
+}
+
+// pausedSubject is a request that this server has got. Only granted changes.
+type pausedSubject struct {
+	pattern string
+	until   time.Time
+	ended   chan struct{} // closed when another request replaces it
+	resumed time.Time     // zero unless it is a request to resume
+	granted atomic.Int64  // bytes since then
+}
+
+// SetPauseSender sets the function that passes a request to [Dispatcher.ApplyPause] on the server with an ID.
+func (d *Dispatcher) SetPauseSender(send func(server string, p Pause)) {
+	d.pauses.mu.Lock()
+	defer d.pauses.mu.Unlock()
+	d.pauses.send = send
+}
+
+// noteDelivery is called for each destination that has got messages, at the end of a batch.
+func (s *Source) noteDelivery(to *destination) {
+	t := to.sub.target
+	switch {
+	case s.peer != nil && t.bundles != nil:
+		if s.leaf == nil && t.out.Crowded() && to.sub.takesBundles() {
+			s.dispatcher.askToPause(s.peer.peer.ID, to)
+		}
+	case s.kind == KindClient && t.peer != nil && s.account.paused.Load() != nil:
+		name := bytes.TrimSuffix(to.prefix, []byte(" "))
+		name = name[bytes.LastIndexByte(name, ' ')+1:]
+		if s.account.pauseOf(subject.View(name)) != nil {
+			s.output.pausedOn = string(name)
+		}
+	}
+}
+
+// askToPause has a server pause until its turn in the stream's inbox has come.
+func (d *Dispatcher) askToPause(server string, to *destination) {
+	key := askedPause{server, to.sub}
+	if to.shadow != nil {
+		key.sub = to.shadow
+	}
+	t := &d.pauses
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.send == nil || t.asked[key] {
+		return
+	}
+	if t.asked == nil {
+		t.asked = make(map[askedPause]bool)
+	}
+	t.asked[key] = true
+	go d.holdPause(key, to.sub.target, t.send)
+}
+
+func (d *Dispatcher) holdPause(key askedPause, stream *Target, send func(string, Pause)) {
+	defer func() {
+		d.pauses.mu.Lock()
+		defer d.pauses.mu.Unlock()
+		delete(d.pauses.asked, key)
+	}()
+	if stream.out.Stuck() {
+		awaitFor(d.config.Clock, pauseRenewal, nil, d.ctx.Done()) // so that not every batch starts a goroutine
+		return
+	}
+	room := make(chan struct{})
+	go func() {
+		defer close(room)
+		stream.out.AwaitRoom(peerWaiter{d})
+	}()
+	p := Pause{Account: key.sub.account.name, Subject: key.sub.subject}
+	for !p.Resume {
+		send(key.server, p)
+		p.Resume = awaitFor(d.config.Clock, pauseRenewal, room, nil)
+	}
+	send(key.server, p)
+}
+
+// peerWaiter is the clients of another server as an [outbox.Waiter].
+type peerWaiter struct{ d *Dispatcher }
+
+func (w peerWaiter) Done() <-chan struct{} { return w.d.ctx.Done() }
+
+func (w peerWaiter) Wait(progress <-chan struct{}) bool {
+	return awaitFor(w.d.config.Clock, maxInboxWait, progress, w.Done())
+}
+
+// ApplyPause obeys the request of another server.
+func (d *Dispatcher) ApplyPause(p Pause) {
+	a, now := d.ActiveAccount(p.Account), d.config.Clock.Now()
+	if a == nil || d.limits.Load().NoStall {
+		return
+	}
+	next := &pausedSubject{pattern: p.Subject, until: now.Add(pauseDuration), ended: make(chan struct{})}
+	if p.Resume {
+		next.resumed, next.until = now, now.Add(slowStart)
+	}
+	d.updatePauses(a, next)
+}
+
+// updatePauses removes the requests of an account that have expired, and adds one unless it is nil.
+func (d *Dispatcher) updatePauses(a *Account, added *pausedSubject) {
+	now := d.config.Clock.Now()
+	d.pauses.mu.Lock()
+	defer d.pauses.mu.Unlock()
+	var next []*pausedSubject
+	if added != nil {
+		next = append(next, added)
+	}
+	if old := a.paused.Load(); old != nil {
+		for _, earlier := range *old {
+			if (added == nil || earlier.pattern != added.pattern) && earlier.until.After(now) {
+				next = append(next, earlier)
+			} else {
+				defer close(earlier.ended) // once its waiters can find the replacement
+			}
+		}
+	}
+	if len(next) == 0 {
+		a.paused.Store(nil)
+	} else {
+		a.paused.Store(&next)
+	}
+}
+
+// pauseOf returns the request that covers a subject, or nil. It may have expired.
+func (a *Account) pauseOf(name string) *pausedSubject {
+	all := a.paused.Load()
+	if all == nil {
+		return nil
+	}
+	i := slices.IndexFunc(*all, func(p *pausedSubject) bool { return subject.Matches(p.pattern, name) })
+	if i < 0 {
+		return nil
+	}
+	return (*all)[i]
+}
+
+// awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
+func (s *Source) awaitResumption(bytes int64) {
+	name, d := s.output.pausedOn, s.dispatcher
+	s.output.pausedOn = ""
+	for p := s.account.pauseOf(name); p != nil && s.canWait(); p = s.account.pauseOf(name) {
+		now := d.config.Clock.Now()
+		if !p.until.After(now) {
+			d.updatePauses(s.account, nil)
+			continue
+		}
+		left := p.nextBatchAt(bytes).Sub(now)
+		if left <= 0 {
+			return
+		}
+		s.output.stalls.Add(1)
+		d.stalls.Add(1)
+		if !awaitFor(d.config.Clock, left, p.ended, (*inboxWaiter)(&s.output).Done()) {
+			return
+		}
+	}
+}
+
+// nextBatchAt returns when a client may send another batch of this size.
+func (p *pausedSubject) nextBatchAt(bytes int64) time.Time {
+	if p.resumed.IsZero() {
+		return p.until
+	}
+	doublings := math.Log2(1 + float64(p.granted.Add(bytes))/slowStartBytes)
+	return p.resumed.Add(min(time.Duration(doublings*float64(slowStartDoubling)), slowStart))
+}

@@ -1,0 +1,92 @@
+package drops
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Cause is why messages were dropped.
+type Cause uint8
+
+// The causes.
+const (
+	InboxFull Cause = iota
+	StreamRefused
+	StreamClosed
+	SlowConsumer
+	NoStall
+	TooLarge
+	InvalidSubject
+	Masked
+	SplitFailed
+	RejectsFull
+	APIQueueFull
+	NumCauses
+)
+
+var names = [NumCauses]string{
+	InboxFull: "inbox_full", StreamRefused: "stream_refused", StreamClosed: "stream_closed",
+	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
+	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
+}
+
+// String returns the name that metrics and the log use.
+func (c Cause) String() string { return names[c] }
+
+// In each interval, a cause has one warning for each of up to maxWarnings receivers.
+const (
+	interval    = 10 * time.Second
+	maxWarnings = 16
+)
+
+// Log holds the counts of one server. It is safe for concurrent use.
+type Log struct {
+	now    func() time.Time
+	warnf  func(format string, args ...any)
+	counts [NumCauses]atomic.Int64
+
+	mu     sync.Mutex // guards warned
+	warned [NumCauses]warnings
+}
+
+// warnings are those of one cause in the current interval.
+type warnings struct {
+	since     time.Time
+	receivers map[uint64]bool
+}
+
+// New returns an empty log.
+func New(now func() time.Time, warnf func(format string, args ...any)) *Log {
+	return &Log{now: now, warnf: warnf}
+}
+
+// Total returns the number of messages with a cause.
+func (l *Log) Total(c Cause) int64 { return l.counts[c].Load() }
+
+// Count adds messages whose loss the caller logs itself.
+func (l *Log) Count(c Cause, messages int64) { l.counts[c].Add(messages) }
+
+// Report counts messages and warns of them, unless it has just done so for the receiver with this connection ID.
+// describe names that receiver and the reason.
+func (l *Log) Report(c Cause, messages int64, receiver uint64, describe func() string) {
+	total := l.counts[c].Add(messages)
+	if l.due(c, receiver) {
+		l.warnf("Dropping messages for %s (cause %s, %d on this server so far)", describe(), c, total)
+	}
+}
+
+func (l *Log) due(c Cause, receiver uint64) bool {
+	now := l.now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	w := &l.warned[c]
+	if w.receivers == nil || now.Sub(w.since) >= interval {
+		*w = warnings{since: now, receivers: make(map[uint64]bool)}
+	}
+	if w.receivers[receiver] || len(w.receivers) == maxWarnings {
+		return false
+	}
+	w.receivers[receiver] = true
+	return true
+}

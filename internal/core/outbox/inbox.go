@@ -1,0 +1,170 @@
+package outbox
+
+import (
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+)
+
+// The levels of the inboxes' pool, in percent of its limit, at which an inbox with more than its share takes no more.
+const (
+	bulkLevel    = 100 // from a sender that can wait
+	smallLevel   = 150 // the same for a small write, such as an acknowledgement
+	refusalLevel = 400 // from any sender
+)
+
+const (
+	smallWrite = 2 << 10 // bytes
+	// overdraft is how many bytes above MaxPending an inbox takes from other servers until their publishers pause.
+	overdraft = 32 << 20
+)
+
+// Waiter is a sender that can wait for room in an inbox.
+type Waiter interface {
+	// Done is closed when the sender is gone.
+	Done() <-chan struct{}
+	// Wait waits for progress to close, and reports whether it did so in time.
+	Wait(progress <-chan struct{}) bool
+}
+
+// inboxState is what an outbox with Limits.Refuse or Limits.Pool has in addition.
+type inboxState struct {
+	share   budget.Share
+	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
+	waiters atomic.Int32
+
+	// Outbox.mu guards these.
+	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
+	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
+}
+
+// TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
+func (o *Outbox) TakesWaiters() bool { return o.inbox != nil }
+
+// Crowded reports whether senders to an inbox should wait. It takes no lock.
+func (o *Outbox) Crowded() bool {
+	in := o.inbox
+	return o.gated.Load() || in != nil && (in.waiters.Load() > 0 || in.share.Exceeds(bulkLevel, 0))
+}
+
+// SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
+// returns true, the output is refused at MaxPending instead, and only waits for the pool.
+func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, refusable func() bool) Result {
+	o.mu.Lock()
+	if o.mu.pending > pauseMark && !o.mu.closing {
+		o.throttleLocked(p)
+	}
+	level, mark := int64(bulkLevel), o.limits.highWater()
+	size := int64(Size(bufs))
+	if size <= smallWrite {
+		level = smallLevel
+	}
+	queued := o.inbox.waiters.Load() > 0 && size > smallWrite
+	if !queued && o.mu.pending+size <= mark && !o.inbox.share.Exceeds(level, 0) {
+		return o.sendAndUnlock(bufs, n, 0)
+	}
+	if size <= smallWrite {
+		mark = o.limits.MaxPending
+	}
+	allowance := size
+	if refusable() {
+		mark, allowance = o.limits.MaxPending, 0
+	}
+	admitted := !queued && o.hasRoomLocked(level, mark) || o.awaitRoomLocked(level, mark, w)
+	if !admitted {
+		allowance = 0
+	}
+	return o.sendAndUnlock(bufs, n, allowance)
+}
+
+// SendFromPeer is Send for an inbox, from a server that must not be held up. Unless refusable returns true, the output
+// may exceed MaxPending.
+func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) Result {
+	o.mu.Lock()
+	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending && !refusable() {
+		return o.sendAndUnlock(bufs, n, overdraft)
+	}
+	return o.sendAndUnlock(bufs, n, 0)
+}
+
+// AwaitRoom waits like a sender of a large write to an inbox, and reports whether there is room.
+func (o *Outbox) AwaitRoom(w Waiter) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.awaitRoomLocked(bulkLevel, o.limits.highWater(), w)
+}
+
+func (o *Outbox) hasRoomLocked(level, mark int64) bool {
+	return o.mu.pending == 0 || o.mu.pending <= mark && !o.inbox.share.Exceeds(level, 0)
+}
+
+// awaitRoomLocked reports whether the queue is down to mark bytes and to a level of its pool. It releases the lock
+// while it waits.
+func (o *Outbox) awaitRoomLocked(level, mark int64, w Waiter) bool {
+	in := o.inbox
+	if in.stuck || o.mu.closing {
+		return false
+	}
+	in.waiters.Add(1)
+	defer in.waiters.Add(-1)
+	o.mu.Unlock()
+	select {
+	case in.turn <- struct{}{}:
+		defer func() { <-in.turn }()
+	case <-w.Done():
+		o.mu.Lock()
+		return false
+	}
+	o.mu.Lock()
+	for !o.hasRoomLocked(level, mark) {
+		if in.stuck || o.mu.closing {
+			return false
+		}
+		progress := make(chan struct{})
+		in.progress = progress
+		o.mu.Unlock()
+		inTime := w.Wait(progress)
+		o.mu.Lock()
+		if !inTime {
+			in.stuck = in.progress == progress && !isClosed(w.Done())
+			return false
+		}
+	}
+	return true
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// refusesLocked reports whether size more bytes exceed the limits. allowance raises MaxPending.
+func (o *Outbox) refusesLocked(size, allowance int64) bool {
+	return o.mu.pending+size > o.limits.MaxPending+allowance ||
+		o.limits.Refuse && o.mu.pending > 0 && o.inbox.share.Overflows(refusalLevel)
+}
+
+// shrunkLocked follows a decrease of the pending bytes, or the end of the outbox.
+func (o *Outbox) shrunkLocked() {
+	in := o.inbox
+	if in == nil {
+		return
+	}
+	in.share.Set(o.mu.pending)
+	in.stuck = false
+	if in.progress != nil {
+		close(in.progress)
+		in.progress = nil
+	}
+}
+
+// Stuck reports whether an inbox has taken nothing since a sender gave up waiting.
+func (o *Outbox) Stuck() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.inbox.stuck
+}

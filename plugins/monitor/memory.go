@@ -1,0 +1,47 @@
+package monitor
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/drops"
+)
+
+var memoryMetrics = []metric[*budget.Server]{
+	gaugeOf("budget_bytes", "The server's memory budget, or 0.", (*budget.Server).Limit),
+	gaugeOf("pressure", "1 while caches and queues are shrunk, because the heap is near the budget.",
+		func(s *budget.Server) int {
+			if s.UnderPressure() {
+				return 1
+			}
+			return 0
+		}),
+}
+
+var poolMetrics = []metric[*budget.Pool]{
+	gaugeOf("used_bytes", "Memory in use in a part of the budget.", (*budget.Pool).Used),
+	gaugeOf("limit_bytes", "The size of that part, or 0.", (*budget.Pool).Limit),
+}
+
+var dropMetrics = []metric[int64]{
+	{"messages_total", "Messages that the server has accepted and then lost, by cause.", counter,
+		func(n int64) float64 { return float64(n) }},
+}
+
+func (c *collector) collectMemory(to chan<- prometheus.Metric, id string) {
+	s := c.monitor.budgets().Server()
+	collect(to, c.memory, s, id)
+	for name, pool := range map[string]*budget.Pool{
+		"inboxes": &s.Inboxes, "routes": &s.Routes, "writes": &s.Writes, "replication": &s.Replication,
+		"accounts": &s.Accounts,
+	} {
+		collect(to, c.pools, pool, id, name)
+	}
+}
+
+func (c *collector) collectDrops(to chan<- prometheus.Metric, id string) {
+	log := c.monitor.source.Broker.Sessions().Dispatcher().Drops()
+	for cause := range drops.NumCauses {
+		collect(to, c.drops, log.Total(cause), id, cause.String())
+	}
+}

@@ -1,0 +1,220 @@
+package jscluster
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/kit/wire"
+)
+
+// brake is an ingest transform that takes a while for each message, and so makes its streams slow.
+type brake struct {
+	delay  atomic.Int64 // in nanoseconds
+	inbox  atomic.Int64 // the most bytes that it has seen in the inboxes of its server
+	server *testcluster.Server
+}
+
+func (*brake) Describe() transform.Description {
+	return transform.Description{
+		Name: "brake", Summary: "waits", Reads: transform.Payload, Hooks: transform.OnIngest,
+		Options: option.NewTable(),
+	}
+}
+
+func (b *brake) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
+	return b, nil
+}
+
+func (b *brake) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	for range batch.Messages {
+		b.inbox.Store(max(b.inbox.Load(), memoryOf(b.server).Inboxes.Used()))
+		time.Sleep(time.Duration(b.delay.Load()))
+		answer.Keep()
+	}
+	return nil
+}
+
+func (*brake) Close(context.Context) error { return nil }
+
+func memoryOf(s *testcluster.Server) *budget.Server {
+	return s.Node().Broker().Sessions().Dispatcher().Budgets().Server()
+}
+
+func dropped(s *testcluster.Server, cause drops.Cause) int64 {
+	return s.Node().Broker().Sessions().Dispatcher().Drops().Total(cause)
+}
+
+// slowSite is a cluster whose first server has the streams SLOW, which a brake holds, and FAST.
+type slowSite struct {
+	*testing.T
+	*testcluster.Cluster
+	brake      *brake
+	slow, fast jetstream.Stream
+}
+
+func startSlowSite(t *testing.T, jetStream, config string) *slowSite {
+	s := &slowSite{T: t, Cluster: testcluster.Start(t, testcluster.Options{}), brake: new(brake)}
+	config += "\njetstream { " + jetStream + " }\n"
+	config += "transforms: [{name: brake, driver: brake, on: ingest, subjects: slow}]\n"
+	servers := s.ReserveCluster("site", 2, testcluster.Settings{Config: config})
+	s.brake.server = servers[0]
+	s.brake.delay.Store(int64(10 * time.Millisecond))
+	servers[0].Settings.Config += "server_tags: streams"
+	for _, server := range servers {
+		drivers := testcluster.Drivers()
+		drivers.Transform = append(drivers.Transform, s.brake)
+		server.Drivers = &drivers
+		server.Start()
+	}
+	js, err := jetstream.New(servers[0].Connect())
+	check(t, err)
+	create := func(name, subject string) (stream jetstream.Stream) {
+		poll.Until(t, func() (err error) {
+			stream, err = js.CreateStream(t.Context(), jetstream.StreamConfig{
+				Name: name, Subjects: []string{subject}, Storage: jetstream.MemoryStorage, MaxMsgs: 100,
+				Placement: &jetstream.Placement{Tags: []string{"streams"}},
+			})
+			return err
+		})
+		return stream
+	}
+	s.slow, s.fast = create("SLOW", "slow"), create("FAST", "fast")
+	servers[1].AwaitInterest("$G", "fast", 1)
+	return s
+}
+
+var floodMessage = wire.Pub("slow", strings.Repeat("x", 32<<10))
+
+// flood publishes without reply subjects. It does not use nats.go, which holds a mutex while a write blocks and so
+// stops virtual time. It pauses now and then, since bytes travel in no time.
+func (s *slowSite) flood(from *testcluster.Server, messages int, publishers *sync.WaitGroup) {
+	c := wire.Ready(s, from.Addr).Raw()
+	check(s.T, c.SetDeadline(time.Time{}))
+	publishers.Go(func() {
+		for n := range messages {
+			if _, err := io.WriteString(c, floodMessage); err != nil {
+				s.Error(err)
+				return
+			}
+			if n%4 == 0 {
+				time.Sleep(time.Millisecond)
+			}
+		}
+	})
+}
+
+func (s *slowSite) awaitStored(messages func() int64) {
+	s.Helper()
+	poll.Until(s, func() error {
+		info, err := s.slow.Info(s.Context())
+		if want := messages(); err == nil && int64(info.State.LastSeq) != want {
+			return fmt.Errorf("%d of %d messages are stored", info.State.LastSeq, want)
+		}
+		return err
+	})
+}
+
+func TestPublishersThatOutrunAStreamWaitAndLoseNothing(t *testing.T) {
+	for name, c := range map[string]struct{ jetStream, config string }{
+		"at max_buffered_size": {jetStream: "max_buffered_size: 1MB"},
+		"at the memory budget": {config: "budgets { server_memory: 32MB }"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				const each = 150
+				s := startSlowSite(t, c.jetStream, c.config)
+				var publishers sync.WaitGroup
+				for i := range 4 { // half of them behind the route
+					s.flood(s.Servers[i%2], each, &publishers)
+				}
+				time.Sleep(time.Second)
+				neighbour := s.Servers[1].Connect()
+				began := time.Now()
+				_, err := neighbour.Request("fast", nil, testcluster.Patience)
+				check(t, err)
+				if waited := time.Since(began); waited > 5*time.Millisecond {
+					t.Errorf("another stream has taken %v", waited)
+				}
+				publishers.Wait()
+				s.awaitStored(func() int64 { return 4 * each })
+				if peak := s.brake.inbox.Load(); peak > 4<<20 {
+					t.Errorf("the inboxes have held %d bytes", peak)
+				}
+			})
+		})
+	}
+}
+
+func TestAStreamThatTakesNothingDropsWithACountAndOneWarning(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 100
+		s := startSlowSite(t, "max_buffered_size: 1MB", "")
+		s.brake.delay.Store(int64(40 * time.Second))
+		var publishers sync.WaitGroup
+		s.flood(s.Servers[0], messages, &publishers)
+		defer publishers.Wait()
+		time.Sleep(20 * time.Second)
+		if n := dropped(s.Servers[0], drops.InboxFull); n > 0 {
+			t.Errorf("%d messages were dropped early", n)
+		}
+		s.Servers[0].Log.Await(`Dropping messages for stream SLOW in account "$G": its inbox is full (cause inbox_full`)
+		s.brake.delay.Store(0)
+		s.awaitStored(func() int64 { return messages - dropped(s.Servers[0], drops.InboxFull) })
+		if n := s.Servers[0].Log.Count("Dropping messages"); n != 1 {
+			t.Errorf("%d warnings", n)
+		}
+	})
+}
+
+func TestAClientThatFloodsAStreamStillConsumesIt(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const burst = 60 // more than the inbox holds
+		s := startSlowSite(t, "max_buffered_size: 1MB", "")
+		c := wire.Ready(t, s.Servers[0].Addr)
+		c.Send("SUB deliveries 1\r\n")
+		c.Sync()
+		_, err := s.slow.CreatePushConsumer(t.Context(),
+			jetstream.ConsumerConfig{DeliverSubject: "deliveries", MaxAckPending: 5})
+		check(t, err)
+		for range 3 {
+			c.Send(strings.Repeat(floodMessage, burst))
+			for range burst {
+				c.Send(wire.Pub(strings.Fields(c.Next())[3], ""))
+			}
+		}
+	})
+}
+
+func TestMessagesThatAStreamRefusesWithoutAResponseAreCounted(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startSlowSite(t, "", "")
+		nc := s.Servers[1].Connect()
+		wrong := &nats.Msg{Subject: "fast", Header: nats.Header{jetstream.ExpectedStreamHeader: {"OTHER"}}}
+		for range 3 {
+			check(t, nc.PublishMsg(wrong))
+		}
+		_, err := nc.RequestMsg(wrong, testcluster.Patience) // its publisher learns of the refusal
+		check(t, err)
+		if n := dropped(s.Servers[0], drops.StreamRefused); n != 3 {
+			t.Errorf("%d messages are counted", n)
+		}
+		s.Servers[0].Log.Await(`Dropping messages for stream "FAST" in account "$G": expected stream does not match`)
+	})
+}
