@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -105,10 +106,18 @@ func (s *Source) keepsFromExport(d *destination, m *Message) bool {
 	return !d.sub.target.readsOriginals && s.leavesMask(m, stream.exporter.name, d.sub.account.name, stream.Remote)
 }
 
-// leavesMask reports whether m, a stored message or a copy, would leave an operator's deliver transform behind on its
-// way to another account. That does not count for the subjects that the import has, since their originals cross anyway.
+// The header fields of the copies that any user can have made. Others are configured by an operator or administrator.
+const deadLetterField, scheduledField = "Trellis-Consumer", "Nats-Scheduler"
+
+// isDirectedByUser reports whether a user has chosen where m, a stored message or a copy, goes.
+func (m *Message) isDirectedByUser() bool {
+	return m.isStored() || header.Has(m.Header(), deadLetterField) || header.Has(m.Header(), scheduledField)
+}
+
+// leavesMask reports whether a user has directed m so that it would leave an operator's deliver transform behind
+// on its way to another account. That does not count for the subjects of the import, whose originals cross anyway.
 func (s *Source) leavesMask(m *Message, from, to, imported string) bool {
-	if m.HeaderSize == 0 && !m.isStored() {
+	if !m.isDirectedByUser() {
 		return false
 	}
 	name, block, _ := storedIn(m)
