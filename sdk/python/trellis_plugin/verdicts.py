@@ -1,12 +1,17 @@
 """Converts attempts and verdicts between the authentication contract and protocol buffers."""
 
-from datetime import UTC
+import re
+from datetime import UTC, datetime
 
 import trellis_plugin.plugin_pb2 as pb
 
 from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Subjects, Verdict
 from .driver import describe_error, valid_text
 from .host import Broker, Host
+
+USER_NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f]+")
+# The broker would take the earliest datetime for "never".
+EARLIEST_EXPIRY = datetime(1970, 1, 2, tzinfo=UTC)
 
 
 def authenticate(driver: Authenticator, attempt: pb.Attempt, broker: Broker | None) -> pb.Verdict:
@@ -46,13 +51,18 @@ def encode_verdict(verdict: Verdict) -> pb.Verdict:
 
 
 def encode_identity(accept: Accept) -> pb.Identity:
+    # Protocol buffers would take None for a member that is left out.
+    if not isinstance(accept.user, str) or not USER_NAME.fullmatch(accept.user):
+        raise ValueError("user must be a string that is not empty and has no control character")
+    if not isinstance(accept.account, str):
+        raise TypeError("account must be a string")
     identity = pb.Identity(user=accept.user, key=accept.key or accept.user, account=accept.account, tags=accept.tags)
     if accept.publish is not None:
         identity.permissions.publish.CopyFrom(encode_subjects(accept.publish))
     if accept.subscribe is not None:
         identity.permissions.subscribe.CopyFrom(encode_subjects(accept.subscribe))
     if accept.expires is not None:
-        identity.expires.FromDatetime(accept.expires.astimezone(UTC))
+        identity.expires.FromDatetime(max(accept.expires.astimezone(UTC), EARLIEST_EXPIRY))
     return identity
 
 
@@ -60,6 +70,5 @@ def encode_subjects(subjects: Subjects) -> pb.Subjects:
     # A string is a sequence too, of one-letter subjects such as ">".
     if isinstance(subjects.allow, str) or isinstance(subjects.deny, str):
         raise TypeError("allow and deny are lists of subjects")
-    return pb.Subjects(
-        allow=subjects.allow, deny=subjects.deny, nothing=subjects.allow is not None and not subjects.allow
-    )
+    allow = None if subjects.allow is None else list(subjects.allow)  # an empty iterator is true
+    return pb.Subjects(allow=allow, deny=subjects.deny, nothing=allow == [])

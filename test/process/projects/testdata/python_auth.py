@@ -1,6 +1,6 @@
 """Does what the user name says."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 from trellis_plugin import Settings, serve
 from trellis_plugin.auth import Accept, Attempt, Authenticator, Description, NotMine, Reject, Subjects, Verdict
@@ -27,6 +27,17 @@ class Obedient(Authenticator):
                 return Reject("left the company", reason="REVOKED")
             case "careless":
                 return Accept(user="ann", publish=Subjects(allow="a.>"))
+            case "without groups":
+                earliest = datetime.min.replace(tzinfo=UTC)
+                return Accept(user="ann", publish=Subjects(allow=map(str, [])), expires=earliest)
+            case "no user":
+                return Accept(user=None)
+            case "empty user":
+                return Accept(user="")
+            case "two lines":
+                return Accept(user="a\r\nb")
+            case "no account":
+                return Accept(user="ann", account=None)
             case "fails":
                 raise LookupError("no directory")
         return NotMine()
