@@ -16,8 +16,10 @@ const reloadTimeout = 50 * time.Second
 // serveReload reloads a plugin on this server, or on all servers of the cluster.
 func (p pluginControl) serveReload(r observe.Request) (any, error) {
 	switch r.Scope {
-	case "", observe.Server:
+	case "":
 		return nil, p.reloadAndLog(r.Name)
+	case observe.Server:
+		return observe.Report{Unreached: p.unreachedServers()}, p.reloadAndLog(r.Name)
 	case observe.Cluster:
 		return p.reloadEverywhere(r.Name)
 	}
@@ -44,18 +46,22 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 	unreached := p.unreachedServers()
 	ctx, cancel := context.WithTimeout(p.ctx, reloadTimeout)
 	defer cancel()
-	reports, err := p.askPeers(ctx, observe.ReloadVerb, observe.Request{Name: name})
+	reports, err := p.askPeers(ctx, observe.ReloadVerb, observe.Request{Scope: observe.Server, Name: name})
 	reloading.Wait()
 	if err != nil {
 		return nil, err
 	}
+	for _, r := range reports { // the others may remember a server that this one has never met
+		unreached = append(unreached, r.Unreached...)
+	}
+	reports = append(reports, own)
 	// Such a server may be running with the old plugin, also if it has connected meanwhile.
 	for _, name := range append(unreached, p.unreachedServers()...) {
 		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
 			reports = append(reports, observe.Report{Server: name, Error: "not connected"})
 		}
 	}
-	return p.clusterResponse(append(reports, own)), nil
+	return p.clusterResponse(reports), nil
 }
 
 func (n *Node) unreachedServers() []string {

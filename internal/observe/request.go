@@ -61,6 +61,8 @@ type Report struct {
 	Error string `json:"error,omitempty"`
 
 	Plugins []Plugin `json:"plugins,omitempty"`
+	// Unreached names, after a reload, the servers that may be running although this one has no route to them.
+	Unreached []string `json:"unreached,omitempty"`
 
 	// Found says whether the server knows the name.
 	Found   bool      `json:"found,omitempty"`

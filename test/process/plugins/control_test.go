@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -189,4 +190,13 @@ func TestPluginReloadWithAllReachesEveryServer(t *testing.T) {
 	if ok || !strings.Contains(output, "n1      failed: not connected") {
 		t.Errorf("without a configured peer, reload prints\n%s", output)
 	}
+
+	route := regexp.MustCompile(`Listening for route connections on (\S+)`)
+	seed := route.FindStringSubmatch(servers[1].Stderr())[1]
+	newcomer := server.Start(t, server.Options{Config: observedAccounts + configs[1] + fmt.Sprintf(`
+		server_name: n4, cluster { name: C, listen: "127.0.0.1:-1", routes: ["nats://%s"] }`, seed)})
+	until(t, func() (string, bool) { // only the others know of n1
+		output, ok := as(t, newcomer, "admin", "reload", "--all", "prefix")
+		return output, !ok && strings.Contains(output, "n1      failed: not connected")
+	})
 }
