@@ -83,4 +83,22 @@
 //   - Interest retention keeps no reference counts. It asks the other consumers, starting with the likely slowest.
 //     Nothing can drift, and nothing is recounted after a restart.
 //   - Declaring a message lost deletes nothing, so that an operator's mistake can be undone.
+//
+// # Index pages
+//
+// A start reads only summaries, and the pages from which messages were removed. Pages with many removals are rewritten
+// in the background, at about a million messages per second. A damaged page is rebuilt from its messages. If those are
+// damaged too, the stream is loaded again, and a replica gets them from the others.
+//
+// Gets, consumers, pending counts, stream info, deletes, purges and expiry load pages without the stream's lock. The
+// following load them under it, and the stream is loaded again if the store cannot supply one:
+//
+//   - A publish that removes an old message by max_msgs or max_bytes loads 1 page per 8,192 messages.
+//   - One that does so by a limit per subject, or a rollup, loads up to 2 per message of its subject.
+//   - Deleting or changing a consumer of an interest stream, or changing the retention, loads those of the messages
+//     that may lose their last consumer.
+//   - An update that lowers max_msgs_per_subject together with max_bytes loads those that max_bytes empties.
+//   - A follower that applies a removal loads those of one step, at most 16.
+//   - A query or an unfiltered purge that spans much of a stream with very many subjects loads those beyond the first
+//     128 to 512.
 package engine
