@@ -22,6 +22,9 @@ var ErrNoBucket = fmt.Errorf("%w: the bucket does not exist", host.ErrNotReady)
 
 var errOutOfDate = fmt.Errorf("%w: the server's copy of the bucket is out of date", host.ErrNotReady)
 
+var errHasOrigin = fmt.Errorf("%w: the bucket is a mirror or has sources, and may keep removed keys; grant its origin",
+	host.ErrNotReady)
+
 // reporter reports the changes of one copy for authenticators. The copy's lock guards it.
 type reporter struct {
 	log             *changeLog
@@ -102,7 +105,7 @@ type checkpoint struct {
 }
 
 // confirm asks the stream's leader how far the feed must get. Heartbeats would prove too little: they also come from
-// a consumer that cannot read its store, and from a mirror that has lost its origin.
+// a consumer that cannot read its store, and from a leader that has lost its majority.
 func (f *feed) confirm() error {
 	if !f.live {
 		return nil
@@ -115,7 +118,10 @@ func (f *feed) confirm() error {
 	if err != nil {
 		return err
 	}
-	next := &checkpoint{asOf: currentAsOf(info, asked), lastSeq: info.State.LastSeq}
+	if hasOrigin(info) {
+		return errChanged
+	}
+	next := &checkpoint{asOf: asked, lastSeq: info.State.LastSeq}
 	replicated := info.Cluster != nil && info.Cluster.Group != nil
 	if replicated || next.lastSeq > f.complete { // the rest is on its way, or has been removed
 		// Unlike a request for information, creating a consumer that exists waits until a majority confirms the leader.
@@ -143,18 +149,8 @@ func (f *feed) passCheckpoint() {
 	}
 }
 
-// currentAsOf returns a time at which the stream was current, given the response to a request made at asked. It
-// returns the zero time if there is none.
-func currentAsOf(info *api.StreamInfo, asked time.Time) time.Time {
-	var silence time.Duration
-	for _, origin := range append([]*api.SourceInfo{info.Mirror}, info.Sources...) {
-		if origin == nil {
-			continue
-		}
-		if origin.Active < 0 || origin.Lag > 0 || origin.Error != nil {
-			return time.Time{}
-		}
-		silence = max(silence, origin.Active)
-	}
-	return asked.Add(-silence)
+// hasOrigin reports whether a stream copies others. Nothing shows whether it is current: it keeps the keys that its
+// origin has lost by a purge, by expiry or by being created again.
+func hasOrigin(info *api.StreamInfo) bool {
+	return info.Config.Mirror != nil || len(info.Config.Sources) > 0
 }

@@ -116,10 +116,13 @@ func (w *watcher) synchronize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if w.copy.reporter != nil && hasOrigin(info) {
+		return errHasOrigin
+	}
 	if was := w.oversized; was != nil && info.State.Bytes >= was.Bytes {
 		return errTooLarge
 	}
-	return w.follow(ctx, info, currentAsOf(info, asked))
+	return w.follow(ctx, info, asked)
 }
 
 // handle updates the copy for the error of synchronize, and reports whether to try again soon.
@@ -132,6 +135,9 @@ func (w *watcher) handle(err error) (retry bool) {
 		w.loaded = false
 		w.oversized = nil
 		w.recovered()
+		return false
+	case errors.Is(err, errHasOrigin):
+		w.copy.set(nil, err)
 		return false
 	case budget.IsRefusal(err): // there may be room at the next check
 		w.noteFailure(err)

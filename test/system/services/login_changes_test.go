@@ -221,26 +221,27 @@ func TestALocalUserWhoPassedAFailingScriptIsCheckedUntilItDecides(t *testing.T) 
 	})
 }
 
-func TestAMirrorServesLoginsOnlyWhileItFollowsItsOrigin(t *testing.T) {
+func TestABucketThatCopiesAnotherServesNoLogin(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		s, door := startCarelessDoor(t)
-		k := createKeys(t, s, nats.KeyValueConfig{Mirror: &nats.StreamSource{Name: "origin"}})
-		var err error
-		k.KeyValue, err = k.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "origin"})
-		must(t, err)
+		s, _ := startCarelessDoor(t)
+		k := createKeys(t, s, nats.KeyValueConfig{})
 		k.add("ann")
-		time.Sleep(time.Minute) // the mirror finds its origin
 		ann := login(t, s, "ann")
-		time.Sleep(time.Second)
-		before := door.calls.Load()
-		time.Sleep(time.Minute)
-		if calls := door.calls.Load() - before; calls != 0 {
-			t.Errorf("%d re-checks while nothing has changed", calls)
-		}
-		must(t, k.js.DeleteKeyValue("origin"))
-		time.Sleep(6 * time.Second)
+		info, err := k.js.StreamInfo("KV_keys")
+		must(t, err)
+		info.Config.Sources = []*nats.StreamSource{{Name: "KV_origin"}}
+		_, err = k.js.UpdateStream(&info.Config)
+		must(t, err)
+		time.Sleep(2 * time.Second)
 		expectRefusal(t, s, "ann", "authentication unavailable")
 		time.Sleep(2*time.Minute + 5*time.Second)
 		expectConnected(t, false, ann)
+
+		must(t, k.js.DeleteKeyValue("keys"))
+		k.KeyValue, err = k.js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "origin"})
+		must(t, err)
+		k.add("ann")
+		createKeys(t, s, nats.KeyValueConfig{Mirror: &nats.StreamSource{Name: "origin"}}).add()
+		expectRefusal(t, s, "ann", "authentication unavailable")
 	})
 }
