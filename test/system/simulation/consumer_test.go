@@ -47,6 +47,7 @@ func (st *stream) startConsumer(d dice, name string) {
 		config.FilterSubjects = []string{st.name + ".a", st.name + ".b"}
 		c.wants = func(m message) bool { return m.Key != "c" }
 	}
+	st.consumers = append(st.consumers, c)
 	w.logf("consumer %s: %v %v", c.name, config.FilterSubjects, config.Metadata)
 	longestPause := pick(d, time.Second, 20*time.Second) // a slow consumer reads from the store
 	for range 1 + d.IntN(2) {

@@ -26,8 +26,9 @@
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory
-// is forfeited when too many of its servers restart. After the loss of a majority, a stream owes only the messages in
-// the survivor's store.
+// is forfeited when too many of its servers restart. After the loss of a majority, a stream that lives only on the
+// survivor owes everything, and one with a replica there owes the messages in that replica. Its consumers, MQTT
+// sessions, and a stream that was being scaled or moved to other servers are not judged then.
 //
 // # Seeds
 //

@@ -3,14 +3,9 @@
 package simulation
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
-	"github.com/trellismq/trellis/sdk/conformance"
-	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -22,6 +17,7 @@ func loseMajority(w *world, d dice) {
 	var end func()
 	var files, synced image
 	var powerLosses int32
+	var replicated []*stream
 	strike := func(s *server) {
 		p := s.running()
 		if p == nil || p.killed.Load() || w.copies.isDamaged() || !w.wiping.Load() && !w.copies.risk() {
@@ -33,9 +29,7 @@ func loseMajority(w *world, d dice) {
 		powerLosses = s.powerLosses.Load()
 		files = p.disks.snapshot(faulty.LoseNothing())
 		synced = p.disks.snapshot(faulty.LoseUnsynced())
-		for _, l := range w.ledgers.Range {
-			l.(*ledger).forfeit("the majority is lost")
-		}
+		replicated = w.forfeitAllBut(s)
 	}
 	var survivor *server
 	c, deadline := pick(d, logLine, catchUp, catchUp), time.Now().Add(faultPeriod)
@@ -54,7 +48,9 @@ func loseMajority(w *world, d dice) {
 	if survivor.powerLosses.Load() != powerLosses {
 		files = synced
 	}
-	w.salvage(files)
+	for _, st := range replicated {
+		st.salvage(files)
+	}
 	rescue := func() error {
 		defer w.operation("rescue", "on %s", survivor)()
 		_, err := w.command(survivor, "cluster", "rescue", "--yes")
@@ -72,42 +68,4 @@ func loseMajority(w *world, d dice) {
 		}
 		return nil
 	})
-}
-
-// salvage makes the streams that belong on every server owe the messages in one server's files.
-func (w *world) salvage(files image) {
-	for _, st := range w.streams {
-		config := st.config.Load()
-		if st.keepsAll && !st.inMemory && config.Replicas == len(w.servers) {
-			parts := w.storedMessages(files.under(config.Metadata[storeKey]), st.name)
-			w.logf("the survivor has %d messages of %s", len(parts), st.name)
-			st.forfeit("the majority is lost", parts...)
-		}
-	}
-}
-
-// storedMessages reads a stream's messages from the files of a store.
-func (w *world) storedMessages(files image, stream string) (parts []part) {
-	ctx, driver := context.Background(), file.Driver{Disk: files.toDisk()}
-	settings, err := conformance.Settings(w.t, driver.Describe().Options, `{"dir": "copy"}`)
-	must(err)
-	store, _, err := driver.Open(ctx, settings, new(conformance.Host))
-	must(err)
-	collect := func(records []storage.Record) error {
-		for _, r := range records {
-			var m message
-			must(json.Unmarshal(r.Payload, &m))
-			parts = append(parts, part{m.ID, m.Part})
-		}
-		return nil
-	}
-	must(storage.EachLog(ctx, store, func(l *storage.LogInfo) error {
-		if string(l.Label) != "js APP/"+stream+" messages" {
-			return nil
-		}
-		return storage.EachRecord(ctx, store, l.ID, storage.Range{First: 1, Last: storage.MaxSequence}, collect)
-	}))
-	_, err = store.Close(ctx)
-	must(err)
-	return parts
 }

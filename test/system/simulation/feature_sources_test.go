@@ -25,6 +25,9 @@ func startSources(w *world, d dice) {
 	w.activity("source") // for the whole run
 	w.finally(st.name+" to equal its origin", st.unlessForfeited(func() error {
 		owed := origin.owed()
+		if origin.isForfeited() { // its sequences may have changed under the copy
+			clear(owed)
+		}
 		// The origin has no gaps, so a faithful copy has the same sequences.
 		err := st.read(w.admin, func(sequence uint64, m jetstream.Msg) {
 			got := origin.verify(m.Subject(), m.Data())

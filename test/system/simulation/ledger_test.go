@@ -106,7 +106,8 @@ func (l *ledger) verify(subject string, payload []byte) message {
 	want.Part = min(got.Part, l.parts-1)
 	if l.transformed != nil {
 		want.Card = "as deployed"
-		if l.forfeited || l.transformed(l.sentAt[got.ID], got.Card) {
+		_, storedBefore := l.sequences[part{got.ID, got.Part}] // a forfeit may also have cost the deployments
+		if l.forfeited && !storedBefore || l.transformed(l.sentAt[got.ID], got.Card) {
 			want.Card = got.Card
 		}
 	}

@@ -24,6 +24,8 @@ type stream struct {
 	keepsAll bool    // no message ever leaves it, and it takes publishes of the ledger
 	copy     *stream // its mirror, or the stream that sources it; otherwise nil
 	config   atomic.Pointer[jetstream.StreamConfig]
+
+	consumers []*consumer
 }
 
 // replicas chooses the number of replicas for a new stream.
