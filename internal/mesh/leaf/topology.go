@@ -51,7 +51,7 @@ func (l *link) warnOfSecondHub(b *binding, announced string) {
 // warnOfGateways warns if a server with gateways has become a spoke.
 func (l *link) warnOfGateways(b *binding, o *Options) {
 	if b.Spoke && o.Gateways {
-		l.manager.log.Warnf("Messages of account %q can be delivered twice, or miss other clusters: "+
+		l.manager.log.Warnf("Messages of account %q can be delivered twice or without end, or miss other clusters: "+
 			"this server has gateways and is a leaf node of %q; make the super-cluster the hub",
 			b.Account.Name(), b.remote.Name)
 	}
