@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -53,6 +54,11 @@ func (e *Engine) loadsAsStream(id layout.StreamID) bool {
 // use: only the server's replication needs it.
 func (e *Engine) IsSetAside(id [15]byte) bool {
 	return e.stores.Where(layout.StreamID(id).Log(layout.SetAside)) != ""
+}
+
+// SetAsideFrom returns the name of that store, or "" if it is not known. Internal use, like IsSetAside.
+func (e *Engine) SetAsideFrom(id [15]byte) string {
+	return strings.TrimPrefix(e.stores.Where(layout.StreamID(id).Log(layout.SetAside)), "(set aside)")
 }
 
 // ForgetSetAside records that such a replica is replaced, or no longer needed. Internal use, like IsSetAside.

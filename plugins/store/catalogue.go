@@ -120,7 +120,7 @@ func (c *Catalogue) load() (damage, err error) {
 
 // formerLines returns the lines that preserve former while a log is unconfirmed, in case this start is interrupted too.
 func (c *Catalogue) formerLines() string {
-	unconfirmed := func(p catalogueEntry) bool { return p.state != logConfirmed && p.store != setAsideStore }
+	unconfirmed := func(p catalogueEntry) bool { return p.state != logConfirmed && !isSetAside(p.store) }
 	if !slices.ContainsFunc(slices.Collect(maps.Values(c.byLog)), unconfirmed) {
 		return ""
 	}
@@ -377,7 +377,7 @@ func (c *Catalogue) Stores() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counts := maps.Clone(c.counts)
-	delete(counts, setAsideStore)
+	maps.DeleteFunc(counts, func(store string, _ int) bool { return isSetAside(store) })
 	return counts
 }
 

@@ -19,7 +19,8 @@ import (
 const raftLogNumber = 5
 
 // The catalogue remembers each replica that was set aside, as a log with this number in a store that cannot be
-// configured. Replication removes the entry when it has copied the replica from another server.
+// configured: setAsideStore, followed by the name of the damaged one. Replication removes the entry when it has copied
+// the replica from another server.
 const (
 	setAsideLogNumber = 6
 	setAsideStore     = "(set aside)"
@@ -33,6 +34,8 @@ var incompleteMarker = storage.LogID{15: setAsideLogNumber}
 const setAsidePrefix = "damaged-"
 
 func isRaftLog(id storage.LogID) bool { return id[len(id)-1] == raftLogNumber }
+
+func isSetAside(store string) bool { return strings.HasPrefix(store, setAsideStore) }
 
 // ModuleLabel is the label of the logs that hold deployed modules. In a cluster, the other servers have copies.
 const ModuleLabel = "deployed module"
@@ -82,7 +85,7 @@ func (c *Catalogue) noteSetAside(store string) error {
 			continue
 		}
 		id[len(id)-1] = setAsideLogNumber
-		if _, err := c.writeEntry(id, setAsideStore, ""); err != nil {
+		if _, err := c.writeEntry(id, setAsideStore+store, ""); err != nil {
 			return err
 		}
 	}

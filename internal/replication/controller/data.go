@@ -46,9 +46,13 @@ func (c *Copy) storedState(ctx context.Context) (LocalState, error) {
 
 // newReplicaStore returns the store for a new replica. During a move, a group that has never had a leader may need one
 // in the former store: from a founder, which is known by that store's incarnation, or from a leaving server that lacks
-// the wanted store.
+// the wanted store. A replica that was set aside is replaced in its own store: an empty one elsewhere would hide it if
+// the operator put the store back.
 func (c *Copy) newReplicaStore(action Action, a *meta.Assignment, wanted string) string {
 	owner := c.controller
+	if store := owner.options.Engine.SetAsideFrom(c.id); store != "" && owner.options.Incarnation(store) != 0 {
+		return store
+	}
 	former := *a
 	former.Store = a.StoreOn(owner.server)
 	if former.Store == a.Store {

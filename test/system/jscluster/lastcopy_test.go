@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/storemove"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -66,15 +67,46 @@ func testStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
 	c.awaitRefusedRescue()
 
 	origin.Stop()
+	repairAndPutBack(t, dir)
+	origin.Start()
+	c.awaitHealthy()
+	app := connect(t, origin, "app")
+	app.publish("S", 6, 6)
+	app.expectMessages("S", 6)
+}
+
+func repairAndPutBack(t *testing.T, dir string) {
+	t.Helper()
 	folders, _ := filepath.Glob(filepath.Join(dir, "damaged-*"))
 	damageCheckpoints(t, folders[0]) // flips the bits back
 	for _, name := range storeFiles {
 		check(t, os.RemoveAll(filepath.Join(dir, name)))
 		check(t, os.Rename(filepath.Join(folders[0], name), filepath.Join(dir, name)))
 	}
-	origin.Start()
-	c.awaitHealthy()
-	app := connect(t, origin, "app")
+}
+
+func TestStreamOutsideTheDefaultStoreReturnsWithItsStore(t *testing.T) {
+	vnet.Test(t, testStreamOutsideTheDefaultStoreReturnsWithItsStore)
+}
+
+func testStreamOutsideTheDefaultStoreReturnsWithItsStore(t *testing.T) {
+	c := startSwapCluster(t, 3, mainBlock+`spare { driver: file, dir: "DIR/spare", journal_size: 1MB }, default: main`)
+	app := connect(t, c.Servers[0], "app")
+	app.create("S", 3, "")
+	app.publish("S", 1, 5)
+	_, err := c.moveStore(storemove.Selection{From: "main", To: "spare", Stream: "S"})
+	check(t, err)
+	for _, s := range c.Servers {
+		s.Stop()
+		damageCheckpoints(t, filepath.Join(c.dir, s.Name, "spare"))
+	}
+	c.awaitRefusedRescue()
+	for _, s := range c.Servers {
+		s.Stop()
+		repairAndPutBack(t, filepath.Join(c.dir, s.Name, "spare"))
+	}
+	c.start()
+	app = connect(t, c.Servers[0], "app")
 	app.publish("S", 6, 6)
 	app.expectMessages("S", 6)
 }
