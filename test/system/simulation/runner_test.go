@@ -50,6 +50,9 @@ func runChild(t *testing.T, seed uint64) {
 			}
 		}()
 		simulate(t, vnet.Current(), seed)
+		if t.Failed() {
+			os.Exit(1)
+		}
 		fmt.Println(passedLine)
 		os.Exit(0)
 	})
