@@ -97,7 +97,7 @@ class Authenticator(driver.Driver):
 
     @abstractmethod
     def authenticate(self, attempt: Attempt) -> Verdict:
-        """Decides on an attempt. An exception refuses the connection and is logged."""
+        """Decides on an attempt. An exception is logged, and counts as an outage: the client tries again."""
 
     def tick(self) -> None:
         """Does periodic work, if the description has an interval."""

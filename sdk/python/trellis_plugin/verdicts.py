@@ -10,6 +10,8 @@ from .driver import describe_error, valid_text
 from .host import Broker, Host
 
 USER_NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f]+")
+# A shorter secret would be found in ordinary words, and be revealed by the gaps.
+MIN_HIDDEN_LENGTH = 4
 # The broker would take the earliest datetime for "never".
 EARLIEST_EXPIRY = datetime(1970, 1, 2, tzinfo=UTC)
 
@@ -18,7 +20,14 @@ def authenticate(driver: Authenticator, attempt: pb.Attempt, broker: Broker | No
     try:
         return encode_verdict(driver.authenticate(decode_attempt(attempt, broker)))
     except Exception as error:  # noqa: BLE001 - reported to the broker
-        return pb.Verdict(failure=pb.Failure(text=describe_error(error)))
+        return pb.Verdict(failure=pb.Failure(text=without_secrets(describe_error(error), attempt)))
+
+
+def without_secrets(text: str, attempt: pb.Attempt) -> str:
+    for secret in (attempt.password, attempt.token, attempt.jwt):
+        if len(secret) >= MIN_HIDDEN_LENGTH:
+            text = text.replace(secret, "[REDACTED]")
+    return text
 
 
 def decode_attempt(attempt: pb.Attempt, broker: Broker | None) -> Attempt:

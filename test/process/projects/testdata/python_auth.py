@@ -7,7 +7,7 @@ from trellis_plugin.auth import Accept, Attempt, Authenticator, Description, Not
 
 
 class Obedient(Authenticator):
-    description = Description(name="mine", summary="does what the user name says", reads=["user"], tick="1s")
+    description = Description(name="mine", summary="does as the user name says", reads=["user", "token"], tick="1s")
 
     def __init__(self, settings: Settings) -> None:
         pass
@@ -39,7 +39,7 @@ class Obedient(Authenticator):
             case "no account":
                 return Accept(user="ann", account=None)
             case "fails":
-                raise LookupError("no directory")
+                raise LookupError("no directory has " + attempt.token)
         return NotMine()
 
 
