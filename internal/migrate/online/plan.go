@@ -265,6 +265,13 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 		p.notes = append(p.notes, "messages may have reached max_deliver, so a cutover may need its slower consumers "+
 			"to catch up")
 	}
+	unattached := &streamCopy{account: a, name: p.Name, original: s}
+	switch err := unattached.checkSelections(ctx, consumers); {
+	case isFinal(err): // the consumer may have read on by then, so it does not keep sync from starting
+		p.notes = append(p.notes, "a cutover would refuse it now: "+err.Error())
+	case err != nil:
+		return err
+	}
 	p.demand = a.demandOf(p, s, existing.found[p.Name])
 	if err := checkOverlap(config, existing); err != nil {
 		return err

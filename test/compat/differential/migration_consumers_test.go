@@ -142,6 +142,7 @@ func TestCutoverRefusesALastPerSubjectConsumerWhoseSelectionIsUnknown(t *testing
 	shop.consumer("M", "onmirror", lastPerSubject)
 	shop.consumer("S", "reader", lastPerSubject)
 	shop.api("STREAM.MSG.DELETE.S", `{"seq":3}`)
+	migrate(t, "plan", m.as("shop"), 0, `stream "S": a cutover would refuse it now`)
 	text := migrate(t, "cutover --yes", m.as("shop"), 1,
 		`consumer "reader" has selected message 2`, `consumer "onmirror" has selected message 2`)
 	if strings.Contains(text, "Closing the old side") {

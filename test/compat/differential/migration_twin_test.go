@@ -153,6 +153,9 @@ func (w *twins) connect(s *server.Server) tenant {
 var refusal = regexp.MustCompile(
 	`stream "(\w+)": .*(maximum consumers limit|max_msg_size is|has given it up at max_deliver|been superseded)`)
 
+// notes matches the lines that are no refusal.
+var notes = regexp.MustCompile(`(?m)^Note: .*`)
+
 // migrate runs a command. After a refusal, it applies the remedy to both servers and runs it again.
 func (w *twins) migrate(command string) {
 	if w.new == nil {
@@ -165,7 +168,7 @@ func (w *twins) migrate(command string) {
 		if err == nil && !strings.Contains(string(output), "may not stay as a rollback needs it") {
 			return
 		}
-		found := refusal.FindStringSubmatch(string(output))
+		found := refusal.FindStringSubmatch(notes.ReplaceAllString(string(output), ""))
 		if found == nil || remedied[found[1]+found[2]] || strings.Contains(string(output), "Closing the old side") {
 			w.fail(fmt.Errorf("exit: %v\n%s", err, output))
 		}
