@@ -114,6 +114,9 @@ type Share struct {
 // Set records how many bytes the holder has.
 func (s *Share) Set(bytes int64) { s.changed(s.bytes.Swap(bytes), bytes) }
 
+// Bytes returns them.
+func (s *Share) Bytes() int64 { return s.bytes.Load() }
+
 // Add records a change of them.
 func (s *Share) Add(bytes int64) {
 	now := s.bytes.Add(bytes)

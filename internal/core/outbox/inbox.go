@@ -15,6 +15,9 @@ const (
 
 const (
 	smallWrite = 2 << 10 // bytes
+	// maxBacklog is how many bytes wait in an inbox before the senders that can wait do so. More would not be stored
+	// sooner, and reading it takes the processors from the writes of every stream.
+	maxBacklog = 4 << 20
 	// overdraft is how many bytes above MaxPending an inbox takes from other servers until their publishers pause.
 	overdraft = 32 << 20
 )
@@ -41,10 +44,19 @@ type inboxState struct {
 // TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
 func (o *Outbox) TakesWaiters() bool { return o.inbox != nil }
 
+// waitMark is the queue size in bytes above which senders wait.
+func (l *Limits) waitMark() int64 {
+	if l.Refuse {
+		return min(l.highWater(), maxBacklog)
+	}
+	return l.highWater()
+}
+
 // Crowded reports whether senders to an inbox should wait. It takes no lock.
 func (o *Outbox) Crowded() bool {
 	in := o.inbox
-	return o.gated.Load() || in != nil && (in.waiters.Load() > 0 || in.share.Exceeds(bulkLevel, 0))
+	return o.gated.Load() ||
+		in != nil && (in.waiters.Load() > 0 || in.share.Exceeds(bulkLevel, 0) || in.share.Bytes() > maxBacklog)
 }
 
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
@@ -54,7 +66,7 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 	if o.mu.pending > pauseMark && !o.mu.closing {
 		o.throttleLocked(p)
 	}
-	level, mark := int64(bulkLevel), o.limits.highWater()
+	level, mark := int64(bulkLevel), o.limits.waitMark()
 	size := int64(Size(bufs))
 	if size <= smallWrite {
 		level = smallLevel
@@ -91,7 +103,7 @@ func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) R
 func (o *Outbox) AwaitRoom(w Waiter) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.awaitRoomLocked(bulkLevel, o.limits.highWater(), w)
+	return o.awaitRoomLocked(bulkLevel, o.limits.waitMark(), w)
 }
 
 func (o *Outbox) hasRoomLocked(level, mark int64) bool {

@@ -132,9 +132,13 @@ func (s *slowSite) awaitStored(messages func() int64) {
 }
 
 func TestPublishersThatOutrunAStreamWaitAndLoseNothing(t *testing.T) {
-	for name, c := range map[string]struct{ jetStream, config string }{
-		"at max_buffered_size": {jetStream: "max_buffered_size: 1MB"},
-		"at the memory budget": {config: "budgets { server_memory: 32MB }"},
+	for name, c := range map[string]struct {
+		jetStream, config string
+		peak              int64
+	}{
+		"at max_buffered_size": {jetStream: "max_buffered_size: 1MB", peak: 4 << 20},
+		"at the memory budget": {config: "budgets { server_memory: 32MB }", peak: 4 << 20},
+		"without a limit":      {peak: 8 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
@@ -154,7 +158,7 @@ func TestPublishersThatOutrunAStreamWaitAndLoseNothing(t *testing.T) {
 				}
 				publishers.Wait()
 				s.awaitStored(func() int64 { return 4 * each })
-				if peak := s.brake.inbox.Load(); peak > 4<<20 {
+				if peak := s.brake.inbox.Load(); peak > c.peak {
 					t.Errorf("the inboxes have held %d bytes", peak)
 				}
 			})

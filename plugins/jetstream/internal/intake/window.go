@@ -9,7 +9,7 @@ import (
 
 const (
 	// WindowBytes is how many bytes a stream may have submitted to the engine and not yet committed.
-	WindowBytes = 32 << 20
+	WindowBytes = 8 << 20
 	// MessageOverhead estimates the bytes of memory that an uncommitted message takes besides its parts.
 	MessageOverhead = 256
 )
