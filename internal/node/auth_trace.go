@@ -93,6 +93,8 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 		trace.Refusal = err.Error()
 	case verdict.Outcome != auth.Accept:
 		trace.Refusal = cmp.Or(verdict.Detail, verdict.Reason.String())
+	case t.broker.Sessions().Len() >= settings.MaxConnections:
+		trace.Refusal = fmt.Sprintf("the server has reached its limit of %d connections", settings.MaxConnections)
 	default:
 		trace.Rights, trace.Refusal = t.rights(verdict.Identity)
 	}

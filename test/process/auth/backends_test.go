@@ -198,6 +198,8 @@ func TestAuthTestShowsEachEntryAndTheRights(t *testing.T) {
 	expect("ann", backendPassword, false, `refused: the account "APP" has reached its limit`)
 	s.Write("server.conf", config+"max_payload: 1000\n")
 	expect("admin", "admin-secret", true, `differs from the file.*not asked: the chain has ended.*publish +all subjects`)
+	s.Reload(config + "max_connections: 1\n")
+	expect("admin", "admin-secret", false, `refused: the server has reached its limit`)
 	s.Stop()
 	service.Close()
 	expect("ann", backendPassword, false, `^using the file.*http +error: .*authentication is unavailable`)
