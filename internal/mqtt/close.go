@@ -119,7 +119,8 @@ func (c *codec) startKeepAlive(seconds uint16) {
 	}
 	var check func(time.Time)
 	check = func(now time.Time) {
-		if left := limit - time.Duration(now.UnixNano()-c.lastInput.Load()); left > 0 {
+		heard := max(c.lastInput.Load(), min(c.conn.Publisher().Source().HeldUntil(), now.UnixNano()))
+		if left := limit - time.Duration(now.UnixNano()-heard); left > 0 {
 			c.arm(left, check)
 			return
 		}

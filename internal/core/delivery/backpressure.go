@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math"
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -35,6 +36,13 @@ func (s *Source) canWait() bool {
 	return s.kind == KindClient && s.sender != nil && !s.dispatcher.limits.Load().NoStall
 }
 
+// HeldUntil returns the last time at which back-pressure kept the client's socket from being read, in Unix nanoseconds.
+// While it does, the time is in the future. Any goroutine may call it.
+func (s *Source) HeldUntil() int64 { return s.output.heldUntil.Load() }
+
+// minRouteWait is the smallest write, in bytes, that waits for a route. Smaller ones do not come from a flood.
+const minRouteWait = maxStagedPerTarget / 2
+
 // sendToRoute waits only for the server's memory budget. At its own limit, a route is a slow consumer like any other.
 func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) {
 	t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return true })
@@ -45,6 +53,7 @@ type inboxWaiter output
 
 // Done is called before each wait, so it also leaves the goroutine of a poller, and writes what it has deferred.
 func (w *inboxWaiter) Done() <-chan struct{} {
+	w.heldUntil.Store(math.MaxInt64)
 	w.source.link.Detach()
 	w.deferred.Flush()
 	return w.source.sender.Done()

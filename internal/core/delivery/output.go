@@ -42,7 +42,9 @@ type output struct {
 	stalled   time.Duration // in this batch
 	stalls    atomic.Int64
 	slowScore int
-	pausedOn  string // a subject of this batch on which another server has asked for a pause
+	pausedOn  string       // a subject of this batch on which another server has asked for a pause
+	pausedIn  *Account     // of that subject, which an import may have reached
+	heldUntil atomic.Int64 // see Source.HeldUntil
 
 	crossAccount bool           // some target may be in another account
 	sent         outbox.Traffic // not yet added to the account
@@ -172,7 +174,7 @@ func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 	switch {
 	case t.service != nil:
 		o.sendToService(t, bufs, n)
-	case t.out.TakesWaiters() && s.canWait():
+	case t.out.TakesWaiters() && s.canWait() && outbox.Size(bufs) >= minRouteWait:
 		o.sendToRoute(t, bufs, n)
 	case o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall:
 		t.out.Send(bufs, n, o)

@@ -66,11 +66,11 @@ func (s *Source) noteDelivery(to *destination) {
 		if s.leaf == nil && t.out.Crowded() && to.sub.takesBundles() {
 			s.dispatcher.askToPause(s.peer.peer.ID, to)
 		}
-	case s.kind == KindClient && t.peer != nil && s.account.paused.Load() != nil:
+	case s.kind == KindClient && t.peer != nil && to.sub.account.paused.Load() != nil:
 		name := bytes.TrimSuffix(to.prefix, []byte(" "))
 		name = name[bytes.LastIndexByte(name, ' ')+1:]
-		if s.account.pauseOf(subject.View(name)) != nil {
-			s.output.pausedOn = string(name)
+		if to.sub.account.pauseOf(subject.View(name)) != nil {
+			s.output.pausedOn, s.output.pausedIn = string(name), to.sub.account
 		}
 	}
 }
@@ -180,11 +180,12 @@ func (a *Account) pauseOf(name string) *pausedSubject {
 // awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
 func (s *Source) awaitResumption(bytes int64) {
 	name, d := s.output.pausedOn, s.dispatcher
-	s.output.pausedOn = ""
-	for p := s.account.pauseOf(name); p != nil && s.canWait(); p = s.account.pauseOf(name) {
+	a := s.output.pausedIn
+	s.output.pausedOn, s.output.pausedIn = "", nil
+	for p := a.pauseOf(name); p != nil && s.canWait(); p = a.pauseOf(name) {
 		now := d.config.Clock.Now()
 		if !p.until.After(now) {
-			d.updatePauses(s.account, nil)
+			d.updatePauses(a, nil)
 			continue
 		}
 		left := p.nextBatchAt(bytes).Sub(now)

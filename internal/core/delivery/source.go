@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"context"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -254,6 +255,9 @@ func (s *Source) End() {
 	}
 	if s.output.pausedOn != "" {
 		s.awaitResumption(bytes)
+	}
+	if s.output.heldUntil.Load() == math.MaxInt64 {
+		s.output.heldUntil.Store(s.dispatcher.config.Clock.Now().UnixNano())
 	}
 }
 

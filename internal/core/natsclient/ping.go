@@ -47,7 +47,8 @@ func (c *codec) schedulePing(d time.Duration) {
 // pingDue runs on the timer wheel.
 func (c *codec) pingDue(now time.Time) {
 	settings, ns := c.server.settings.Load(), now.UnixNano()
-	idle := ns-c.ping.lastInput.Load() >= int64(settings.PingInterval)
+	heard := max(c.ping.lastInput.Load(), c.conn.Publisher().Source().HeldUntil())
+	idle := ns-heard >= int64(settings.PingInterval)
 	if idle || ns-c.ping.lastPing.Load() >= int64(maxRTTAge) {
 		if int(c.ping.outstanding.Load()) >= settings.PingMax {
 			c.conn.Debugf("Stale Client Connection - Closing")

@@ -10,7 +10,7 @@ import (
 const (
 	bulkLevel    = 100 // from a sender that can wait
 	smallLevel   = 150 // the same for a small write, such as an acknowledgement
-	refusalLevel = 400 // from any sender
+	refusalLevel = 400 // from a sender whose wait has failed
 )
 
 const (
@@ -84,13 +84,17 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 	}
 	admitted := !queued && o.hasRoomLocked(level, mark) || o.awaitRoomLocked(level, mark, w)
 	if !admitted {
+		if o.overflowsLocked() {
+			o.mu.Unlock()
+			return Refused
+		}
 		allowance = 0
 	}
 	return o.sendAndUnlock(bufs, n, allowance)
 }
 
 // SendFromPeer is Send for an inbox, from a server that must not be held up. Unless refusable returns true, the output
-// may exceed MaxPending.
+// may exceed MaxPending. The pool does not bind it: some of its publishers cannot be paused.
 func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) Result {
 	o.mu.Lock()
 	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending && !refusable() {
@@ -154,10 +158,9 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// refusesLocked reports whether size more bytes exceed the limits. allowance raises MaxPending.
-func (o *Outbox) refusesLocked(size, allowance int64) bool {
-	return o.mu.pending+size > o.limits.MaxPending+allowance ||
-		o.limits.Refuse && o.mu.pending > 0 && o.inbox.share.Overflows(refusalLevel)
+// overflowsLocked reports whether an inbox is so far above its share that it refuses senders who should have waited.
+func (o *Outbox) overflowsLocked() bool {
+	return o.limits.Refuse && !o.mu.closing && o.mu.pending > 0 && o.inbox.share.Overflows(refusalLevel)
 }
 
 // shrunkLocked follows a decrease of the pending bytes, or the end of the outbox.

@@ -18,7 +18,7 @@ type chunk struct {
 
 // enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
 func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
-	if o.refusesLocked(int64(Size(bufs)), allowance) {
+	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending+allowance {
 		if o.limits.Refuse {
 			o.mu.Unlock()
 			return Refused

@@ -118,6 +118,7 @@ func (c *Conn) checkProgress(now time.Time) {
 		remaining -= time.Duration(now.UnixNano() - since)
 	}
 	if remaining <= 0 {
+		c.host.dispatcher.CountSlowConsumer(&c.target)
 		c.Close(SlowDeadline)
 		return
 	}

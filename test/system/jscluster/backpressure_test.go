@@ -169,7 +169,7 @@ func TestPublishersThatOutrunAStreamWaitAndLoseNothing(t *testing.T) {
 func TestAStreamThatTakesNothingDropsWithACountAndOneWarning(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const messages = 100
-		s := startSlowSite(t, "max_buffered_size: 1MB", "")
+		s := startSlowSite(t, "max_buffered_size: 1MB", "ping_interval: 3s") // a waiting client is not stale
 		s.brake.delay.Store(int64(40 * time.Second))
 		var publishers sync.WaitGroup
 		s.flood(s.Servers[0], messages, &publishers)
@@ -220,5 +220,22 @@ func TestMessagesThatAStreamRefusesWithoutAResponseAreCounted(t *testing.T) {
 			t.Errorf("%d messages are counted", n)
 		}
 		s.Servers[0].Log.Await(`Dropping messages for stream "FAST" in account "$G": expected stream does not match`)
+	})
+}
+
+func TestRepublishedMessagesAreNotDroppedForTheMemoryBudget(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 400 // more than four times the inboxes' part
+		s := startSlowSite(t, "", "budgets { server_memory: 32MB }")
+		js, err := jetstream.New(s.Servers[0].Connect())
+		check(t, err)
+		config := s.fast.CachedInfo().Config
+		config.Name, config.Subjects = "FIRST", []string{"first"}
+		config.RePublish = &jetstream.RePublish{Source: "first", Destination: "slow"}
+		_, err = js.CreateStream(t.Context(), config)
+		check(t, err)
+		c := wire.Ready(t, s.Servers[0].Addr)
+		c.Send(strings.Repeat(strings.Replace(floodMessage, "slow", "first", 1), messages))
+		s.awaitStored(func() int64 { return messages })
 	})
 }
