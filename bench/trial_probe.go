@@ -186,7 +186,11 @@ func (b bulkLoad) probeBeside(c *clusterSite) ([]float64, error) {
 		publishing.Go(func() { b.publish(js, bulkName(i), &stopping) })
 	}
 	start := time.Now()
-	figures, err := measure()
+	var figures []float64
+	err = awaitBulk(c)
+	if err == nil {
+		figures, err = measure()
+	}
 	stored, errStored := bulkStored(c)
 	rate := stored / time.Since(start).Seconds()
 	stopping.Store(true)
@@ -195,6 +199,20 @@ func (b bulkLoad) probeBeside(c *clusterSite) ([]float64, error) {
 	}
 	publishing.Wait()
 	return append(figures, rate), cmp.Or(err, errStored)
+}
+
+// awaitBulk waits until some of the load is stored, so that the probe is measured beside it.
+func awaitBulk(c *clusterSite) error {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
+		stored, err := bulkStored(c)
+		if err != nil || stored > 0 {
+			return err
+		}
+		if err := pause(c.ctx, probeInterval); err != nil {
+			return err
+		}
+	}
+	return errors.New("no message of the bulk load was stored within a minute")
 }
 
 func bulkName(i int) string { return fmt.Sprint("BULK", i) }
