@@ -105,10 +105,11 @@ func TestOperatorStart(t *testing.T) {
 		revoked, left := revoking.User(), ending.User()
 		conns := map[string]*wire.Conn{
 			"User Authentication Expired": enter(t, s, ended), "Account Authentication Expired": enter(t, s, left),
-			"User Authentication Revoked": enter(t, s, revoked),
 		}
+		doomed := enter(t, s, revoked)
 		revoking.Claims.Revoke(revoked.Public)
 		push(t, s, r, revoking)
+		doomed.ExpectFatal("User Authentication Revoked") // before the clock leaps past the deadline for writing it
 		outlive(clock, conns["User Authentication Expired"], conns["Account Authentication Expired"])
 		for text, c := range conns {
 			c.ExpectFatal(text)
