@@ -1,4 +1,21 @@
 package buildinfo
 
 // StoredFormat is the number of the data format that this build writes; see docs/reference/stored-formats.md.
+//
+// Format 4 stores these beyond format 3:
+//
+//	consumer filters, order per key  the author, counts and held messages
+//	tiered store                     three logs and its objects, from the first upload (storage-drivers/tiered)
+//	a migration's copy               the settings Origin and, until the cutover, Importing
+//	deployed transform               the JSON document deployment/NAME; per module, a log "deployed module" with
+//	                                 records of 256 KB
+//	long stream                      index pages
+//	MQTT session with many filters   pages of filters
+//	stores of replicas               in cluster-meta, a server's stores and an assignment's store_move
+//
+// The release of format 4 ignores these optional fields:
+//
+//	stream      DeclaredLost, Dropped, UndeclaredDrops, PendingPurges; RescuedTo, the end of a rescued copy
+//	consumer    Missed
+//	assignment  named_store
 const StoredFormat = 4

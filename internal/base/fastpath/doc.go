@@ -3,7 +3,7 @@
 // A fast path is a shortcut that gives the same result as more general code beside it. The environment variable
 // TRELLIS_DISABLE_FAST_PATHS holds a comma-separated list of names, or "all". It is read once, when the process
 // starts. Package test/process/fastpaths sends the same random traffic to a server with every path and to one with
-// none, and compares the results. docs/design/fast-paths.md has the measured gains. A path that saves less than 5 % is
+// none, and compares the results. README.md has the measured gains. A path that saves less than 5 % is
 // removed.
 //
 //	name                     condition                                 fallback

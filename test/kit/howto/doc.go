@@ -1,5 +1,5 @@
-// Package howto gives tests the files and commands of the scenarios in docs/scenarios, so that a wrong page fails a
-// test.
+// Package howto gives tests the files and commands of the scenarios in examples/scenarios, so that a wrong page fails
+// a test.
 //
 // A scenario is a section headed "## N. Title". A fenced block marked "console" holds commands, each followed by
 // lines of its output. A block marked with a language and a name, such as "nats seed.conf", is a file. If the section

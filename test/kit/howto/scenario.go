@@ -12,7 +12,7 @@ import (
 )
 
 // Pages is the directory of the scenario pages, as seen from a package in test/.
-var Pages = filepath.Join("..", "..", "..", "docs", "scenarios")
+var Pages = filepath.Join("..", "..", "..", "examples", "scenarios")
 
 // Scenario holds the files and commands of one scenario. It is safe for concurrent use.
 type Scenario struct {

@@ -73,13 +73,11 @@ func TestPages(t *testing.T) {
 		{"guides/auth/account-server.md"},
 		{"guides/daemon/monitoring.md"},
 		{
-			"guides/storage/README.md", "guides/storage/backup.md",
-			"guides/storage/repair.md", "guides/storage/sizing.md",
+			"guides/storage/README.md", "guides/storage/moving.md",
+			"guides/storage/backup.md", "guides/storage/repair.md",
 		},
-		{"guides/storage/moving.md"},
 		{"guides/transforms/cookbook.md"},
 		{"reference/commands.md"},
-		{"reference/consumers.md"},
 	} {
 		t.Run(pages[0], func(t *testing.T) {
 			t.Parallel()

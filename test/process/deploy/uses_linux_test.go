@@ -14,7 +14,7 @@ import (
 
 const (
 	readme      = "README.md"
-	storagePage = "docs/guides/storage/README.md"
+	storagePage = "docs/guides/storage/moving.md"
 	pluginsPage = "docs/plugins/README.md"
 )
 
@@ -108,7 +108,7 @@ func TestInstalledPackageRunsTheDaemon(t *testing.T) {
 	t.Parallel()
 	m := bootWithPackage(t)
 	m.withOpenSSL()
-	for _, heading := range []string{"Add a user", "Start", "Reload", "TLS", "Monitoring", "Logs", "Stop"} {
+	for _, heading := range []string{"Add a user", "Start", "Reload", "TLS", "Logs", "Stop"} {
 		m.follow(t, handbook, heading)
 	}
 }

@@ -1,3 +1,3 @@
 // Package fastpaths checks that the server gives the same results with and without its fast paths, and that
-// docs/design/fast-paths.md lists each of them.
+// internal/base/fastpath/README.md lists each of them.
 package fastpaths

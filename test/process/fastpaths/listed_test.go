@@ -34,7 +34,7 @@ func TestManualListsExactlyTheFastPaths(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	listed := names("(?m)^\\| `([a-z-]+)` \\|", "../../../docs/design/fast-paths.md")
+	listed := names("(?m)^\\| `([a-z-]+)` \\|", "../../../internal/base/fastpath/README.md")
 	slices.Sort(switches)
 	slices.Sort(listed)
 	if switches = slices.Compact(switches); len(listed) == 0 || !slices.Equal(switches, listed) {

@@ -1,3 +1,3 @@
-// Package scenarios runs the end-to-end scenarios of docs/scenarios against the trellis binary.
+// Package scenarios runs the end-to-end scenarios of examples/scenarios against the trellis binary.
 // Each configuration file is tested in both the NATS configuration language and TOML.
 package scenarios

@@ -3,7 +3,6 @@ package streams
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -190,7 +189,7 @@ var publishErrors = []errorOf{
 	{10227, "s.a", "Nats-Stream-Source: x"},
 }
 
-// Every error of the API that one server can answer is provoked; docs/reference/compatibility.md says why the
+// Every error of the API that one server can answer is provoked; README.md says why the
 // others are not.
 func TestErrorCodes(t *testing.T) {
 	t.Parallel()
@@ -310,7 +309,7 @@ var unprovoked = regexp.MustCompile(`(?m)^\| (\d{5}(?:, \d{5})*) \|`)
 // judgeErrors compares the errors that were provoked with those that are documented as out of reach.
 func judgeErrors(t *testing.T, known map[int]string) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "reference", "compatibility.md"))
+	page, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,8 +22,8 @@
 //     token. batch_epoch and batch name the last batch applied.
 //   - logs.no is the value of log in records and removals. It changes when a large log is emptied. An empty log has
 //     first = last + 1. count and bytes cover the log's rows in records.
-//   - records has the primary key (log, seq). sum is the CRC-32C that sdk/storage defines. size is a column, so that a
-//     removal counts freed bytes without reading values that may be damaged.
+//   - records has the primary key (log, seq), time (nanoseconds since 1970), subject, header and payload. sum is the
+//     CRC-32C that sdk/storage defines. size lets a removal count freed bytes without reading damaged values.
 //   - removals.ranges has two base-128 varints per range: its distance from the end of the range before, and its length
 //     minus one. sum is the CRC-32C of log (8 bytes, little-endian) and ranges.
 //
