@@ -5,5 +5,6 @@
 // get equal bytes, and each keeps its order.
 //
 // The window follows the time that large writes take. It grows while that is within a multiple of the shortest such
-// time, so a long link or a slow sync stays busy, and shrinks once further bytes only queue.
+// time, so a long link or a slow sync stays busy, and shrinks once further bytes only queue. A flow that has the
+// resource to itself may queue for longer, because a disk stores more when each sync covers more bytes.
 package turns

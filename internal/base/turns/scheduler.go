@@ -13,6 +13,9 @@ const (
 	// The window shrinks when a write takes longer than both minDelay and delayFactor times the shortest.
 	minDelay    = 5 * time.Millisecond
 	delayFactor = 4
+	// soleDelay takes the place of minDelay once soleBytes have been offered while no second flow was under way.
+	soleDelay = 50 * time.Millisecond
+	soleBytes = 8 << 20
 )
 
 // Scheduler decides when writes, of type T, enter a resource. K identifies a flow. It is not safe for concurrent use.
@@ -23,6 +26,7 @@ type Scheduler[K comparable, T any] struct {
 	window   int
 	active   int           // bytes that have entered and are not done
 	shortest time.Duration // of a large write; 0 before the first
+	sole     int           // bytes offered since two flows were under way, up to soleBytes
 	flows    map[K]flow    // those with active or held writes
 	held     writes[K, T]
 	clock    uint64 // the tag of the last held write that has entered
@@ -71,6 +75,11 @@ func (s *Scheduler[K, T]) Offer(key K, size int, value T) bool {
 		heap.Push(&s.held, write[K, T]{key, size, f.tag, value})
 	}
 	s.flows[key] = f
+	if len(s.flows) > 1 {
+		s.sole = 0
+	} else {
+		s.sole = min(s.sole+size, soleBytes)
+	}
 	return enters
 }
 
@@ -117,9 +126,13 @@ func (s *Scheduler[K, T]) adapt(size int, took time.Duration) {
 	if s.shortest == 0 || took < s.shortest {
 		s.shortest = took
 	}
+	tolerated := minDelay
+	if s.sole == soleBytes {
+		tolerated = soleDelay
+	}
 	s.window = s.currentWindow()
 	switch {
-	case took > max(minDelay, delayFactor*s.shortest):
+	case took > max(tolerated, delayFactor*s.shortest):
 		s.window -= size / 2
 	case s.Holding():
 		s.window += size / 2

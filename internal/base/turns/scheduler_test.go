@@ -69,13 +69,15 @@ func TestWindowKeepsAResourceBusyWithAShortQueue(t *testing.T) {
 		s := Scheduler[int, int]{Limit: limit}
 		var now, free, took time.Duration
 		var active [][2]time.Duration // when each has entered, and when it is done
-		enter := func() {
+		var flows []int               // of the same writes
+		enter := func(flow int) {
+			flows = append(flows, flow)
 			free = max(free, now) + perWrite
 			active = append(active, [2]time.Duration{now, free + latency})
 		}
-		for range writes {
-			if s.Offer(0, size, 0) {
-				enter()
+		for i := range writes {
+			if s.Offer(i%2, size, i%2) {
+				enter(i % 2)
 			}
 		}
 		var longest time.Duration
@@ -84,13 +86,52 @@ func TestWindowKeepsAResourceBusyWithAShortQueue(t *testing.T) {
 			took = now - active[0][0]
 			longest = max(longest, took)
 			active = active[1:]
-			s.Done(0, size, took)
-			for _, ok := s.Next(); ok; _, ok = s.Next() {
-				enter()
+			s.Done(flows[0], size, took)
+			flows = flows[1:]
+			for flow, ok := s.Next(); ok; flow, ok = s.Next() {
+				enter(flow)
 			}
 		}
 		if now > writes*perWrite*11/10 || longest > 2*delayFactor*(latency+perWrite) {
 			t.Errorf("with a latency of %v, all writes take %v, and one takes %v", latency, now, longest)
 		}
+	}
+}
+
+// The resource takes 5 ms for each write.
+func TestASoleFlowQueuesLongerUntilAnotherArrives(t *testing.T) {
+	t.Parallel()
+	const size, perWrite = 500_000, 5 * time.Millisecond
+	s := Scheduler[string, struct{}]{Limit: limit}
+	var queue []time.Duration // for each write that has entered, how long it takes
+	enter := func() { queue = append(queue, time.Duration(len(queue)+1)*perWrite) }
+	// longestBacklog completes writes of the bulk flow, and calls beside before each.
+	longestBacklog := func(writes int, beside func()) (longest time.Duration) {
+		for range writes {
+			for !s.Holding() {
+				if s.Offer("bulk", size, struct{}{}) {
+					enter()
+				}
+			}
+			beside()
+			longest = max(longest, time.Duration(len(queue))*perWrite)
+			s.Done("bulk", size, queue[0])
+			queue = queue[1:]
+			for _, ok := s.Next(); ok; _, ok = s.Next() {
+				enter()
+			}
+		}
+		return longest
+	}
+	if backlog := longestBacklog(200, func() {}); backlog < soleDelay || backlog > 2*soleDelay {
+		t.Errorf("alone, the flow has a backlog of %v", backlog)
+	}
+	writeSmall := func() {
+		s.Offer("small", 100, struct{}{})
+		s.Done("small", 100, 0)
+	}
+	longestBacklog(30, writeSmall) // the window shrinks
+	if backlog := longestBacklog(200, writeSmall); backlog > 2*delayFactor*perWrite {
+		t.Errorf("beside a small flow, it has a backlog of %v", backlog)
 	}
 }
