@@ -89,6 +89,7 @@ func (in *inbox) handleFrames(b []byte) []byte {
 		in.batch.Add(outbox.Traffic{Messages: 1, Bytes: int64(n)})
 		b = b[n:]
 	}
+	in.message = Message{Account: in.message.Account} // an idle service must not keep the sender's buffer alive
 	return b
 }
 

@@ -90,6 +90,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		}
 		n += h.Size
 	}
+	c.message = delivery.Message{} // an idle connection must not keep the arena's buffer alive
 	c.flushSession()
 	return n, status
 }

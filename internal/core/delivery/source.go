@@ -237,9 +237,21 @@ func (s *Source) Flush() {
 		s.in = outbox.Traffic{}
 	}
 	s.output.flush()
+	s.clearScratch()
 	if len(s.arena) > 0 {
 		s.arena.Free()
 	}
+}
+
+// clearScratch drops the copies of messages, with which an idle source would keep a whole read buffer alive.
+func (s *Source) clearScratch() {
+	if s.output.view != nil {
+		*s.output.view = Message{}
+	}
+	if s.egress.scratch != nil {
+		*s.egress.scratch = Message{}
+	}
+	s.output.renamed.name = nil
 }
 
 // End flushes and ends the batch.

@@ -65,6 +65,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 		}
 		n += size
 	}
+	c.message = delivery.Message{} // an idle connection must not keep the read buffer alive
 	if alive {
 		c.ping.lastInput.Store(c.conn.Link().BatchTime)
 	}

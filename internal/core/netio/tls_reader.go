@@ -23,6 +23,7 @@ func (r *tlsReader) Feed(h Handler, n int) Status {
 	r.transport.records.in = buf.B
 	status := r.feedRecords(h)
 	buf.B = buf.B[:copy(buf.B, r.transport.records.in)]
+	r.transport.records.in = nil // an idle connection must not keep the buffer alive
 	return status
 }
 

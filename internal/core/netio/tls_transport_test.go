@@ -7,9 +7,12 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -221,5 +224,23 @@ func BenchmarkTLSWrite(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestIdleTLSConnectionKeepsNoReadBuffer(t *testing.T) {
+	t.Parallel()
+	s, _, _ := established(t, &shortSocket{}, tls.VersionTLS13)
+	r := &tlsReader{transport: s}
+	defer r.Release()
+	r.records.buf = buffer.New(2 * largeRead) // no pool takes it back
+	memory := weak.Make(&r.Space()[0])
+	n := copy(r.Space(), []byte{recordHandshake}) // the start of a record, which needs no handler
+	if status := r.Feed(nil, n); status != More {
+		t.Fatalf("status %v", status)
+	}
+	r.Shrink()
+	runtime.GC()
+	if memory.Value() != nil {
+		t.Error("the buffer is still in memory")
 	}
 }

@@ -52,6 +52,16 @@ func (c *census) survivors() map[string]int {
 	return counts
 }
 
+func (c *census) awaitCollection(t *testing.T) {
+	t.Helper()
+	poll.Until(t, func() error {
+		if left := c.survivors(); len(left) > 0 {
+			return fmt.Errorf("these are still in memory: %v", left)
+		}
+		return nil
+	})
+}
+
 // watchedStamp is a driver that puts each of its transformers on a census.
 type watchedStamp struct {
 	stamp
@@ -165,10 +175,5 @@ func TestWhatHasEndedIsCollected(t *testing.T) {
 	}
 	configure("", "")
 	s.server.Reload()
-	poll.Until(t, func() error {
-		if left := objects.survivors(); len(left) > 0 {
-			return fmt.Errorf("these are still in memory: %v", left)
-		}
-		return nil
-	})
+	objects.awaitCollection(t)
 }
