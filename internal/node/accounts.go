@@ -8,14 +8,14 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
 // accountDefinitions returns the configured accounts with their implicit imports and mappings.
 func accountDefinitions(o *config.Options) (account.Definitions, error) {
-	d := account.Definitions{System: o.System.Account, NoSystem: o.System.Disabled, Cluster: configuredClusterName(o)}
+	d := account.Definitions{System: o.System.Account, NoSystem: o.System.Disabled, Cluster: configured.ClusterName(o)}
 	for _, a := range o.Accounts {
 		maps, err := mappingRules(a.Mappings)
 		if err != nil {
@@ -91,17 +91,17 @@ func reserveCalloutSubject(d *account.Definitions, o *config.Options) {
 // joinDomain maps the JetStream domain's API prefix in every account, so that accounts without JetStream get the usual
 // error there too.
 func joinDomain(d *account.Definitions, o *config.Options) error {
-	if !jetStreamEnabled(o) || o.JetStream.Domain == "" {
+	if !configured.JetStream(o) || o.JetStream.Domain == "" {
 		return nil
 	}
-	_, implied := jetStreamAccounts(o)[config.DefaultAccount]
+	_, implied := configured.JetStreamAccounts(o)[config.DefaultAccount]
 	isDefault := func(a account.Definition) bool { return a.Name == config.DefaultAccount }
 	if implied && !slices.ContainsFunc(d.Accounts, isDefault) {
 		d.Accounts = append(d.Accounts, account.Definition{Name: config.DefaultAccount, Limits: account.Unlimited()})
 	}
 	var errs []error
 	for i := range d.Accounts {
-		errs = append(errs, jetstream.JoinDomain(&d.Accounts[i], o.JetStream.Domain))
+		errs = append(errs, configured.JoinDomain(&d.Accounts[i], o.JetStream.Domain))
 	}
 	return errors.Join(errs...)
 }
@@ -116,8 +116,8 @@ func systemImports(o *config.Options) func(*account.Definition) {
 	return func(d *account.Definition) {
 		system.ShareWith(d, name)
 		_ = useDefaultDomain(d, o) // an invalid domain leaves the account without JetStream
-		if jetStreamEnabled(o) && o.JetStream.Domain != "" {
-			_ = jetstream.JoinDomain(d, o.JetStream.Domain) // the configuration has validated the domain
+		if configured.JetStream(o) && o.JetStream.Domain != "" {
+			_ = configured.JoinDomain(d, o.JetStream.Domain) // the configuration has validated the domain
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -61,7 +62,7 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	if err := applyInitial(ctx, a.auth, o); err != nil {
 		return fmt.Errorf("cannot open the authenticators: %w", err)
 	}
-	if operatorMode(o) && o.System.Account != "" && !o.System.Disabled {
+	if configured.OperatorMode(o) && o.System.Account != "" && !o.System.Disabled {
 		// Only the cause is logged here. prepareAccounts reports that the account is missing.
 		if err := a.jwtAccounts.Load(ctx, o.System.Account); err != nil {
 			a.log.Errorf("System account: %v", err)
@@ -95,7 +96,7 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 		return nil, err
 	}
 	change := &authChange{a.Node, accounts, chain}
-	if operatorMode(old) != operatorMode(next) || !slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
+	if configured.OperatorMode(old) != configured.OperatorMode(next) || !slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
 		change.Abort()
 		return nil, errors.New("config reload not supported for TrustedOperators")
 	}
@@ -138,7 +139,7 @@ func (a authentication) stop(ctx context.Context) {
 // serverDescription returns what auth drivers learn about the server from the configuration.
 func serverDescription(o *config.Options) sdk.Server {
 	return sdk.Server{
-		Version: broker.NATSVersion, Host: o.Client.Host, Tags: o.Identity.Tags, Cluster: configuredClusterName(o),
+		Version: broker.NATSVersion, Host: o.Client.Host, Tags: o.Identity.Tags, Cluster: configured.ClusterName(o),
 	}
 }
 

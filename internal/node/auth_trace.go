@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/host"
@@ -43,7 +44,7 @@ func TraceLogin(
 	if err := validate(o, nil); err != nil {
 		return nil, err
 	}
-	if operatorMode(o) {
+	if configured.OperatorMode(o) {
 		return nil, errors.New("in operator mode, only a running server with an admin_socket can try a login")
 	}
 	t := loginTracer{options: o, accounts: account.NewSet()}

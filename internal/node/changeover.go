@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/machine"
 	"github.com/trellismq/trellis/internal/migrate/changeover"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
@@ -34,9 +36,9 @@ type changeoverService struct {
 // The third follows replication, over which the servers of a cluster import together.
 func changeoverComponents(n *Node) (check, run, withCluster Component) {
 	s := &changeoverService{Node: n}
-	check = Component{Name: "changeover check", Enabled: jetStreamEnabled, Start: s.explained(s.check)}
+	check = Component{Name: "changeover check", Enabled: configured.JetStream, Start: s.explained(s.check)}
 	run = Component{
-		Name: "changeover", Enabled: jetStreamEnabled, Start: s.explained(s.run),
+		Name: "changeover", Enabled: configured.JetStream, Start: s.explained(s.run),
 		ListenersDown: func() []string {
 			if progress := s.running.Load(); progress != nil {
 				return []string{progress.String()}
@@ -49,13 +51,13 @@ func changeoverComponents(n *Node) (check, run, withCluster Component) {
 
 // changeoverOptions returns false if the configuration cannot be that of a nats-server's directory.
 func changeoverOptions(o *config.Options) (changeover.Options, bool) {
-	if !jetStreamEnabled(o) || o.Storage != nil && !hasStoreDir(o) {
+	if !configured.JetStream(o) || o.Storage != nil && !configured.StoreDir(o) {
 		return changeover.Options{}, false
 	}
 	c := changeover.Options{
-		Dir: store.Directory(o), Clustered: replicated(o), Decisions: os.Getenv(changeover.Variable),
+		Dir: store.Directory(o), Clustered: configured.Replicated(o), Decisions: os.Getenv(changeover.Variable),
 	}
-	if c.Source = c.Dir; hasStoreDir(o) { // the default directory already ends with this name
+	if c.Source = c.Dir; configured.StoreDir(o) { // the default directory already ends with this name
 		c.Source = filepath.Join(c.Dir, "jetstream")
 	}
 	for _, key := range []string{o.JetStream.Key, o.JetStream.PreviousKey} {
@@ -88,7 +90,7 @@ func DescribeChangeover(o *config.Options) ([]string, error) {
 	case plan == nil:
 		return nil, nil
 	case plan.Imports():
-		summary := fmt.Sprintf("%v; %s are free there", plan, config.FormatSize(freeSpace(c.Dir)))
+		summary := fmt.Sprintf("%v; %s are free there", plan, config.FormatSize(machine.FreeSpace(c.Dir)))
 		return append([]string{summary}, plan.Losses()...), nil
 	}
 	return []string{plan.String()}, nil
@@ -100,7 +102,7 @@ func (s *changeoverService) explained(
 ) func(context.Context, *config.Options) error {
 	return func(ctx context.Context, o *config.Options) error {
 		c, possible := changeoverOptions(o)
-		if !possible || s.config.TemporaryStore && !hasStoreDir(o) {
+		if !possible || s.config.TemporaryStore && !configured.StoreDir(o) {
 			return nil
 		}
 		plan, err := changeover.Inspect(c)
@@ -195,7 +197,7 @@ func (s *changeoverService) target(o *config.Options) (changeover.Target, error)
 	to := changeover.Target{
 		Importer: &jetstream.Importer{
 			Store: name, MemoryStore: s.stores.NameOf(store.Memory), Domain: o.JetStream.Domain,
-			Clustered: replicated(o),
+			Clustered: configured.Replicated(o),
 		},
 		Log: host.NewLog(s.log), Progress: new(changeover.Progress),
 	}
@@ -212,7 +214,7 @@ func (s *changeoverService) target(o *config.Options) (changeover.Target, error)
 		case driver == "sqlite" && planned.Settings.Table().Lookup("file") != nil:
 			dir = filepath.Dir(planned.Settings.String("file"))
 		}
-		if free := freeSpace(dir); free > 0 {
+		if free := machine.FreeSpace(dir); free > 0 {
 			to.StoreDir, to.FreeBytes = dir, free
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/migrate/changeover"
 	"github.com/trellismq/trellis/plugins/host"
 )
@@ -33,7 +34,7 @@ func (s *changeoverService) beginWithCluster(ctx context.Context, o *config.Opti
 func (s *changeoverService) clusterComponent() Component {
 	stop := func() {}
 	return Component{
-		Name: "cluster changeover", Enabled: replicated,
+		Name: "cluster changeover", Enabled: configured.Replicated,
 		Start: func(context.Context, *config.Options) error {
 			r := s.Replication()
 			if member := s.clusterImport.Load(); r != nil && member != nil {

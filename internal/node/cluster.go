@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
@@ -18,8 +19,6 @@ import (
 )
 
 const (
-	// routeLineFactor is how much longer a route's control line may be than a client's.
-	routeLineFactor = 16
 	// routePendingFactor is how much more output may wait for a route than for a client.
 	routePendingFactor = 2
 	// routePayloadMargin is how many bytes a routed message may exceed the largest max_payload that is assumed of other
@@ -42,7 +41,7 @@ func clusterComponent(n *Node) Component {
 	return Component{
 		Name:     "cluster",
 		Features: []string{config.FeatureCluster},
-		Enabled:  clustered,
+		Enabled:  configured.Routes,
 		Start:    c.start,
 		Listen:   func(*config.Options) error { return n.Router().Listen() },
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
@@ -71,14 +70,12 @@ func clusterComponent(n *Node) Component {
 // Router returns the server's routes, or nil if it is not clustered or the cluster component has not started.
 func (n *Node) Router() *routing.Router { return n.router.Load() }
 
-func clustered(o *config.Options) bool { return o.Cluster != nil && o.Cluster.Port != 0 }
-
 // validateCluster refuses cluster options that the server cannot run with.
 func validateCluster(o *config.Options) error {
 	switch {
 	case o.Cluster != nil && o.Cluster.Port == 0 && len(o.Cluster.Routes) > 0:
 		return config.ErrRoutesAlone
-	case !clustered(o):
+	case !configured.Routes(o):
 		return nil
 	}
 	return cmp.Or(validateRouteTLS(o.Cluster.TLS), routeOptions(o).Validate())
@@ -195,7 +192,7 @@ func routeOptions(o *config.Options) routing.Options {
 	if r.PoolSize > 0 && !o.System.Disabled && !slices.Contains(r.Accounts, system) {
 		r.Accounts = append(slices.Clone(r.Accounts), system)
 	}
-	if jetStreamEnabled(o) {
+	if configured.JetStream(o) {
 		r.JetStream, r.Domain = true, o.JetStream.Domain
 	}
 	addRouteSecurity(&r, c)
@@ -206,7 +203,6 @@ func routeOptions(o *config.Options) routing.Options {
 const (
 	defaultPoolSize     = 3
 	defaultMaxPending   = 64 << 20
-	defaultControlLine  = 4096
 	defaultPingMax      = 2
 	defaultRouteTimeout = 2 * time.Second
 )
@@ -219,7 +215,7 @@ func routeLimits(o *config.Options) peer.Limits {
 	}
 	pending := max(l.MaxPending, defaultMaxPending) // which bounds max_payload
 	return peer.Limits{
-		MaxControlLine: routeLineFactor * int(cmp.Or(l.MaxControlLine, defaultControlLine)),
+		MaxControlLine: configured.PeerControlLine(o),
 		MaxPayload:     int(min(pending+routePayloadMargin, 1<<30)),
 		MaxPending:     routePendingFactor * pending,
 		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),

@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 )
 
@@ -59,7 +60,7 @@ func addRouteSecurity(r *routing.Options, c *config.Cluster) {
 		case mapsUser:
 			return cert != nil && slices.Contains(certificateNames(cert), a.User)
 		}
-		return user == a.User && passwordMatches(a.Password, password)
+		return user == a.User && configured.PasswordMatches(a.Password, password)
 	}
 }
 

@@ -1,6 +1,9 @@
 package node
 
-import "github.com/trellismq/trellis/sdk/transform"
+import (
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/sdk/transform"
+)
 
 // MayTransform implements [backend.Host].
 func (h *consoleHost) MayTransform(account, subject string) bool {
@@ -18,6 +21,6 @@ func (h *consoleHost) MayTransform(account, subject string) bool {
 		}
 	}
 	// The stream may be behind a leaf node connection, where the transforms are unknown.
-	usesRemoteStreams := !jetStreamEnabled(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0
+	usesRemoteStreams := !configured.JetStream(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0
 	return usesRemoteStreams && sessions.LeafCount(account) > 0
 }

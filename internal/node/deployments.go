@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/deploy"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
@@ -42,9 +43,9 @@ func deploymentComponents(n *Node) []Component {
 			Start:   func(ctx context.Context, o *config.Options) error { return applyInitial(ctx, d, o) },
 			Prepare: d.Prepare,
 		},
-		manager(replicated),
+		manager(configured.Replicated),
 		manager(func(o *config.Options) bool {
-			return !replicated(o) && !hasPeers(o) && (o.Deployments != nil || o.Storage != nil || jetStreamEnabled(o))
+			return !configured.Replicated(o) && !configured.Peers(o) && (o.Deployments != nil || o.Storage != nil || configured.JetStream(o))
 		}),
 		{
 			Name:    "deployment service",
@@ -88,7 +89,7 @@ func deploymentWarnings(o *config.Options) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s: deployments: accounts: %v", o.Pos("deployments"), err))
 		}
 	}
-	if hasPeers(o) && !replicated(o) {
+	if configured.Peers(o) && !configured.Replicated(o) {
 		lines = append(lines, fmt.Sprintf("%s: deployments: without JetStream, this server runs none of the cluster's "+
 			"deployed transforms, and its clients bypass them", o.Pos("deployments")))
 	}
@@ -133,7 +134,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 			Meta: r.Meta, Transport: r.Transport, Topology: r.topology, Routed: d.routedInDomain,
 			Connecting: func() bool { return d.Router() != nil && d.Router().Connecting() },
 		}
-	} else if replicated(o) {
+	} else if configured.Replicated(o) {
 		return nil // the cluster failed to start during a reload
 	} else if err := d.checkHomeIsOpen(); err != nil {
 		return fmt.Errorf("cannot load the deployed transforms: %w", err)
@@ -221,7 +222,7 @@ func (d *deployments) closeManager(context.Context) {
 // routedInDomain returns the routed servers, except those with JetStream in another domain.
 func (d *deployments) routedInDomain() (names []string) {
 	router, o := d.Router(), d.Options()
-	if router == nil || !jetStreamEnabled(o) {
+	if router == nil || !configured.JetStream(o) {
 		return nil
 	}
 	for _, s := range router.Servers() {

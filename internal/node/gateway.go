@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -22,7 +23,7 @@ func gatewayComponent(n *Node) Component {
 	return Component{
 		Name:     "gateway",
 		Features: []string{config.FeatureGateway},
-		Enabled:  hasGateways,
+		Enabled:  configured.Gateways,
 		Start:    n.startGateways,
 		Listen: func(*config.Options) error {
 			n.Gateways().Listen()
@@ -50,25 +51,9 @@ func gatewayComponent(n *Node) Component {
 // Gateways returns the server's gateways, or nil if it has none or their component has not started.
 func (n *Node) Gateways() *gateway.Manager { return n.gateways.Load() }
 
-// hasGateways is false for an empty gateway block, as in nats-server.
-func hasGateways(o *config.Options) bool {
-	return o.Gateway != nil && (o.Gateway.Name != "" || o.Gateway.Port != 0)
-}
-
-// configuredClusterName returns the name that the configuration gives the cluster, or "".
-func configuredClusterName(o *config.Options) string {
-	switch {
-	case hasGateways(o):
-		return o.Gateway.Name
-	case o.Cluster != nil:
-		return o.Cluster.Name
-	}
-	return ""
-}
-
 // validateGateway refuses gateway options that the server cannot run with, and gives the cluster the gateway's name.
 func validateGateway(o *config.Options) error {
-	if !hasGateways(o) {
+	if !configured.Gateways(o) {
 		return nil
 	}
 	g, options := o.Gateway, gatewayOptions(o, routeTLS)
@@ -118,7 +103,7 @@ func gatewayOptions(o *config.Options, tlsOf func(*config.TLS) *routing.TLS) gat
 		RejectUnknown: g.RejectUnknown, Retry: retryPolicy(l, int(g.ConnectRetries), g.ConnectBackoff),
 		Headers: !l.NoHeaders, MaxPayload: l.MaxPayload,
 	}
-	if jetStreamEnabled(o) {
+	if configured.JetStream(o) {
 		options.JetStream, options.Domain = true, o.JetStream.Domain
 	}
 	asCluster := config.Cluster{

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream"
@@ -24,7 +25,7 @@ func jetStreamComponent(n *Node) Component {
 	return Component{
 		Name:       "jetstream",
 		Features:   []string{config.FeatureJetStream},
-		Enabled:    jetStreamEnabled,
+		Enabled:    configured.JetStream,
 		UsesEngine: true,
 		Start:      s.start,
 		Prepare:    s.prepare,
@@ -37,8 +38,6 @@ func jetStreamComponent(n *Node) Component {
 		},
 	}
 }
-
-func jetStreamEnabled(o *config.Options) bool { return o.JetStream != nil && o.JetStream.Enabled }
 
 func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	if s.engine == nil { // it failed to open during a reload
@@ -53,7 +52,7 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	js, err := jetstream.Start(jetstream.Options{
 		Broker: s.broker, Engine: s.engine, Clock: s.clock, Log: host.NewLog(s.log),
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
-		Store: s.storeFor, StaticAccounts: !operatorMode(o), Cluster: s.cluster(o), Transforms: s.transforms,
+		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(o), Transforms: s.transforms,
 		Remote: s.stores.Remote, Tiered: s.stores.Tiered,
 	})
 	if err != nil {
@@ -63,7 +62,7 @@ func (s jetStreamService) start(ctx context.Context, o *config.Options) error {
 	for name, limits := range jetStreamAccounts(o) {
 		js.Enable(name, limits)
 	}
-	if operatorMode(o) {
+	if configured.OperatorMode(o) {
 		s.enableJWTAccounts(ctx, js)
 	}
 	s.logSettings(o, &settings)
@@ -86,7 +85,7 @@ func (s jetStreamService) cluster(o *config.Options) *jetstream.Cluster {
 		files := stores.Of(store.Default)
 		return files != nil && files.Unwritable()
 	}
-	if operatorMode(o) {
+	if configured.OperatorMode(o) {
 		c.LoadAccount = s.loadJWTAccount
 	}
 	return c

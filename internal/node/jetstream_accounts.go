@@ -5,31 +5,26 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// jetStreamAccounts returns the limits of the configured accounts that use JetStream. If only the system account is
-// configured, the default account uses it.
+// jetStreamAccounts returns the limits of the configured accounts that use JetStream.
 func jetStreamAccounts(o *config.Options) map[string]jetstream.AccountLimits {
 	all := make(map[string]jetstream.AccountLimits)
-	useDefault := !operatorMode(o)
-	for _, a := range o.Accounts {
-		if a.Name != o.System.Account && a.Name != config.SystemAccount {
-			useDefault = false
-		}
-		if l := a.JetStream; l != nil {
-			all[a.Name] = jetstream.AccountLimits{Limits: api.Limits{
+	for name, l := range configured.JetStreamAccounts(o) {
+		limits := api.Unlimited()
+		if l != nil {
+			limits = api.Limits{
 				MaxMemory: l.MaxMemory, MaxStorage: l.MaxStore,
 				MaxStreams: int(l.MaxStreams), MaxConsumers: int(l.MaxConsumers),
 				MaxAckPending: int(l.MaxAckPending), MaxBytesRequired: l.MaxBytesRequired,
 				MemoryMaxStreamBytes: l.MemoryMaxStreamBytes, DiskMaxStreamBytes: l.DiskMaxStreamBytes,
-			}}
+			}
 		}
-	}
-	if useDefault {
-		all[config.DefaultAccount] = jetstream.AccountLimits{Limits: api.Unlimited()}
+		all[name] = jetstream.AccountLimits{Limits: limits}
 	}
 	return all
 }

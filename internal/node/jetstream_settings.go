@@ -6,6 +6,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/memlimit"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/machine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -25,14 +27,14 @@ func jetStreamSettings(o *config.Options) jetstream.Settings {
 	settings.MaxRequests = int(cmp.Or(j.RequestQueueLimit, defaultMaxRequests))
 	settings.MaxInfos = cmp.Or(int(j.InfoQueueLimit), settings.MaxRequests)
 	if settings.MaxMemory == config.Unset {
-		available := min(machineMemory(), memlimit.Runtime())
-		if configured := serverMemory(o); configured > 0 {
-			available = configured
+		available := min(machine.Memory(), memlimit.Runtime())
+		if size := configured.ServerMemory(o); size > 0 {
+			available = size
 		}
 		settings.MaxMemory = defaultLimit(available)
 	}
 	if settings.MaxFile == config.Unset {
-		settings.MaxFile = defaultLimit(freeSpace(store.Directory(o)))
+		settings.MaxFile = defaultLimit(machine.FreeSpace(store.Directory(o)))
 	}
 	if l := j.Limits; l != nil {
 		settings.MaxWindow = l.DuplicateWindow

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/peer"
@@ -68,7 +69,7 @@ func (l leafNodes) start(_ context.Context, o *config.Options) error {
 	m, err := leaf.New(leaf.Config{
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
 		Sessions: l.broker.Sessions(), LoadAccount: l.loadAccount,
-		HasJetStream:  func(account string) bool { return hasJetStream(l.Options(), account) },
+		HasJetStream:  func(account string) bool { return configured.JetStreamFor(l.Options(), account) },
 		LocalSubjects: l.mqttLocalSubjects,
 		Extension:     l.extension, Extended: l.discoverServers,
 	}, l.options(o))
@@ -94,11 +95,11 @@ func validateLeafs(o *config.Options) error {
 	if t := c.TLS; t != nil && c.Port != 0 && t.Store.Name == "" && len(t.Certificates) == 0 {
 		return errors.New("the tls block of leafnodes needs cert_file and key_file")
 	}
-	if c.Port != 0 && hasGateways(o) && (o.System.Account == "" || o.System.Disabled) {
+	if c.Port != 0 && configured.Gateways(o) && (o.System.Account == "" || o.System.Disabled) {
 		return errors.New("leaf nodes and gateways (both being defined) require a system account to also be configured")
 	}
 	for _, r := range c.Remotes {
-		if !operatorMode(o) && !definesAccount(o, r.Account) {
+		if !configured.OperatorMode(o) && !definesAccount(o, r.Account) {
 			return fmt.Errorf("cannot find local account %q specified in leafnode remote", r.Account)
 		}
 	}
@@ -116,7 +117,7 @@ func definesAccount(o *config.Options, name string) bool {
 func (l leafNodes) options(o *config.Options) leaf.Options {
 	c := o.LeafNodes
 	options := leaf.Options{
-		Isolate: c.IsolateInterest, Gateways: hasGateways(o), Clustered: clustered(o),
+		Isolate: c.IsolateInterest, Gateways: configured.Gateways(o), Clustered: configured.Routes(o),
 		Reconnect: positiveOr(c.Reconnect, defaultLeafTimeout),
 		Retry:     retryPolicy(&o.Limits, 0, false),
 		Headers:   !o.Limits.NoHeaders, Limits: leafLimits(o), JetStream: leaf.JetStream{Private: replicationSubjects},
@@ -124,12 +125,12 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	if len(c.Remotes) > 0 && !strings.ContainsAny(o.Identity.Name, " \t") && o.Identity.Name != peerproto.NoOrigin {
 		options.StandaloneName = o.Identity.Name
 	}
-	if hasGateways(o) {
-		options.StandaloneName = configuredClusterName(o)
+	if configured.Gateways(o) {
+		options.StandaloneName = configured.ClusterName(o)
 	}
-	if jetStreamEnabled(o) {
+	if configured.JetStream(o) {
 		options.JetStream.Enabled, options.JetStream.Domain = true, o.JetStream.Domain
-		options.JetStream.Clustered = replicated(o)
+		options.JetStream.Clustered = configured.Replicated(o)
 	}
 	for name, domain := range o.DefaultJSDomain {
 		if domain == "" {
@@ -199,7 +200,7 @@ func leafLimits(o *config.Options) peer.Limits {
 		policy = l.WriteTimeout
 	}
 	return peer.Limits{
-		MaxControlLine: routeLineFactor * int(cmp.Or(l.MaxControlLine, defaultControlLine)),
+		MaxControlLine: configured.PeerControlLine(o),
 		MaxPayload:     int(positiveOr(l.MaxPayload, defaultMaxPending)),
 		MaxPending:     routePendingFactor * max(l.MaxPending, defaultMaxPending),
 		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/configured"
 )
 
 // useDefaultDomains applies default_js_domain to the configured accounts that have no JetStream here.
@@ -26,7 +27,7 @@ func useDefaultDomains(d *account.Definitions, o *config.Options) error {
 // useDefaultDomain maps the JetStream API of an account to that of its default domain, if it has one.
 func useDefaultDomain(d *account.Definition, o *config.Options) error {
 	domain := o.DefaultJSDomain[d.Name]
-	if domain == "" || hasJetStream(o, d.Name) {
+	if domain == "" || configured.JetStreamFor(o, d.Name) {
 		return nil
 	}
 	remote := "$JS." + domain + ".API."
@@ -45,10 +46,4 @@ func useDefaultDomain(d *account.Definition, o *config.Options) error {
 		d.Mappings = append(slices.Clip(d.Mappings), m)
 	}
 	return nil
-}
-
-// hasJetStream reports whether an account may use this server's JetStream.
-func hasJetStream(o *config.Options, name string) bool {
-	_, configured := jetStreamAccounts(o)[name]
-	return jetStreamEnabled(o) && (configured || operatorMode(o))
 }

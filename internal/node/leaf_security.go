@@ -2,8 +2,6 @@ package node
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -11,16 +9,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nkeys"
-	"golang.org/x/crypto/bcrypt"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
 func validateLeafAuthorization(o *config.Options) error {
 	a := cmp.Or(o.LeafNodes.Authorization, new(config.LeafAuthorization))
-	if operatorMode(o) {
+	if configured.OperatorMode(o) {
 		invalid := func(r *config.Remote) bool { return !nkeys.IsValidPublicAccountKey(r.Account) }
 		switch {
 		case len(leafUsers(a)) > 0 || a.NKey != "":
@@ -83,20 +81,11 @@ func findLeafUser(users []*config.LeafUser, a *auth.Attempt) *config.LeafUser {
 			if len(t.PeerCertificates) > 0 && slices.Contains(certificateNames(t.PeerCertificates[0]), u.User) {
 				return u
 			}
-		} else if u.User == a.User && passwordMatches(u.Password, a.Password) {
+		} else if u.User == a.User && configured.PasswordMatches(u.Password, a.Password) {
 			return u
 		}
 	}
 	return nil
-}
-
-// passwordMatches compares a password with a configured one, which may be a bcrypt hash.
-func passwordMatches(configured, password string) bool {
-	if _, err := bcrypt.Cost([]byte(configured)); err == nil {
-		return bcrypt.CompareHashAndPassword([]byte(configured), []byte(password)) == nil
-	}
-	want, got := sha256.Sum256([]byte(configured)), sha256.Sum256([]byte(password))
-	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
 func signedNonce(a *auth.Attempt) bool {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/mqtt"
@@ -33,7 +34,7 @@ func mqttComponent(n *Node) Component {
 	return Component{
 		Name:     "mqtt",
 		Features: []string{config.FeatureMQTT},
-		Enabled:  mqttEnabled,
+		Enabled:  configured.MQTT,
 		Start:    m.start,
 		Listen:   m.listen,
 		Prepare:  m.prepare,
@@ -73,7 +74,7 @@ func (m *mqttService) start(_ context.Context, o *config.Options) error {
 // mqttProtocol returns the MQTT protocol for connections of a type. The MQTT component must have started.
 func (n *Node) mqttProtocol(o *config.Options, t auth.ConnectionType) session.Protocol {
 	p := n.mqtt.server.Protocol(t)
-	p.Login = listenerLogin(o, o.MQTT.Authorization, o.MQTT.NoAuthUser)
+	p.Login = configured.ListenerLogin(o, o.MQTT.Authorization, o.MQTT.NoAuthUser)
 	return p
 }
 

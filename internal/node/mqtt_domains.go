@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/configured"
 )
 
 // mqttDomains implements state.Config.Domain. An account's subject mappings may redirect the JetStream API to another
@@ -48,7 +49,7 @@ func mappedDomain(rules *mapping.Rules, prefix, domain, suffix string) string {
 // domain. The streams of another domain would store them too, and never delete them.
 func (n *Node) mqttLocalSubjects(accountName string) []string {
 	o := n.Options()
-	if !mqttEnabled(o) || !hasJetStream(o, accountName) || o.JetStream.Domain == "" {
+	if !configured.MQTT(o) || !configured.JetStreamFor(o, accountName) || o.JetStream.Domain == "" {
 		return nil
 	}
 	if api, _ := n.mqttDomains(accountName); api != "" {

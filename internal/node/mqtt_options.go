@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mqtt"
 	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
@@ -32,22 +33,18 @@ const (
 	maxLinkedShareName = 512
 )
 
-func mqttEnabled(o *config.Options) bool { return o.MQTT != nil && o.MQTT.Port != 0 }
-
 func mqttHost(c *config.MQTT) string { return cmp.Or(c.Host, "0.0.0.0") }
 
-func isClustered(o *config.Options) bool { return o.Cluster != nil && o.Cluster.Port != 0 }
-
 func isStandalone(o *config.Options) bool {
-	return !isClustered(o) && !hasGateways(o) && o.LeafNodes == nil
+	return !configured.Routes(o) && !configured.Gateways(o) && o.LeafNodes == nil
 }
 
 // validateMQTT refuses MQTT options that the server cannot run with.
 func validateMQTT(o *config.Options) error {
-	if !mqttEnabled(o) {
+	if !configured.MQTT(o) {
 		return nil
 	}
-	c, connected := o.MQTT, isClustered(o) || hasGateways(o)
+	c, connected := o.MQTT, configured.Routes(o) || configured.Gateways(o)
 	switch t := c.TLS; {
 	case connected && o.Identity.Name == "":
 		return errors.New("mqtt requires server name to be explicitly set")
@@ -60,7 +57,7 @@ func validateMQTT(o *config.Options) error {
 	case t != nil && t.Store.Name == "" && len(t.Certificates) == 0:
 		return errors.New("the tls block of mqtt needs cert_file and key_file")
 	}
-	return validateListenerLogin(o, "mqtt", c.Authorization, c.NoAuthUser)
+	return configured.ValidateListenerLogin(o, "mqtt", c.Authorization, c.NoAuthUser)
 }
 
 func mqttSettings(o *config.Options) mqtt.Settings {
@@ -79,7 +76,7 @@ func mqttSettings(o *config.Options) mqtt.Settings {
 		s.ResponseTimeout = cmp.Or(c.ResponseTimeout, mqttResponseTimeout)
 	}
 	if !isStandalone(o) {
-		line := routeLineFactor * int(cmp.Or(o.Limits.MaxControlLine, defaultControlLine))
+		line := configured.PeerControlLine(o)
 		s.MaxSubject = max(line-peerLineReserve, line/2)
 		s.MaxShareName = maxLinkedShareName
 	}
@@ -101,7 +98,7 @@ func mqttStateSettings(o *config.Options) state.Settings {
 
 // configuredName returns the name that the configuration gives the cluster, or else the server. It may be empty.
 func configuredName(o *config.Options) string {
-	if isClustered(o) {
+	if configured.Routes(o) {
 		return o.Cluster.Name
 	}
 	return o.Identity.Name
@@ -109,7 +106,7 @@ func configuredName(o *config.Options) string {
 
 // mqttReplicas returns the number of addresses behind the configured routes, from 1 to 3.
 func mqttReplicas(network hostnet.Network, o *config.Options) int {
-	if !isClustered(o) || o.JetStream == nil || !o.JetStream.Enabled {
+	if !configured.Routes(o) || o.JetStream == nil || !o.JetStream.Enabled {
 		return 1
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

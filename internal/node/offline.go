@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -20,10 +21,10 @@ func WithOfflineStreams(
 	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.UnservedAccount) error,
 ) (err error) {
 	limits, enabled := jetStreamAccounts(o)[owner]
-	if operatorMode(o) { // only a running server can fetch the account's JWT
+	if configured.OperatorMode(o) { // only a running server can fetch the account's JWT
 		limits.Limits, enabled = api.Unlimited(), owner != config.DefaultAccount
 	}
-	if !enabled || !jetStreamEnabled(o) {
+	if !enabled || !configured.JetStream(o) {
 		return fmt.Errorf("JetStream is not enabled for account %q", owner)
 	}
 	b, err := offlineBroker(o, owner)
@@ -60,8 +61,7 @@ func offlineBroker(o *config.Options, name string) (*broker.Broker, error) {
 		return nil, err
 	}
 	change.Commit()
-	configured := configuredBrokerOptions(o)
 	return broker.New(broker.Options{
-		DontListen: true, Accounts: accounts, MaxPayload: configured.MaxPayload, MaxPending: configured.MaxPending,
+		DontListen: true, Accounts: accounts, MaxPayload: int(o.Limits.MaxPayload), MaxPending: o.Limits.MaxPending,
 	})
 }

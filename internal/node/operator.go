@@ -11,12 +11,8 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 )
-
-// operatorMode reports whether JWTs define the accounts and users.
-func operatorMode(o *config.Options) bool {
-	return len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
-}
 
 // ReadOperators reads the operator JWTs of a configuration.
 func ReadOperators(o *config.Options) ([]*jwt.Operator, error) {
@@ -44,7 +40,7 @@ func resolveOperatorMode(o *config.Options) error {
 	if err := applyOperatorDefaults(o, operators); err != nil {
 		return err
 	}
-	if !operatorMode(o) {
+	if !configured.OperatorMode(o) {
 		return nil
 	}
 	rules := []func(*config.Options) error{checkResolver, checkNoStaticAccounts, checkPinnedAccounts, checkSentinel}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
+	"github.com/trellismq/trellis/internal/configured"
 )
 
 var errNoConfigFile = errors.New("can only reload config when a file is provided using -c or --config")
@@ -53,7 +54,7 @@ func withPosition(err error) string {
 // apply switches all components to the next options, or changes nothing and returns the reason.
 func (n *Node) apply(next *config.Options) error {
 	old := n.Options()
-	if !hasStoreDir(next) {
+	if !configured.StoreDir(next) {
 		next.StoreDir = n.privateDir
 	}
 	if err := validate(next, old); err != nil {

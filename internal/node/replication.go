@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/replication/consensus"
@@ -89,7 +90,7 @@ func replicationComponent(n *Node) Component {
 	s := &replicationService{Node: n}
 	return Component{
 		Name:    "replication",
-		Enabled: replicated,
+		Enabled: configured.Replicated,
 		Start:   s.start,
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			return OnCommit(func() { s.reload(next) }), nil
@@ -102,14 +103,9 @@ func replicationComponent(n *Node) Component {
 	}
 }
 
-// replicated reports whether JetStream runs clustered.
-func replicated(o *config.Options) bool {
-	return hasPeers(o) && jetStreamEnabled(o) || mayExtend(o)
-}
-
 func validateReplication(o *config.Options) error {
 	switch {
-	case !replicated(o):
+	case !configured.Replicated(o):
 	case o.Identity.Name == "":
 		return errors.New("jetstream cluster requires `server_name` to be set")
 	case placementCluster(o) == "":
@@ -251,10 +247,10 @@ func (s *replicationService) reload(next *config.Options) {
 // topology returns what the routes and gateways say about the servers that a bootstrap must wait for.
 func (s *replicationService) topology() (t meta.Topology) {
 	o := s.Options()
-	if !replicated(o) { // a reload is about to enable it, or to stop it
+	if !configured.Replicated(o) { // a reload is about to enable it, or to stop it
 		return meta.Topology{Unanswered: math.MaxInt32}
 	}
-	t.Extends, t.Single = s.waitsForHub(o), !hasPeers(o)
+	t.Extends, t.Single = s.waitsForHub(o), !configured.Peers(o)
 	if router := s.Router(); router != nil {
 		t.Configured, t.Unanswered = router.Configured()
 		for _, server := range router.Servers() {

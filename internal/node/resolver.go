@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/accounts"
 )
 
@@ -19,7 +20,7 @@ func resolverComponent(n *Node) Component {
 			logOperators(n.log, o)
 			n.jwtAccounts.Watch(n.broker)
 			system := n.accounts.System()
-			if !operatorMode(o) || system == nil {
+			if !configured.OperatorMode(o) || system == nil {
 				return nil
 			}
 			r := o.Operator.Resolver

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -41,7 +42,7 @@ type storeFailure struct {
 
 func sharedStoresComponent(n *Node) Component {
 	s := &sharedStores{Node: n}
-	return Component{Name: "shared stores", Enabled: replicated, Start: s.start, Stop: s.close}
+	return Component{Name: "shared stores", Enabled: configured.Replicated, Start: s.start, Stop: s.close}
 }
 
 func (s *sharedStores) start(context.Context, *config.Options) error {

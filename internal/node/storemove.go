@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/machine"
 	"github.com/trellismq/trellis/internal/storemove"
 	streamingcluster "github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/plugins/host"
@@ -77,7 +78,7 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 	}
 	server := &storemove.Server{
 		Stores: s.stores, Engine: s.engine, Deployments: s.deployments.manager.Load(), Roles: s.rolesInUse(o),
-		FreeSpace: freeSpace,
+		FreeSpace: machine.FreeSpace,
 	}
 	if js := s.jetstream.Load(); js != nil && js.Controller() != nil {
 		server.Controllers = append(server.Controllers, js.Controller())

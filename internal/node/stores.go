@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
@@ -42,12 +43,12 @@ func (m storeManager) start(ctx context.Context, o *config.Options) error {
 // next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
 // because test harnesses start several servers with nothing but -js.
 func (m storeManager) prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
-	needsStore := next.Storage != nil || jetStreamEnabled(next) || next.Deployments != nil
-	if m.config.TemporaryStore && !hasStoreDir(next) && needsStore {
+	needsStore := next.Storage != nil || configured.JetStream(next) || next.Deployments != nil
+	if m.config.TemporaryStore && !configured.StoreDir(next) && needsStore {
 		return m.preparePrivate(ctx, old, next)
 	}
 	change, err := m.stores.Prepare(ctx, old, next)
-	if !errors.Is(err, storage.ErrLocked) || next.Storage != nil || hasStoreDir(next) {
+	if !errors.Is(err, storage.ErrLocked) || next.Storage != nil || configured.StoreDir(next) {
 		return change, err
 	}
 	shared := store.Directory(next)
@@ -71,10 +72,6 @@ func (m storeManager) preparePrivate(ctx context.Context, old, next *config.Opti
 	}
 	m.privateDir = dir
 	return change, nil
-}
-
-func hasStoreDir(o *config.Options) bool {
-	return o.StoreDir != "" || o.JetStream != nil && o.JetStream.StoreDir != ""
 }
 
 // stop closes the stores, and removes the private directory if it is temporary or holds no stream.

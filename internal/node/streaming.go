@@ -9,9 +9,10 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -40,7 +41,7 @@ func (s *streamingState) recovered() *streamingServer {
 
 // streamingServer is a running server with its limits.
 type streamingServer struct {
-	*streaming.Server
+	*stanserver.Server
 	limits limits.Store
 }
 
@@ -117,11 +118,11 @@ func (s streamingService) start(o *config.Options) error {
 		}
 		options.Tracef = func(format string, args ...any) { tracef(streamingPrefix+format, args...) }
 	}
-	var server *streaming.Server
+	var server *stanserver.Server
 	if err == nil {
 		s.streaming.recovering.Lock()
 		defer s.streaming.recovering.Unlock()
-		server, err = streaming.Start(s.ctx, options)
+		server, err = stanserver.Start(s.ctx, options)
 	}
 	if err != nil {
 		return fmt.Errorf("%sFailed to start: %w", streamingPrefix, err)
@@ -131,12 +132,12 @@ func (s streamingService) start(o *config.Options) error {
 }
 
 // prepare returns the complete options of the server. Unless the store is shared, it imports old data into it.
-func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options streaming.Options, err error) {
+func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options stanserver.Options, err error) {
 	plan, err := store.NewPlan(o, s.plugins)
 	if err != nil {
 		return options, err
 	}
-	options = configuredStreamingOptions(o.Streaming, streamingStoreType(plan))
+	options = configuredStreamingOptions(o.Streaming, stan.StoreType(plan))
 	options.Store, options.Log, options.OnStop = plan.Of(store.Streaming), log, s.stopped
 	options.Clock = s.clock
 	options.Network, s.streaming.account, err = s.network(o, log)
@@ -169,7 +170,7 @@ func (s streamingService) prepare(o *config.Options, log *slog.Logger) (options 
 	options.OpenEngine = func(context.Context) (*engine.Engine, func(context.Context) error, error) {
 		return s.engine, nil, nil
 	}
-	return options, s.importAtStart(s.ctx, o.Streaming, LegacyTarget(o.Streaming, plan, s.engine), log)
+	return options, s.importAtStart(s.ctx, o.Streaming, stan.ConfiguredTarget(o.Streaming, plan, s.engine), log)
 }
 
 // stopped shuts the node down after the streaming server has ended by itself.

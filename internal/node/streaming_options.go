@@ -7,8 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
-	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/storage"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 )
 
 // validateStreaming applies the rules of the streaming server that need no driver.
@@ -34,8 +33,8 @@ func validateStreaming(o *config.Options) error {
 }
 
 // configuredStreamingOptions returns the options that follow from the configuration alone.
-func configuredStreamingOptions(s *config.Streaming, storeType string) streaming.Options {
-	options := streaming.Options{
+func configuredStreamingOptions(s *config.Streaming, storeType string) stanserver.Options {
+	options := stanserver.Options{
 		ClusterID: s.ClusterID, DiscoverPrefix: s.DiscoverPrefix, StoreType: storeType,
 		HeartbeatInterval: s.HeartbeatInterval, HeartbeatTimeout: s.HeartbeatTimeout,
 		HeartbeatFailCount: int(s.HeartbeatFailures), ReplaceDurable: s.ReplaceDurable,
@@ -49,7 +48,7 @@ func configuredStreamingOptions(s *config.Streaming, storeType string) streaming
 		options.Limits.PerChannel[pattern] = channelLimits(l)
 	}
 	if c := s.Cluster; s.Clustered {
-		options.Cluster = &streaming.ClusterOptions{
+		options.Cluster = &stanserver.ClusterOptions{
 			NodeID: c.NodeID, Peers: c.Peers, Bootstrap: c.Bootstrap, AllowAddRemove: c.AllowAddRemoveNode,
 		}
 	}
@@ -61,21 +60,4 @@ func channelLimits(l *config.ChannelLimits) limits.Channel {
 		MaxMessages: l.MaxMsgs, MaxBytes: l.MaxBytes, MaxAge: l.MaxAge,
 		MaxSubscriptions: int(l.MaxSubscriptions), MaxInactivity: l.MaxInactivity,
 	}
-}
-
-// streamingStoreType classifies the store with the streaming role. Any other persistent driver counts as a file store.
-func streamingStoreType(plan *store.Plan) string {
-	chosen := plan.Standby
-	for i := range plan.Stores {
-		if plan.Stores[i].Name == plan.Of(store.Streaming) {
-			chosen = &plan.Stores[i]
-		}
-	}
-	switch d := chosen.Driver.Describe(); {
-	case d.Capabilities&storage.Persistent == 0:
-		return streaming.StoreMemory
-	case d.Name == "postgres" || d.Name == "mysql" || d.Name == "sqlite":
-		return streaming.StoreSQL
-	}
-	return streaming.StoreFile
 }

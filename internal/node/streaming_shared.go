@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
+	"github.com/trellismq/trellis/internal/migrate/stan"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
@@ -38,7 +39,7 @@ func (s streamingService) openShared(
 		return nil, nil, errors.Join(err, closeStore(context.WithoutCancel(ctx)))
 	}
 	release := func(ctx context.Context) error { return errors.Join(e.Close(ctx), closeStore(ctx)) }
-	if err := s.importAtStart(ctx, c, LegacyTarget(c, plan, e), streamLog); err != nil {
+	if err := s.importAtStart(ctx, c, stan.ConfiguredTarget(c, plan, e), streamLog); err != nil {
 		if ctx.Err() == nil {
 			s.stopped(err) // trying again would not help
 		}

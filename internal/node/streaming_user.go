@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -24,7 +25,7 @@ type streamingUser struct {
 func configuredStreamingUser(o *config.Options) (*streamingUser, error) {
 	c := o.Streaming
 	switch {
-	case c.NATSURL != "" || c.Credentials != "" || c.NKeySeedFile != "" || operatorMode(o) && c.Account == "":
+	case c.NATSURL != "" || c.Credentials != "" || c.NKeySeedFile != "" || configured.OperatorMode(o) && c.Account == "":
 		return nil, nil
 	case c.User == "" && c.Token == "":
 		home, _ := findUser(o, o.System.NoAuthUser)
@@ -33,20 +34,20 @@ func configuredStreamingUser(o *config.Options) (*streamingUser, error) {
 	home, u := findUser(o, c.User)
 	single := cmp.Or(o.Authorization, new(config.Authorization))
 	user := &streamingUser{account: cmp.Or(c.Account, home), named: true, permissions: new(auth.Permissions)}
-	var configured, given string
+	var wanted, given string
 	switch {
 	case u != nil:
 		user.permissions = u.Permissions
-		configured, given = u.Password, c.Password
+		wanted, given = u.Password, c.Password
 	case c.User != "" && c.User == single.User:
-		configured, given = single.Password, c.Password
+		wanted, given = single.Password, c.Password
 	case c.Token != "" && single.Token != "":
-		configured, given = single.Token, c.Token
+		wanted, given = single.Token, c.Token
 	default:
 		return nil, nil
 	}
 	// The flags -pass and -auth give both sides the same text, which may be a hash.
-	if given != "" && given != configured && !passwordMatches(configured, given) {
+	if given != "" && given != wanted && !configured.PasswordMatches(wanted, given) {
 		return nil, errors.New("streaming: Authorization Violation: its password or token is wrong")
 	}
 	if u != nil && u.Permissions == nil && user.account != home {

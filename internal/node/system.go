@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -70,7 +71,7 @@ func (s *systemService) identity() *system.Identity {
 		Name: s.broker.Name(), Host: o.Client.Host, ID: s.broker.ID(), Version: broker.NATSVersion,
 		Cluster: cluster, Tags: o.Identity.Tags, Metadata: o.Identity.Metadata, FeatureFlags: featureFlags(o),
 	}
-	if jetStreamEnabled(o) {
+	if configured.JetStream(o) {
 		identity.JetStream, identity.Domain = true, o.JetStream.Domain
 	}
 	s.cached.Store(&cachedIdentity{o, identity})

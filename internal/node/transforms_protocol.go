@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -32,7 +33,7 @@ var protocolFamilies = []protocolFamily{
 	},
 	{
 		pattern: "$MQTT.>", content: "MQTT sessions", used: []string{"$MQTT.sess.>"},
-		stored: true, enabled: mqttEnabled,
+		stored: true, enabled: configured.MQTT,
 	},
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
@@ -69,7 +70,7 @@ func validateWebSocket(o *config.Options) error {
 		return errors.New("websocket requires TLS configuration: add a tls block, or set no_tls: true")
 	case t != nil && t.Store.Name == "" && len(t.Certificates) == 0:
 		return errors.New("the tls block of websocket needs cert_file and key_file")
-	case c.JWTCookie != "" && !operatorMode(o):
+	case c.JWTCookie != "" && !configured.OperatorMode(o):
 		return fmt.Errorf("trusted operators or trusted keys configuration is required for JWT authentication "+
 			"via cookie %q", c.JWTCookie)
 	}
@@ -77,7 +78,7 @@ func validateWebSocket(o *config.Options) error {
 		return fmt.Errorf("invalid websocket advertise value %q: %w", c.Advertise, err)
 	}
 	options := webSocketOptions(c)
-	return cmp.Or(options.Validate(), validateListenerLogin(o, "websocket", c.Authorization, c.NoAuthUser))
+	return cmp.Or(options.Validate(), configured.ValidateListenerLogin(o, "websocket", c.Authorization, c.NoAuthUser))
 }
 
 func webSocketOptions(c *config.WebSocket) websocket.Options {
@@ -145,12 +146,12 @@ func (w *webSockets) listen(o *config.Options) (err error) {
 
 func (w *webSockets) endpoints(o *config.Options) websocket.Endpoints {
 	n, clients := w.node, w.clients.Protocol(auth.WebSocket)
-	clients.Login = listenerLogin(o, o.WebSocket.Authorization, o.WebSocket.NoAuthUser)
+	clients.Login = configured.ListenerLogin(o, o.WebSocket.Authorization, o.WebSocket.NoAuthUser)
 	endpoints := websocket.Endpoints{Clients: websocket.ClientEndpoint(n.broker.Sessions(), clients)}
 	if o.LeafNodes != nil && o.LeafNodes.Port != 0 {
 		endpoints.LeafNodes = n.Leafs().WebSocketEndpoint(clients.Login)
 	}
-	if mqttEnabled(o) {
+	if configured.MQTT(o) {
 		endpoints.MQTT = n.mqttOverWebSocket(o)
 	}
 	return endpoints

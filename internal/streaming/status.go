@@ -1,10 +1,6 @@
 package streaming
 
-import (
-	"time"
-
-	"github.com/trellismq/trellis/internal/streaming/channel"
-)
+import "time"
 
 // State is the mode and phase of a server, as monitoring reports it.
 type State string
@@ -26,7 +22,7 @@ type Status struct {
 	State     State
 	Role      string // Leader, Follower, Candidate or Shutdown; empty unless clustered
 	NodeID    string // empty unless clustered
-	StoreType string // Options.StoreType, with the prefix RAFT_ if clustered
+	StoreType string // a store type, with the prefix RAFT_ if clustered
 	Ready     bool   // it serves clients
 	Start     time.Time
 
@@ -56,4 +52,24 @@ type ChannelStatus struct {
 }
 
 // SubscriptionStatus describes a subscription, in the JSON form of the monitoring endpoints.
-type SubscriptionStatus = channel.SubscriptionStatus
+type SubscriptionStatus struct {
+	ClientID     string `json:"client_id"`
+	Inbox        string `json:"inbox"`
+	AckInbox     string `json:"ack_inbox"`
+	DurableName  string `json:"durable_name,omitempty"`
+	QueueName    string `json:"queue_name,omitempty"`
+	IsDurable    bool   `json:"is_durable"`
+	IsOffline    bool   `json:"is_offline"`
+	MaxInFlight  int    `json:"max_inflight"`
+	AckWait      int    `json:"ack_wait"` // seconds
+	LastSent     uint64 `json:"last_sent"`
+	PendingCount int    `json:"pending_count"`
+	IsStalled    bool   `json:"is_stalled"`
+}
+
+// Store types, as monitoring reports them.
+const (
+	StoreMemory = "MEMORY"
+	StoreFile   = "FILE"
+	StoreSQL    = "SQL"
+)

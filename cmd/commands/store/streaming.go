@@ -11,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/migrate/stan"
-	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -36,7 +35,7 @@ func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (stan.Sou
 	}
 	if from == "" {
 		if c := s.options.Streaming; c != nil {
-			if source, err := node.LegacySource(c); source != nil || err != nil {
+			if source, err := stan.ConfiguredSource(c); source != nil || err != nil {
 				return source, err
 			}
 		}
@@ -81,10 +80,10 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from stan
 	defer func() { err = errors.Join(err, e.Close(context.WithoutCancel(ctx))) }()
 	progress := newBar(cmd.Root().ErrWriter)
 	defer progress.end()
-	o := node.LegacyOptions(c)
+	o := stan.ConfiguredOptions(c)
 	o.Log, o.MessagesOnly, o.KeepUndecryptable = s.log, cmd.Bool("messages-only"), cmd.Bool("keep-undecryptable")
 	o.RaftLog, o.Progress = cmd.String("raft-log"), progress.channel
-	summary, err := stan.Import(ctx, from, node.LegacyTarget(c, s.plan, e), o)
+	summary, err := stan.Import(ctx, from, stan.ConfiguredTarget(c, s.plan, e), o)
 	progress.end()
 	switch {
 	case errors.Is(err, stan.ErrImported):

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // An encrypted payload is a cipher code, a nonce, and the ciphertext with its tag.
@@ -66,7 +66,7 @@ func (c *payloadCipher) decrypt(data []byte) ([]byte, error) {
 
 // looksEncrypted recognizes an encrypted payload without the key. The nonce ends in a counter that equals the
 // message's sequence, at least for the first message that a server encrypts after its start.
-func looksEncrypted(m streaming.ImportedMessage) bool {
+func looksEncrypted(m importer.ImportedMessage) bool {
 	return hasCipherCode(m.Data) && len(m.Data) > 1+nonceSize+tagSize &&
 		binary.BigEndian.Uint64(m.Data[1+nonceSize-8:]) == m.Sequence
 }

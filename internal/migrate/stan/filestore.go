@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/migrate/stanstore"
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // The files of a store. Each channel is a folder with a subscription file and slices of messages.
@@ -169,7 +169,7 @@ func (s *fileSource) read(ctx context.Context, r *reader) error {
 }
 
 func (s *fileSource) readClients(r *reader) error {
-	clients := make(map[string]streaming.ImportedClient)
+	clients := make(map[string]importer.ImportedClient)
 	f := s.openRecords(clientsFile, true, &r.Options)
 	for f.next() {
 		switch c, err := decodeClient(f.payload); {

@@ -19,28 +19,28 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 // contents is a sink that keeps one channel.
 type contents struct {
-	Clients       []streaming.ImportedClient
-	Messages      []streaming.ImportedMessage
-	Subscriptions []streaming.ImportedSubscription
+	Clients       []importer.ImportedClient
+	Messages      []importer.ImportedMessage
+	Subscriptions []importer.ImportedSubscription
 	Last          uint64
 }
 
-func (c *contents) AddClient(client streaming.ImportedClient)  { c.Clients = append(c.Clients, client) }
+func (c *contents) AddClient(client importer.ImportedClient)   { c.Clients = append(c.Clients, client) }
 func (c *contents) BeginChannel(context.Context, string) error { return nil }
 
-func (c *contents) AddMessage(_ context.Context, m streaming.ImportedMessage) error {
+func (c *contents) AddMessage(_ context.Context, m importer.ImportedMessage) error {
 	m.Data = append([]byte{}, m.Data...)
 	c.Messages = append(c.Messages, m)
 	return nil
 }
 
-func (c *contents) AddSubscription(s streaming.ImportedSubscription) {
+func (c *contents) AddSubscription(s importer.ImportedSubscription) {
 	c.Subscriptions = append(c.Subscriptions, s)
 }
 
@@ -73,7 +73,7 @@ func encode(values ...any) (b []byte) {
 	return b
 }
 
-func encodeMessage(m streaming.ImportedMessage) []byte {
+func encodeMessage(m importer.ImportedMessage) []byte {
 	return encode(m.Sequence, "orders", m.Reply, string(m.Data), uint64(m.Timestamp))
 }
 
@@ -81,8 +81,8 @@ func encodeDurable(id, lastSent uint64) []byte {
 	return encode(id, "c", nil, "in", "ack", uint64(5), uint64(30), fmt.Sprint("d", id), lastSent, uint64(1))
 }
 
-func durable(id, lastSent uint64, pending map[uint64]bool) streaming.ImportedSubscription {
-	return streaming.ImportedSubscription{
+func durable(id, lastSent uint64, pending map[uint64]bool) importer.ImportedSubscription {
+	return importer.ImportedSubscription{
 		ClientID: "c", Inbox: "in", AckInbox: "ack", MaxInFlight: 5, AckWait: 30, DurableName: fmt.Sprint("d", id),
 		Durable: true, LastSent: lastSent, Pending: slices.Sorted(maps.Keys(pending)),
 	}
@@ -103,10 +103,10 @@ func (f files) add(name string, kind uint32, payload []byte) int {
 
 func (f files) source() Source { return &fileSource{"old", fstest.MapFS(f)} }
 
-func drawMessages(t *rapid.T) (all []streaming.ImportedMessage) {
+func drawMessages(t *rapid.T) (all []importer.ImportedMessage) {
 	first := rapid.Uint64Range(1, 1<<40).Draw(t, "first")
 	for i := range rapid.Uint64Range(1, 15).Draw(t, "count") {
-		all = append(all, streaming.ImportedMessage{
+		all = append(all, importer.ImportedMessage{
 			Sequence: first + i, Timestamp: rapid.Int64Min(1).Draw(t, "time"),
 			Reply: rapid.StringN(0, 3, -1).Draw(t, "reply"),
 			Data:  []byte(rapid.StringN(0, 5, -1).Draw(t, "data")),
@@ -122,7 +122,7 @@ func drawStore(t *rapid.T) (files, *contents) {
 	f.add(clientsFile, clientAdded, encode("gone", "hb0"))
 	f.add(clientsFile, clientAdded, encode("c", "hb", "conn"))
 	f.add(clientsFile, clientDeleted, encode("gone"))
-	want.Clients = []streaming.ImportedClient{{ID: "c", HeartbeatInbox: "hb", ConnID: []byte("conn")}}
+	want.Clients = []importer.ImportedClient{{ID: "c", HeartbeatInbox: "hb", ConnID: []byte("conn")}}
 	slice := 8 // so that the order of names differs from that of numbers
 	for _, m := range want.Messages {
 		slice += rapid.IntRange(0, 1).Draw(t, "roll")
@@ -176,7 +176,7 @@ func TestDamageIsReportedByFileAndOffset(t *testing.T) {
 	proptest.Check(t, func(t *rapid.T) {
 		f, want := drawStore(t)
 		const name = "orders/msgs.99.dat"
-		next := streaming.ImportedMessage{Sequence: want.Last + 1, Data: []byte{}, Timestamp: 1}
+		next := importer.ImportedMessage{Sequence: want.Last + 1, Data: []byte{}, Timestamp: 1}
 		f.add(name, 0, encodeMessage(next))
 		want.Messages, want.Last = append(want.Messages, next), next.Sequence
 		next.Sequence++
@@ -205,7 +205,7 @@ func TestDamageIsReportedByFileAndOffset(t *testing.T) {
 
 func TestInconsistentFileStoresAreRefused(t *testing.T) {
 	t.Parallel()
-	message := func(seq uint64) []byte { return encodeMessage(streaming.ImportedMessage{Sequence: seq}) }
+	message := func(seq uint64) []byte { return encodeMessage(importer.ImportedMessage{Sequence: seq}) }
 	for want, spoil := range map[string]func(files){
 		"messages 2 to 4 are missing":   func(f files) { f.add("a/msgs.3.dat", 0, message(5)) },
 		"message 1 follows message 1":   func(f files) { f.add("a/msgs.2.dat", 0, message(1)) },
@@ -229,7 +229,7 @@ func TestInconsistentFileStoresAreRefused(t *testing.T) {
 
 func FuzzFileStore(f *testing.F) {
 	seed := files{}
-	seed.add("m", 0, encodeMessage(streaming.ImportedMessage{Sequence: 1, Data: bytes.Repeat([]byte{1}, 40)}))
+	seed.add("m", 0, encodeMessage(importer.ImportedMessage{Sequence: 1, Data: bytes.Repeat([]byte{1}, 40)}))
 	seed.add("s", subscriptionCreated, encodeDurable(1, 0))
 	seed.add("s", messageSent, encode(uint64(1), uint64(1)))
 	f.Add(seed["m"].Data, seed["s"].Data, "")

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -24,7 +24,7 @@ var (
 // Target is where an import is written.
 type Target struct {
 	Engine *engine.Engine
-	streaming.ImportOptions
+	importer.ImportOptions
 	// ClusterID is the configured one, which the source must have too.
 	ClusterID string
 	// Clustered refuses the import, because the other nodes would not get the data.
@@ -40,7 +40,7 @@ func Import(ctx context.Context, from Source, to Target, o Options) (Summary, er
 	if fingerprint == "" {
 		return Summary{}, ErrNoStore
 	}
-	switch imported, used, err := streaming.ImportedFrom(ctx, to.Engine, to.Store); {
+	switch imported, used, err := importer.ImportedFrom(ctx, to.Engine, to.Store); {
 	case err != nil:
 		return Summary{}, err
 	case imported == fingerprint:
@@ -64,7 +64,7 @@ func Import(ctx context.Context, from Source, to Target, o Options) (Summary, er
 		}
 		defer r.raft.file.Close()
 	}
-	importer, err := streaming.NewImporter(ctx, to.Engine, to.ImportOptions)
+	importer, err := importer.NewImporter(ctx, to.Engine, to.ImportOptions)
 	if err != nil {
 		return Summary{}, err
 	}
@@ -91,7 +91,7 @@ func checkedInfo(ctx context.Context, from Source, r *reader, clusterID string) 
 		return nil, errors.New("its server record is missing, so it cannot be matched with a Raft log")
 	case info == nil:
 		r.Log.Warn("No server state recovered but channels present; using the configured cluster ID")
-		return &serverInfo{ImportedInfo: streaming.ImportedInfo{ClusterID: clusterID}}, nil
+		return &serverInfo{ImportedInfo: importer.ImportedInfo{ClusterID: clusterID}}, nil
 	case info.ClusterID != clusterID:
 		err = fmt.Errorf("cluster ID %q does not match recovered value of %q", clusterID, info.ClusterID)
 	case info.nodeID == "" && r.RaftLog != "":

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // The types of a RaftOperation.
@@ -23,7 +23,7 @@ const (
 // clusterState is the state machine of a cluster node. The old server takes a snapshot some time after the index that
 // it records, so an operation may find that it has been applied already.
 type clusterState struct {
-	clients  map[string]streaming.ImportedClient
+	clients  map[string]importer.ImportedClient
 	channels map[string]*clusterChannel
 }
 
@@ -51,7 +51,7 @@ type group struct {
 }
 
 func newClusterState() *clusterState {
-	return &clusterState{make(map[string]streaming.ImportedClient), make(map[string]*clusterChannel)}
+	return &clusterState{make(map[string]importer.ImportedClient), make(map[string]*clusterChannel)}
 }
 
 // restore loads a RaftSnapshot.
@@ -147,7 +147,7 @@ func (s *clusterState) apply(operation []byte, at extent) error {
 			s.disconnect(id)
 		}
 		if _, connected := s.clients[id]; !connected {
-			s.clients[id] = streaming.ImportedClient{
+			s.clients[id] = importer.ImportedClient{
 				ID: id, HeartbeatInbox: request.text(2), ConnID: slices.Clone(request[4].bytes),
 			}
 		}
@@ -192,7 +192,7 @@ func (s *clusterState) disconnect(id string) {
 }
 
 // group returns the queue group or durable that a subscription belongs to, or adds an empty group.
-func (c *clusterChannel) group(of *streaming.ImportedSubscription) *group {
+func (c *clusterChannel) group(of *importer.ImportedSubscription) *group {
 	for _, g := range c.groups {
 		other := &g.members[0].state
 		if of.QueueGroup != "" && of.QueueGroup == other.QueueGroup ||
@@ -229,7 +229,7 @@ func (c *clusterChannel) subscribe(request *fields, ackInbox string) {
 	if _, applied := c.active(ackInbox); applied != nil {
 		return
 	}
-	state := streaming.ImportedSubscription{
+	state := importer.ImportedSubscription{
 		ClientID: request.text(1), QueueGroup: request.text(3), Inbox: request.text(4), AckInbox: ackInbox,
 		MaxInFlight: int(int32(request[5].number)), AckWait: int(int32(request[6].number)),
 		DurableName: request.text(7), Durable: request.text(7) != "",

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // fields holds the fields 1 to 11 of a protobuf message, which covers all that the old server stores.
@@ -83,7 +83,7 @@ func numbers(record []byte, field protowire.Number) (all []uint64) {
 
 // serverInfo is the record that identifies the old server.
 type serverInfo struct {
-	streaming.ImportedInfo
+	importer.ImportedInfo
 	nodeID string // set once the store has been part of a cluster
 }
 
@@ -92,21 +92,21 @@ func decodeServerInfo(record []byte) (*serverInfo, error) {
 	if err == nil && f.text(1) == "" {
 		err = errors.New("the server record has no cluster ID")
 	}
-	return &serverInfo{nodeID: f.text(9), ImportedInfo: streaming.ImportedInfo{
+	return &serverInfo{nodeID: f.text(9), ImportedInfo: importer.ImportedInfo{
 		ClusterID: f.text(1), Discovery: f.text(2), Publish: f.text(3), Subscribe: f.text(4),
 		Unsubscribe: f.text(5), Close: f.text(6), SubClose: f.text(7),
 	}}, err
 }
 
-func decodeClient(record []byte) (streaming.ImportedClient, error) {
+func decodeClient(record []byte) (importer.ImportedClient, error) {
 	f, err := decode(record)
-	return streaming.ImportedClient{ID: f.text(1), HeartbeatInbox: f.text(2), ConnID: slices.Clone(f[3].bytes)}, err
+	return importer.ImportedClient{ID: f.text(1), HeartbeatInbox: f.text(2), ConnID: slices.Clone(f[3].bytes)}, err
 }
 
 // decodeMessage returns a message whose Data refers to record.
-func decodeMessage(record []byte) (streaming.ImportedMessage, error) {
+func decodeMessage(record []byte) (importer.ImportedMessage, error) {
 	f, err := decode(record)
-	return streaming.ImportedMessage{
+	return importer.ImportedMessage{
 		Sequence: f[1].number, Reply: f.text(3), Data: f[4].bytes, Timestamp: int64(f[5].number),
 	}, err
 }
@@ -114,13 +114,13 @@ func decodeMessage(record []byte) (streaming.ImportedMessage, error) {
 // subscription is the state of a subscription while its records are replayed.
 type subscription struct {
 	id      uint64
-	state   streaming.ImportedSubscription // without Pending
+	state   importer.ImportedSubscription // without Pending
 	pending map[uint64]struct{}
 }
 
 func decodeSubscription(record []byte) (*subscription, error) {
 	f, err := decode(record)
-	return &subscription{id: f[1].number, pending: make(map[uint64]struct{}), state: streaming.ImportedSubscription{
+	return &subscription{id: f[1].number, pending: make(map[uint64]struct{}), state: importer.ImportedSubscription{
 		ClientID: f.text(2), QueueGroup: f.text(3), Inbox: f.text(4), AckInbox: f.text(5),
 		MaxInFlight: int(int32(f[6].number)), AckWait: int(int32(f[7].number)),
 		DurableName: f.text(8), LastSent: f[9].number, Durable: f[10].number != 0, Closed: f[11].number != 0,
@@ -132,7 +132,7 @@ func (s *subscription) sent(seq uint64) {
 	s.state.LastSent = max(s.state.LastSent, seq)
 }
 
-func (s *subscription) imported() streaming.ImportedSubscription {
+func (s *subscription) imported() importer.ImportedSubscription {
 	state := s.state
 	state.Pending = slices.Sorted(maps.Keys(s.pending))
 	// Stores of older versions have neither of the two flags.

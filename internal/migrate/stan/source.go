@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // Source is a store of nats-streaming-server.
@@ -61,12 +61,12 @@ func (s Summary) String() string {
 		s.Channels, s.Messages, s.Subscriptions, s.Clients)
 }
 
-// sink receives the contents of a source. A *streaming.Importer is one.
+// sink receives the contents of a source. A *importer.Importer is one.
 type sink interface {
-	AddClient(streaming.ImportedClient)
+	AddClient(importer.ImportedClient)
 	BeginChannel(ctx context.Context, name string) error
-	AddMessage(ctx context.Context, m streaming.ImportedMessage) error
-	AddSubscription(streaming.ImportedSubscription)
+	AddMessage(ctx context.Context, m importer.ImportedMessage) error
+	AddSubscription(importer.ImportedSubscription)
 	EndChannel(ctx context.Context, last uint64) error
 }
 
@@ -83,7 +83,7 @@ type reader struct {
 	last    uint64         // sequence of the channel's previous message
 }
 
-func (r *reader) addClient(c streaming.ImportedClient) {
+func (r *reader) addClient(c importer.ImportedClient) {
 	r.summary.Clients++
 	r.to.AddClient(c)
 }
@@ -100,7 +100,7 @@ func (r *reader) beginChannel(ctx context.Context, name string) (err error) {
 }
 
 // message decodes and decrypts a stored message. Its errors describe damage to the source.
-func (r *reader) message(record []byte) (streaming.ImportedMessage, error) {
+func (r *reader) message(record []byte) (importer.ImportedMessage, error) {
 	m, err := decodeMessage(record)
 	switch {
 	case err != nil:
@@ -119,7 +119,7 @@ func (r *reader) message(record []byte) (streaming.ImportedMessage, error) {
 	return m, nil
 }
 
-func (r *reader) addMessage(ctx context.Context, m streaming.ImportedMessage) error {
+func (r *reader) addMessage(ctx context.Context, m importer.ImportedMessage) error {
 	r.last = m.Sequence
 	r.summary.Messages++
 	if r.Progress != nil {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/migrate/stanstore"
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 // sqlSource is an SQL store. Its statements hold only integers from the database itself, so they need no
@@ -162,7 +162,7 @@ func (s *sqlSource) readClients(ctx context.Context, r *reader) error {
 		if err != nil {
 			return fmt.Errorf("table Clients, id %q: %w", id, err)
 		}
-		r.addClient(streaming.ImportedClient{ID: id, HeartbeatInbox: string(inbox), ConnID: c.ConnID})
+		r.addClient(importer.ImportedClient{ID: id, HeartbeatInbox: string(inbox), ConnID: c.ConnID})
 		return nil
 	})
 }

@@ -9,7 +9,7 @@ import (
 	_ "modernc.org/sqlite"
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
@@ -45,7 +45,7 @@ func TestDatabaseReadsAsWritten(t *testing.T) {
 		defer s.Close()
 		exec(schema)
 		want := &contents{
-			Messages: drawMessages(t), Clients: []streaming.ImportedClient{{ID: "c", HeartbeatInbox: "hb"}},
+			Messages: drawMessages(t), Clients: []importer.ImportedClient{{ID: "c", HeartbeatInbox: "hb"}},
 			Last: rapid.Uint64Range(0, 1<<41).Draw(t, "maxseq"),
 		}
 		exec("INSERT INTO Clients VALUES ('c', 'hb', NULL)")

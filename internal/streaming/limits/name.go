@@ -1,6 +1,14 @@
 package limits
 
-import "strings"
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// MaxName bounds the length of a channel's name in bytes.
+const MaxName = 1024
 
 // ValidName reports whether name can be a channel. Unlike a subject, it may contain white space.
 func ValidName[T string | []byte](name T) bool {
@@ -55,3 +63,11 @@ func Overlap(a, b string) bool {
 	}
 	return len(x) == len(y)
 }
+
+// IsLiteralSubject reports whether s can be published to.
+func IsLiteralSubject(s string) bool {
+	return !ContainsSpace(s) && !subject.HasWildcard(s) && !slices.Contains(strings.Split(s, "."), "")
+}
+
+// ContainsSpace reports whether s has a byte that would split a protocol line.
+func ContainsSpace(s string) bool { return strings.ContainsAny(s, " \t\r\n\f\x00") }

@@ -7,12 +7,12 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"github.com/trellismq/trellis/core/clock/clocktest"
-	"github.com/trellismq/trellis/internal/streaming"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 )
 
 // Every duration here is far longer than a test waits in real time.
 func TestInjectedClock(t *testing.T) {
-	manual := func(o *streaming.Options) {
+	manual := func(o *stanserver.Options) {
 		o.Clock = clocktest.New()
 		o.HeartbeatInterval = 10_000 * time.Hour
 	}
@@ -41,7 +41,7 @@ func TestInjectedClock(t *testing.T) {
 			lastHour := subRequest{StartPosition: pb.StartPosition_TimeDeltaStart, StartTimeDelta: int64(time.Hour)}
 			r.subscribe(lastHour).expect(0, 2)
 		}},
-		{name: "deletes an inactive channel", configure: func(o *streaming.Options) {
+		{name: "deletes an inactive channel", configure: func(o *stanserver.Options) {
 			manual(o)
 			o.Limits.MaxInactivity = time.Hour
 		}, run: func(f *fixture) {
@@ -49,7 +49,7 @@ func TestInjectedClock(t *testing.T) {
 			equal(f, "channel", f.channel("foo").Name, "foo")
 			advanceUntil(f, "it is deleted", func() bool { return f.channel("foo").Name == "" })
 		}},
-		{name: "closes a vanished client", configure: func(o *streaming.Options) {
+		{name: "closes a vanished client", configure: func(o *stanserver.Options) {
 			manual(o)
 			heartbeats(time.Hour, 2)(o)
 		}, run: func(f *fixture) {

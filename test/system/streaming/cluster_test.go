@@ -14,8 +14,10 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -49,7 +51,7 @@ func (c cuttableConn) Send(batch []natsconn.Outgoing) error {
 var incarnations atomic.Uint64
 
 // newNode returns a node that is not started, on the broker of beside.
-func newNode(t testing.TB, beside *fixture, o streaming.ClusterOptions) *fixture {
+func newNode(t testing.TB, beside *fixture, o stanserver.ClusterOptions) *fixture {
 	f := newFixture(t, "file", beside.broker)
 	o.Incarnation = incarnations.Add(1)
 	f.options.Cluster, f.options.Network = &o, &cuttable{Network: f.options.Network}
@@ -63,7 +65,7 @@ type nodes []*fixture
 func startNodes(t testing.TB, configure func(*fixture)) nodes {
 	all, beside := nodes{}, new(fixture)
 	for _, id := range []string{"a", "b", "c"} {
-		beside = newNode(t, beside, streaming.ClusterOptions{NodeID: id, Peers: []string{"a", "b", "c"}})
+		beside = newNode(t, beside, stanserver.ClusterOptions{NodeID: id, Peers: []string{"a", "b", "c"}})
 		if configure != nil {
 			configure(beside)
 		}
@@ -197,11 +199,11 @@ func TestClustering(t *testing.T) {
 			})
 		},
 		"spec 08 #89 a node without peers joins a running cluster": func(t *testing.T) {
-			lonely := newNode(t, new(fixture), streaming.ClusterOptions{}).start()
-			seed := newNode(t, new(fixture), streaming.ClusterOptions{Bootstrap: true}).start()
+			lonely := newNode(t, new(fixture), stanserver.ClusterOptions{}).start()
+			seed := newNode(t, new(fixture), stanserver.ClusterOptions{Bootstrap: true}).start()
 			p := newPublisher(t, seed.broker.URL())
 			p.publish("foo", "1", "2")
-			joiner := newNode(t, seed, streaming.ClusterOptions{}).start()
+			joiner := newNode(t, seed, stanserver.ClusterOptions{}).start()
 			nodes{joiner}.awaitMessages("foo", seed.channel("foo").LastSequence)
 			wantError(t, lonely.awaitStop(), "failed to join Raft group test-cluster")
 		},
@@ -267,7 +269,7 @@ func TestClustering(t *testing.T) {
 			})
 		},
 		"spec 08 #93 nodes are added and removed on request": func(t *testing.T) {
-			seed := newNode(t, new(fixture), streaming.ClusterOptions{NodeID: "a", Bootstrap: true}).start()
+			seed := newNode(t, new(fixture), stanserver.ClusterOptions{NodeID: "a", Bootstrap: true}).start()
 			r := nodes{seed}.leader().nats()
 			_, err := r.nc.Request("_STAN.raft.test-cluster.node.add", []byte("b"), patience)
 			equal(t, "not enabled", err, nats.ErrNoResponders)
@@ -287,7 +289,7 @@ func TestClustering(t *testing.T) {
 			ask("add", "", `-ERR adding node "": invalid node ID`)
 			ask("remove", "unknown", "+OK")
 			ask("remove", "a", `-ERR removing node "a": a cluster has 1 to 64 nodes`)
-			second := newNode(t, seed, streaming.ClusterOptions{NodeID: "b", Peers: []string{"a"}, AllowAddRemove: true})
+			second := newNode(t, seed, stanserver.ClusterOptions{NodeID: "b", Peers: []string{"a"}, AllowAddRemove: true})
 			second.start()
 			ask("add", "b", "+OK")
 			nodes{second}.awaitMessages("foo", seed.channel("foo").LastSequence)
@@ -298,45 +300,45 @@ func TestClustering(t *testing.T) {
 			p.subscribe("foo").await(map[uint64]string{}, "1", "2")
 		},
 		"spec 08 #94 a second seed stops": func(t *testing.T) {
-			first := newNode(t, new(fixture), streaming.ClusterOptions{NodeID: "b", Bootstrap: true}).start()
+			first := newNode(t, new(fixture), stanserver.ClusterOptions{NodeID: "b", Bootstrap: true}).start()
 			newPublisher(t, first.broker.URL())
-			second := newNode(t, first, streaming.ClusterOptions{NodeID: "c", Bootstrap: true}).start()
+			second := newNode(t, first, stanserver.ClusterOptions{NodeID: "c", Bootstrap: true}).start()
 			wantError(t, second.awaitStop(), "Server b was also started with -cluster_bootstrap")
 		},
 		"spec 08 #95 modes and stores that do not fit are refused": func(t *testing.T) {
 			f := newFixture(t, "memory", nil)
-			f.options.Cluster = &streaming.ClusterOptions{Bootstrap: true}
+			f.options.Cluster = &stanserver.ClusterOptions{Bootstrap: true}
 			wantError(t, f.tryStart(), "stan: clustering mode not supported with MEMORY store type")
 			f = newFixture(t, "file", nil).start()
 			f.stop()
-			f.options.Cluster, f.options.Partitioning = &streaming.ClusterOptions{Bootstrap: true}, true
+			f.options.Cluster, f.options.Partitioning = &stanserver.ClusterOptions{Bootstrap: true}, true
 			wantError(t, f.tryStart(), "stan: channels partitioning in clustering mode is not supported")
 			f.options.Partitioning = false
 			wantError(t, f.tryStart(), "stan: cannot restart server in clustered mode if it was not previously clustered")
-			f = newNode(t, f, streaming.ClusterOptions{Bootstrap: true}).start()
+			f = newNode(t, f, stanserver.ClusterOptions{Bootstrap: true}).start()
 			f.stop()
 			f.options.Cluster = nil
 			wantError(t, f.tryStart(), "stan: the store belongs to a node of a cluster, and cannot be used without clustering")
 		},
 		"imported data founds a cluster": func(t *testing.T) {
-			seed, ctx := newNode(t, new(fixture), streaming.ClusterOptions{Bootstrap: true}), t.Context()
+			seed, ctx := newNode(t, new(fixture), stanserver.ClusterOptions{Bootstrap: true}), t.Context()
 			e, release, err := seed.openEngine(ctx)
 			must(t, err)
-			im, err := streaming.NewImporter(ctx, e, streaming.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
+			im, err := importer.NewImporter(ctx, e, importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
 			must(t, err)
 			must(t, errors.Join(im.BeginChannel(ctx, "foo"),
-				im.AddMessage(ctx, streaming.ImportedMessage{Sequence: 1, Timestamp: 1, Data: []byte("old")}),
-				im.EndChannel(ctx, 0), im.Commit(ctx, streaming.ImportedInfo{ClusterID: clusterID, Source: "test"}),
+				im.AddMessage(ctx, importer.ImportedMessage{Sequence: 1, Timestamp: 1, Data: []byte("old")}),
+				im.EndChannel(ctx, 0), im.Commit(ctx, importer.ImportedInfo{ClusterID: clusterID, Source: "test"}),
 				release(context.Background())))
 			p := newPublisher(t, seed.start().broker.URL())
-			joiner := newNode(t, seed, streaming.ClusterOptions{}).start()
+			joiner := newNode(t, seed, stanserver.ClusterOptions{}).start()
 			p.publish("foo", "new")
 			p.subscribe("foo").await(map[uint64]string{}, "old", "new")
 			nodes{joiner}.awaitMessages("foo", seed.channel("foo").LastSequence)
 			seed.stop()
 			e, release, err = seed.openEngine(ctx)
 			must(t, err)
-			source, used, err := streaming.ImportedFrom(ctx, e, "main")
+			source, used, err := importer.ImportedFrom(ctx, e, "main")
 			must(t, errors.Join(err, release(ctx)))
 			equal(t, "import is remembered", used && source == "test", true)
 		},

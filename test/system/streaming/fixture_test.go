@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/conformance"
@@ -39,7 +40,7 @@ import (
 
 const (
 	patience  = server.Patience
-	clusterID = streaming.DefaultClusterID
+	clusterID = stanserver.DefaultClusterID
 )
 
 var (
@@ -101,8 +102,8 @@ type fixture struct {
 	broker   *broker.Broker
 	driver   string
 	settings string
-	options  streaming.Options
-	server   *streaming.Server
+	options  stanserver.Options
+	server   *stanserver.Server
 	stopped  chan error
 }
 
@@ -112,7 +113,7 @@ func newFixture(t testing.TB, driver string, b *broker.Broker) *fixture {
 		b = startBroker(t)
 	}
 	f := &fixture{TB: t, broker: b, driver: driver, settings: "{}", stopped: make(chan error, 1)}
-	f.options = streaming.Options{
+	f.options = stanserver.Options{
 		Network: natsconn.InProcess(b, config.DefaultAccount), OpenEngine: f.openEngine, Store: "main",
 		StoreType: streaming.StoreSQL, Limits: limits.Default(), OnStop: func(err error) { f.stopped <- err },
 	}
@@ -159,7 +160,7 @@ func (f *fixture) openEngine(ctx context.Context) (*engine.Engine, func(context.
 }
 
 func (f *fixture) tryStart() (err error) {
-	f.server, err = streaming.Start(context.Background(), f.options)
+	f.server, err = stanserver.Start(context.Background(), f.options)
 	return err
 }
 
@@ -198,7 +199,7 @@ func (f *fixture) channel(name string) streaming.ChannelStatus {
 type check struct {
 	name       string
 	run        func(*fixture)
-	configure  func(*streaming.Options)
+	configure  func(*stanserver.Options)
 	core       bool // it runs on the SQL drivers at the default size too
 	persistent bool // it needs a store that survives a restart
 }

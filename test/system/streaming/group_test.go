@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/internal/streaming"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 )
 
 var (
@@ -15,7 +16,7 @@ var (
 )
 
 func TestDurables(t *testing.T) {
-	replace := func(o *streaming.Options) { o.ReplaceDurable = true }
+	replace := func(o *stanserver.Options) { o.ReplaceDurable = true }
 	runChecks(t, []check{
 		{name: "spec 08 #48 a closed durable keeps its state", core: true, run: func(f *fixture) {
 			r := f.raw("me")

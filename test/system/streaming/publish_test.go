@@ -8,12 +8,12 @@ import (
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 )
 
-func channelLimits(l limits.Channel) func(*streaming.Options) {
-	return func(o *streaming.Options) { o.Limits.Channel = l }
+func channelLimits(l limits.Channel) func(*stanserver.Options) {
+	return func(o *stanserver.Options) { o.Limits.Channel = l }
 }
 
 var fromFirst = subRequest{StartPosition: pb.StartPosition_First}
@@ -129,7 +129,7 @@ func TestPublishing(t *testing.T) {
 			equal(f, "publish", r.tryPublish("FOO"), text)
 			equal(f, "subscribe", r.refusal(subRequest{Subject: "FOO"}), text)
 		}},
-		{name: "spec 08 #31 too many channels", configure: func(o *streaming.Options) { o.Limits.MaxChannels = 1 },
+		{name: "spec 08 #31 too many channels", configure: func(o *stanserver.Options) { o.Limits.MaxChannels = 1 },
 			run: func(f *fixture) {
 				sc := f.stan("me")
 				must(f, sc.Publish("foo", nil))
@@ -185,7 +185,7 @@ func TestLimits(t *testing.T) {
 				c := f.channel("foo")
 				equal(f, "bytes, first, last", [3]uint64{c.Bytes, c.FirstSequence, c.LastSequence}, [3]uint64{0, 4, 3})
 			}},
-		{name: "spec 08 #71 channels inherit limits", configure: func(o *streaming.Options) {
+		{name: "spec 08 #71 channels inherit limits", configure: func(o *stanserver.Options) {
 			o.Limits.MaxMessages = 1
 			o.Limits.PerChannel = map[string]limits.Channel{
 				"foo.>": {MaxMessages: 4}, "foo.*.x": {MaxMessages: 2}, "foo.bar.>": {MaxAge: 2 * time.Hour},

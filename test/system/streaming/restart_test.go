@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/stan.go"
 
 	"github.com/trellismq/trellis/internal/streaming"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 )
 
 func TestRestart(t *testing.T) {
@@ -88,16 +89,16 @@ func testImport(t *testing.T) {
 		e, release, err := f.openEngine(ctx)
 		must(t, err)
 		defer func() { must(t, release(context.Background())) }()
-		im, err := streaming.NewImporter(ctx, e, streaming.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
+		im, err := importer.NewImporter(ctx, e, importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
 		if err != nil {
 			return err
 		}
-		im.AddClient(streaming.ImportedClient{ID: "me", HeartbeatInbox: "hb", ConnID: []byte("conn")})
+		im.AddClient(importer.ImportedClient{ID: "me", HeartbeatInbox: "hb", ConnID: []byte("conn")})
 		must(t, errors.Join(im.BeginChannel(ctx, "empty"), im.EndChannel(ctx, 7), im.BeginChannel(ctx, "foo")))
 		for _, seq := range []uint64{5, 6, 9} {
-			must(t, im.AddMessage(ctx, streaming.ImportedMessage{Sequence: seq, Timestamp: int64(seq), Reply: "r"}))
+			must(t, im.AddMessage(ctx, importer.ImportedMessage{Sequence: seq, Timestamp: int64(seq), Reply: "r"}))
 		}
-		for _, s := range []streaming.ImportedSubscription{
+		for _, s := range []importer.ImportedSubscription{
 			{ClientID: "me", Inbox: running.inbox.Subject, AckInbox: running.ackInbox, LastSent: 6, Pending: []uint64{5}},
 			{ClientID: "away", DurableName: "d", Closed: true, LastSent: 6, Pending: []uint64{6, 2}},
 			{ClientID: "gone", QueueGroup: "d:q", Durable: true, LastSent: 5, Pending: []uint64{5}},
@@ -111,12 +112,12 @@ func testImport(t *testing.T) {
 		if !commit {
 			return nil
 		}
-		return im.Commit(ctx, streaming.ImportedInfo{ClusterID: clusterID})
+		return im.Commit(ctx, importer.ImportedInfo{ClusterID: clusterID})
 	}
 	must(t, run(false))
 	wantError(t, f.tryStart(), "stan: the store holds an unfinished import; run the import again")
 	must(t, run(true))
-	equal(t, "second import", run(true), streaming.ErrStoreInUse)
+	equal(t, "second import", run(true), importer.ErrStoreInUse)
 
 	must(t, r.nc.Flush())
 	f.start()

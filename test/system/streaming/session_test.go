@@ -8,11 +8,11 @@ import (
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streaming"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 )
 
-func heartbeats(interval time.Duration, failures int) func(*streaming.Options) {
-	return func(o *streaming.Options) {
+func heartbeats(interval time.Duration, failures int) func(*stanserver.Options) {
+	return func(o *stanserver.Options) {
 		o.HeartbeatInterval, o.HeartbeatTimeout, o.HeartbeatFailCount = interval, patience, failures
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/stan.go"
 	"github.com/nats-io/stan.go/pb"
 
-	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
+	stanserver "github.com/trellismq/trellis/internal/streaming/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
@@ -61,7 +61,7 @@ func TestSubscribing(t *testing.T) {
 			first.leave(subCloseSubject)
 			equal(f, "same", r.subscribe(subRequest{DurableName: "d"}).ackInbox == first.ackInbox, false)
 		}},
-		{name: "spec 08 #37 start positions", core: true, configure: func(o *streaming.Options) {
+		{name: "spec 08 #37 start positions", core: true, configure: func(o *stanserver.Options) {
 			o.Limits.PerChannel = map[string]limits.Channel{"expired": {MaxAge: 300 * time.Millisecond}}
 		}, run: func(f *fixture) {
 			sc, r := f.stan("me"), f.raw("publisher")

@@ -1,9 +1,9 @@
-package node
+package machine
 
 import "golang.org/x/sys/windows"
 
-// freeSpace returns the bytes available in the file system of dir, or 0 if that is unknown.
-func freeSpace(dir string) int64 {
+// FreeSpace returns the bytes available in the file system of dir, or 0 if that is unknown.
+func FreeSpace(dir string) int64 {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
 		return 0

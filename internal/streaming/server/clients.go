@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"bytes"

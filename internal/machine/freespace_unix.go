@@ -1,11 +1,11 @@
 //go:build unix
 
-package node
+package machine
 
 import "golang.org/x/sys/unix"
 
-// freeSpace returns the bytes available in the file system of dir, or 0 if that is unknown.
-func freeSpace(dir string) int64 {
+// FreeSpace returns the bytes available in the file system of dir, or 0 if that is unknown.
+func FreeSpace(dir string) int64 {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
 		return 0

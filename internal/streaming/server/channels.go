@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"context"
@@ -9,12 +9,11 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/bridge"
 	"github.com/trellismq/trellis/internal/streaming/channel"
+	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/store"
 )
 
 const (
-	// maxChannelName bounds the length of a channel's name in bytes.
-	maxChannelName = 1024
 	// storeTimeout bounds the time for which one request may hold up all others.
 	storeTimeout = 10 * time.Second
 )
@@ -35,8 +34,8 @@ func (s *service) channelLocked(name string) (*channelEntry, error) {
 		return nil, errChannelDeleting
 	case entry != nil:
 		return entry, nil
-	case len(name) > maxChannelName:
-		return nil, fmt.Errorf("stan: channel name of %d bytes exceeds the limit of %d", len(name), maxChannelName)
+	case len(name) > limits.MaxName:
+		return nil, fmt.Errorf("stan: channel name of %d bytes exceeds the limit of %d", len(name), limits.MaxName)
 	case similar != nil: // clients know the misspelling
 		return nil, fmt.Errorf("rejecting channel %q because channel %q alreay exists (different cases not allowed)",
 			name, similar.Name())

@@ -1,4 +1,4 @@
-package streaming
+package importer
 
 // ImportOptions says where an import is written.
 type ImportOptions struct {

@@ -1,16 +1,20 @@
-package node
+package configured
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"crypto/subtle"
 	"fmt"
+
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// validateListenerLogin checks the authorization block and no_auth_user of the named listener.
-func validateListenerLogin(o *config.Options, listener string, a *config.FrontAuthorization, noAuthUser string) error {
+// ValidateListenerLogin checks the authorization block and no_auth_user of the named listener.
+func ValidateListenerLogin(o *config.Options, listener string, a *config.FrontAuthorization, noAuthUser string) error {
 	a = cmp.Or(a, new(config.FrontAuthorization))
 	if noAuthUser != "" {
 		withUser := *o
@@ -30,15 +34,15 @@ func validateListenerLogin(o *config.Options, listener string, a *config.FrontAu
 	return nil
 }
 
-// listenerLogin returns what the authorization block and no_auth_user of a listener override. The block's user and
+// ListenerLogin returns what the authorization block and no_auth_user of a listener override. The block's user and
 // token do not apply in operator mode or with an auth callout, which decide for every listener.
-func listenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser string) *session.Login {
+func ListenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser string) *session.Login {
 	a = cmp.Or(a, new(config.FrontAuthorization))
 	login := &session.Login{NoAuthUser: noAuthUser, Timeout: a.Timeout}
 	for _, u := range o.AccountUsers() {
 		login.NoAuthIsNKey = login.NoAuthIsNKey || u.NKey != "" && u.NKey == noAuthUser
 	}
-	if a.User == "" && a.Token == "" || operatorMode(o) || o.Authorization != nil && o.Authorization.Callout != nil {
+	if a.User == "" && a.Token == "" || OperatorMode(o) || o.Authorization != nil && o.Authorization.Callout != nil {
 		return login
 	}
 	proxyRequired := o.Authorization != nil && o.Authorization.ProxyRequired
@@ -46,9 +50,9 @@ func listenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser s
 		id := &auth.Identity{Account: config.DefaultAccount, Permissions: new(auth.Permissions)}
 		var right bool
 		if a.Token != "" {
-			right = passwordMatches(a.Token, attempt.Token)
+			right = PasswordMatches(a.Token, attempt.Token)
 		} else {
-			id.User, right = a.User, attempt.User == a.User && passwordMatches(a.Password, attempt.Password)
+			id.User, right = a.User, attempt.User == a.User && PasswordMatches(a.Password, attempt.Password)
 		}
 		switch {
 		case !right:
@@ -59,4 +63,13 @@ func listenerLogin(o *config.Options, a *config.FrontAuthorization, noAuthUser s
 		return auth.Verdict{Outcome: auth.Accept, Identity: id}
 	}
 	return login
+}
+
+// PasswordMatches compares a password with a configured one, which may be a bcrypt hash.
+func PasswordMatches(wanted, password string) bool {
+	if _, err := bcrypt.Cost([]byte(wanted)); err == nil {
+		return bcrypt.CompareHashAndPassword([]byte(wanted), []byte(password)) == nil
+	}
+	want, got := sha256.Sum256([]byte(wanted)), sha256.Sum256([]byte(password))
+	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }

@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"context"
@@ -68,7 +68,7 @@ func (s *service) addRequestedLocked(r *pb.SubscriptionRequest, replyTo string) 
 		return err
 	case r.QGroup != "" && strings.Contains(r.DurableName, ":"):
 		return errInvalidDurableName
-	case !isLiteralSubject(r.Inbox):
+	case !limits.IsLiteralSubject(r.Inbox):
 		return errInvalidSubscribe
 	}
 	if old := entry.ActiveDurable(r); old != nil && s.ReplaceDurable {

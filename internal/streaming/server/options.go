@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"cmp"
@@ -6,33 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/internal/streaming/registry"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
 // Defaults of [Options].
 const (
 	DefaultClusterID          = "test-cluster"
-	DefaultDiscoverPrefix     = "_STAN.discover"
 	DefaultHeartbeatInterval  = 30 * time.Second
 	DefaultHeartbeatTimeout   = 10 * time.Second
 	DefaultHeartbeatFailCount = 10
-)
-
-// Store types, as monitoring reports them.
-const (
-	StoreMemory = "MEMORY"
-	StoreFile   = "FILE"
-	StoreSQL    = "SQL"
 )
 
 // Options configures a [Server]. Zero values select the defaults, except in Limits.
@@ -52,7 +44,7 @@ type Options struct {
 	Store      string // name of the engine's store
 	// CurrentStore, if set, returns the name that replaces Store after a reload.
 	CurrentStore func() string
-	// StoreType is reported by monitoring. StoreMemory excludes clustering and fault tolerance, and StoreFile counts
+	// StoreType is reported by monitoring. streaming.StoreMemory excludes clustering and fault tolerance, and streaming.StoreFile counts
 	// 40 more bytes for each message.
 	StoreType string
 
@@ -91,8 +83,8 @@ type ClusterOptions = cluster.Membership
 // withDefaults returns the options with the defaults filled in.
 func (o Options) withDefaults() Options {
 	o.ClusterID = cmp.Or(o.ClusterID, DefaultClusterID)
-	o.DiscoverPrefix = cmp.Or(o.DiscoverPrefix, DefaultDiscoverPrefix)
-	o.StoreType = cmp.Or(o.StoreType, StoreMemory)
+	o.DiscoverPrefix = cmp.Or(o.DiscoverPrefix, registry.DefaultDiscoverPrefix)
+	o.StoreType = cmp.Or(o.StoreType, streaming.StoreMemory)
 	o.HeartbeatInterval = cmp.Or(o.HeartbeatInterval, DefaultHeartbeatInterval)
 	o.HeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, DefaultHeartbeatTimeout)
 	o.HeartbeatFailCount = cmp.Or(o.HeartbeatFailCount, DefaultHeartbeatFailCount)
@@ -116,21 +108,21 @@ func (o Options) Validate() error {
 		return err
 	}
 	switch {
-	case !isLiteralSubject(o.ClusterID):
+	case !limits.IsLiteralSubject(o.ClusterID):
 		return fmt.Errorf("stan: cluster ID %q cannot be part of a subject", o.ClusterID)
-	case !isLiteralSubject(o.DiscoverPrefix):
+	case !limits.IsLiteralSubject(o.DiscoverPrefix):
 		return fmt.Errorf("stan: discover prefix %q is not a valid subject", o.DiscoverPrefix)
-	case o.FTGroup != "" && !isLiteralSubject(o.FTGroup):
+	case o.FTGroup != "" && !limits.IsLiteralSubject(o.FTGroup):
 		return fmt.Errorf("ft: group name %q cannot be part of a subject", o.FTGroup)
 	case o.HeartbeatInterval < 0 || o.HeartbeatTimeout < 0 || o.HeartbeatFailCount < 0:
 		return errors.New("stan: heartbeat settings cannot be negative")
-	case o.Cluster != nil && o.StoreType == StoreMemory:
+	case o.Cluster != nil && o.StoreType == streaming.StoreMemory:
 		return errors.New("stan: clustering mode not supported with MEMORY store type")
 	case o.Cluster != nil && o.Partitioning:
 		return errors.New("stan: channels partitioning in clustering mode is not supported")
 	case o.Cluster != nil && o.FTGroup != "":
 		return errors.New("stan: clustering and fault tolerance cannot be combined")
-	case o.FTGroup != "" && o.StoreType == StoreMemory:
+	case o.FTGroup != "" && o.StoreType == streaming.StoreMemory:
 		return errors.New("ft: only FILE or SQL stores supported in FT mode")
 	case o.Partitioning && len(o.Limits.PerChannel) == 0:
 		return errors.New("stan: no configured channel")
@@ -142,9 +134,9 @@ func (o Options) validateBridge() error {
 	channels := make(map[string]string) // by stream
 	for name, stream := range o.Bridge {
 		switch {
-		case !limits.ValidName(name) || !isLiteralSubject(name):
+		case !limits.ValidName(name) || !limits.IsLiteralSubject(name):
 			return fmt.Errorf("stan: bridged channel %q must be a subject without wildcards or white space", name)
-		case !isLiteralSubject(stream) || strings.ContainsAny(stream, `./\*>`):
+		case !limits.IsLiteralSubject(stream) || strings.ContainsAny(stream, `./\*>`):
 			return fmt.Errorf("stan: invalid stream name %q for the bridged channel %q", stream, name)
 		case strings.HasPrefix(name, "$") || strings.HasPrefix(name, "_STAN.") || strings.HasPrefix(name, "_INBOX."):
 			return fmt.Errorf("stan: bridged channel %q is a reserved subject", name)
@@ -157,9 +149,3 @@ func (o Options) validateBridge() error {
 	}
 	return nil
 }
-
-func isLiteralSubject(s string) bool {
-	return !containsSpace(s) && !subject.HasWildcard(s) && !slices.Contains(strings.Split(s, "."), "")
-}
-
-func containsSpace(s string) bool { return strings.ContainsAny(s, " \t\r\n\f\x00") }

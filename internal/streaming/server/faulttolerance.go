@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/wire"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -30,7 +31,7 @@ type ftMember struct {
 
 func (s *Server) startStandby() (err error) {
 	m := &ftMember{Server: s, heard: make(chan string, 1)}
-	s.setState(FTStandby)
+	s.setState(streaming.FTStandby)
 	m.conn, err = s.options.network(m.subject()).Connect(s.options.connName("ft"), natsconn.Handler{Handle: m.receive})
 	if err != nil {
 		return err
@@ -71,7 +72,7 @@ func (m *ftMember) run() {
 		m.fail(err)
 		return
 	}
-	m.setState(FTActive)
+	m.setState(streaming.FTActive)
 	m.options.Log.Info("Streaming Server is ready")
 	m.watchRivals()
 }

@@ -1,10 +1,11 @@
-package streaming
+package server
 
 import (
 	"context"
 	"errors"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -21,7 +22,7 @@ func (s *Server) startNode(ctx context.Context, e *engine.Engine) error {
 		return err
 	}
 	s.onShutdown(node.Close)
-	s.setState(Clustered)
+	s.setState(streaming.Clustered)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.node = node

@@ -1,9 +1,9 @@
-package node
+package machine
 
 import "golang.org/x/sys/unix"
 
-// machineMemory returns the physical memory in bytes, or 0 if it is unknown.
-func machineMemory() int64 {
+// Memory returns the physical memory in bytes, or 0 if it is unknown.
+func Memory() int64 {
 	size, err := unix.SysctlUint64("hw.memsize")
 	if err != nil {
 		return 0

@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"context"
@@ -11,8 +11,10 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/channel"
 	"github.com/trellismq/trellis/internal/streaming/cluster"
+	"github.com/trellismq/trellis/internal/streaming/importer"
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -32,7 +34,7 @@ type Server struct {
 	shutdown sync.Once
 
 	mu       sync.Mutex
-	state    State
+	state    streaming.State
 	service  *service                      // nil unless the server is active or leads
 	node     *cluster.Node                 // nil unless it is clustered
 	cleanups []func(context.Context) error // run in reverse order after the service has stopped
@@ -44,7 +46,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 		return nil, err
 	}
 	o = o.withDefaults()
-	s := &Server{options: o, id: nuid.Next(), started: o.Clock.Now(), state: Standalone}
+	s := &Server{options: o, id: nuid.Next(), started: o.Clock.Now(), state: streaming.Standalone}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(ctx); err != nil {
 		_ = s.Shutdown(context.WithoutCancel(ctx)) // err is the cause
@@ -94,16 +96,8 @@ func (s *Server) onShutdown(cleanup func(context.Context) error) {
 	s.cleanups = append(s.cleanups, cleanup)
 }
 
-func storeConfig(name, storeType string) store.Config {
-	c := store.Config{Store: name}
-	if storeType == StoreFile {
-		c.Overhead = store.FileOverhead
-	}
-	return c
-}
-
 func (s *Server) storeConfig() store.Config {
-	c := storeConfig(s.options.Store, s.options.StoreType)
+	c := store.NewConfig(s.options.Store, s.options.StoreType)
 	c.Current = s.options.CurrentStore
 	c.Limits = s.options.Limits
 	c.Clock = s.options.Clock
@@ -124,7 +118,7 @@ func (s *Server) serveLocal(ctx context.Context, e *engine.Engine) error {
 	if err != nil {
 		return err
 	}
-	if err := checkImportComplete(ctx, local); err != nil {
+	if err := importer.CheckComplete(ctx, local); err != nil {
 		return err
 	}
 	return s.serve(ctx, local, local.ApplyLimits)
@@ -165,10 +159,10 @@ func (s *Server) stopService(ctx context.Context) error {
 func (s *Server) fail(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state == Failed || s.state == Shutdown {
+	if s.state == streaming.Failed || s.state == streaming.Shutdown {
 		return
 	}
-	s.state = Failed
+	s.state = streaming.Failed
 	s.cancel()
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), storeTimeout)
@@ -181,10 +175,10 @@ func (s *Server) fail(err error) {
 }
 
 // setState changes the state of a server that is still running.
-func (s *Server) setState(state State) {
+func (s *Server) setState(state streaming.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state != Failed && s.state != Shutdown {
+	if s.state != streaming.Failed && s.state != streaming.Shutdown {
 		s.state = state
 	}
 }
@@ -193,7 +187,7 @@ func (s *Server) setState(state State) {
 func (s *Server) Shutdown(ctx context.Context) (err error) {
 	s.shutdown.Do(func() {
 		s.mu.Lock()
-		s.state = Shutdown
+		s.state = streaming.Shutdown
 		s.mu.Unlock()
 		s.cancel()
 		s.tasks.Wait()

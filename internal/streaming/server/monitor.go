@@ -1,17 +1,19 @@
-package streaming
+package server
 
 import (
 	"cmp"
 	"context"
 	"maps"
 	"slices"
+
+	"github.com/trellismq/trellis/internal/streaming"
 )
 
 // Status summarizes the server.
-func (s *Server) Status() Status {
+func (s *Server) Status() streaming.Status {
 	t := &s.traffic
 	s.mu.Lock()
-	status := Status{
+	status := streaming.Status{
 		ClusterID: s.options.ClusterID, ServerID: s.id, State: s.state, StoreType: s.options.StoreType, Start: s.started,
 		InMessages: t.InMessages.Load(), InBytes: t.InBytes.Load(),
 		OutMessages: t.OutMessages.Load(), OutBytes: t.OutBytes.Load(),
@@ -19,7 +21,7 @@ func (s *Server) Status() Status {
 	node := s.node
 	status.Ready = s.service != nil
 	s.mu.Unlock()
-	if status.State == FTStandby {
+	if status.State == streaming.FTStandby {
 		status.ClusterID = ""
 	}
 	if node != nil {
@@ -38,12 +40,12 @@ func (s *Server) Status() Status {
 }
 
 // Clients lists the clients by ID, with their subscriptions if asked.
-func (s *Server) Clients(subscriptions bool) (list []ClientStatus) {
+func (s *Server) Clients(subscriptions bool) (list []streaming.ClientStatus) {
 	s.inspect(func(svc *service) {
 		for _, c := range svc.clients {
-			status := ClientStatus{ID: c.ID, HeartbeatInbox: c.HeartbeatInbox, Count: len(c.subscriptions)}
+			status := streaming.ClientStatus{ID: c.ID, HeartbeatInbox: c.HeartbeatInbox, Count: len(c.subscriptions)}
 			if subscriptions && len(c.subscriptions) > 0 {
-				status.Subscriptions = make(map[string][]SubscriptionStatus)
+				status.Subscriptions = make(map[string][]streaming.SubscriptionStatus)
 				for _, sub := range c.subscriptions {
 					name := sub.Channel().Name()
 					status.Subscriptions[name] = append(status.Subscriptions[name], sub.Status())
@@ -52,17 +54,17 @@ func (s *Server) Clients(subscriptions bool) (list []ClientStatus) {
 			list = append(list, status)
 		}
 	})
-	slices.SortFunc(list, func(a, b ClientStatus) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b streaming.ClientStatus) int { return cmp.Compare(a.ID, b.ID) })
 	return list
 }
 
 // Channels lists the channels by name, with their subscriptions if asked.
-func (s *Server) Channels(subscriptions bool) (list []ChannelStatus) {
+func (s *Server) Channels(subscriptions bool) (list []streaming.ChannelStatus) {
 	var entries []*channelEntry
 	s.inspect(func(svc *service) { entries = slices.Collect(maps.Values(svc.channels)) })
 	for _, entry := range entries {
 		state := entry.Log().State()
-		status := ChannelStatus{
+		status := streaming.ChannelStatus{
 			Name: entry.Name(), Messages: state.Messages, Bytes: state.Bytes, LastSequence: state.Last, Count: entry.Count(),
 		}
 		if state.Last > 0 {
@@ -73,7 +75,7 @@ func (s *Server) Channels(subscriptions bool) (list []ChannelStatus) {
 		}
 		list = append(list, status)
 	}
-	slices.SortFunc(list, func(a, b ChannelStatus) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b streaming.ChannelStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return list
 }
 

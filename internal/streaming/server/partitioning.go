@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"context"
@@ -48,7 +48,7 @@ func (o *Options) servedPatterns() []string {
 func (o *Options) validatePartition() error {
 	patterns := o.servedPatterns()
 	for i, pattern := range patterns {
-		if len(pattern) > maxChannelName || containsSpace(pattern) {
+		if len(pattern) > limits.MaxName || limits.ContainsSpace(pattern) {
 			return fmt.Errorf("stan: partitioned channel %q is too long or contains white space", pattern)
 		}
 		for _, other := range patterns[:i] {

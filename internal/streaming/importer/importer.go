@@ -1,4 +1,4 @@
-package streaming
+package importer
 
 import (
 	"cmp"
@@ -40,7 +40,8 @@ func ImportedFrom(ctx context.Context, e *engine.Engine, _ string) (source strin
 	return stored.Info.Source, true, nil
 }
 
-func checkImportComplete(ctx context.Context, local *store.Local) error {
+// CheckComplete refuses a store that holds an unfinished import.
+func CheckComplete(ctx context.Context, local *store.Local) error {
 	stored, err := local.Registry().Load(ctx, "info")
 	if err == nil && stored.Info == nil && string(local.Registry().Stream().Config()) == importMarker {
 		return errors.New("stan: the store holds an unfinished import; run the import again")
@@ -78,7 +79,7 @@ func NewImporter(ctx context.Context, e *engine.Engine, o ImportOptions) (*Impor
 	} else if used {
 		return nil, ErrStoreInUse
 	}
-	config := storeConfig(o.Store, o.StoreType)
+	config := store.NewConfig(o.Store, o.StoreType)
 	local, err := store.OpenLocal(ctx, e, config)
 	if err != nil {
 		return nil, err
@@ -113,7 +114,7 @@ func (im *Importer) BeginChannel(ctx context.Context, name string) (err error) {
 	switch {
 	case im.stream != nil:
 		return fmt.Errorf("channel %q was not ended", im.channel)
-	case !limits.ValidName(name) || len(name) > maxChannelName:
+	case !limits.ValidName(name) || len(name) > limits.MaxName:
 		return fmt.Errorf("invalid channel name %q", name)
 	case im.local.Streams()[name] != nil:
 		return fmt.Errorf("channel %q occurs twice", name)
@@ -221,7 +222,7 @@ func (im *Importer) Commit(ctx context.Context, info ImportedInfo) error {
 	switch {
 	case im.stream != nil:
 		return fmt.Errorf("channel %q was not ended", im.channel)
-	case !isLiteralSubject(info.ClusterID):
+	case !limits.IsLiteralSubject(info.ClusterID):
 		return fmt.Errorf("invalid cluster ID %q", info.ClusterID)
 	}
 	r := im.local.Registry()
@@ -229,7 +230,11 @@ func (im *Importer) Commit(ctx context.Context, info ImportedInfo) error {
 	if err := r.Write(ctx, im.records...); err != nil {
 		return err
 	}
-	return r.Write(ctx, newInfo(info, DefaultDiscoverPrefix))
+	imported := registry.Info{
+		ClusterID: info.ClusterID, Source: info.Source, Discovery: info.Discovery, Publish: info.Publish,
+		Subscribe: info.Subscribe, Unsubscribe: info.Unsubscribe, Close: info.Close, SubClose: info.SubClose,
+	}
+	return r.Write(ctx, imported.WithDefaults(registry.DefaultDiscoverPrefix))
 }
 
 // Abort removes what was imported.

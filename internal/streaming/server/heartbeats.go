@@ -1,4 +1,4 @@
-package streaming
+package server
 
 import (
 	"fmt"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/stan.go/pb"
 
+	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 )
 
@@ -45,7 +46,7 @@ func (s *service) heartbeat(c *client) {
 
 // checkHeartbeat returns an error unless a client answers in time.
 func (s *service) checkHeartbeat(c *client, timeout time.Duration) error {
-	if !isLiteralSubject(c.HeartbeatInbox) {
+	if !limits.IsLiteralSubject(c.HeartbeatInbox) {
 		return natsconn.ErrNoResponders
 	}
 	_, err := s.requester.Request(s.ctx, c.HeartbeatInbox, nil, timeout)

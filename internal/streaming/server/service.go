@@ -1,7 +1,6 @@
-package streaming
+package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,11 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/nats-io/nuid"
-
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/streaming/channel"
+	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/natsconn"
 	"github.com/trellismq/trellis/internal/streaming/registry"
 	"github.com/trellismq/trellis/internal/streaming/store"
@@ -54,20 +52,6 @@ type service struct {
 	intake   intake
 }
 
-// newInfo returns the identity of a server that starts on an empty store, or completes that of an imported one.
-func newInfo(i ImportedInfo, discoverPrefix string) *registry.Info {
-	id := i.ClusterID
-	return &registry.Info{
-		ClusterID: id, Source: i.Source, AckPrefix: "_INBOX." + nuid.Next() + ".",
-		Discovery:   cmp.Or(i.Discovery, discoverPrefix+"."+id),
-		Publish:     cmp.Or(i.Publish, "_STAN.pub."+id),
-		Subscribe:   cmp.Or(i.Subscribe, "_STAN.sub."+id),
-		Unsubscribe: cmp.Or(i.Unsubscribe, "_STAN.unsub."+id),
-		Close:       cmp.Or(i.Close, "_STAN.close."+id),
-		SubClose:    cmp.Or(i.SubClose, "_STAN.subclose."+id),
-	}
-}
-
 // loadService reads the stored state, and changes nothing.
 func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Traffic) (*service, error) {
 	stored, err := b.Registry().Load(ctx)
@@ -75,7 +59,7 @@ func loadService(ctx context.Context, o *Options, b backend, traffic *channel.Tr
 		return nil, err
 	}
 	if stored.Info == nil {
-		stored.Info = newInfo(ImportedInfo{ClusterID: o.ClusterID}, o.DiscoverPrefix)
+		stored.Info = registry.Info{ClusterID: o.ClusterID}.WithDefaults(o.DiscoverPrefix)
 	} else if stored.Info.ClusterID != o.ClusterID {
 		return nil, fmt.Errorf("cluster ID %q does not match recovered value of %q", o.ClusterID, stored.Info.ClusterID)
 	}
@@ -162,7 +146,7 @@ func (s *service) serve() error {
 	defer s.mu.Unlock()
 	subjects := []string{s.info.AckPrefix + "*"}
 	for inbox := range s.acks {
-		if !strings.HasPrefix(inbox, s.info.AckPrefix) && isLiteralSubject(inbox) { // imported
+		if !strings.HasPrefix(inbox, s.info.AckPrefix) && limits.IsLiteralSubject(inbox) { // imported
 			subjects = append(subjects, inbox)
 		}
 	}

@@ -1,9 +1,9 @@
-package node
+package machine
 
 import "golang.org/x/sys/unix"
 
-// machineMemory returns the physical memory in bytes, or 0 if it is unknown.
-func machineMemory() int64 {
+// Memory returns the physical memory in bytes, or 0 if it is unknown.
+func Memory() int64 {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
 		return 0

@@ -1,0 +1,3 @@
+// Package configured derives from a configuration what the core and the modules must agree on: whether the server is
+// clustered, which accounts use JetStream, and how a listener's logins work. Its functions read only their arguments.
+package configured

@@ -1,0 +1,32 @@
+package configured
+
+import (
+	"cmp"
+
+	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/config"
+)
+
+// OperatorMode reports whether JWTs define the accounts and users.
+func OperatorMode(o *config.Options) bool {
+	return len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
+}
+
+// SystemAccount returns the name of the system account, even if that is disabled.
+func SystemAccount(o *config.Options) string { return cmp.Or(o.System.Account, account.System) }
+
+// MQTT reports whether the server has an MQTT listener.
+func MQTT(o *config.Options) bool { return o.MQTT != nil && o.MQTT.Port != 0 }
+
+// StoreDir reports whether the configuration names a store directory.
+func StoreDir(o *config.Options) bool {
+	return o.StoreDir != "" || o.JetStream != nil && o.JetStream.StoreDir != ""
+}
+
+// ServerMemory returns the option server_memory in bytes. It is 0 if it is not set, and negative for no limit.
+func ServerMemory(o *config.Options) int64 {
+	if o.Budgets == nil {
+		return 0
+	}
+	return o.Budgets.ServerMemory
+}

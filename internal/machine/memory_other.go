@@ -1,0 +1,6 @@
+//go:build !linux && !darwin
+
+package machine
+
+// Memory returns the physical memory in bytes, or 0 if it is unknown.
+func Memory() int64 { return 0 }

@@ -1,0 +1,3 @@
+// Package importer fills an empty store of NATS Streaming with channels, clients and subscriptions, while no server
+// runs on it.
+package importer
