@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -9,27 +10,42 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
-// Main runs the program and ends the process: one of the commands, or the daemon
-// with the drivers that are compiled in. It is the whole of a main function.
-func Main(drivers daemon.Drivers) {
+// Main is [MainWith] for the built-in modules and the given drivers.
+func Main(drivers daemon.Drivers) { MainWith(standard.With(drivers)...) }
+
+// MainWith runs one of the commands, or the server with the given modules, and ends the process. It is the whole of a
+// main function. The commands link the built-in modules in any case; program.Main has only those that it is given.
+func MainWith(list ...module.Module) {
+	modules, err := node.NewModules(list...)
+	if err == nil {
+		err = checkCommands(modules)
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s: %v\n", programName, err)
+		os.Exit(exitFailed)
+	}
 	// The command of a container may begin with the program that it wants.
 	if len(os.Args) > 1 && isProgram(os.Args[1]) {
 		os.Args = os.Args[1:]
 	}
 	name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	if _, link := links[name]; !link && !daemonOnly(name) && asksForHelp(os.Args[1:]) {
-		printUsage(os.Stdout, drivers)
+		printUsage(os.Stdout, modules)
 		os.Exit(exitOK)
 	}
 	args, found := route(name, os.Args[1:])
 	if !found {
-		daemon.Main(drivers)
+		program.Main(list...)
 	}
 	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, tree(drivers), args, streams{in: os.Stdin, out: os.Stdout, err: os.Stderr})
+	code := run(ctx, modules, args, streams{in: os.Stdin, out: os.Stdout, err: os.Stderr})
 	release()
 	os.Exit(code)
 }
@@ -37,7 +53,12 @@ func Main(drivers daemon.Drivers) {
 // Run runs the command that p.Args name, such as "store", "verify", and returns its exit code. It is to the commands
 // what daemon.Run is to the server. Of p it uses Args, Stdout and Stderr; the standard input is empty.
 func Run(ctx context.Context, p daemon.Process, drivers daemon.Drivers) int {
-	return run(ctx, tree(drivers), p.Args, streams{in: strings.NewReader(""), out: p.Stdout, err: p.Stderr})
+	modules, err := node.NewModules(standard.With(drivers)...)
+	if err != nil {
+		fmt.Fprintf(p.Stderr, "%s: %v\n", programName, err)
+		return exitFailed
+	}
+	return run(ctx, modules, p.Args, streams{in: strings.NewReader(""), out: p.Stdout, err: p.Stderr})
 }
 
 // links are the programs that the commands stand in for, by name.
@@ -52,13 +73,13 @@ var links = map[string][]string{
 // these servers knows none, and wants their errors.
 func daemonOnly(name string) bool { return name == "nats-server" || name == "nats-streaming-server" }
 
-// program is the name under which there is the daemon and all commands.
-const program = "trellis"
+// programName is the name under which there is the daemon and all commands.
+const programName = "trellis"
 
 // isProgram reports whether a word is the name of a program that this one is.
 func isProgram(word string) bool {
 	_, link := links[word]
-	return link || daemonOnly(word) || word == program
+	return link || daemonOnly(word) || word == programName
 }
 
 // asksForHelp reports whether all that the arguments ask for is how the program is

@@ -12,6 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/standard"
 )
 
 // Exit codes.
@@ -30,9 +32,10 @@ type streams struct {
 }
 
 // run runs the command that args name and returns the exit code.
-func run(ctx context.Context, root *cli.Command, args []string, s streams) int {
+func run(ctx context.Context, modules node.Modules, args []string, s streams) int {
+	root := tree(modules)
 	root.Reader, root.Writer, root.ErrWriter = s.in, s.out, s.err
-	err := root.Run(ctx, append([]string{root.Name}, args...))
+	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, args...))
 	var wrong *misuse
 	var coded cli.ExitCoder
 	switch {

@@ -21,34 +21,19 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/plugin"
 	"github.com/trellismq/trellis/cmd/commands/store"
 	"github.com/trellismq/trellis/cmd/commands/top"
-	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // tree returns all commands.
-func tree(drivers daemon.Drivers) *cli.Command {
+func tree(modules node.Modules) *cli.Command {
 	root := &cli.Command{
-		Name:  program,
-		Usage: "a message broker that speaks the NATS protocols",
-		Commands: []*cli.Command{
-			configuration.Command(drivers),
-			login.Command(drivers),
-			passwd.Command(),
-			nkey.Command(),
-			message.Pub(),
-			message.Sub(),
-			message.Request(),
-			bench.Command(),
-			top.Command(),
-			accounts.Command(),
-			store.Command(drivers),
-			cluster.Command(),
-			migrate.Command(),
-			plugin.Command(drivers),
-			health.Command(),
-			version(drivers),
-		},
+		Name:                            programName,
+		Usage:                           "a message broker that speaks the NATS protocols",
+		Commands:                        append(ownCommands(modules), moduleCommands(modules)...),
 		Flags:                           daemonFlags(),
 		EnableShellCompletion:           true,
 		ConfigureShellCompletionCommand: completion,
@@ -56,6 +41,50 @@ func tree(drivers daemon.Drivers) *cli.Command {
 	}
 	settle(root)
 	return root
+}
+
+func ownCommands(modules node.Modules) []*cli.Command {
+	drivers := modules.Drivers()
+	return []*cli.Command{
+		configuration.Command(drivers),
+		login.Command(drivers),
+		passwd.Command(),
+		nkey.Command(),
+		message.Pub(),
+		message.Sub(),
+		message.Request(),
+		bench.Command(),
+		top.Command(),
+		accounts.Command(),
+		store.Command(drivers),
+		cluster.Command(),
+		migrate.Command(),
+		plugin.Command(drivers),
+		health.Command(),
+		version(modules),
+	}
+}
+
+// moduleCommands returns the commands of the modules, which read their own arguments.
+func moduleCommands(modules node.Modules) (commands []*cli.Command) {
+	for _, c := range modules.Commands() {
+		commands = append(commands, &cli.Command{
+			Name: c.Name, Usage: c.Usage, SkipFlagParsing: true, HideHelp: true,
+			Action: func(ctx context.Context, cmd *cli.Command) error { return c.Run(ctx, cmd.Args().Slice()) },
+		})
+	}
+	return commands
+}
+
+// checkCommands refuses a module's command that a built-in one would hide.
+func checkCommands(modules node.Modules) error {
+	for _, c := range modules.Commands() {
+		named := func(own *cli.Command) bool { return own.HasName(c.Name) }
+		if c.Name == "help" || c.Name == "completion" || slices.ContainsFunc(ownCommands(modules), named) {
+			return fmt.Errorf("a module has the command %q, which is built in", c.Name)
+		}
+	}
+	return nil
 }
 
 // settle gives every command below cmd what all have in common.
@@ -83,9 +112,13 @@ func showOwnHelp(ctx context.Context, cmd *cli.Command, _ string) {
 
 // printUsage prints how the program is used: the daemon's flags, as the daemon does,
 // and the commands.
-func printUsage(w io.Writer, drivers daemon.Drivers) {
-	daemon.Run(context.Background(), daemon.Process{Args: []string{"--help"}, Stdout: w, Stderr: w}, drivers)
-	root := tree(drivers)
+func printUsage(w io.Writer, modules node.Modules) {
+	var builtIn []module.Module // without their commands, which the list below has
+	for _, m := range modules.All() {
+		builtIn = append(builtIn, module.Module{Name: m.Name, Features: m.Features})
+	}
+	program.Run(context.Background(), program.Process{Args: []string{"--help"}, Stdout: w, Stderr: w}, builtIn...)
+	root := tree(modules)
 	fmt.Fprint(w, "\nCommands:\n")
 	for _, cmd := range root.Commands {
 		fmt.Fprintf(w, "    %-33s %s.\n", cmd.Name, cmd.Usage)
@@ -117,10 +150,10 @@ func completion(cmd *cli.Command) {
 	settle(cmd)
 }
 
-func version(drivers daemon.Drivers) *cli.Command {
+func version(modules node.Modules) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
-		Usage: "show the program and protocol versions",
+		Usage: "show the program and protocol versions, and the modules",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "stored-format", Usage: "show only the number of the format in which data is stored"},
 		},
@@ -129,11 +162,10 @@ func version(drivers daemon.Drivers) *cli.Command {
 				_, err := fmt.Fprintln(cmd.Root().Writer, buildinfo.StoredFormat)
 				return err
 			}
-			daemon.Run(ctx, daemon.Process{
-				Args:   []string{"--version"},
-				Stdout: cmd.Root().Writer, Stderr: cmd.Root().ErrWriter,
-			}, drivers)
-			return nil
+			out := cmd.Root().Writer
+			program.Run(ctx, program.Process{Args: []string{"--version"}, Stdout: out, Stderr: cmd.Root().ErrWriter})
+			_, err := fmt.Fprintf(out, "modules: %v\n", modules)
+			return err
 		},
 	}
 }

@@ -1,23 +1,6 @@
-// Package daemon runs a server as a process, with the flags, files, log lines, signals and exit codes of nats-server.
+// Package daemon runs a server as a process, with all built-in modules and a list of drivers.
 //
-// [Main] is a complete main function that takes the drivers to compile in. cmd/trellis passes the built-in ones. A
-// program with its own list links only the storage drivers and plugin runtimes on that list.
-//
-// The package owns the command line and its help, signals, the service manager, the pid file, the ports file, the
-// profiler and the pacing of the garbage collector. Package logging writes its log. To run a server inside another
-// program, use package server.
-//
-// # Signals and service managers
-//
-//   - Stop signals do not queue. Other signals run one at a time, duplicates merge, and SIGINT interrupts a stuck
-//     reload.
-//   - A reload writes its log lines first, so they appear in the old file when log_file changes.
-//   - --signal refuses pids below 1, because kill treats them as groups.
-//   - Lame duck mode always waits its grace period if there were clients, since load balancers are timed to it. It
-//     ignores SIGTERM, which keeps nats-server's usual systemd unit working.
-//   - TRELLIS_CONFIG names the default configuration file, so that the container image needs no shell.
-//   - Windows service controls become signals, so reload and lame duck mode have one implementation. That handler has
-//     run only under Wine; CI just compiles it.
-//
-// The daemon's flags come from the option table and not from a library, because they must behave as nats-server's do.
+// [Main] is a complete main function. A program with its own list links only the storage drivers and plugin runtimes on
+// it. To choose the modules too, use package program, which does the work and describes signals and service managers.
+// To run a server inside another program, use package server.
 package daemon

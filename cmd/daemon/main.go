@@ -1,58 +1,29 @@
 package daemon
 
 import (
-	"io"
-	"os"
-	"os/signal"
-	"slices"
+	"context"
 
-	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/cmd/program"
+	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
 )
 
-// Drivers lists the drivers that are compiled into a program, contract by
-// contract.
+// Drivers lists the drivers that are compiled into a program, contract by contract.
 type Drivers = host.Drivers
 
-// Main runs the program with the drivers that are compiled in, and ends the
-// process. It is the whole of a main function.
-func Main(drivers Drivers) {
-	paceCollector(os.Getenv("GOGC") != "")
-	signals := make(chan os.Signal, pendingSignals)
-	signal.Notify(signals, handled()...)
-	args := os.Args[1:]
-	os.Args = slices.Concat(os.Args[:1], config.Redact(args)) // profiles show them
-	os.Exit(supervise(Process{
-		Program:     os.Args[0],
-		Args:        args,
-		Environment: os.LookupEnv,
-		Stdout:      os.Stdout,
-		Stderr:      os.Stderr,
-		Signals:     signals,
-	}, drivers))
+// Main runs the server with the given drivers, and ends the process. It is the whole of a main function.
+func Main(drivers Drivers) { program.Main(standard.With(drivers)...) }
+
+// Process is the process that the server runs in. It has the fields of program.Process.
+type Process program.Process
+
+// Run is Main in a process of the caller's. It returns the exit code: at once if the command line asks for no server or
+// the server cannot start, and otherwise after a signal or when ctx ends.
+func Run(ctx context.Context, p Process, drivers Drivers) int {
+	return program.Run(ctx, program.Process(p), standard.With(drivers)...)
 }
 
-// pendingSignals is how many signals may arrive at once without one being lost.
-const pendingSignals = 16
+// SignalError is the type of an error that no exported function returns.
+type SignalError struct{ Text string }
 
-// Process is the process that the program runs in, as far as it matters to it.
-type Process struct {
-	Program     string             // what it was started as; default: the name of ours
-	Args        []string           // without the name of the program
-	Environment config.Environment // for variables in configuration files
-	Stdout      io.Writer          // help and version, nothing else
-	Stderr      io.Writer          // mistakes, and the log unless it has a file
-	Signals     <-chan os.Signal   // of the operator, to the server
-	Ready       func()             // called when clients are let in; may be nil
-	// Starting is called every few seconds during a long start, with a line that describes it. It may be nil.
-	Starting func(status string)
-}
-
-// variable returns a variable of the environment, empty when it is not set.
-func (p Process) variable(name string) string {
-	if p.Environment == nil {
-		return ""
-	}
-	value, _ := p.Environment(name)
-	return value
-}
+func (e *SignalError) Error() string { return e.Text }

@@ -72,6 +72,13 @@ func TestProgramOfAnotherModule(t *testing.T) {
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	write := func(t *testing.T, text string) string {
+		path := filepath.Join(t.TempDir(), "test.conf")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
 	run := func(args ...string) string {
 		out, _ := exec.Command(program, args...).CombinedOutput() // the exit code shows in what is said
 		return string(out)

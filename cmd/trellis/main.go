@@ -2,9 +2,27 @@ package main
 
 import (
 	"github.com/trellismq/trellis/cmd/commands"
+	"github.com/trellismq/trellis/plugins/console"
+	"github.com/trellismq/trellis/plugins/deployments"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/migration"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/mqtt"
+	"github.com/trellismq/trellis/plugins/streaming"
+	"github.com/trellismq/trellis/plugins/streams"
 	"github.com/trellismq/trellis/server"
 )
 
-// For a program with other drivers, pass another list: leave a driver out to make the program smaller, or add one from
-// any module (examples/auth-badge, docs/plugins/auth.md).
-func main() { commands.Main(server.BuiltinDrivers()) }
+// For a program with other modules or drivers, see `trellis build` and docs/plugins/modules.md.
+func main() {
+	commands.MainWith(
+		streams.Module(),
+		jetstream.Module(),
+		deployments.Module(),
+		migration.Module(),
+		streaming.Module(),
+		mqtt.Module(),
+		console.Module(),
+		module.Module{Name: "drivers", Drivers: server.BuiltinDrivers()},
+	)
+}

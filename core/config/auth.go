@@ -103,4 +103,7 @@ var pluginRows = []option.Binding[*Options]{
 		func(o *Options) **option.Value { return &o.Storage }),
 	option.Into(transformsOption(),
 		func(o *Options) *[]*Transform { return &o.Transforms }),
+	option.Into(option.Raw("modules", "block", option.Map).
+		Doc("A block of options for each added module, by its name."),
+		func(o *Options) **option.Value { return &o.Modules }),
 }

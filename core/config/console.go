@@ -50,7 +50,7 @@ var consoleSchema = option.NewSchema([]option.Binding[*Console]{
 })
 
 var consoleRows = []option.Binding[*Options]{
-	option.Into(option.Struct("console", consoleSchema).
+	option.Into(option.Struct("console", consoleSchema).Feature(FeatureConsole).
 		Doc("The web console's own port, and its logins. Without them, it is read-only on the monitoring port."),
 		func(o *Options) **Console { return &o.Console }),
 }

@@ -56,7 +56,7 @@ var deploymentsSchema = option.NewSchema([]option.Binding[*Deployments]{
 })
 
 var deploymentRows = []option.Binding[*Options]{
-	option.Into(option.Struct("deployments", deploymentsSchema).
+	option.Into(option.Struct("deployments", deploymentsSchema).Feature(FeatureDeployments).
 		Doc("Allows deploying transforms to the running servers. Without this block, nothing can be deployed."),
 		func(o *Options) **Deployments { return &o.Deployments }),
 }

@@ -22,6 +22,8 @@ const (
 	FeatureMQTT           = "mqtt"
 	FeatureStreaming      = "streaming"
 	FeatureStorageDrivers = "storage"
+	FeatureConsole        = "console"
+	FeatureDeployments    = "deployments"
 	// FeatureTransformHooks begins the names of the hooks of transforms.
 	FeatureTransformHooks = "transforms on "
 )

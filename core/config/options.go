@@ -51,6 +51,8 @@ type Options struct {
 	Storage *option.Value
 	// Transforms are in the order written.
 	Transforms []*Transform
+	// Modules is kept as written, because each module describes its own block in it. It may be nil.
+	Modules *option.Value
 	// Deployments is nil if no transform may be deployed.
 	Deployments *Deployments
 	// Budgets is nil without a budgets block.

@@ -99,6 +99,7 @@ var spelled = []struct {
 		auth = []
 		storage = {}
 		transforms = []
+		modules = {}
 		deployments = {}
 		budgets = {}
 		console = {}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -38,9 +40,9 @@ type adminSocket struct {
 	server *http.Server // nil unless it listens
 }
 
-func adminComponent(n *Node) Component {
+func adminComponent(n *Node) module.Component {
 	a := &adminSocket{Node: n}
-	return Component{
+	return module.Component{
 		Name:    "admin",
 		Enabled: func(o *config.Options) bool { return o.Files.AdminSocket != "" },
 		Start:   a.start,
@@ -58,7 +60,9 @@ func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
 		mux.Handle("POST /"+e.Name(), endpointHandler(e))
 	}
-	mux.HandleFunc("POST /"+BackupVerb, a.serveBackup)
+	if backup, found := module.Find[wiring.Backup](a.host); found {
+		mux.Handle("POST /"+wiring.BackupVerb, backup)
+	}
 	server := &http.Server{Handler: mux}
 	a.server = server
 	a.background.Go(func() {
@@ -73,7 +77,7 @@ func (a *adminSocket) stop(context.Context) {
 	if a.server == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wiring.DrainTimeout)
 	defer cancel()
 	if a.server.Shutdown(ctx) != nil {
 		_ = a.server.Close() // aborts the responses that are still in progress
@@ -85,10 +89,10 @@ func (a *adminSocket) stop(context.Context) {
 }
 
 func (a *adminSocket) listen(ctx context.Context) (net.Listener, error) {
-	if hostnet.IsSystem(a.host) {
+	if hostnet.IsSystem(a.network) {
 		return listenPrivately(a.path)
 	}
-	return a.host.Listen(ctx, "unix", a.path)
+	return a.network.Listen(ctx, "unix", a.path)
 }
 
 // listenPrivately binds the socket in a private directory and moves it into place after setting its mode, so that other

@@ -11,8 +11,10 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/sdk/auth"
 	sdk "github.com/trellismq/trellis/sdk/host"
@@ -29,15 +31,14 @@ const (
 // the chain resolves the system account at the start, and a reload defines accounts before users are bound to them.
 type authentication struct{ *Node }
 
-func authComponent(n *Node) Component {
+func authComponent(n *Node) module.Component {
 	a := authentication{n}
-	return Component{
-		Name:     "auth",
-		Features: []string{config.FeatureAuthCallout},
-		Start:    a.start,
-		Ready:    func(*config.Options) { n.background.Go(a.runRechecks) },
-		Prepare:  a.prepare,
-		Stop:     a.stop,
+	return module.Component{
+		Name:    "auth",
+		Start:   a.start,
+		Ready:   func(*config.Options) { n.background.Go(a.runRechecks) },
+		Prepare: a.prepare,
+		Stop:    a.stop,
 		Monitor: func(s *monitor.Source) {
 			s.Described, s.Authenticators = a.accountJWT, a.authenticatorStats
 		},
@@ -58,8 +59,13 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	})
 	a.jwtAccounts = accounts.NewKeeperWithClock(a.auth, a.accounts, a.log, a.clock)
 	a.jwtAccounts.Share = systemImports(o)
-	a.jwtAccounts.Defined = func(defined *auth.Account) { applyJWTLimits(a.Node, defined) }
-	if err := applyInitial(ctx, a.auth, o); err != nil {
+	if observer, found := module.Find[wiring.AccountObserver](a.host); found {
+		a.jwtAccounts.Defined = observer
+	}
+	module.Provide(a.host, a.accounts)
+	module.Provide(a.host, a.jwtAccounts)
+	module.Provide(a.host, a.plugins)
+	if err := wiring.ApplyInitial(ctx, a.auth, o); err != nil {
 		return fmt.Errorf("cannot open the authenticators: %w", err)
 	}
 	if configured.OperatorMode(o) && o.System.Account != "" && !o.System.Disabled {
@@ -96,7 +102,8 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 		return nil, err
 	}
 	change := &authChange{a.Node, accounts, chain}
-	if configured.OperatorMode(old) != configured.OperatorMode(next) || !slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
+	if configured.OperatorMode(old) != configured.OperatorMode(next) ||
+		!slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
 		change.Abort()
 		return nil, errors.New("config reload not supported for TrustedOperators")
 	}

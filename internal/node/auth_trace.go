@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -38,10 +39,10 @@ func (n *Node) loginEndpoint() system.Endpoint {
 }
 
 // TraceLogin opens the authenticators of a configuration without a server, and tries a login.
-func TraceLogin(
+func (ms Modules) TraceLogin(
 	ctx context.Context, o *config.Options, registry *host.Registry, log host.Logger, login observe.Login,
 ) (_ *observe.LoginTrace, err error) {
-	if err := validate(o, nil); err != nil {
+	if err := ms.validate(o, nil); err != nil {
 		return nil, err
 	}
 	if configured.OperatorMode(o) {
@@ -70,7 +71,7 @@ func TraceLogin(
 		Log: log, Broker: func() *broker.Broker { return t.broker }, Server: serverDescription(o),
 	})
 	defer func() { err = errors.Join(err, t.chain.Close(ctx)) }()
-	if err := applyInitial(ctx, t.chain, o); err != nil {
+	if err := wiring.ApplyInitial(ctx, t.chain, o); err != nil {
 		return nil, fmt.Errorf("cannot open the authenticators: %w", err)
 	}
 	return t.trace(ctx, login), nil

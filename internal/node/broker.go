@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 const (
@@ -17,13 +18,13 @@ const (
 )
 
 // brokerComponent creates the broker. It routes messages for services at once, but has no listener yet.
-func brokerComponent(n *Node) Component {
-	return Component{
+func brokerComponent(n *Node) module.Component {
+	return module.Component{
 		Name: "broker",
 		Start: func(_ context.Context, o *config.Options) (err error) {
 			n.broker, err = broker.New(n.brokerOptions(o))
-			if err == nil && !hostnet.IsSystem(n.host) {
-				n.broker.Sessions().Network().SetHost(n.host)
+			if err == nil && !hostnet.IsSystem(n.network) {
+				n.broker.Sessions().Network().SetHost(n.network)
 			}
 			return err
 		},

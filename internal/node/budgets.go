@@ -10,13 +10,14 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/transformcheck"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // defaultBudgetMemory, which the garbage collector may double, lets a server survive one account within 1 GiB.
 const defaultBudgetMemory = 256 << 20
 
 // budgetsComponent sets the limits of the server's and the accounts' budgets, before anything is charged to them.
-func budgetsComponent(n *Node) Component {
+func budgetsComponent(n *Node) module.Component {
 	apply := func(o *config.Options) {
 		server := n.budgets().Server()
 		server.SetLimit(memoryBudget(o))
@@ -25,14 +26,14 @@ func budgetsComponent(n *Node) Component {
 		n.budgets().SetLimits(limitsOf)
 		n.warnOfUnusedBudgets(o)
 	}
-	return Component{
+	return module.Component{
 		Name: "budgets",
 		Start: func(_ context.Context, o *config.Options) error {
 			apply(o)
 			return nil
 		},
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
-			return OnCommit(func() { apply(next) }), nil
+			return module.OnCommit(func() { apply(next) }), nil
 		},
 	}
 }

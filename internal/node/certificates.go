@@ -5,12 +5,14 @@ import (
 
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
 // certificatesComponent owns the listeners' certificates, their OCSP staples and the OCSP checks of peers.
-func certificatesComponent(n *Node) Component {
-	return Component{
+func certificatesComponent(n *Node) module.Component {
+	return module.Component{
 		Name: "certificates",
 		Start: func(ctx context.Context, o *config.Options) error {
 			n.certificates = certs.NewKeeper(certs.Environment{
@@ -21,7 +23,8 @@ func certificatesComponent(n *Node) Component {
 					n.config.Quit()
 				},
 			})
-			return applyInitial(ctx, n.certificates, o)
+			module.Provide(n.host, n.certificates)
+			return wiring.ApplyInitial(ctx, n.certificates, o)
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
 			return n.certificates.Prepare(ctx, old, next)

@@ -9,15 +9,16 @@ import (
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
 // clients owns the NATS client listener and its connections.
 type clients struct{ *Node }
 
-func clientsComponent(n *Node) Component {
+func clientsComponent(n *Node) module.Component {
 	c := clients{n}
-	return Component{
+	return module.Component{
 		Name:    "clients",
 		Listen:  c.listen,
 		Prepare: c.prepare,
@@ -68,7 +69,7 @@ func (c clients) prepare(_ context.Context, old, next *config.Options) (config.C
 	if err != nil {
 		return nil, err
 	}
-	return OnCommit(func() {
+	return module.OnCommit(func() {
 		change.Commit()
 		c.closeUnpinned(old.Client.TLS, next.Client.TLS, auth.Standard)
 	}), nil

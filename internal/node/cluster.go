@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/dial"
 	"github.com/trellismq/trellis/internal/mesh/peer"
 	"github.com/trellismq/trellis/internal/mesh/routing"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 const (
@@ -36,20 +37,19 @@ type cluster struct {
 	advertised bool // a peer's client URLs have been seen; used only by topologyChanged
 }
 
-func clusterComponent(n *Node) Component {
+func clusterComponent(n *Node) module.Component {
 	c := &cluster{Node: n}
-	return Component{
-		Name:     "cluster",
-		Features: []string{config.FeatureCluster},
-		Enabled:  configured.Routes,
-		Start:    c.start,
-		Listen:   func(*config.Options) error { return n.Router().Listen() },
+	return module.Component{
+		Name:    "cluster",
+		Enabled: configured.Routes,
+		Start:   c.start,
+		Listen:  func(*config.Options) error { return n.Router().Listen() },
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			commit, err := n.Router().Prepare(c.options(next))
 			if err != nil {
 				return nil, err
 			}
-			return OnCommit(commit), nil
+			return module.OnCommit(commit), nil
 		},
 		Monitor:  n.monitorCluster,
 		LameDuck: func() { n.Router().LameDuck() },
@@ -97,6 +97,7 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	name, _ := r.Name()
 	c.topologyChanged(routing.Topology{Name: name})
 	c.router.Store(r)
+	module.Provide(c.host, r)
 	return nil
 }
 
@@ -140,7 +141,7 @@ func (n *Node) advertisedAddresses(listener *net.TCPAddr, listenHost, advertise 
 	if host != "" || !listener.IP.IsUnspecified() {
 		return []string{net.JoinHostPort(cmp.Or(host, listenHost), port)}
 	}
-	addrs, err := n.host.InterfaceAddrs()
+	addrs, err := n.network.InterfaceAddrs()
 	if err != nil {
 		n.log.Warnf("Cannot list the network addresses to advertise to clients: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"slices"
@@ -17,8 +18,17 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/console"
+	"github.com/trellismq/trellis/plugins/deployments"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/migration"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/mqtt"
+	"github.com/trellismq/trellis/plugins/streaming"
+	"github.com/trellismq/trellis/plugins/streams"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/test/kit/transcript"
@@ -27,9 +37,11 @@ import (
 var errStubborn = errors.New("stubborn")
 
 // stubborn is a component that refuses every reload.
-var stubborn = Component{Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
-	return nil, errStubborn
-}}
+var stubborn = module.Component{
+	Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
+		return nil, errStubborn
+	},
+}
 
 // The components before the failing one have prepared a change and must release it.
 func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
@@ -42,7 +54,7 @@ func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
 	then := withTLS(after) + fmt.Sprintf("log_file: %q\n", filepath.Join(dir, "server.log"))
 
 	s, log := running(t, options(t, withTLS(before)))
-	components, started := s.components, s.started
+	components := s.components
 	// Where they are first needed, some parts begin goroutines that stay.
 	shownCertificate(t, s)
 	was := describeState(t, s) + shownCertificate(t, s)
@@ -53,8 +65,7 @@ func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
 		}
 		t.Run("before "+name, func(t *testing.T) {
 			next := options(t, then)
-			s.components = slices.Insert(slices.Clone(components), i, stubborn)
-			s.started = slices.Insert(slices.Clone(started), i, true)
+			s.components = slices.Insert(slices.Clone(components), i, &component{Component: stubborn, started: true})
 			goroutines, files := resources()
 			logged := log.String()
 			if err := s.apply(next); !errors.Is(err, errStubborn) {
@@ -72,7 +83,7 @@ func TestReloadIsUndoneWhicheverComponentFails(t *testing.T) {
 			}
 		})
 	}
-	s.components, s.started = components, started
+	s.components = components
 	if err := s.apply(options(t, then)); err != nil {
 		t.Fatal(err)
 	}
@@ -105,28 +116,32 @@ func shownCertificate(t *testing.T, s *Node) string {
 }
 
 // recorder is a component that notes its life cycle calls.
-func recorder(name string, calls *[]string) Component {
+func recorder(name string, calls *[]string) module.Component {
 	note := func(call string) { *calls = append(*calls, call+" "+name) }
-	return Component{
+	return module.Component{
 		Name:   name,
 		Start:  func(context.Context, *config.Options) error { note("start"); return nil },
 		Listen: func(*config.Options) error { note("listen"); return nil },
 		Ready:  func(*config.Options) { note("ready") },
 		Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
-			return OnCommit(func() { note("commit") }), nil
+			return module.OnCommit(func() { note("commit") }), nil
 		},
 		Stop: func(context.Context) { note("stop") },
 	}
 }
 
-func withComponents(t *testing.T, o *config.Options, components ...Component) *Node {
-	log, err := logging.Open(&o.Logging, logging.Process{Stderr: io.Discard})
+func openLog(t *testing.T) *logging.Log {
+	log, err := logging.Open(&config.Default().Logging, logging.Process{Stderr: io.Discard})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(log.Close)
-	n := New(t.Context(), Config{Options: o, Log: log})
-	n.components, n.started = components, make([]bool, len(components))
+	return log
+}
+
+func withComponents(t *testing.T, o *config.Options, components ...module.Component) *Node {
+	n := New(t.Context(), Config{Options: o, Log: openLog(t)})
+	n.components = ofCore(components...)
 	return n
 }
 
@@ -169,31 +184,10 @@ func TestFailedStartStopsOnlyTheComponentsItReached(t *testing.T) {
 	}
 }
 
-func TestEngineOpensForAFrontendOtherThanJetStream(t *testing.T) {
-	o := options(t, fmt.Sprintf("listen: \"127.0.0.1:-1\"\nstore_dir: %q\nstorage { m { driver: memory } }",
-		t.TempDir()))
-	registry, err := host.NewRegistry(host.Drivers{Storage: []storage.Driver{memory.Driver{}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := withComponents(t, o)
-	defer n.Shutdown()
-	n.config.Registry = registry
-	var got *engine.Engine
-	n.components = append(n.newComponents(), Component{
-		UsesEngine: true,
-		Start:      func(context.Context, *config.Options) error { got = n.engine; return nil },
-	})
-	n.started = make([]bool, len(n.components))
-	if err := n.Start(); err != nil || got == nil || n.jetstream.Load() != nil {
-		t.Errorf("error %v, engine %p, JetStream %p; want an engine alone", err, got, n.jetstream.Load())
-	}
-}
-
 func TestEachComponentHasItsOwnTimeToStop(t *testing.T) {
 	var slowEnded, nextDeadline time.Time
-	next := Component{Stop: func(ctx context.Context) { nextDeadline, _ = ctx.Deadline() }}
-	slow := Component{Stop: func(context.Context) {
+	next := module.Component{Stop: func(ctx context.Context) { nextDeadline, _ = ctx.Deadline() }}
+	slow := module.Component{Stop: func(context.Context) {
 		time.Sleep(10 * time.Millisecond)
 		slowEnded = time.Now()
 	}}
@@ -202,7 +196,55 @@ func TestEachComponentHasItsOwnTimeToStop(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.Shutdown()
-	if left := nextDeadline.Sub(slowEnded); left < stopTimeout {
+	if left := nextDeadline.Sub(slowEnded); left < wiring.StopTimeout {
 		t.Errorf("after a slow component, the next has %v", left)
+	}
+}
+
+func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	list := []module.Module{
+		console.Module(), mqtt.Module(), streaming.Module(), migration.Module(), deployments.Module(),
+		jetstream.Module(), streams.Module(),
+	}
+	const want = "logging, certificates, identity, auth, changeover check, stores, broker, budgets, transforms, " +
+		"plugins, resolver, configuration, monitor, changeover, admin, clients, leafnodes, websocket, cluster, " +
+		"gateway, system, replication, deployment policy, deployed transforms, deployed transforms, " +
+		"deployment service, cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, " +
+		"mqtt, console listener, console, store move"
+	random := rand.New(rand.NewPCG(1, 1))
+	for range 50 {
+		random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+		modules, err := NewModules(list...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		n := New(t.Context(), Config{Modules: modules, Options: config.Default(), Log: openLog(t)})
+		for _, c := range n.components {
+			names = append(names, c.Name)
+		}
+		if got := strings.Join(names, ", "); got != want {
+			t.Fatalf("with the list %v:\n%s\nwant:\n%s", modules.Names(), got, want)
+		}
+	}
+}
+
+func TestEngineOpensForAFrontendOtherThanJetStream(t *testing.T) {
+	t.Parallel()
+	var got *engine.Engine
+	frontend := module.Module{
+		Name: "frontend", Needs: []string{"streams"}, Drivers: host.Drivers{Storage: []storage.Driver{memory.Driver{}}},
+		New: func(h *module.Host) []module.Component {
+			start := func(context.Context, *config.Options) error {
+				got, _ = module.Find[*engine.Engine](h)
+				return nil
+			}
+			return []module.Component{{UsesEngine: true, Start: start}}
+		},
+	}
+	text := fmt.Sprintf("listen: \"127.0.0.1:-1\"\nstore_dir: %q\nstorage { m { driver: memory } }", t.TempDir())
+	if _, err := withModules(t, text, frontend, streams.Module()); err != nil || got == nil {
+		t.Errorf("error %v, engine %p", err, got)
 	}
 }

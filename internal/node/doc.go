@@ -1,10 +1,10 @@
-// Package node assembles one server from the broker, the plugins and a configuration. Package server wraps it for
-// embedding, and cmd/daemon adds flags, signals and other process matters. It imports no storage driver and no plugin
-// runtime, so a program links only those that it lists.
+// Package node assembles one server from the core, a list of modules and a configuration. Package server wraps it for
+// embedding, and cmd/program adds flags, signals and other process matters. It imports no module, no storage driver and
+// no plugin runtime, so a program links only those that it lists.
 //
-// A [Node] is an ordered list of [Component] values (component.go). That list alone determines what starts, reloads
-// and stops in which order, which features a configuration may use, and what monitoring reports. To add a protocol,
-// write a function that returns its Component and add it to the list.
+// A [Node] is an ordered list of components (component.go): those of the core, and between them those of the modules,
+// by stage. That list alone determines what starts, reloads and stops in which order, and what monitoring reports.
+// Where the core calls into a module, it finds a value whose type package wiring declares.
 //
 // # Design
 //
@@ -12,7 +12,7 @@
 //     in-memory network. OCSP and the auth and SQL drivers still use the system's.
 //   - No sync.Mutex is held across a commit. Its waiters cannot give up, and stop virtual time. A change carries its
 //     checks to the meta leader's decision, or queues on a wait.Mutex.
-//   - Options of missing features are checked, and refused at the start. Ignoring them would be unsafe, and not parsing
+//   - Options of missing modules are checked, and refused at the start. Ignoring them would be unsafe, and not parsing
 //     them would hide the file's other errors.
 //   - In a reload, every component first prepares its change, which may fail and has no visible effect. Then all commit
 //     or all abort.

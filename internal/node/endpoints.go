@@ -49,8 +49,10 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 		system.About("EXPVARZ", func(noOptions) (any, error) { return m.Variables(), nil }),
 		system.About("IPQUEUESZ", func(o monitor.IPQueueszOptions) (any, error) { return m.IPQueuesz(o), nil }),
 		system.About("RAFTZ", func(o raftzOptions) (any, error) {
-			if groups := n.raftGroups(o.Account, o.Group); groups != nil {
-				return groups, nil
+			if n.raftGroups != nil {
+				if groups := n.raftGroups(o.Account, o.Group); groups != nil {
+					return groups, nil
+				}
 			}
 			return struct{}{}, nil
 		}),

@@ -7,33 +7,50 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
-// MissingError lists the features that a configuration uses and no component implements. Such a configuration is
-// refused, because running a part of it would surprise the operator.
+// featureModules names the built-in module of each feature that the core does not implement.
+var featureModules = map[string]string{
+	config.FeatureStorageDrivers: "streams",
+	config.FeatureJetStream:      "jetstream",
+	config.FeatureMQTT:           "mqtt",
+	config.FeatureStreaming:      "streaming",
+	config.FeatureConsole:        "console",
+	config.FeatureDeployments:    "deployments",
+}
+
+// ModuleOf returns the name of the built-in module that implements a feature, or "" if the core does.
+func ModuleOf(feature string) string { return featureModules[feature] }
+
+// MissingError lists the features that a configuration uses and the program lacks. Such a configuration is refused,
+// because running a part of it would surprise the operator.
 type MissingError struct{ Features []config.Feature }
 
 // Error returns one line per feature, with the option that needs it and its position.
 func (e *MissingError) Error() string {
 	var text strings.Builder
-	text.WriteString("the configuration uses features that are not implemented yet:")
+	text.WriteString("this program was built without modules that the configuration needs; " +
+		"use the full program, or `trellis build -c FILE`:")
 	for _, f := range e.Features {
-		fmt.Fprintf(&text, "\n%v needs %q", f, f.Name)
+		fmt.Fprintf(&text, "\n%v needs module %q", f, cmp.Or(ModuleOf(f.Name), f.Name))
 	}
 	return text.String()
 }
 
-// Implements reports whether a component implements the named feature.
-func Implements(feature string) bool {
-	return slices.ContainsFunc(new(Node).newComponents(), func(c Component) bool {
-		return slices.Contains(c.Features, feature)
-	})
+// Implements reports whether the core or a module implements the named feature.
+func (ms Modules) Implements(feature string) bool {
+	implements := func(m module.Module) bool { return slices.Contains(m.Features, feature) }
+	return ModuleOf(feature) == "" || slices.ContainsFunc(ms.list, implements)
 }
 
-// MissingFeatures returns the features that o uses and no component implements: first those from flags, then in file
-// order.
-func MissingFeatures(o *config.Options) []config.Feature {
-	missing := slices.DeleteFunc(o.Features(), func(f config.Feature) bool { return Implements(f.Name) })
+// CheckFeatures returns a *[MissingError] if o uses features that the program lacks. It lists first those from flags,
+// then the others in file order.
+func (ms Modules) CheckFeatures(o *config.Options) error {
+	missing := slices.DeleteFunc(o.Features(), func(f config.Feature) bool { return ms.Implements(f.Name) })
+	if len(missing) == 0 {
+		return nil
+	}
 	slices.SortStableFunc(missing, func(a, b config.Feature) int {
 		return cmp.Or(
 			strings.Compare(a.Pos.File, b.Pos.File),
@@ -41,13 +58,5 @@ func MissingFeatures(o *config.Options) []config.Feature {
 			cmp.Compare(a.Pos.Column, b.Pos.Column),
 		)
 	})
-	return missing
-}
-
-// checkFeatures returns a *[MissingError] if o uses a feature that no component implements.
-func checkFeatures(o *config.Options) error {
-	if missing := MissingFeatures(o); len(missing) > 0 {
-		return &MissingError{Features: missing}
-	}
-	return nil
+	return &MissingError{Features: missing}
 }

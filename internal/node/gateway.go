@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/routing"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
@@ -19,19 +20,18 @@ const maxGatewayPing = 15 * time.Second
 
 // gatewayComponent owns the gateway listener and the connections to other clusters. It follows the cluster component,
 // whose routes announce its address.
-func gatewayComponent(n *Node) Component {
-	return Component{
-		Name:     "gateway",
-		Features: []string{config.FeatureGateway},
-		Enabled:  configured.Gateways,
-		Start:    n.startGateways,
+func gatewayComponent(n *Node) module.Component {
+	return module.Component{
+		Name:    "gateway",
+		Enabled: configured.Gateways,
+		Start:   n.startGateways,
 		Listen: func(*config.Options) error {
 			n.Gateways().Listen()
 			return nil
 		},
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			options := gatewayOptions(next, n.gatewayTLS)
-			return OnCommit(func() { n.Gateways().Reload(options) }), nil
+			return module.OnCommit(func() { n.Gateways().Reload(options) }), nil
 		},
 		Monitor: func(s *monitor.Source) { s.Gateways = n.gatewaySnapshot },
 		Stop: func(context.Context) {
@@ -86,6 +86,7 @@ func (n *Node) startGateways(_ context.Context, o *config.Options) error {
 	}
 	sessions.SetClusterName(o.Gateway.Name)
 	n.gateways.Store(m)
+	module.Provide(n.host, m)
 	return nil
 }
 
@@ -145,9 +146,7 @@ func (n *Node) watchServers() func(changed func(serverID string, joined bool)) (
 		if m != nil {
 			cancelGateways = m.Observe(func(id string) {
 				changed(id, true)
-				if replication := n.Replication(); replication != nil {
-					replication.Transport.Discover()
-				}
+				n.metaGroup().Discover()
 			})
 		}
 		return func() {

@@ -5,21 +5,18 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/hostnet"
-	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // Hooks replace parts of a server for tests. The zero value replaces nothing.
 type Hooks struct {
 	// Clock is the time source of the broker, the plugins and the drivers.
 	Clock clock.Clock
-	// OpenEngine replaces engine.Open.
-	OpenEngine EngineOpener
+	// Provide adds values for the modules to find, such as a streamhost.EngineOpener.
+	Provide func(*module.Host)
 	// Network opens the server's listeners and its connections to other servers. Drivers find it with hostnet.From.
 	Network hostnet.Network
 }
-
-// EngineOpener opens an engine and returns it with the function that closes it.
-type EngineOpener func(context.Context, engine.Options) (*engine.Engine, func(context.Context) error, error)
 
 type hooksKey struct{}
 

@@ -17,6 +17,8 @@ import (
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/peer"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 const (
@@ -31,20 +33,19 @@ var replicationSubjects = []string{"$JSC.>", "$NRG.>", "$TRL.>"}
 // leafNodes owns the leaf node listener and the connections to remotes.
 type leafNodes struct{ *Node }
 
-func leafComponent(n *Node) Component {
+func leafComponent(n *Node) module.Component {
 	l := leafNodes{n}
-	return Component{
-		Name:     "leafnodes",
-		Features: []string{config.FeatureLeafNodes},
-		Enabled:  func(o *config.Options) bool { return o.LeafNodes != nil },
-		Start:    l.start,
-		Listen:   func(*config.Options) error { return n.Leafs().Listen() },
+	return module.Component{
+		Name:    "leafnodes",
+		Enabled: func(o *config.Options) bool { return o.LeafNodes != nil },
+		Start:   l.start,
+		Listen:  func(*config.Options) error { return n.Leafs().Listen() },
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			commit, err := n.Leafs().Prepare(l.options(next))
 			if err != nil {
 				return nil, err
 			}
-			return OnCommit(commit), nil
+			return module.OnCommit(commit), nil
 		},
 		Monitor:  n.monitorLeafs,
 		LameDuck: func() { n.Leafs().LameDuck() },
@@ -70,11 +71,19 @@ func (l leafNodes) start(_ context.Context, o *config.Options) error {
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
 		Sessions: l.broker.Sessions(), LoadAccount: l.loadAccount,
 		HasJetStream:  func(account string) bool { return configured.JetStreamFor(l.Options(), account) },
-		LocalSubjects: l.mqttLocalSubjects,
-		Extension:     l.extension, Extended: l.discoverServers,
+		LocalSubjects: l.localSubjects,
+		Extension:     l.metaGroup().Extension, Extended: l.metaGroup().Discover,
 	}, l.options(o))
 	l.leafs.Store(m)
+	module.Provide(l.host, m)
 	return err
+}
+
+func (l leafNodes) localSubjects(account string) []string {
+	if mqtt, found := module.Find[wiring.MQTT](l.host); found {
+		return mqtt.LocalSubjects(account)
+	}
+	return nil
 }
 
 func (l leafNodes) loadAccount(ctx context.Context, name string) error {

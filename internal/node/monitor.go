@@ -7,28 +7,29 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strconv"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/httpserver"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
-
-// drainTimeout bounds how long HTTP responses in progress may delay a shutdown.
-const drainTimeout = time.Second
 
 // monitoring owns the monitor, which collects data from all components, and its HTTP listener.
 type monitoring struct{ *Node }
 
-func monitorComponent(n *Node) Component {
+func monitorComponent(n *Node) module.Component {
 	m := monitoring{n}
-	return Component{
-		Name:     "monitor",
-		Features: []string{config.FeatureMonitoring},
+	return module.Component{
+		Name: "monitor",
 		Start: func(_ context.Context, o *config.Options) error {
-			n.monitor = monitor.New(m.source())
+			source := m.source()
+			n.raftGroups = source.RaftGroups
+			n.monitor = monitor.New(source)
+			n.monitor.AddCollector(&moduleMetrics{Node: n})
 			if err := m.serveHTTP(o); err != nil {
 				return fmt.Errorf("Can't start monitoring: %w", err)
 			}
@@ -62,7 +63,7 @@ func (m monitoring) source() monitor.Source {
 func (m monitoring) listenersDown() []string {
 	var down []string
 	for _, c := range m.components {
-		if c.ListenersDown != nil && c.enabled(m.Options()) && !m.postponed(&c) {
+		if c.ListenersDown != nil && c.enabled(m.Options()) && !m.postponed(c) {
 			down = append(down, c.ListenersDown()...)
 		}
 	}
@@ -84,16 +85,19 @@ func (m monitoring) serveHTTP(o *config.Options) error {
 	case c.TLSPort != 0:
 		port, scheme, secure = c.TLSPort, "https", m.certificates.Monitoring()
 	}
-	host := cmp.Or(c.Host, o.Client.Host)
-	listener, err := m.monitor.Listen(monitor.ListenOptions{
-		Host: host, Port: int(port), TLS: secure, BasePath: c.BasePath, Errorf: m.log.Errorf,
-		ConsoleAPI: http.HandlerFunc(m.serveConsoleAPI), Network: m.host,
-	})
+	handler, err := m.handler(c.BasePath)
 	if err != nil {
 		return err
 	}
-	m.http = listener
-	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(host, strconv.Itoa(listener.Port())))
+	host := cmp.Or(c.Host, o.Client.Host)
+	listener, err := m.network.Listen(m.ctx, "tcp", net.JoinHostPort(host, strconv.FormatInt(max(port, 0), 10)))
+	if err != nil {
+		return fmt.Errorf("can't listen to the monitor port: %w", err)
+	}
+	options := httpserver.Options{Name: "Monitoring", Handler: handler, TLS: secure, Errorf: m.log.Errorf}
+	m.http = httpserver.Serve(listener, options)
+	bound := listener.Addr().(*net.TCPAddr)
+	m.log.Noticef("Starting %s monitor on %s", scheme, net.JoinHostPort(host, strconv.Itoa(bound.Port)))
 	return nil
 }
 
@@ -101,7 +105,7 @@ func (m monitoring) stop(context.Context) {
 	if m.http == nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), wiring.DrainTimeout)
 	defer cancel()
 	m.http.Close(ctx)
 }

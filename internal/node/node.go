@@ -15,30 +15,27 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
-	"github.com/trellismq/trellis/internal/console/backend"
+	"github.com/trellismq/trellis/internal/base/httpserver"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
-	"github.com/trellismq/trellis/internal/migrate/changeover"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/provided"
+	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
-	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/plugins/transforms"
 )
 
-// stopTimeout bounds how long the drivers of each component may take to close.
-const stopTimeout = 10 * time.Second
-
 // Life cycle errors.
 var (
-	ErrNotStarted = errors.New("server is not started")
+	ErrNotStarted = wiring.ErrNotStarted
 	ErrStarted    = errors.New("server is already started")
-	ErrShutdown   = errors.New("server is shut down")
+	ErrShutdown   = wiring.ErrShutdown
 )
 
 // Logger is the server's log. As a config.Owner it applies the logging options of a reload.
@@ -52,7 +49,8 @@ type Loader func() (*config.Options, error)
 
 // Config describes a node. Options, Registry, Log and Quit are required.
 type Config struct {
-	// Options have passed [Resolve].
+	Modules Modules
+	// Options have passed [Modules.Resolve].
 	Options *config.Options
 	// File names the configuration file in the log, if there is one.
 	File string
@@ -75,7 +73,7 @@ type Config struct {
 	// CommandLine is what monitoring reports as the program's arguments.
 	CommandLine []string
 	// Process holds the components for process-wide matters, such as the pid file.
-	Process []Component
+	Process []module.Component
 	Hooks
 }
 
@@ -84,9 +82,11 @@ type Node struct {
 	config     Config
 	log        Logger
 	clock      clock.Clock
-	host       hostnet.Network
-	mqtt       *mqttService // nil until its component has started
-	components []Component
+	network    hostnet.Network
+	components []*component
+	provided   provided.Values
+	host       *module.Host // the core's own
+	pages      []page       // of the modules
 	current    atomic.Pointer[loadedOptions]
 
 	ctx        context.Context // ends when shutdown begins
@@ -97,23 +97,15 @@ type Node struct {
 	progress   startProgress
 	failure    atomic.Pointer[error] // why the node has asked for its shutdown, if it has
 
-	clusterImport    atomic.Pointer[changeover.Member] // nil unless this start takes part in importing a cluster
-	streamsPostponed atomic.Bool                       // until every server has imported
-
-	storeMove   *storeMoveService
-	deployments *deployments
-	catchingUp  atomic.Bool // until the server has the cluster's deployed transforms
-	clientsHeld atomic.Bool // until it has also started the components that need them
+	unmet [wiring.NeedsTransforms + 1]atomic.Bool // by need: the components that have it wait
 
 	pluginLines observe.Logs
 
 	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
 	// this group.
-	control    chan struct{}
-	begun      bool   // Start was called
-	started    []bool // by index in components
-	load       Loader
-	privateDir string // store directory chosen by the server; usually empty
+	control chan struct{}
+	begun   bool // Start was called
+	load    Loader
 
 	// Each of these is set by the Start of one component and used by later ones.
 	certificates *certs.Keeper
@@ -122,7 +114,6 @@ type Node struct {
 	plugins      *host.Plugins
 	auth         *host.Authentication
 	jwtAccounts  *accounts.Keeper
-	stores       *store.Stores
 	broker       *broker.Broker
 	router       atomic.Pointer[routing.Router]  // nil without a cluster
 	gateways     atomic.Pointer[gateway.Manager] // nil without gateways
@@ -130,14 +121,9 @@ type Node struct {
 	webSockets   atomic.Pointer[webSockets]      // nil without a WebSocket listener
 	transforms   *transforms.Transforms
 	monitor      *monitor.Monitor
-	http         *monitor.Listener                   // nil without a monitoring port
-	system       atomic.Pointer[system.System]       // nil without a system account
-	replication  atomic.Pointer[Replication]         // nil without clustered JetStream
-	engine       *engine.Engine                      // nil while no enabled component uses it
-	engineLoad   time.Duration                       // how long it took to open the engine
-	jetstream    atomic.Pointer[jetstream.JetStream] // nil while JetStream is disabled
-	console      atomic.Pointer[backend.Backend]     // nil while the console has no logins
-	streaming    streamingState
+	http         *httpserver.Server                            // nil without a monitoring port
+	raftGroups   func(account, group string) report.RaftGroups // nil without module jetstream
+	system       atomic.Pointer[system.System]                 // nil without a system account
 }
 
 // loadedOptions are the active options and the time they were applied. They are immutable.
@@ -155,10 +141,14 @@ func New(ctx context.Context, c Config) *Node {
 	}
 	n.progress.notify = c.Starting
 	n.ctx, n.cancel = context.WithCancel(hostnet.WithNetwork(ctx, c.Network))
-	n.host = hostnet.From(n.ctx)
-	n.components = n.newComponents()
-	n.started = make([]bool, len(n.components))
+	n.network = hostnet.From(n.ctx)
 	n.setOptions(c.Options)
+	n.host = n.newHost(module.Module{})
+	module.Provide[wiring.Control](n.host, control{n})
+	if c.Provide != nil {
+		c.Provide(n.host)
+	}
+	n.components = n.newComponents()
 	return n
 }
 
@@ -179,8 +169,10 @@ func (n *Node) Start() error {
 		if err := n.startWaiting(); err != nil {
 			return err
 		}
-		if err := n.deployments.catchUp(); err != nil {
-			return err
+		if deployments, found := module.Find[wiring.Deployments](n.host); found {
+			if err := deployments.CatchUp(); err != nil {
+				return err
+			}
 		}
 		n.serving.Store(true)
 		n.log.Noticef("Server is ready")
@@ -191,50 +183,55 @@ func (n *Node) Start() error {
 // startWaiting starts the enabled components that have not started, and are not postponed.
 func (n *Node) startWaiting() error {
 	o := n.Options()
-	var indexes []int
-	for i := range n.components {
-		if !n.started[i] && n.components[i].enabled(o) {
-			indexes = append(indexes, i)
+	var waiting []*component
+	for _, c := range n.components {
+		if !c.started && c.enabled(o) {
+			waiting = append(waiting, c)
 		}
 	}
-	return n.startComponents(indexes, o)
+	return n.startComponents(waiting, o)
 }
 
 // postponed reports whether a component waits for the import of a cluster, or for its deployed transforms.
-func (n *Node) postponed(c *Component) bool {
-	return c.NeedsStreams && n.streamsPostponed.Load() || c.NeedsTransforms && n.catchingUp.Load()
+func (n *Node) postponed(c *component) bool {
+	return c.NeedsStreams && n.unmet[wiring.NeedsStreams].Load() ||
+		c.NeedsTransforms && n.unmet[wiring.NeedsTransforms].Load()
 }
 
-// startComponents runs the three start phases for the components at the given indexes.
-func (n *Node) startComponents(indexes []int, o *config.Options) error {
-	var begun []int
-	for _, i := range indexes {
-		if n.postponed(&n.components[i]) {
+// startComponents runs the three start phases.
+func (n *Node) startComponents(list []*component, o *config.Options) error {
+	var begun []*component
+	for _, c := range list {
+		if n.postponed(c) {
 			continue
 		}
-		begun = append(begun, i)
-		n.started[i] = true
-		if start := n.components[i].Start; start != nil {
-			n.progress.set("Starting: " + n.components[i].Name)
-			if err := start(n.ctx, o); err != nil {
+		begun = append(begun, c)
+		c.started = true
+		if c.Start != nil {
+			if err := n.startPhase(c, func() error { return c.Start(n.ctx, o) }); err != nil {
 				return err
 			}
 		}
 	}
-	for _, i := range begun {
-		if listen := n.components[i].Listen; listen != nil {
-			n.progress.set("Starting: " + n.components[i].Name)
-			if err := listen(o); err != nil {
+	for _, c := range begun {
+		if c.Listen != nil {
+			if err := n.startPhase(c, func() error { return c.Listen(o) }); err != nil {
 				return err
 			}
 		}
+		c.running.Store(true)
 	}
-	for _, i := range begun {
-		if ready := n.components[i].Ready; ready != nil {
-			ready(o)
+	for _, c := range begun {
+		if c.Ready != nil {
+			c.Ready(o)
 		}
 	}
 	return nil
+}
+
+func (n *Node) startPhase(c *component, phase func() error) error {
+	n.progress.set("Starting: " + c.Name)
+	return n.provided.OwnedBy(c, phase)
 }
 
 // AwaitAdmission returns when clients no longer wait for the cluster's deployed transforms, or ctx ends. Start must
@@ -243,18 +240,28 @@ func (n *Node) AwaitAdmission(ctx context.Context) {
 	n.broker.Sessions().Network().AwaitRelease(ctx, "client")
 }
 
-// fail shuts the server down because a part of the start has failed in the background.
+// fail shuts the server down because a component has failed in the background.
 func (n *Node) fail(err error) {
 	n.log.Errorf("%v", err)
 	n.failure.Store(&err)
 	n.config.Quit()
 }
 
+// Failure returns the error that made the node ask for its shutdown, or nil.
+func (n *Node) Failure() error {
+	if err := n.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // stopComponents stops the started components that match, in reverse order.
-func (n *Node) stopComponents(matches func(*Component) bool) {
-	for i, c := range slices.Backward(n.components) {
-		if n.started[i] && matches(&c) {
-			n.started[i] = false
+func (n *Node) stopComponents(matches func(*component) bool) {
+	for _, c := range slices.Backward(n.components) {
+		if c.started && matches(c) {
+			c.started = false
+			c.running.Store(false)
+			n.provided.Withdraw(c)
 			c.stop()
 		}
 	}
@@ -265,7 +272,7 @@ func (n *Node) Shutdown() {
 	n.shutdown.Do(func() {
 		n.cancel()
 		n.control <- struct{}{} // never released
-		n.stopComponents(func(*Component) bool { return true })
+		n.stopComponents(func(*component) bool { return true })
 		n.background.Wait()
 	})
 }
@@ -274,8 +281,8 @@ func (n *Node) Shutdown() {
 // shuts down. The caller then calls Shutdown.
 func (n *Node) LameDuck() {
 	err := n.whileServing(context.Background(), func() error {
-		for i, c := range n.components {
-			if n.started[i] && c.LameDuck != nil {
+		for _, c := range n.components {
+			if c.started && c.LameDuck != nil {
 				c.LameDuck()
 			}
 		}

@@ -42,7 +42,7 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 
 // clusterResponse orders the reports, and adds one for each server that is known to be offline.
 func (p pluginControl) clusterResponse(reports []observe.Report) *observe.Response {
-	for _, name := range p.metaMembers() {
+	for _, name := range p.metaGroup().Members() {
 		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
 			reports = append(reports, observe.Report{Server: name, Error: "offline"})
 		}
@@ -84,20 +84,6 @@ func (n *Node) routedServers() map[string]string {
 		}
 	}
 	return servers
-}
-
-// metaMembers returns the JetStream servers of this cluster, including those that are offline.
-func (n *Node) metaMembers() (names []string) {
-	replication := n.replication.Load()
-	if replication == nil {
-		return nil
-	}
-	for _, s := range replication.Meta.Servers() {
-		if s.Cluster == n.broker.Sessions().ClusterName() && !s.Observer {
-			names = append(names, s.Name)
-		}
-	}
-	return names
 }
 
 // peerReply is a response to askPeers.

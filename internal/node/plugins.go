@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -40,9 +41,9 @@ type pluginRequest struct {
 	Name string `json:"name"`
 }
 
-func pluginsComponent(n *Node) Component {
+func pluginsComponent(n *Node) module.Component {
 	p := pluginControl{n}
-	return Component{
+	return module.Component{
 		Name:    "plugins",
 		Ready:   func(*config.Options) { n.background.Go(p.retryOptional) },
 		Monitor: func(s *monitor.Source) { s.Plugins = p.stats },

@@ -8,6 +8,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 var errNoConfigFile = errors.New("can only reload config when a file is provided using -c or --config")
@@ -54,10 +56,10 @@ func withPosition(err error) string {
 // apply switches all components to the next options, or changes nothing and returns the reason.
 func (n *Node) apply(next *config.Options) error {
 	old := n.Options()
-	if !configured.StoreDir(next) {
-		next.StoreDir = n.privateDir
+	if privateDir, found := module.Find[wiring.PrivateStoreDir](n.host); found && !configured.StoreDir(next) {
+		next.StoreDir = privateDir()
 	}
-	if err := validate(next, old); err != nil {
+	if err := n.config.Modules.validate(next, old); err != nil {
 		return err
 	}
 	owners := []config.Owner{committing(func() {
@@ -65,14 +67,14 @@ func (n *Node) apply(next *config.Options) error {
 		for _, line := range config.ReloadLines(config.Diff(old, next)) {
 			n.log.Noticef("%s", line)
 		}
-		n.stopComponents(func(c *Component) bool { return !c.enabled(next) })
+		n.stopComponents(func(c *component) bool { return !c.enabled(next) })
 	})}
-	for i, c := range n.components {
+	for _, c := range n.components {
 		switch {
-		case !c.enabled(next), n.postponed(&c):
+		case !c.enabled(next), n.postponed(c):
 		case !c.enabled(old):
 			owners = append(owners, committing(func() {
-				if err := n.startComponents([]int{i}, next); err != nil {
+				if err := n.startComponents([]*component{c}, next); err != nil {
 					n.log.Errorf("%v", err)
 				}
 			}))
@@ -90,6 +92,6 @@ func (n *Node) apply(next *config.Options) error {
 // committing returns an owner that prepares nothing and runs commit when the reload is committed.
 func committing(commit func()) config.Owner {
 	return prepareFunc(func(context.Context, *config.Options, *config.Options) (config.Change, error) {
-		return OnCommit(commit), nil
+		return module.OnCommit(commit), nil
 	})
 }

@@ -167,7 +167,8 @@ func TestFailedReloadChangesNothing(t *testing.T) {
 		{"log", "log_file: \"/no/such/folder/server.log\"\n", func(err error) bool { return errors.Is(err, os.ErrNotExist) }},
 		{"broker", "client_advertise: \"a:b:c\"\n", as[*broker.AdvertiseError]},
 		{"nobody", "server_name: other\n", as[*config.RefusedError]},
-		{"nobody", "mqtt {}\n", as[*config.RefusedError]},
+		{"nobody", "websocket {}\n", as[*config.RefusedError]},
+		{"nobody", "mqtt {}\n", as[*MissingError]},
 		{"nobody", "max_pending: 1\n", func(err error) bool { return strings.Contains(err.Error(), "max_payload (2000)") }},
 	}
 	for _, test := range tests {

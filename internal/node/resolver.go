@@ -8,14 +8,14 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/accounts"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // resolverComponent applies account JWT updates to connections and, in operator mode, serves the $SYS requests that
 // look up, update and delete account JWTs.
-func resolverComponent(n *Node) Component {
-	return Component{
-		Name:     "resolver",
-		Features: []string{config.FeatureOperator},
+func resolverComponent(n *Node) module.Component {
+	return module.Component{
+		Name: "resolver",
 		Start: func(_ context.Context, o *config.Options) error {
 			logOperators(n.log, o)
 			n.jwtAccounts.Watch(n.broker)

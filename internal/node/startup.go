@@ -11,12 +11,13 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // loggingComponent logs the version at the start and applies the logging options at a reload. It is first in the list
 // because the broker reads the trace setting from the log.
-func loggingComponent(n *Node) Component {
-	return Component{
+func loggingComponent(n *Node) module.Component {
+	return module.Component{
 		Name: "logging",
 		Start: func(context.Context, *config.Options) error {
 			build := buildinfo.Current()
@@ -33,8 +34,8 @@ func loggingComponent(n *Node) Component {
 }
 
 // identityComponent generates the server's keys, and logs its name before any driver can log.
-func identityComponent(n *Node) Component {
-	return Component{
+func identityComponent(n *Node) module.Component {
+	return module.Component{
 		Name: "identity",
 		Start: func(_ context.Context, o *config.Options) (err error) {
 			if n.keys, err = broker.NewKeys(); err != nil {
@@ -84,8 +85,8 @@ func flagState(byDefault, configured bool) string {
 const largePayload = 8 << 20
 
 // configurationComponent logs which file is in use, and remarks on its contents.
-func configurationComponent(n *Node) Component {
-	return Component{
+func configurationComponent(n *Node) module.Component {
+	return module.Component{
 		Name: "configuration",
 		Start: func(_ context.Context, o *config.Options) error {
 			if n.config.File != "" {

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
 )
 
@@ -23,12 +24,11 @@ type cachedIdentity struct {
 	identity *system.Identity
 }
 
-func systemComponent(n *Node) Component {
+func systemComponent(n *Node) module.Component {
 	s := &systemService{Node: n}
-	return Component{
-		Name:     "system",
-		Features: []string{config.FeatureSystemAccount, config.FeatureMessageTrace},
-		Start:    s.start,
+	return module.Component{
+		Name:  "system",
+		Start: s.start,
 		LameDuck: func() {
 			if service := n.system.Load(); service != nil {
 				service.LameDuck()

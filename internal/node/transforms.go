@@ -9,7 +9,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/transformcheck"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/plugins/transforms"
@@ -18,18 +20,14 @@ import (
 )
 
 // transformsComponent owns the transform pipeline.
-func transformsComponent(n *Node) Component {
-	features := []string{config.FeatureTransformHooks + config.ConsumerHook}
-	for _, hook := range transform.HookNames() {
-		features = append(features, config.FeatureTransformHooks+hook)
-	}
-	return Component{
-		Name:     "transforms",
-		Features: features,
+func transformsComponent(n *Node) module.Component {
+	return module.Component{
+		Name: "transforms",
 		Start: func(ctx context.Context, o *config.Options) error {
 			getBroker := func() *broker.Broker { return n.broker }
 			n.transforms = transforms.NewTransforms(n.plugins, getBroker, n.clock.Now, host.NewLog(n.pluginLog()))
-			if err := applyInitial(ctx, n.transforms, o); err != nil {
+			module.Provide(n.host, n.transforms)
+			if err := wiring.ApplyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
 			}
 			n.warnOfSelections(o)

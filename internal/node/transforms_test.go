@@ -14,7 +14,7 @@ const mapped = `{ name: m, driver: mapping, subjects: a, emit: b, config: { mapp
 // The program has all hooks.
 func TestTransformHooks(t *testing.T) {
 	for _, hook := range transform.HookNames() {
-		if err := checkFeatures(options(t, "transforms: [ "+mapped+hook+" } ]")); err != nil {
+		if err := (Modules{}).CheckFeatures(options(t, "transforms: [ "+mapped+hook+" } ]")); err != nil {
 			t.Errorf("%s: %v", hook, err)
 		}
 	}
@@ -26,10 +26,11 @@ func TestTransformsArePlanned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := CheckDrivers(options(t, "transforms: [ "+mapped+"publish } ]"), registry); err != nil {
+	if _, err := (Modules{}).CheckDrivers(options(t, "transforms: [ "+mapped+"publish } ]"), registry); err != nil {
 		t.Error(err)
 	}
-	_, err = CheckDrivers(options(t, `auth: [ { driver: x } ], transforms: [ { name: n, driver: y, on: publish, subjects: a } ]`), registry)
+	o := options(t, `auth: [ { driver: x } ], transforms: [ { name: n, driver: y, on: publish, subjects: a } ]`)
+	_, err = (Modules{}).CheckDrivers(o, registry)
 	if err == nil || !strings.Contains(err.Error(), `unknown authenticator driver "x"`) || !strings.Contains(err.Error(), `unknown transform driver "y"`) {
 		t.Errorf("error %v", err)
 	}

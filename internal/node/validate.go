@@ -7,74 +7,70 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
-	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/transforms"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Resolve checks that a server with these drivers can start with o, and fills in the options that others imply.
-func Resolve(o *config.Options, registry *host.Registry) error {
-	if err := validate(o, nil); err != nil {
+// Resolve checks that a server with these modules and drivers can start with o, and fills in the options that others
+// imply.
+func (ms Modules) Resolve(o *config.Options, registry *host.Registry) error {
+	if err := ms.validate(o, nil); err != nil {
 		return err
 	}
-	_, err := CheckDrivers(o, registry)
+	_, err := ms.CheckDrivers(o, registry)
 	return err
 }
 
 // validate refuses unsupported and contradictory options, and fills in implied ones. At a reload, active holds the
 // options being replaced; at the start it is nil.
-func validate(o, active *config.Options) error {
-	if err := checkFeatures(o); err != nil {
-		return err
+func (ms Modules) validate(o, active *config.Options) error {
+	rules := []func(*config.Options) error{
+		ms.CheckFeatures,
+		func(o *config.Options) error { return ms.checkSettings(o).Err() },
+		(*config.Options).Validate,
+		validateGateway, validateCluster, resolveOperatorMode, validateLeafs, validateWebSocket,
 	}
-	if err := o.Validate(); err != nil {
-		return err
+	for _, rule := range rules {
+		if err := rule(o); err != nil {
+			return err
+		}
 	}
-	if err := validateGateway(o); err != nil {
-		return err
+	if active != nil {
+		if err := ms.checkSettingsChange(active, o); err != nil {
+			return err
+		}
 	}
-	if err := validateCluster(o); err != nil {
-		return err
-	}
-	if err := validateReplication(o); err != nil {
-		return err
-	}
-	if err := validateStreaming(o); err != nil {
-		return err
-	}
-	if err := resolveOperatorMode(o); err != nil {
-		return err
-	}
-	if err := validateLeafs(o); err != nil {
-		return err
-	}
-	if err := validateMQTT(o); err != nil {
-		return err
-	}
-	if err := validateWebSocket(o); err != nil {
-		return err
-	}
-	if err := validateConsole(o, active); err != nil {
-		return err
-	}
-	if err := validateExtension(o, active); err != nil {
-		return err
+	for _, m := range ms.list {
+		if m.Validate == nil {
+			continue
+		}
+		if err := m.Validate(o, active); err != nil {
+			return err
+		}
 	}
 	return addAnonymousUser(o, active)
 }
 
-// CheckDrivers checks the driver settings in o without running any external plugin. It returns a line for each thing
-// that it could not check, each transform that covers protocol subjects, and each replaced secret. An error in the
-// configuration is an *option.InvalidError.
-func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
+// CheckDrivers checks the settings of drivers and modules in o without running any external plugin. It returns a line
+// for each thing that it could not check, each transform that covers protocol subjects, and each replaced secret. An
+// error in the configuration is an *option.InvalidError.
+func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
 	plugins := host.Inspect(registry)
 	_, authErr := plugins.Plan(o)
-	_, storesErr := store.NewPlan(o, plugins)
+	errs := []error{authErr}
+	var warnings []string
+	for _, m := range ms.list {
+		if m.CheckDrivers != nil {
+			lines, err := m.CheckDrivers(o, plugins)
+			warnings = append(warnings, lines...)
+			errs = append(errs, err)
+		}
+	}
 	_, transformsErr := transforms.NewPlan(o, plugins)
-	selectionErr := transformcheck.Selection(o, o.Transforms...)
-	_, deploymentsErr := newDeploymentPolicy(o, plugins)
+	settings := ms.checkSettings(o)
+	errs = append(errs, transformsErr, transformcheck.Selection(o, o.Transforms...), settings.Err())
 	var all option.Report
-	for _, err := range []error{authErr, storesErr, transformsErr, selectionErr, deploymentsErr} {
+	for _, err := range errs {
 		var invalid *option.InvalidError
 		if errors.As(err, &invalid) {
 			all.Errors = append(all.Errors, invalid.Report.Errors...)
@@ -83,9 +79,8 @@ func CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []strin
 			return nil, err
 		}
 	}
-	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o),
-		deploymentWarnings(o))
-	for _, warning := range o.ReplacedSecrets {
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o), warnings)
+	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}
 	return unchecked, all.Err()

@@ -16,6 +16,8 @@ import (
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/websocket"
 	"github.com/trellismq/trellis/internal/mesh/peer"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -30,17 +32,16 @@ type webSockets struct {
 	accepting atomic.Bool
 }
 
-func webSocketComponent(n *Node) Component {
+func webSocketComponent(n *Node) module.Component {
 	w := &webSockets{node: n}
-	return Component{
-		Name:     "websocket",
-		Features: []string{config.FeatureWebSocket},
-		Enabled:  webSocketEnabled,
-		Start:    w.start,
-		Listen:   w.listen,
+	return module.Component{
+		Name:    "websocket",
+		Enabled: webSocketEnabled,
+		Start:   w.start,
+		Listen:  w.listen,
 		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
 			settings := w.tlsSettings(next)
-			return OnCommit(func() {
+			return module.OnCommit(func() {
 				w.tls.Store(settings)
 				n.closeUnpinned(old.WebSocket.TLS, next.WebSocket.TLS, auth.WebSocket, auth.MQTTWS)
 			}), nil
@@ -151,20 +152,10 @@ func (w *webSockets) endpoints(o *config.Options) websocket.Endpoints {
 	if o.LeafNodes != nil && o.LeafNodes.Port != 0 {
 		endpoints.LeafNodes = n.Leafs().WebSocketEndpoint(clients.Login)
 	}
-	if configured.MQTT(o) {
-		endpoints.MQTT = n.mqttOverWebSocket(o)
+	if mqtt, found := module.Find[wiring.MQTT](n.host); found && configured.MQTT(o) {
+		endpoints.MQTT = mqtt.WebSocketEndpoint(o)
 	}
 	return endpoints
-}
-
-// mqttOverWebSocket returns the endpoint for MQTT, whose own tls block says whether certificates name users.
-func (n *Node) mqttOverWebSocket(o *config.Options) websocket.Endpoint {
-	serve := websocket.ClientEndpoint(n.broker.Sessions(), n.mqttProtocol(o, auth.MQTTWS))
-	mapUser := o.MQTT.TLS != nil && o.MQTT.TLS.VerifyAndMap
-	return func(c *websocket.Conn, u session.Upgrade) {
-		u.MapUser = mapUser
-		serve(c, u)
-	}
 }
 
 func (w *webSockets) close() {
@@ -211,4 +202,23 @@ func listOrNil(list []string) *[]string {
 		return nil
 	}
 	return &list
+}
+
+// stats returns the WebSocket counts for /metrics, or nil unless the listener is open.
+func (w *webSockets) stats() *monitor.WebSocketStats {
+	if !w.accepting.Load() {
+		return nil
+	}
+	s := w.server.Stats()
+	stats := &monitor.WebSocketStats{Upgraded: s.Upgraded, Refused: s.Refused}
+	for _, conn := range w.node.broker.Sessions().Conns() {
+		switch {
+		case conn.IsClosed():
+		case conn.Type() == auth.WebSocket:
+			stats.NATS++
+		case conn.Type() == auth.MQTTWS:
+			stats.MQTT++
+		}
+	}
+	return stats
 }

@@ -3,8 +3,6 @@ package monitor
 import (
 	"net/http"
 	"path"
-
-	"github.com/trellismq/trellis/internal/console"
 )
 
 // endpoint is one page of monitoring.
@@ -55,7 +53,7 @@ var endpoints = []endpoint{
 // exactly; everything else is not found.
 func (m *Monitor) Handler(basePath string) http.Handler { return m.handler(basePath, nil) }
 
-func (m *Monitor) handler(basePath string, consoleAPI http.Handler) http.Handler {
+func (m *Monitor) handler(basePath string, consoleAPI http.Handler) *http.ServeMux {
 	base := path.Clean("/" + basePath)
 	prefix := base
 	if prefix == "/" {
@@ -68,7 +66,9 @@ func (m *Monitor) handler(basePath string, consoleAPI http.Handler) http.Handler
 	mux.Handle(prefix+"/stacksz", http.HandlerFunc(serveStacks))
 	mux.Handle(prefix+"/debug/vars", http.HandlerFunc(m.serveVariables))
 	mux.Handle(prefix+"/metrics", m.metrics())
-	console.Register(mux, prefix, consoleAPI)
+	if consoleAPI != nil {
+		mux.Handle(prefix+"/console/api/", http.StripPrefix(prefix+"/console/api", consoleAPI))
+	}
 	m.handleStreaming(mux)
 	if prefix == "" {
 		mux.Handle("/{$}", m.index("."))

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/httpserver"
 )
 
@@ -20,8 +19,6 @@ type ListenOptions struct {
 	BasePath string      // path under which everything lies, as written
 	// ConsoleAPI serves the requests of the console's logins. It may be nil. Internal use.
 	ConsoleAPI http.Handler
-	// Network replaces the system's network. It may be nil. Internal use.
-	Network hostnet.Network
 	// Errorf takes lines about requests that failed for reasons other than theirs.
 	Errorf func(format string, args ...any)
 }
@@ -32,10 +29,7 @@ type Listener struct{ server *httpserver.Server }
 // Listen opens the port and serves.
 func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
 	address := net.JoinHostPort(o.Host, strconv.Itoa(max(o.Port, 0)))
-	if o.Network == nil {
-		o.Network = hostnet.System{}
-	}
-	l, err := o.Network.Listen(context.Background(), "tcp", address)
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("can't listen to the monitor port: %w", err)
 	}

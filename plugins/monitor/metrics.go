@@ -201,6 +201,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
+// AddCollector adds series to /metrics. It must be called before the monitor serves.
+func (m *Monitor) AddCollector(c prometheus.Collector) { m.extra = append(m.extra, c) }
+
 // metrics serves everything for Prometheus, with what the Go runtime and the
 // operating system say of the process.
 func (m *Monitor) metrics() http.Handler {
@@ -213,6 +216,7 @@ func (m *Monitor) newMetricsHandler() http.Handler {
 	registry.MustRegister(
 		newCollector(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	registry.MustRegister(newStreamingCollector(m))
+	registry.MustRegister(m.extra...)
 	// One bad series, such as a duplicate, must not cost the whole page.
 	options := promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}
 	return promhttp.HandlerFor(prefixed{registry, m}, options)

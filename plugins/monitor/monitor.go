@@ -3,6 +3,8 @@ package monitor
 import (
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/certs"
 	"github.com/trellismq/trellis/core/config"
@@ -84,6 +86,7 @@ type Monitor struct {
 	requests requests
 	process  process
 	streams  streamCache
+	extra    []prometheus.Collector
 }
 
 // New makes a monitor.

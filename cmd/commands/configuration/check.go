@@ -15,6 +15,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -28,7 +30,7 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 
    trellis config check server.conf`,
 		Flags: []cli.Flag{fileFlag()},
-		Action: func(_ context.Context, cmd *cli.Command) error {
+		Action: func(ctx context.Context, cmd *cli.Command) error {
 			file, err := fileOf(cmd)
 			if err != nil {
 				return err
@@ -37,7 +39,7 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return check(cmd.Root().Writer, file, registry)
+			return check(cmd.Root().Writer, file, standard.ModulesFrom(ctx), registry)
 		},
 	}
 }
@@ -45,13 +47,13 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 // errInvalid: what is wrong was printed.
 var errInvalid = errors.New("the configuration is not valid")
 
-func check(out io.Writer, file string, registry *host.Registry) error {
+func check(out io.Writer, file string, modules node.Modules, registry *host.Registry) error {
 	o, report, err := config.Load(file, os.LookupEnv)
 	if err != nil {
 		return err
 	}
 	if len(report.Errors) == 0 {
-		report.Errors = append(report.Errors, refusals(o, registry)...)
+		report.Errors = append(report.Errors, refusals(o, modules, registry)...)
 	}
 	for _, group := range []struct {
 		kind       string
@@ -71,19 +73,20 @@ func check(out io.Writer, file string, registry *host.Registry) error {
 
 // refusals are the reasons for which a server would not start with options that
 // are well written.
-func refusals(o *config.Options, registry *host.Registry) []option.Complaint {
+func refusals(o *config.Options, modules node.Modules, registry *host.Registry) []option.Complaint {
 	var all []option.Complaint
 	if err := o.Validate(); err != nil {
 		all = append(all, option.Complaint{Text: err.Error()})
 	}
-	var missing *daemon.MissingError
-	if errors.As(daemon.Missing(o), &missing) {
+	var missing *node.MissingError
+	if errors.As(modules.CheckFeatures(o), &missing) {
 		for _, f := range missing.Features {
-			text := fmt.Sprintf("option %q needs %q, which is not implemented yet", f.Option, f.Name)
+			text := fmt.Sprintf("option %q needs module %q, which this program was built without",
+				f.Option, node.ModuleOf(f.Name))
 			all = append(all, option.Complaint{Pos: f.Pos, Text: text})
 		}
 	}
-	_, err := daemon.Plan(o, registry)
+	_, err := modules.CheckDrivers(o, registry)
 	var invalid *option.InvalidError
 	switch {
 	case errors.As(err, &invalid):

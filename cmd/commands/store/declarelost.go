@@ -15,7 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -60,8 +60,8 @@ func declareLost(ctx context.Context, cmd *cli.Command) error {
 		return usage.Errorf("-c is for --channel: for a stream, connect as a user of its account")
 	case channel != "":
 		return declareInParts(out, d, func(d engine.Declaration) (result engine.DeclarationResult, err error) {
-			request := node.StreamingLostRequest{Channel: channel, Declaration: d}
-			err = connect.Ask(ctx, cmd, node.StreamingLostVerb, request, &result)
+			request := streamhost.StreamingLostRequest{Channel: channel, Declaration: d}
+			err = connect.Ask(ctx, cmd, streamhost.StreamingLostVerb, request, &result)
 			return result, err
 		})
 	}

@@ -12,16 +12,17 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/internal/mqtt/streamname"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // The streams, and the prefixes of their subjects.
 const (
-	sessionStream  = "$MQTT_sess"
-	messageStream  = "$MQTT_msgs"
-	heldStream     = "$MQTT_qos2in"
-	outStream      = "$MQTT_out"
-	retainedStream = "$MQTT_rmsgs"
+	sessionStream  = streamname.Sessions
+	messageStream  = streamname.Messages
+	heldStream     = streamname.Held
+	outStream      = streamname.Out
+	retainedStream = streamname.Retained
 
 	sessionPrefix  = "$MQTT.sess."
 	messagePrefix  = mqttcopy.Messages
@@ -207,9 +208,4 @@ func (a *account) transferLegacySessions() error {
 		}
 	}
 	return nil
-}
-
-// HoldsState reports whether a stream holds what clients need to connect and subscribe, and not their backlog.
-func HoldsState(stream string) bool {
-	return stream == sessionStream || stream == heldStream || stream == outStream || stream == retainedStream
 }

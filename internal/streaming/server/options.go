@@ -44,7 +44,7 @@ type Options struct {
 	Store      string // name of the engine's store
 	// CurrentStore, if set, returns the name that replaces Store after a reload.
 	CurrentStore func() string
-	// StoreType is reported by monitoring. streaming.StoreMemory excludes clustering and fault tolerance, and streaming.StoreFile counts
+	// StoreType is reported by monitoring. StoreMemory excludes clustering and fault tolerance, and StoreFile counts
 	// 40 more bytes for each message.
 	StoreType string
 

@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// Opener is [Open] in the form of a server's OpenEngine hook.
+// Opener is [Open] in the form of a streamhost.EngineOpener.
 func Opener(ctx context.Context, o engine.Options) (*engine.Engine, func(context.Context) error, error) {
 	e, err := Open(ctx, o)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/test/kit/poll"
 )
 
@@ -62,7 +62,7 @@ func (l *Log) apply(o *config.Options) {
 
 // Prepare and the methods below implement node.Logger.
 func (l *Log) Prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
-	return node.OnCommit(func() { l.apply(next) }), nil
+	return module.OnCommit(func() { l.apply(next) }), nil
 }
 
 func (l *Log) Noticef(format string, args ...any) { l.add(true, "INF", format, args) }

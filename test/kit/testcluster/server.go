@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/nats-io/nats.go"
@@ -13,7 +14,11 @@ import (
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/standard"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -28,6 +33,8 @@ type Server struct {
 	Settings Settings
 	// Drivers replaces the result of [Drivers] at the next Start.
 	Drivers *host.Drivers
+	// Modules replaces the built-in modules at the next Start, unless it is nil.
+	Modules []module.Module
 	Log     *Log
 
 	cluster *Cluster
@@ -48,7 +55,15 @@ func (s *Server) TryStart() error {
 	if s.Drivers != nil {
 		drivers = *s.Drivers
 	}
-	registry, err := host.NewRegistry(drivers)
+	list := standard.With(drivers)
+	if s.Modules != nil {
+		list = append(slices.Clip(s.Modules), module.Module{Name: "drivers", Drivers: drivers})
+	}
+	modules, err := node.NewModules(list...)
+	if err != nil {
+		return err
+	}
+	registry, err := host.NewRegistry(modules.Drivers())
 	if err != nil {
 		return err
 	}
@@ -56,7 +71,7 @@ func (s *Server) TryStart() error {
 	if err != nil {
 		return err
 	}
-	if err := node.Resolve(o, registry); err != nil {
+	if err := modules.Resolve(o, registry); err != nil {
 		return err
 	}
 	s.Log.apply(o)
@@ -66,7 +81,7 @@ func (s *Server) TryStart() error {
 	}
 	s.node = node.New(context.Background(), node.Config{
 		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
-		Hooks: hooks,
+		Modules: modules, Hooks: hooks,
 	})
 	if err = s.node.Start(); err != nil {
 		s.Stop()
@@ -121,6 +136,11 @@ func (s *Server) Running() bool { return s.node != nil }
 
 // Node returns the running server.
 func (s *Server) Node() *node.Node { return s.node }
+
+// Replication returns nil unless the running server has clustered JetStream.
+func (s *Server) Replication() *streamhost.Replication {
+	return wiring.Get[*streamhost.Replication](s.node.Host())
+}
 
 // Router returns the routes of the running server.
 func (s *Server) Router() *routing.Router { return s.node.Router() }

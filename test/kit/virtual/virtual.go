@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/clock/clocktest"
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
@@ -50,7 +51,7 @@ func inProcess(clock *clocktest.Manual, o server.Options) server.Options {
 		},
 		Storage: []storage.Driver{file.Driver{}, memory.Driver{}},
 	}
-	hooks := node.Hooks{OpenEngine: enginetest.Opener}
+	hooks := node.Hooks{Provide: streamhost.EngineOpener(enginetest.Opener).Provide}
 	if clock != nil {
 		hooks.Clock = clock
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	embedded "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/enginetest"
@@ -85,7 +86,8 @@ func TestLongRecoveryAsksTheServiceManagerToWait(t *testing.T) {
 					report()
 				}
 			}
-			ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: recoverSlowly})
+			hooks := node.Hooks{Provide: streamhost.EngineOpener(recoverSlowly).Provide}
+			ctx := node.WithHooks(context.Background(), hooks)
 			return daemon.Run(ctx, p, embedded.BuiltinDrivers())
 		},
 	}).WaitFor(ready)

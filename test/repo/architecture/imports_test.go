@@ -17,6 +17,9 @@ type importRule struct {
 // nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
 const nodePackage = "internal/node"
 
+// nodeUsers are the folders that may import it. No module does.
+var nodeUsers = []string{"server", "cmd", "test", "internal/embedded", "internal/standard"}
+
 // importRules go from the particular to the general: a package obeys the first rule whose folder contains it. A folder
 // may always import itself. TestArrows checks the order within folders.
 var importRules = []importRule{
@@ -25,6 +28,15 @@ var importRules = []importRule{
 	{folder: "sdk/conformance", ours: []string{"sdk"}},
 	{folder: "sdk", standard: true},
 	{folder: nodePackage, ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers/jwt"}},
+	{folder: "internal/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
+	{folder: "internal/standard", ours: []string{"plugins", nodePackage}},
+	{folder: "internal/wiring", ours: []string{
+		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/mesh",
+	}},
+	{folder: "internal/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session"}},
+	{folder: "internal/provided", standard: true},
+	{folder: "internal/machine"},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
@@ -69,7 +81,7 @@ var importRules = []importRule{
 		"core", "plugins/jetstream/api", "internal/base", "internal/jsclient", "internal/migrate/transfer",
 	}},
 	{folder: "internal/migrate", ours: []string{
-		"core", "plugins/engine", "plugins/jetstream", "sdk", "internal/base", "internal/streaming",
+		"core", "plugins/engine", "plugins/jetstream", "plugins/store", "sdk", "internal/base", "internal/streaming",
 		"internal/replication",
 	}},
 	{folder: "core", ours: []string{"sdk", "internal/base", "internal/core"}},
@@ -80,7 +92,7 @@ var importRules = []importRule{
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
 	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
-	{folder: "examples", ours: []string{"cmd", "server", "core", "sdk", "auth-drivers", "storage-drivers"}},
+	{folder: "examples", ours: []string{"cmd", "server", "core", "plugins", "sdk", "auth-drivers", "storage-drivers"}},
 	{folder: "deploy", standard: true},
 	{folder: "test", ours: []string{""}},
 }
@@ -114,7 +126,7 @@ func violation(rule importRule, importing, imported string) string {
 		return ""
 	case strings.HasPrefix(inner, "test/") && !within(importing, "test"):
 		return "imports " + inner + " outside of a test"
-	case inner == nodePackage && !slices.Contains([]string{"server", "cmd", "test"}, rule.folder):
+	case inner == nodePackage && !slices.Contains(nodeUsers, rule.folder):
 		return "imports " + inner
 	case within(inner, rule.folder):
 		return ""
@@ -145,11 +157,12 @@ func TestImports(t *testing.T) {
 }
 
 // Plugins know each other only through interfaces of the one that needs something; only programs join them. But a front
-// knows the engine that it stands in front of.
+// knows the engine that it stands in front of, and a module and its contract join the plugins that they need.
 func TestPluginsDoNotImportEachOther(t *testing.T) {
+	modules := documentedModules(t)
 	for _, p := range packages(t) {
 		own, found := pluginOf(p.path())
-		if !found {
+		if _, isModule := modules[own]; !found || own == "module" || isModule && p.path() == "plugins/"+own {
 			continue
 		}
 		for _, imported := range p.Imports {

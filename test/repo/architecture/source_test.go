@@ -62,14 +62,9 @@ func TestFileLength(t *testing.T) {
 	}
 }
 
-// Drivers are registered by a list that cmd passes on, never by being imported. The one package that acts on import
-// registers nothing: it must run before the libraries are initialised, which no call from main can.
+// Modules and drivers are registered by a list that main passes on, never by being imported.
 func TestNoInit(t *testing.T) {
-	const beforeLibraries = "internal/base/faststart"
 	for _, p := range packages(t) {
-		if p.path() == beforeLibraries {
-			continue
-		}
 		for _, path := range p.written(t) {
 			for _, declaration := range parse(t, path).Decls {
 				if f, ok := declaration.(*ast.FuncDecl); ok && f.Recv == nil && f.Name.Name == "init" {
@@ -82,8 +77,7 @@ func TestNoInit(t *testing.T) {
 		}
 		for _, path := range p.files() {
 			for _, spec := range parse(t, path).Imports {
-				allowed := spec.Path.Value == `"embed"` || strings.HasSuffix(spec.Path.Value, beforeLibraries+`"`)
-				if spec.Name != nil && spec.Name.Name == "_" && !allowed {
+				if spec.Name != nil && spec.Name.Name == "_" && spec.Path.Value != `"embed"` {
 					t.Errorf("%s: imports %s for its side effects", path, spec.Path.Value)
 				}
 			}

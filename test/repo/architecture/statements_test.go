@@ -28,13 +28,14 @@ type habit struct {
 
 var habits = []habit{
 	{"changes of state inside an if or switch", countHiddenChanges, 406},
-	{"assignments of three or more values", countWideAssignments, 228},
-	{"lines over 120 columns", countLongLines, 689},
+	{"assignments of three or more values", countWideAssignments, 227},
+	{"lines over 120 columns", countLongLines, 687},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
 var plainFolders = []string{
 	"internal/base/", "internal/mesh/", "internal/mqtt/", "internal/replication/", "internal/streaming/cluster/",
+	"internal/configured/", "internal/provided/", "internal/streamhost/", "internal/wiring/", "plugins/module/",
 	"plugins/engine/replica", "plugins/host/", "plugins/jetstream/cluster", "plugins/store/", "plugins/system/",
 	"plugins/transforms/", "sdk/", "storage-drivers/file/",
 }

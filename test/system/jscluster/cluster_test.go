@@ -112,11 +112,11 @@ func (c *cluster) awaitHealthy() {
 func (c *cluster) awaitVoters() {
 	c.t.Helper()
 	voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s *testcluster.Server) bool {
-		return s.Node().Replication() == nil
+		return s.Replication() == nil
 	})
 	poll.Until(c.t, func() error {
 		for _, s := range voters {
-			meta := s.Node().Replication().Meta
+			meta := s.Replication().Meta
 			status := meta.Status()
 			learner := func(m consensus.MemberStatus) bool { return !m.Voter }
 			if !meta.Current() || len(status.Members) != len(voters) ||

@@ -64,7 +64,7 @@ func TestUpdateThatWaitsForAStreamLeaderBlocksNoOtherChange(t *testing.T) {
 
 func testUpdateThatWaitsForAStreamLeaderBlocksNoOtherChange(t *testing.T) {
 	c := startCluster(t, 3)
-	metaLeader := c.named(c.Servers[0].Node().Replication().Meta.Leader())
+	metaLeader := c.named(c.Servers[0].Replication().Meta.Leader())
 	silent := c.except(metaLeader.Name)[0]
 	updater, creator := connect(t, metaLeader, "app"), connect(t, metaLeader, "app")
 	updater.create("S", 1, on(silent.Name))

@@ -58,7 +58,7 @@ func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
 		s.Drivers = &drivers
 	}
 	c.start()
-	near := c.named(c.Servers[0].Node().Replication().Meta.Leader())
+	near := c.named(c.Servers[0].Replication().Meta.Leader())
 	frozen := c.except(near.Name)[0]
 	app := connect(t, near, "app")
 	app.create("FROZEN", 1, on(frozen.Name))

@@ -121,7 +121,7 @@ func testOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
 		damageCheckpoints(t, storeOf(t, s))
 	}
 	c.awaitRefusedRescue()
-	rescued, err := c.Servers[0].Node().Replication().Meta.Rescue(t.Context(), true)
+	rescued, err := c.Servers[0].Replication().Meta.Rescue(t.Context(), true)
 	if err != nil || len(rescued) != 1 || !rescued[0].Done || len(rescued[0].Warnings) != 3 {
 		t.Fatalf("the rescue returns %+v: %v", rescued, err)
 	}

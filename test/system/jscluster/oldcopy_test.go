@@ -46,7 +46,7 @@ func (c *cluster) copyDirectory(s *testcluster.Server) (putBack func()) {
 // would delete them again by their assignments, and not as old copies.
 func awaitReleased(t *testing.T, s *testcluster.Server) {
 	t.Helper()
-	catalog := s.Node().Replication().Meta
+	catalog := s.Replication().Meta
 	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Patience)
 	defer cancel()
 	poll.Until(t, func() error { return catalog.Barrier(ctx) })
@@ -189,7 +189,7 @@ func testWipedServerIsHealthyOnlyWhenItVotesEverywhere(t *testing.T) {
 			}
 			return nil
 		})
-		groups := s.Node().Replication().Node.Groups()
+		groups := s.Replication().Node.Groups()
 		for _, g := range groups {
 			status := g.Status()
 			votes := func(m consensus.MemberStatus) bool { return m.Member == status.Self && m.Voter }

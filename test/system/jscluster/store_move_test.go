@@ -135,7 +135,7 @@ func testStoreMoveEmptiesAStoreOfAClusterUnderLoad(t *testing.T) {
 	_, err := app.CreateConsumer(app.ctx, "R3", jetstream.ConsumerConfig{Durable: "C"})
 	check(t, err)
 	acked := app.acknowledge("R3", "C", 0, 5)
-	cluster := c.Servers[0].Node().Replication().Meta.ID()
+	cluster := c.Servers[0].Replication().Meta.ID()
 
 	last := app.publishDuring("R3", 11, func() { c.expectHolders(mainToLite, "`default`", "`replicated`") })
 	repeatRequests := func() {
@@ -157,7 +157,7 @@ func testStoreMoveEmptiesAStoreOfAClusterUnderLoad(t *testing.T) {
 	}
 
 	c.restartWithoutMain(liteBlock + "default: lite, replicated: lite")
-	if now := c.Servers[0].Node().Replication().Meta.ID(); now != cluster {
+	if now := c.Servers[0].Replication().Meta.ID(); now != cluster {
 		t.Fatalf("the cluster %v has become %v", cluster, now)
 	}
 	app = connect(t, c.Servers[2], "app")
@@ -209,7 +209,7 @@ func testStoreMoveWaitsForEveryServer(t *testing.T) {
 		t.Fatalf("with a server that lacks the target: %v", err)
 	}
 	c.reload(mainBlock + liteBlock + "default: lite")
-	last.Node().Replication().Transport.Handle("store.move", nil)
+	last.Replication().Transport.Handle("store.move", nil)
 	result, err = c.moveStore(mainToLite)
 	if err != nil || !result.Incomplete || !strings.Contains(fmt.Sprint(result.Holders), "older release") {
 		t.Fatalf("with a server that does not know the request: %+v, %v", result, err)

@@ -40,7 +40,7 @@ func testSuperClusterHasOneSetOfStreams(t *testing.T) {
 	c.awaitHealthy()
 	for _, s := range c.except(edge[0].Name) {
 		poll.Until(t, func() error {
-			if servers := s.Node().Replication().Meta.Servers(); len(servers) != 6 {
+			if servers := s.Replication().Meta.Servers(); len(servers) != 6 {
 				return fmt.Errorf("%s knows %d servers", s.Name, len(servers))
 			}
 			return nil

@@ -22,7 +22,7 @@ func testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
 	attempt := 0
 	// On a starved machine, the meta leader can give up on its followers first. Then the test tries again.
 	poll.Until(t, func() error {
-		name := first.Node().Replication().Meta.Leader()
+		name := first.Replication().Meta.Leader()
 		if name == "" {
 			return errors.New("there is no meta leader")
 		}
@@ -40,7 +40,7 @@ func testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
 		app.send("STREAM.CREATE."+pending, streamConfig(pending, 1, on(name)))
 		app.code(app.send("STREAM.INFO."+old, "")) // gives that request a lead
 		code := app.code(app.send("STREAM.CREATE."+old, create))
-		waiting := leader.Node().Replication().Node.Up(c.except(name)[0].Name)
+		waiting := leader.Replication().Node.Up(c.except(name)[0].Name)
 		return errorUnless(code == 0 && waiting, "the response came only after the pending commit had failed")
 	})
 }
@@ -48,7 +48,7 @@ func testCreatingAStreamThatExistsDoesNotWaitForAMetaCommit(t *testing.T) {
 func TestRefusalsDoNotWaitForAMetaCommit(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
-		name := c.Servers[0].Node().Replication().Meta.Leader()
+		name := c.Servers[0].Replication().Meta.Leader()
 		leader := c.named(name)
 		app := connect(t, leader, "app")
 		for _, follower := range c.except(name) {

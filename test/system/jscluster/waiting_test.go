@@ -19,7 +19,7 @@ import (
 // group returns a server's replica of a stream.
 func group(t *testing.T, s *testcluster.Server, stream string) *consensus.Group {
 	t.Helper()
-	for _, g := range s.Node().Replication().Node.Groups() {
+	for _, g := range s.Replication().Node.Groups() {
 		if g.Name() == "APP/"+stream {
 			return g
 		}
@@ -61,7 +61,7 @@ func TestRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
 
 func testRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
 	c := startCluster(t, 3)
-	near := c.named(c.Servers[0].Node().Replication().Meta.Leader())
+	near := c.named(c.Servers[0].Replication().Meta.Leader())
 	silent := c.except(near.Name)[0]
 	app := connect(t, near, "app")
 	app.create("SILENT", 1, on(silent.Name))
@@ -83,7 +83,7 @@ func testRequestsToASilentServerHoldUpNoOthers(t *testing.T) {
 	}
 	for _, response := range stuck {
 		// On a starved machine the server can give up on the silent one first.
-		if pending, _, _ := response.Pending(); pending != 0 && near.Node().Replication().Node.Up(silent.Name) {
+		if pending, _, _ := response.Pending(); pending != 0 && near.Replication().Node.Up(silent.Name) {
 			t.Fatalf("a request to the silent server was answered: %s", app.next(response).Data)
 		}
 	}
@@ -100,7 +100,7 @@ func testStreamWhoseServerIsDownIsAnsweredAtOnce(t *testing.T) {
 	app.create("S", 1, on(down.Name))
 	down.Stop()
 	poll.Until(t, func() error {
-		return errorUnless(near.Node().Replication().Node.Down(down.Name), "the server counts as up")
+		return errorUnless(near.Replication().Node.Down(down.Name), "the server counts as up")
 	})
 	// These run one after the other, so half a second for each would be far beyond the client's timeout.
 	var last *nats.Subscription

@@ -143,7 +143,7 @@ func (s *domainServer) awaitStreams(names ...string) {
 // awaitObserver waits until the server is a current member of the meta group without a vote.
 func (s *domainServer) awaitObserver(voters int) {
 	s.t.Helper()
-	m := s.Node().Replication().Meta
+	m := s.Replication().Meta
 	poll.Until(s.t, func() error {
 		status, voting := m.Status(), []string{}
 		for _, member := range status.Members {
@@ -310,7 +310,7 @@ func testLeafClusterExtendsTheDomain(t *testing.T) {
 	t.Run("three observers do not replace a voter", func(t *testing.T) {
 		hubs[1].Stop()
 		poll.Until(t, func() error {
-			if name := edges[0].Node().Replication().Meta.Leader(); name != "" {
+			if name := edges[0].Replication().Meta.Leader(); name != "" {
 				return fmt.Errorf("%s leads the meta group", name)
 			}
 			return nil
@@ -367,7 +367,7 @@ func testLeafClusterKeepsItsOwnMetaGroup(t *testing.T) {
 	stopWithoutMeta(edges[1]) // a replaced server prefers its own cluster to the hub's
 	edges[1].Start()
 	poll.Until(t, func() error {
-		own, replaced := edges[0].Node().Replication().Meta, edges[1].Node().Replication().Meta
+		own, replaced := edges[0].Replication().Meta, edges[1].Replication().Meta
 		if replaced.ID() != own.ID() || replaced.Observer() {
 			return fmt.Errorf("the replaced server is in cluster %v, not in %v", replaced.ID(), own.ID())
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/simkit"
@@ -17,7 +18,9 @@ import (
 // With slow disks, the durable writes of streams take virtual time.
 var _ = register(&features, feature{name: "slow disks", share: 0.4})
 
-func (p *process) hooks() node.Hooks { return node.Hooks{Network: p.host, OpenEngine: p.openEngine} }
+func (p *process) hooks() node.Hooks {
+	return node.Hooks{Network: p.host, Provide: streamhost.EngineOpener(p.openEngine).Provide}
+}
 
 func (p *process) openEngine(
 	ctx context.Context, o engine.Options,

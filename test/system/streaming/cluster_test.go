@@ -289,7 +289,8 @@ func TestClustering(t *testing.T) {
 			ask("add", "", `-ERR adding node "": invalid node ID`)
 			ask("remove", "unknown", "+OK")
 			ask("remove", "a", `-ERR removing node "a": a cluster has 1 to 64 nodes`)
-			second := newNode(t, seed, stanserver.ClusterOptions{NodeID: "b", Peers: []string{"a"}, AllowAddRemove: true})
+			joining := stanserver.ClusterOptions{NodeID: "b", Peers: []string{"a"}, AllowAddRemove: true}
+			second := newNode(t, seed, joining)
 			second.start()
 			ask("add", "b", "+OK")
 			nodes{second}.awaitMessages("foo", seed.channel("foo").LastSequence)
@@ -324,7 +325,8 @@ func TestClustering(t *testing.T) {
 			seed, ctx := newNode(t, new(fixture), stanserver.ClusterOptions{Bootstrap: true}), t.Context()
 			e, release, err := seed.openEngine(ctx)
 			must(t, err)
-			im, err := importer.NewImporter(ctx, e, importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile})
+			target := importer.ImportOptions{Store: "main", StoreType: streaming.StoreFile}
+			im, err := importer.NewImporter(ctx, e, target)
 			must(t, err)
 			must(t, errors.Join(im.BeginChannel(ctx, "foo"),
 				im.AddMessage(ctx, importer.ImportedMessage{Sequence: 1, Timestamp: 1, Data: []byte("old")}),

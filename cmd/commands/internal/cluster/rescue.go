@@ -12,8 +12,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streamhost"
 )
 
 // Command returns `trellis cluster`.
@@ -39,11 +39,11 @@ func rescue(ctx context.Context, cmd *cli.Command) error {
 	}
 	var groups []meta.Rescue
 	apply, out := cmd.Bool("yes"), cmd.Root().Writer
-	verb, name := node.RescueVerb, jetStreamGroup
+	verb, name := streamhost.RescueVerb, jetStreamGroup
 	if cmd.Bool("streaming") {
-		verb, name = node.StreamingRescueVerb, streamingGroup
+		verb, name = streamhost.StreamingRescueVerb, streamingGroup
 	}
-	if err := connect.Ask(ctx, cmd, verb, node.RescueRequest{Apply: apply}, &groups); err != nil {
+	if err := connect.Ask(ctx, cmd, verb, streamhost.RescueRequest{Apply: apply}, &groups); err != nil {
 		return err
 	}
 	if len(groups) == 0 {

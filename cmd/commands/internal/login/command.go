@@ -17,8 +17,8 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
-	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
 )
 
@@ -121,7 +121,7 @@ func try(
 	if err != nil {
 		return nil, err
 	}
-	trace, err := node.TraceLogin(ctx, o, registry, driverLog{notes}, login)
+	trace, err := standard.ModulesFrom(ctx).TraceLogin(ctx, o, registry, driverLog{notes}, login)
 	if err == nil && trace.Rights == nil && needsServer(o) {
 		fmt.Fprintln(notes, "warning: grants and auth callout work only in a running server with an admin_socket")
 	}

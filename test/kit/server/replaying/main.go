@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/ballast"
 	"github.com/trellismq/trellis/test/kit/enginetest"
@@ -17,7 +18,8 @@ func main() {
 	ballast.Keep()
 	signals := make(chan os.Signal, 16)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	ctx := node.WithHooks(context.Background(), node.Hooks{OpenEngine: enginetest.Opener})
+	hooks := node.Hooks{Provide: streamhost.EngineOpener(enginetest.Opener).Provide}
+	ctx := node.WithHooks(context.Background(), hooks)
 	os.Exit(daemon.Run(ctx, daemon.Process{
 		Program: os.Args[0], Args: os.Args[1:], Environment: os.LookupEnv,
 		Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals,

@@ -1,0 +1,92 @@
+package program
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// errNothingToTest: -t was given without a file.
+var errNothingToTest = errors.New("must specify [-c, --config] option to check configuration file syntax")
+
+// test implements -t: it reports the errors in the file, ignoring flags.
+func (p Process) test(command *config.CommandLine, modules node.Modules, registry *host.Registry) int {
+	if command.Config == "" {
+		return p.fail(errNothingToTest)
+	}
+	o, report, err := p.load(command)
+	if err != nil {
+		return p.fail(err)
+	}
+	if !report.Clean() {
+		return p.fail(&option.InvalidError{Report: report})
+	}
+	if err := modules.CheckFeatures(o); err != nil {
+		return p.fail(err)
+	}
+	unchecked, err := modules.CheckDrivers(o, registry)
+	if err != nil {
+		return p.fail(err)
+	}
+	if _, err := node.ReadOperators(o); err != nil {
+		return p.fail(err)
+	}
+	warn(p.Stderr, unchecked)
+	preview, err := modules.Preview(o)
+	for _, line := range preview {
+		fmt.Fprintf(p.Stderr, "%s: at the next start: %s\n", name, line)
+	}
+	if err != nil {
+		return p.fail(fmt.Errorf("configuration file %s is valid, but a start would fail: %w", command.Config, err))
+	}
+	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)\n", name, command.Config, o.Digest)
+	return exitOK
+}
+
+// configure returns the options to start with, found possible for this program.
+func (p Process) configure(
+	command *config.CommandLine, modules node.Modules, registry *host.Registry,
+) (*config.Options, error) {
+	o, warnings, err := p.read(command)
+	if err != nil {
+		return nil, err
+	}
+	warn(p.Stderr, warnings)
+	return o, modules.Resolve(o, registry)
+}
+
+// read returns the options that the configuration file says, with the flags over
+// it, and what the file is warned about.
+func (p Process) read(command *config.CommandLine) (o *config.Options, warnings []string, err error) {
+	o, report, err := p.load(command)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := report.Err(); err != nil {
+		return nil, nil, err
+	}
+	warnings = report.Lines()
+	if err := command.Overrides.Apply(o); err != nil {
+		return o, warnings, err
+	}
+	if command.Config != "" && command.Config == p.variable(configVariable) && standsAlone(o) {
+		o.Cluster = nil
+	}
+	return o, warnings, nil
+}
+
+// standsAlone reports whether flags ask for a single server although the default file has a cluster block. JetStream
+// cannot run in an unnamed cluster, and a route port with the published password would bypass client authentication.
+func standsAlone(o *config.Options) bool {
+	c, clients := o.Cluster, o.Authorization
+	if c == nil || c.Name != "" || len(c.Routes) > 0 {
+		return false
+	}
+	published := c.Authorization != nil && c.Authorization.Password == node.PublishedRoutePassword
+	restricted := clients != nil && (clients.User != "" || clients.Token != "") || o.Client.TLS != nil
+	return o.JetStream != nil && o.JetStream.Enabled || published && restricted
+}

@@ -1,0 +1,57 @@
+package program
+
+import (
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// Main runs the program with the given modules, and ends the process. It is the whole of a main function. The first
+// argument may name a module's command, or "version". Otherwise the program is the server.
+func Main(modules ...module.Module) {
+	if code, found := runCommand(os.Args, modules); found {
+		os.Exit(code)
+	}
+	paceCollector(os.Getenv("GOGC") != "")
+	signals := make(chan os.Signal, pendingSignals)
+	signal.Notify(signals, handled()...)
+	args := os.Args[1:]
+	os.Args = slices.Concat(os.Args[:1], config.Redact(args)) // profiles show them
+	os.Exit(supervise(Process{
+		Program:     os.Args[0],
+		Args:        args,
+		Environment: os.LookupEnv,
+		Stdout:      os.Stdout,
+		Stderr:      os.Stderr,
+		Signals:     signals,
+	}, modules))
+}
+
+// pendingSignals is how many signals may arrive at once without one being lost.
+const pendingSignals = 16
+
+// Process is the process that the program runs in, as far as it matters to it.
+type Process struct {
+	Program     string             // what it was started as; default: the name of ours
+	Args        []string           // without the name of the program
+	Environment config.Environment // for variables in configuration files
+	Stdout      io.Writer          // help and version, nothing else
+	Stderr      io.Writer          // mistakes, and the log unless it has a file
+	Signals     <-chan os.Signal   // of the operator, to the server
+	Ready       func()             // called when clients are let in; may be nil
+	// Starting is called every few seconds during a long start, with a line that describes it. It may be nil.
+	Starting func(status string)
+}
+
+// variable returns a variable of the environment, empty when it is not set.
+func (p Process) variable(name string) string {
+	if p.Environment == nil {
+		return ""
+	}
+	value, _ := p.Environment(name)
+	return value
+}

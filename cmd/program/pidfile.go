@@ -1,0 +1,107 @@
+package program
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+const pidFileMode fs.FileMode = 0o600
+
+// pidFileComponent writes the process id to the configured file, replacing its contents. A reload that changes the
+// path writes the new file and leaves the old one.
+func pidFileComponent(log node.Logger) module.Component {
+	return module.Component{
+		Name: "pid file",
+		Start: func(_ context.Context, o *config.Options) error {
+			f, err := openPIDFile(o.Files.PID)
+			if err == nil {
+				err = f.fill()
+			}
+			if err != nil {
+				return fmt.Errorf("Could not write pidfile: %w", err)
+			}
+			return nil
+		},
+		Prepare: func(_ context.Context, old, next *config.Options) (config.Change, error) {
+			if next.Files.PID == old.Files.PID {
+				return nil, nil
+			}
+			f, err := openPIDFile(next.Files.PID)
+			if err != nil {
+				return nil, fmt.Errorf("Could not write pidfile: %w", err)
+			}
+			return pidFileChange{log, f}, nil
+		},
+	}
+}
+
+// pidFile is a file that is about to receive the process id.
+type pidFile struct {
+	file  *os.File // nil when none is wanted
+	fresh bool     // it did not exist before
+}
+
+// openPIDFile opens a file, whose content stays as it is. An empty path is no file.
+func openPIDFile(path string) (*pidFile, error) {
+	if path == "" {
+		return &pidFile{}, nil
+	}
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, pidFileMode)
+	fresh := err == nil
+	if errors.Is(err, fs.ErrExist) {
+		file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, pidFileMode)
+	}
+	return &pidFile{file, fresh}, err
+}
+
+// fill writes the process id in decimal, without a line end, and closes the file.
+func (f *pidFile) fill() error {
+	if f.file == nil {
+		return nil
+	}
+	err := f.file.Truncate(0)
+	if err == nil {
+		_, err = f.file.WriteString(strconv.Itoa(os.Getpid()))
+	}
+	return errors.Join(err, f.file.Close())
+}
+
+// discard leaves everything as it was before the file was opened.
+func (f *pidFile) discard() error {
+	if f.file == nil {
+		return nil
+	}
+	err := f.file.Close()
+	if f.fresh {
+		err = errors.Join(err, os.Remove(f.file.Name()))
+	}
+	return err
+}
+
+// pidFileChange is a file ready to receive the process id.
+type pidFileChange struct {
+	log  node.Logger
+	file *pidFile
+}
+
+// Commit implements config.Change.
+func (c pidFileChange) Commit() {
+	if err := c.file.fill(); err != nil {
+		c.log.Errorf("Could not write pidfile: %v", err)
+	}
+}
+
+// Abort implements config.Change.
+func (c pidFileChange) Abort() {
+	if err := c.file.discard(); err != nil {
+		c.log.Errorf("Error cleaning up a pidfile that is not needed: %v", err)
+	}
+}

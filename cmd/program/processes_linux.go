@@ -1,0 +1,32 @@
+package program
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// siblings returns the pids of the other processes whose program file has that
+// name, in increasing order. A program that was replaced or removed while it runs
+// counts; a process of somebody else does not: it could not be signalled.
+func siblings(name string) ([]int, error) {
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return nil, errNoProcessList
+	}
+	var pids []int
+	for _, e := range entries {
+		pid, err := strconv.Atoi(e.Name())
+		if err != nil || pid == os.Getpid() {
+			continue
+		}
+		program, err := os.Readlink(filepath.Join("/proc", e.Name(), "exe"))
+		if err == nil && filepath.Base(strings.TrimSuffix(program, " (deleted)")) == name {
+			pids = append(pids, pid)
+		}
+	}
+	slices.Sort(pids)
+	return pids, nil
+}

@@ -1,0 +1,30 @@
+//go:build unix && !linux
+
+package program
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// siblings returns the pids of the other processes of a program, in increasing
+// order, as pgrep finds them.
+func siblings(name string) ([]int, error) {
+	out, err := exec.Command("pgrep", "-x", name).Output()
+	var none *exec.ExitError
+	if err != nil && !errors.As(err, &none) {
+		return nil, errNoProcessList
+	}
+	var pids []int
+	for line := range strings.Lines(string(out)) {
+		if pid, err := strconv.Atoi(strings.TrimSpace(line)); err == nil && pid != os.Getpid() {
+			pids = append(pids, pid)
+		}
+	}
+	slices.Sort(pids)
+	return pids, nil
+}

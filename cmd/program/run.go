@@ -1,0 +1,188 @@
+package program
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/cmd/daemon/logging"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/node"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// Exit codes (process, exit codes).
+const (
+	exitOK     = 0
+	exitFailed = 1
+)
+
+// configVariable names the configuration file that is read when the command line
+// names none, for images and units that bring one.
+const configVariable = "TRELLIS_CONFIG"
+
+// Run is Main in a process of the caller's. It returns the exit code: at once
+// when the command line asks for no server or the server cannot be started, else
+// after a signal or when ctx ends.
+func Run(ctx context.Context, p Process, list ...module.Module) int {
+	modules, err := node.NewModules(list...)
+	if err != nil {
+		return p.fail(err)
+	}
+	command, err := p.parseFlags()
+	if err != nil {
+		return p.misused(err, modules)
+	}
+	switch {
+	case command.Version && p.streaming():
+		printStreamingVersion(p.Stdout, buildinfo.Current())
+		return exitOK
+	case command.Version:
+		printVersion(p.Stdout, p.Program, buildinfo.Current())
+		return exitOK
+	case command.Help:
+		p.printUsage(modules)
+		return exitOK
+	case command.HelpTLS:
+		printTLSHelp(p.Stdout)
+		return exitOK
+	}
+	if command.Signal != "" {
+		if err := sendSignal(command.Signal); err != nil {
+			return p.fail(err)
+		}
+		return exitOK
+	}
+	if command.Config == "" && !p.streaming() {
+		command.Config = p.variable(configVariable)
+	}
+	registry, err := host.NewRegistry(modules.Drivers())
+	if err == nil && command.Test {
+		return p.test(command, modules, registry)
+	}
+	var options *config.Options
+	if err == nil {
+		options, err = p.configure(command, modules, registry)
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	return p.serve(ctx, command, options, modules, registry)
+}
+
+// misused answers a command line that cannot be understood.
+func (p Process) misused(err error, modules node.Modules) int {
+	var flag *config.FlagError
+	if !errors.As(err, &flag) {
+		return p.fail(err)
+	}
+	fmt.Fprintln(p.Stderr, err)
+	p.printUsage(modules)
+	if p.streaming() {
+		return exitOK // as that program does
+	}
+	return exitFailed
+}
+
+// fail says why there is no server, before there is a log to say it in.
+func (p Process) fail(err error) int {
+	fmt.Fprintf(p.Stderr, "%s: %s\n", name, strings.TrimSuffix(err.Error(), "\n"))
+	return exitFailed
+}
+
+// serve runs a server until a signal or ctx ends it.
+func (p Process) serve(
+	ctx context.Context, command *config.CommandLine, o *config.Options, modules node.Modules, registry *host.Registry,
+) int {
+	program := filepath.Base(cmp.Or(p.Program, name))
+	log, err := logging.Open(&o.Logging, logging.Process{Name: program, PID: os.Getpid(), Stderr: p.Stderr})
+	if err != nil {
+		fmt.Fprintf(p.Stderr, "%s%v\n", logging.AppendTime(nil, time.Now(), false), err)
+		return exitFailed
+	}
+	defer log.Close()
+	ctx, quit := context.WithCancel(ctx)
+	signals := newSignalHandler(quit, log)
+	signals.ignoreLameDuck = p.streaming()
+	signals.receive(ctx, p.Signals)
+	defer signals.wait()
+	defer quit()
+	signals.watch(ctx, o.ReloadOnChange)
+	c := node.Config{
+		Modules: modules, Registry: registry, Options: o, File: command.Config,
+		Log: log, Quit: quit, Starting: p.Starting,
+		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
+		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
+		DontListen: p.streaming() && o.Streaming.NATSURL != "",
+	}
+	if command.Config != "" {
+		c.Load = func() (*config.Options, error) {
+			next, _, err := p.read(command)
+			if err == nil && p.streaming() {
+				next.Streaming = o.Streaming // that program reloads only the options of NATS
+			}
+			return next, err
+		}
+	}
+	n := newNode(ctx, c, program)
+	if err := n.Start(); err != nil && ctx.Err() == nil {
+		logFatal(log, err)
+		n.Shutdown()
+		return exitFailed
+	}
+	if p.Ready != nil && ctx.Err() == nil {
+		p.Ready()
+	}
+	signals.serve(ctx, n)
+	log.Noticef("Initiating Shutdown...")
+	n.Shutdown()
+	log.Noticef("Server Exiting..")
+	switch {
+	case n.Failure() != nil:
+		return exitFailed
+	case p.streaming() && signals.terminated.Load():
+		return exitTerminated
+	}
+	return exitOK
+}
+
+// newNode returns a server with the components that manage the process.
+func newNode(ctx context.Context, c node.Config, program string) *node.Node {
+	profiler := &profiler{log: c.Log}
+	ports := &portsFile{log: c.Log, program: program, profiler: profiler}
+	c.Process = []module.Component{
+		profiler.component(), pidFileComponent(c.Log), ports.component(), heapComponent(), memoryLimitComponent(),
+	}
+	ports.node = node.New(ctx, c)
+	return ports.node
+}
+
+// warn prints what a configuration is warned about, one line each.
+func warn(w io.Writer, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintln(w, line)
+	}
+}
+
+// logFatal logs why the server cannot start. Each complaint about the configuration gets a line of its own, because
+// the log escapes line breaks.
+func logFatal(log *logging.Log, err error) {
+	var invalid *option.InvalidError
+	if !errors.As(err, &invalid) {
+		log.Fatalf("%v", err)
+		return
+	}
+	prefix, _, _ := strings.Cut(err.Error(), invalid.Error())
+	for _, line := range invalid.Report.Lines() {
+		log.Fatalf("%s%s", prefix, line)
+	}
+}

@@ -1,0 +1,88 @@
+//go:build unix
+
+package program
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/trellismq/trellis/sdk/textfile"
+)
+
+// words are the signals that --signal knows.
+var words = map[string]syscall.Signal{
+	"stop":   syscall.SIGKILL,
+	"quit":   syscall.SIGINT,
+	"term":   syscall.SIGTERM,
+	"reopen": syscall.SIGUSR1,
+	"ldm":    syscall.SIGUSR2,
+	"reload": syscall.SIGHUP,
+}
+
+// deliver signals the processes that target means: a pid, a file that holds one,
+// the beginning of pids followed by "*", or nothing for the only server there is.
+func deliver(word, target string) error {
+	pids, err := processes(target)
+	if err != nil {
+		return err
+	}
+	signal, known := words[word]
+	if !known {
+		return signalErrorf("unknown signal %q", word)
+	}
+	var failures strings.Builder
+	for _, pid := range pids {
+		if err := syscall.Kill(pid, signal); err != nil {
+			failures.WriteString("\nsignal " + strconv.Quote(word) + " " + strconv.Itoa(pid) + ": " + err.Error())
+		}
+	}
+	if failures.Len() > 0 {
+		return &signalError{failures.String()}
+	}
+	return nil
+}
+
+// processes returns the pids that a target means.
+func processes(target string) ([]int, error) {
+	if content, err := textfile.Read(target); err == nil {
+		target = strings.TrimSpace(string(content))
+	}
+	prefix, several := strings.CutSuffix(target, "*")
+	if prefix != "" {
+		// 0 and less would mean whole groups of processes.
+		pid, err := strconv.Atoi(prefix)
+		if err != nil || pid <= 0 {
+			return nil, signalErrorf("invalid pid: %s", prefix)
+		}
+		if !several {
+			return []int{pid}, nil
+		}
+	}
+	name, err := os.Executable()
+	if err != nil {
+		return nil, errNoProcessList
+	}
+	name = filepath.Base(name)
+	pids, err := siblings(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(pids) == 0:
+		return nil, signalErrorf("no %s processes running", name)
+	case several:
+		return slices.DeleteFunc(pids, func(pid int) bool { return !strings.HasPrefix(strconv.Itoa(pid), prefix) }), nil
+	case len(pids) > 1:
+		text := "multiple " + name + " processes running:"
+		for _, pid := range pids {
+			text += "\n" + strconv.Itoa(pid)
+		}
+		return nil, &signalError{text}
+	}
+	return pids, nil
+}
+
+var errNoProcessList = signalErrorf("unable to resolve pid, try providing one")

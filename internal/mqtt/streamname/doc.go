@@ -1,0 +1,2 @@
+// Package streamname names the streams of MQTT. A server without that module may hold replicas of them.
+package streamname

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/mesh/leaf"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/option"
+)
+
+// newHost returns a module's access to the server.
+func (n *Node) newHost(m module.Module) *module.Host {
+	return &module.Host{
+		Context: n.ctx, Log: host.NewLog(n.log), Clock: n.clock,
+		Broker:  func() *broker.Broker { return n.broker },
+		Options: n.Options,
+		Settings: func(o *config.Options) *option.Settings {
+			return settingsOf(m, o, new(option.Report)) // validate has reported its problems
+		},
+		Listen: n.network.Listen, Dial: n.network.DialContext,
+		HandleHTTP: func(path string, handler http.Handler) {
+			n.pages = append(n.pages, page{module: m.Name, path: path, handler: handler})
+		},
+		Go: n.background.Go, Fail: n.fail,
+		Provided: &n.provided,
+	}
+}
+
+// Host returns the core's own access to the values that modules provide.
+func (n *Node) Host() *module.Host { return n.host }
+
+// control implements [wiring.Control].
+type control struct{ *Node }
+
+func (c control) Process() wiring.Process {
+	p := wiring.Process{
+		Log: c.log, PluginLog: host.NewLog(c.pluginLog()),
+		ForceDebugf: c.config.ForceDebugf, ForceTracef: c.config.ForceTracef,
+		Network: c.network, Quit: c.config.Quit,
+		DontListen: c.config.DontListen, TemporaryStore: c.config.TemporaryStore,
+	}
+	if p.ForceDebugf == nil {
+		p.ForceDebugf = c.log.Debugf
+	}
+	if p.ForceTracef == nil {
+		p.ForceTracef = c.log.Tracef
+	}
+	return p
+}
+
+func (c control) Serving() bool { return c.serving.Load() }
+
+func (c control) Exclusively(ctx context.Context, do func() error) error {
+	return c.exclusively(ctx, do)
+}
+
+func (c control) WhileServing(ctx context.Context, do func() error) error {
+	return c.whileServing(ctx, do)
+}
+
+func (c control) SetProgress(status string)    { c.progress.set(status) }
+func (c control) ReportProgress(status string) { c.progress.report(status) }
+
+func (c control) Postpone(need wiring.Need)       { c.unmet[need].Store(true) }
+func (c control) Postponed(need wiring.Need) bool { return c.unmet[need].Load() }
+
+func (c control) Resume(need wiring.Need) error {
+	c.unmet[need].Store(false)
+	return c.startWaiting()
+}
+
+func (c control) UsesEngine(o *config.Options) bool {
+	return slices.ContainsFunc(c.components, func(c *component) bool { return c.UsesEngine && c.enabled(o) })
+}
+
+func (c control) CloseUnpinned(old, next *config.TLS, types ...auth.ConnectionType) {
+	c.closeUnpinned(old, next, types...)
+}
+
+func (c control) ObserveFor(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error) {
+	return pluginControl(c).observeFor(ctx, verb, user, body)
+}
+
+func (c control) RoutedServers() map[string]string { return c.routedServers() }
+
+func (c control) Serves(id, verb string) bool {
+	return c.broker.Interested(c.broker.SystemAccount(), serverRequest(id, verb))
+}
+
+func (c control) Ask(ctx context.Context, id, verb string, body []byte) ([]byte, error) {
+	replies, done, err := pluginControl(c).request([]string{id}, verb, body)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	select {
+	case reply := <-replies:
+		return reply.body, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// metaGroup returns the server's part in a JetStream cluster.
+func (n *Node) metaGroup() wiring.MetaGroup {
+	if group, found := module.Find[wiring.MetaGroup](n.host); found {
+		return group
+	}
+	return noMetaGroup{}
+}
+
+// noMetaGroup stands in for module streams.
+type noMetaGroup struct{}
+
+func (noMetaGroup) Extension() leaf.Extension { return leaf.Extension{} }
+func (noMetaGroup) Discover()                 {}
+func (noMetaGroup) Members() []string         { return nil }

@@ -1,0 +1,2 @@
+// Package standard lists the built-in modules, for the entry points that take only drivers.
+package standard

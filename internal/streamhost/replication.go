@@ -1,0 +1,66 @@
+package streamhost
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// Replication is what the frontends of a clustered server replicate with.
+type Replication struct {
+	Transport *transport.Transport
+	Node      *consensus.Node
+	Meta      *meta.Cluster
+
+	Stores    *store.Stores
+	MetaStore atomic.Pointer[store.Store] // has the replica of the meta group
+	OwnStore  *store.Store                // the store that was opened for it, or nil if that is a configured one
+	Topology  func() meta.Topology
+
+	// storeNames lists the open stores that are not shared, as of the start or the last reload.
+	storeNames atomic.Pointer[[]string]
+}
+
+// Incarnation returns that of an open store, or 0 if the store takes no replicas.
+func (r *Replication) Incarnation(name string) uint64 { return Incarnation(r.Stores, name) }
+
+// Incarnation returns that of the named store, or 0 if it takes no replicas.
+func Incarnation(stores *store.Stores, name string) uint64 {
+	if s := stores.Store(name); s != nil && !slices.Contains(stores.Shared(), name) {
+		incarnation, _ := s.Incarnation(context.Background()) // a store that cannot be written takes no replica anyway
+		return incarnation
+	}
+	return 0
+}
+
+// ListLocalStores notes which stores LocalStores describes.
+func (r *Replication) ListLocalStores() {
+	var names []string
+	for _, status := range r.Stores.Statuses() {
+		if !slices.Contains(r.Stores.Shared(), status.Name) {
+			names = append(names, status.Name)
+		}
+	}
+	r.storeNames.Store(&names)
+}
+
+// LocalStores describes the stores that a stream's metadata can name on this server.
+func (r *Replication) LocalStores() map[string]meta.LocalStore {
+	durable := func(s *store.Store) bool { return s == nil || s.Description().Capabilities&storage.Persistent != 0 }
+	described := make(map[string]meta.LocalStore)
+	for _, name := range *r.storeNames.Load() {
+		if s := r.Stores.Store(name); s != nil {
+			described[name] = meta.LocalStore{
+				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(), Tiered: r.Stores.Tiered(name),
+				MemoryOnly: !durable(s) && durable(r.Stores.Of(store.Default)),
+			}
+		}
+	}
+	return described
+}

@@ -1,0 +1,100 @@
+package wiring
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// Life cycle errors.
+var (
+	ErrNotStarted = errors.New("server is not started")
+	ErrShutdown   = errors.New("server is shut down")
+)
+
+const (
+	// StopTimeout bounds how long each component may take to stop.
+	StopTimeout = 10 * time.Second
+	// DrainTimeout bounds how long HTTP responses in progress may delay a shutdown.
+	DrainTimeout = time.Second
+	// ProgressInterval is the time between two log lines about the progress of an import.
+	ProgressInterval = 5 * time.Second
+)
+
+// Control is the core's life cycle, and its requests to other servers.
+type Control interface {
+	// Process describes how the server is run.
+	Process() Process
+
+	// Serving reports whether the start has succeeded.
+	Serving() bool
+	// Exclusively runs do under the control lock, which the start, reloads and the shutdown hold. It stops waiting for
+	// the lock when ctx ends or the shutdown begins.
+	Exclusively(ctx context.Context, do func() error) error
+	// WhileServing is Exclusively for operations that need a started server.
+	WhileServing(ctx context.Context, do func() error) error
+	// SetProgress describes the current step of the start for the service manager. ReportProgress sends it at once.
+	SetProgress(status string)
+	ReportProgress(status string)
+
+	// Postpone keeps the components that need something from starting, and Resume starts them. The caller of both holds
+	// the control lock.
+	Postpone(Need)
+	Resume(Need) error
+	Postponed(Need) bool
+	// UsesEngine reports whether a component that needs the stream engine is enabled.
+	UsesEngine(*config.Options) bool
+	// AwaitAdmission returns when clients no longer wait for the cluster's deployed transforms, or ctx ends.
+	AwaitAdmission(ctx context.Context)
+
+	// CloseUnpinned disconnects the clients of a listener, which have the given types, whose keys are no longer pinned.
+	CloseUnpinned(old, next *config.TLS, types ...auth.ConnectionType)
+	// ObserveFor serves a user's request about the transforms that the user's account has deployed.
+	ObserveFor(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error)
+	// RoutedServers returns the names of the servers that this one has a route to, by ID.
+	RoutedServers() map[string]string
+	// Serves reports whether the server with an ID listens for a request of the system account.
+	Serves(id, verb string) bool
+	// Ask sends such a request, and returns the response.
+	Ask(ctx context.Context, id, verb string, body []byte) ([]byte, error)
+}
+
+// Need is what a component's start may have to wait for.
+type Need int
+
+// The needs, as in the fields of module.Component.
+const (
+	NeedsStreams Need = iota
+	NeedsTransforms
+)
+
+// Process is what the owner of a server has chosen, apart from the configuration.
+type Process struct {
+	Log broker.Logger
+	// PluginLog is Log for drivers. It also keeps each plugin's latest lines.
+	PluginLog *slog.Logger
+	// ForceDebugf and ForceTracef log whatever the debug and trace options say, if the owner's log can.
+	ForceDebugf, ForceTracef func(format string, args ...any)
+	Network                  hostnet.Network
+	// Quit asks for a shutdown without an error.
+	Quit func()
+	// DontListen is set if there is no client port.
+	DontListen bool
+	// TemporaryStore is set if streams go to a temporary directory unless store_dir is configured.
+	TemporaryStore bool
+}
+
+// ApplyInitial prepares and commits an owner's first options.
+func ApplyInitial(ctx context.Context, owner config.Owner, o *config.Options) error {
+	change, err := owner.Prepare(ctx, nil, o)
+	if err == nil && change != nil {
+		change.Commit()
+	}
+	return err
+}

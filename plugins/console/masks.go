@@ -1,0 +1,26 @@
+package console
+
+import (
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// MayTransform implements [backend.Host].
+func (h *consoleHost) MayTransform(account, subject string) bool {
+	sessions, o := h.Broker().Sessions(), h.Options()
+	dispatcher := sessions.Dispatcher()
+	applies := func(hook transform.Hooks, account string) bool {
+		return dispatcher.Delegate(account).Applies(hook, []byte(subject))
+	}
+	if applies(transform.OnDeliver, account) || applies(transform.OnImport, account) {
+		return true
+	}
+	for _, exporter := range dispatcher.ActiveAccounts() { // the account may import another's JetStream API
+		if name := exporter.Name(); name != account && applies(transform.OnExport, name) {
+			return true
+		}
+	}
+	// The stream may be behind a leaf node connection, where the transforms are unknown.
+	usesRemoteStreams := !configured.JetStream(o) || o.LeafNodes != nil && len(o.LeafNodes.Remotes) > 0
+	return usesRemoteStreams && sessions.LeafCount(account) > 0
+}

@@ -1,0 +1,28 @@
+package console
+
+import (
+	"net/http"
+
+	"github.com/trellismq/trellis/core/config"
+	pages "github.com/trellismq/trellis/internal/console"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// Module returns the module "console".
+func Module() module.Module {
+	return module.Module{
+		Name:     "console",
+		After:    []string{"deployments", "jetstream", "streaming", "mqtt"}, // its users are their clients
+		Features: []string{config.FeatureConsole},
+		Validate: validate,
+		New: func(contract *module.Host) []module.Component {
+			h := &consoleHost{Host: wiring.HostOf(contract)}
+			mux := http.NewServeMux()
+			pages.Register(mux, "", http.HandlerFunc(h.serveConsoleAPI))
+			contract.HandleHTTP("/console", mux)
+			contract.HandleHTTP("/console/", mux)
+			return []module.Component{listenerComponent(h), h.component()}
+		},
+	}
+}

@@ -1,0 +1,27 @@
+package deployments
+
+import (
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// Module returns the module "deployments".
+func Module() module.Module {
+	return module.Module{
+		Name:     "deployments",
+		Needs:    []string{"streams"},
+		Features: []string{config.FeatureDeployments},
+		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
+			_, err := newDeploymentPolicy(o, plugins)
+			return deploymentWarnings(o), err
+		},
+		New: func(h *module.Host) []module.Component {
+			d := &deployments{Host: streamhost.HostOf(h)}
+			module.Provide[wiring.Deployments](h, d)
+			return d.components()
+		},
+	}
+}

@@ -1,0 +1,270 @@
+package deployments
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/deploy"
+	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/transformcheck"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// deployments owns the deployed transforms, and the service that changes them.
+type deployments struct {
+	streamhost.Host
+	policy  atomic.Pointer[deploy.Policy]
+	manager atomic.Pointer[rollout.Manager] // nil while the server cannot hold deployments
+	service atomic.Pointer[deploy.Service]  // nil without a deployments block
+	// admit lets the listeners accept clients. It is nil unless the start has made them wait.
+	admit func()
+	// clientsHeld is set until the server has the deployments, and has started the components that need them.
+	clientsHeld atomic.Bool
+}
+
+// components returns the policy, the manager of a cluster's member, that of a single server, and the service.
+// A reload that enables or disables JetStream may replace one manager with the other.
+func (d *deployments) components() []module.Component {
+	manager := func(enabled func(*config.Options) bool) module.Component {
+		return module.Component{
+			Name: "deployed transforms", Enabled: enabled, Start: d.openManager, Stop: d.closeManager,
+			ListenersDown: d.notReady,
+		}
+	}
+	list := []module.Component{
+		{
+			Name:    "deployment policy",
+			Start:   func(ctx context.Context, o *config.Options) error { return wiring.ApplyInitial(ctx, d, o) },
+			Prepare: d.Prepare,
+		},
+		manager(configured.Replicated),
+		manager(func(o *config.Options) bool {
+			return !configured.Replicated(o) && !configured.Peers(o) &&
+				(o.Deployments != nil || o.Storage != nil || configured.JetStream(o))
+		}),
+		{
+			Name:    "deployment service",
+			Enabled: func(o *config.Options) bool { return o.Deployments != nil },
+			Start:   d.startService,
+			Stop:    d.stopService,
+		},
+	}
+	for i := range list {
+		list[i].Stage = module.BeforeStreams // so that no message is stored without the transforms
+	}
+	return list
+}
+
+func newDeploymentPolicy(o *config.Options, plugins *host.Plugins) (*deploy.Policy, error) {
+	return deploy.NewPolicy(o, plugins.RuntimeOptions(string(api.WASM)))
+}
+
+// Prepare implements config.Owner for the policy.
+func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
+	policy, err := newDeploymentPolicy(next, d.Plugins())
+	if err != nil {
+		return nil, err
+	}
+	if err := d.checkHomeStays(next); err != nil {
+		return nil, err
+	}
+	return module.OnCommit(func() {
+		d.policy.Store(policy)
+		for _, line := range deploymentWarnings(next) {
+			d.Logger.Warnf("%s", line)
+		}
+		d.warnOfIdleDeployments(next)
+		d.followDefaultStore()
+	}), nil
+}
+
+// deploymentWarnings returns a line for each part of the deployments block that has no effect.
+func deploymentWarnings(o *config.Options) (lines []string) {
+	if o.Deployments == nil {
+		return nil
+	}
+	for _, name := range o.Deployments.Accounts {
+		if err := transformcheck.Account(o, name); err != nil {
+			lines = append(lines, fmt.Sprintf("%s: deployments: accounts: %v", o.Pos("deployments"), err))
+		}
+	}
+	if configured.Peers(o) && !configured.Replicated(o) {
+		lines = append(lines, fmt.Sprintf("%s: deployments: without JetStream, this server runs none of the cluster's "+
+			"deployed transforms, and its clients bypass them", o.Pos("deployments")))
+	}
+	return lines
+}
+
+// warnOfIdleDeployments logs the deployed transforms that do not get their messages under the given options.
+func (d *deployments) warnOfIdleDeployments(o *config.Options) {
+	m := d.manager.Load()
+	if m == nil {
+		return
+	}
+	for _, r := range m.Records() {
+		if r.Current() == nil {
+			continue
+		}
+		if err := deploy.CheckSelection(o, r); err != nil {
+			d.Logger.Errorf("A deployed transform misses its messages: %v", err)
+		}
+		hides := func(t *config.Transform) bool { return t.Name == r.Key() }
+		if slices.ContainsFunc(o.Transforms, hides) {
+			d.Logger.Warnf("The configured transform %q runs in place of the deployed one of that name", r.Key())
+		}
+	}
+}
+
+func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
+	runtime := &deploy.Runtime{
+		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
+	}
+	options := rollout.Options{
+		Server: d.Broker().Name(), Stores: d.candidateStores, Runtime: runtime, Log: d.Process().PluginLog,
+		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
+		Announce: func(e *api.Event) {
+			if service := d.service.Load(); service != nil {
+				service.Announce(e)
+			}
+		},
+	}
+	if r := d.Replication(); r != nil {
+		options.Cluster = &rollout.Cluster{
+			Meta: r.Meta, Transport: r.Transport, Topology: r.Topology, Routed: d.routedInDomain,
+			Connecting: func() bool { return d.Router() != nil && d.Router().Connecting() },
+		}
+	} else if configured.Replicated(o) {
+		return nil // the cluster failed to start during a reload
+	} else if err := d.checkHomeIsOpen(); err != nil {
+		return fmt.Errorf("cannot load the deployed transforms: %w", err)
+	}
+	m, err := rollout.Open(ctx, options)
+	if err != nil {
+		return fmt.Errorf("cannot load the deployed transforms: %w", err)
+	}
+	d.manager.Store(m)
+	module.Provide(d.Contract(), m)
+	d.warnOfIdleDeployments(o)
+	if options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0) {
+		d.admit = d.Broker().Sessions().Network().Hold("client", "websocket", "leafnode")
+		d.Postpone(wiring.NeedsTransforms)
+		d.clientsHeld.Store(true)
+	}
+	return nil
+}
+
+// CatchUp loads the deployments that the server has missed, and then resumes the start. A long wait goes on in the
+// background, because the other servers may be started only after this one's start has returned.
+func (d *deployments) CatchUp() error {
+	if d.admit == nil {
+		return nil
+	}
+	d.SetProgress("Starting: waiting for the cluster's deployed transforms")
+	m := d.manager.Load()
+	done, slow := make(chan struct{}), make(chan struct{})
+	d.Go(func() {
+		defer close(done)
+		m.CatchUp(d.Context, sync.OnceFunc(func() { close(slow) }))
+	})
+	select {
+	case <-done:
+		return d.resume()
+	case <-slow:
+	}
+	d.Go(func() {
+		<-done
+		err := d.WhileServing(d.Context, d.resume)
+		if err == nil {
+			d.Logger.Noticef("The deployed transforms are loaded; serving clients and streams")
+		} else if d.Context.Err() == nil {
+			d.Fail(err)
+		}
+	})
+	return nil
+}
+
+// resume starts the components that have waited for the deployments, and admits clients.
+func (d *deployments) resume() error {
+	if d.Context.Err() != nil {
+		return wiring.ErrShutdown
+	}
+	if err := d.Resume(wiring.NeedsTransforms); err != nil {
+		return err
+	}
+	d.admit()
+	d.clientsHeld.Store(false)
+	return nil
+}
+
+// Load applies what this server's replica of the meta group records.
+func (d *deployments) Load(ctx context.Context) error {
+	if m := d.manager.Load(); m != nil {
+		return m.Load(ctx)
+	}
+	return nil
+}
+
+// HoldsClients implements [wiring.Deployments].
+func (d *deployments) HoldsClients() bool { return d.clientsHeld.Load() }
+
+// notReady fails the health check while clients wait.
+func (d *deployments) notReady() []string {
+	if d.clientsHeld.Load() {
+		return []string{"deployments"}
+	}
+	return nil
+}
+
+func (d *deployments) closeManager(context.Context) {
+	if m := d.manager.Swap(nil); m != nil {
+		m.Close()
+	}
+}
+
+// routedInDomain returns the routed servers, except those with JetStream in another domain.
+func (d *deployments) routedInDomain() (names []string) {
+	router, o := d.Router(), d.Options()
+	if router == nil || !configured.JetStream(o) {
+		return nil
+	}
+	for _, s := range router.Servers() {
+		if !s.Replicates && !s.JetStream || s.Domain == o.JetStream.Domain {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
+func (d *deployments) startService(context.Context, *config.Options) error {
+	service, err := deploy.Start(deploy.Options{
+		SettingsOf: (&deploy.Runtime{Plugins: d.Plugins()}).SettingsOf,
+		Broker:     d.Broker(), Policy: d.policy.Load, Manager: d.currentManager, Log: d.Log,
+		Observe: d.ObserveFor,
+	})
+	d.service.Store(service)
+	return err
+}
+
+func (d *deployments) stopService(context.Context) {
+	if service := d.service.Load(); service != nil {
+		service.Close()
+		d.service.Store(nil)
+	}
+}
+
+func (d *deployments) currentManager() (*rollout.Manager, error) {
+	if m := d.manager.Load(); m != nil {
+		return m, nil
+	}
+	text := "deployments in a cluster need JetStream, whose meta group records them: enable it on every server"
+	return nil, &api.Error{Code: api.Unavailable, Server: d.Broker().Name(), Description: text}
+}

@@ -1,0 +1,24 @@
+package jetstream
+
+import (
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// Module returns the module "jetstream", which serves the JetStream API on the engine of module streams.
+//
+// Experimental: it may change in the next release.
+func Module() module.Module {
+	return module.Module{
+		Name:     "jetstream",
+		Needs:    []string{"streams"},
+		Features: []string{config.FeatureJetStream},
+		New: func(h *module.Host) []module.Component {
+			s := &moduleService{Host: streamhost.HostOf(h)}
+			module.Provide[wiring.AccountObserver](h, s.applyJWTLimits)
+			return []module.Component{s.component(), sharedStoresComponent(s)}
+		},
+	}
+}

@@ -1,0 +1,188 @@
+package jetstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// moduleService owns the JetStream frontend of the engine.
+type moduleService struct {
+	streamhost.Host
+	running atomic.Pointer[JetStream] // nil while JetStream is disabled
+}
+
+func (s *moduleService) component() module.Component {
+	return module.Component{
+		Name:            "jetstream",
+		Enabled:         configured.JetStream,
+		UsesEngine:      true,
+		NeedsStreams:    true,
+		NeedsTransforms: true,
+		Start:           s.start,
+		Prepare:         s.prepare,
+		LameDuck:        s.lameDuck,
+		Stop:            s.stop,
+		Monitor: func(m *monitor.Source) {
+			m.Streams, m.StreamStats, m.Complaints, m.Queues = s.jsz, s.streamStats, s.health, s.queueStats
+			m.RaftGroups = s.raftGroups
+			m.StreamTotals = s.totals
+		},
+	}
+}
+
+func (s *moduleService) start(ctx context.Context, o *config.Options) error {
+	if s.Engine() == nil { // it failed to open during a reload
+		return errors.New("Can't start JetStream: the stream engine is not open")
+	}
+	began := time.Now()
+	s.Logger.Noticef("Starting JetStream")
+	if r := s.Replication(); r != nil {
+		replica.ExpectStored(r.Node, s.Engine())
+	}
+	settings := s.settings(o)
+	js, err := Start(Options{
+		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
+		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
+		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(o),
+		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
+	})
+	if err != nil {
+		return fmt.Errorf("Can't start JetStream: %w", err)
+	}
+	s.running.Store(js)
+	module.Provide(s.Contract(), js)
+	module.Provide[streamhost.JetStream](s.Contract(), js)
+	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
+	for name, limits := range configuredAccounts(o) {
+		js.Enable(name, limits)
+	}
+	if configured.OperatorMode(o) {
+		s.enableJWTAccounts(ctx, js)
+	}
+	s.logSettings(o, &settings)
+	took := time.Duration(wiring.Get[streamhost.EngineLoadTime](s.Contract())) + time.Since(began)
+	s.Logger.Noticef("Took %s to start JetStream", took.Round(time.Microsecond))
+	return nil
+}
+
+// cluster returns nil on a single server.
+func (s *moduleService) cluster(o *config.Options) *Cluster {
+	r := s.Replication()
+	if r == nil {
+		return nil
+	}
+	c := &Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
+	c.Stores = r.LocalStores
+	if deployments, found := module.Find[wiring.Deployments](s.Contract()); found {
+		c.LoadTransforms = deployments.Load
+	}
+	c.Importing = s.importWaiting
+	stores := s.Stores()
+	c.Unwritable = func() bool {
+		files := stores.Of(store.Default)
+		return files != nil && files.Unwritable()
+	}
+	if configured.OperatorMode(o) {
+		c.LoadAccount = s.loadJWTAccount
+	}
+	return c
+}
+
+// importWaiting says what the import of a cluster waits for, or returns "" if none is in progress.
+func (s *moduleService) importWaiting() string {
+	if clusterImport, found := module.Find[wiring.ClusterImport](s.Contract()); found {
+		return clusterImport.Waiting()
+	}
+	return ""
+}
+
+// storeRoles maps a stream's storage type to the role of the store that holds it.
+var storeRoles = map[api.Storage]store.Role{api.FileStorage: store.Default, api.MemoryStorage: store.Memory}
+
+// storeFor returns the name of the store for new streams of a storage type, or "" if its encryption key is missing.
+func (s *moduleService) storeFor(kind api.Storage) string {
+	if chosen := s.Stores().Of(storeRoles[kind]); chosen != nil {
+		return chosen.Name()
+	}
+	return ""
+}
+
+// cipherNames are the ciphers' names in the log.
+var cipherNames = map[config.Cipher]string{
+	"": "ChaCha20-Poly1305", config.CipherChaCha: "ChaCha20-Poly1305", config.CipherAES: "AES-GCM",
+}
+
+func (s *moduleService) logSettings(o *config.Options, settings *Settings) {
+	s.Logger.Noticef("---------------- JETSTREAM ----------------")
+	s.Logger.Noticef("  Strict:          %t", !settings.Lax)
+	s.Logger.Noticef("  Max Memory:      %s", config.FormatSize(settings.MaxMemory))
+	s.Logger.Noticef("  Max Storage:     %s", config.FormatSize(settings.MaxFile))
+	s.Logger.Noticef("  Store Directory: %q", store.Directory(o))
+	if o.JetStream.Domain != "" {
+		s.Logger.Noticef("  Domain:          %s", o.JetStream.Domain)
+	}
+	if o.JetStream.Key != "" {
+		s.Logger.Noticef("  Encryption:      %s", cipherNames[o.JetStream.Cipher])
+	}
+	s.Logger.Noticef("  API Level:       %d", api.Level)
+	s.Logger.Noticef("-------------------------------------------")
+	if o.JetStream.SyncsSeldom() {
+		s.Logger.Warnf("Streams are synced to disk only every %v: a power failure can lose acknowledged messages",
+			o.JetStream.Sync.Interval)
+	}
+}
+
+// prepare applies the server limits, and enables and disables accounts.
+func (s *moduleService) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
+	err := cmp.Or(
+		checkLimitChange(old.JetStream.MaxMemory, next.JetStream.MaxMemory),
+		checkLimitChange(old.JetStream.MaxFile, next.JetStream.MaxFile),
+	)
+	if err != nil {
+		return nil, err
+	}
+	return module.OnCommit(func() {
+		js := s.running.Load()
+		if js == nil {
+			return // it failed to start during an earlier reload
+		}
+		js.Configure(s.settings(next))
+		accounts := configuredAccounts(next)
+		for name := range configuredAccounts(old) {
+			if _, kept := accounts[name]; !kept {
+				js.Disable(name)
+			}
+		}
+		for name, limits := range accounts {
+			js.Enable(name, limits)
+		}
+	}), nil
+}
+
+func (s *moduleService) lameDuck() {
+	if js := s.running.Load(); js != nil {
+		js.LameDuck()
+	}
+}
+
+func (s *moduleService) stop(context.Context) {
+	if js := s.running.Swap(nil); js != nil {
+		s.Logger.Noticef("Initiating JetStream Shutdown...")
+		js.Close()
+		s.Logger.Noticef("JetStream Shutdown")
+	}
+}

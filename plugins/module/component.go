@@ -1,0 +1,96 @@
+package module
+
+import (
+	"context"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/system"
+)
+
+// Component is one part of a running server. Every field is optional. Start, Listen, Ready, Prepare, LameDuck and Stop
+// never run concurrently with each other, in this or any other component of the server.
+//
+// Components are ordered by stage, then by module, then as New returned them. Their life cycle:
+//
+//  1. Start runs for all enabled components in order, then Listen, then Ready.
+//  2. A reload calls Prepare in order. If all succeed, it stops the components that the new options disable, in reverse
+//     order, and then commits the changes and starts the newly enabled components in order.
+//  3. Stop runs in reverse order for each component whose Start was called, even if Start failed.
+type Component struct {
+	// Name identifies the component in diagnostics.
+	Name  string
+	Stage Stage
+	// Enabled reports whether the component runs under the given options. Nil means always.
+	Enabled func(*config.Options) bool
+	// UsesEngine keeps the stream engine of module streams open while the component is enabled.
+	UsesEngine bool
+	// NeedsStreams postpones the start until the servers of a cluster have imported the streams of nats-server.
+	NeedsStreams bool
+	// NeedsTransforms postpones the start until the server has the cluster's deployed transforms. A listener of package
+	// codec waits for them by itself.
+	NeedsTransforms bool
+
+	// Start acquires resources. It may use the components before it.
+	Start func(ctx context.Context, o *config.Options) error
+	// Listen begins to accept connections. All components have started.
+	Listen func(o *config.Options) error
+	// Ready runs when all listeners are open.
+	Ready func(o *config.Options)
+	// Prepare is config.Owner.Prepare. It is called if the component is enabled both before and after the reload.
+	Prepare func(ctx context.Context, old, next *config.Options) (config.Change, error)
+	// LameDuck announces lame duck mode, before the client listener closes.
+	LameDuck func()
+	// Stop releases what Start and Listen acquired. The context bounds how long it may wait.
+	Stop func(ctx context.Context)
+
+	// Metrics returns the component's series on /metrics. It is called while the component runs, from any goroutine.
+	Metrics func() []Metric
+	// ListenersDown returns the /healthz names of the component's listeners that do not accept connections. It is
+	// called while the component is enabled, from any goroutine, and possibly before Start.
+	ListenersDown func() []string
+	// Monitor fills in the component's part of the standard monitoring pages. It is called once, possibly before Start,
+	// and also for a disabled component.
+	Monitor func(*monitor.Source)
+	// Endpoints returns the requests that it serves on the system account and the admin socket, even while disabled.
+	Endpoints func() []system.Endpoint
+}
+
+// Stage places a component among those of the core. The zero value suits protocols and services.
+type Stage int
+
+// The stages, in the order of the start.
+const (
+	// BeforeStores precedes everything that writes to the store directory. There is no broker yet.
+	BeforeStores Stage = iota - 4
+	// BeforeBroker is when the stores open.
+	BeforeBroker
+	// BeforeClients has the broker, the transforms and the monitoring port, but no connections.
+	BeforeClients
+	// BeforeStreams has routes and the system account, and precedes the stream engine.
+	BeforeStreams
+	// Services is the default.
+	Services
+	// AfterServices starts last, and so stops first.
+	AfterServices
+)
+
+// Metric is one series. It is shown as gnatsd_MODULE_NAME, with the label server_id besides its own.
+type Metric struct {
+	Name string
+	Help string
+	// Counter is set for a value that only rises. Other metrics are gauges.
+	Counter bool
+	// Labels must have the same keys in all series of a name.
+	Labels map[string]string
+	Value  float64
+}
+
+// OnCommit is a prepared change that holds no resources, so there is nothing to abort.
+type OnCommit func()
+
+// Commit implements config.Change.
+func (f OnCommit) Commit() { f() }
+
+// Abort implements config.Change.
+func (OnCommit) Abort() {}

@@ -1,0 +1,178 @@
+package mqtt
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/core/websocket"
+	server "github.com/trellismq/trellis/internal/mqtt"
+	"github.com/trellismq/trellis/internal/mqtt/state"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// service owns the MQTT listener, its connections and their sessions.
+type service struct {
+	wiring.Host
+	state    *state.Manager
+	server   *server.Server
+	listener atomic.Pointer[netio.Listener]
+	tls      atomic.Pointer[session.TLS]
+}
+
+func (m *service) component() module.Component {
+	return module.Component{
+		Name:    "mqtt",
+		Enabled: configured.MQTT,
+		Start:   m.start,
+		Listen:  m.listen,
+		Prepare: m.prepare,
+		LameDuck: func() {
+			if m.Options().Cluster != nil {
+				m.server.Redirect()
+			}
+		},
+		Stop:    func(context.Context) { m.stop() },
+		Monitor: func(s *monitor.Source) { s.MQTT, s.MQTTStats = m.varz, m.stats },
+		ListenersDown: func() []string {
+			if m.listener.Load() != nil && m.Broker().Sessions().Accepting() {
+				return nil
+			}
+			return []string{"mqtt"}
+		},
+	}
+}
+
+func (m *service) start(_ context.Context, o *config.Options) error {
+	settings := mqttSettings(o)
+	m.state = state.New(state.Config{
+		Broker: m.Broker(), Clock: m.Clock, Log: m.Logger, ServerName: m.Broker().Name(), Topic: topic.Name,
+		Domain:     m.domains,
+		Standalone: isStandalone(o),
+		Cluster:    configuredName(o),
+		MaxSubject: settings.MaxSubject,
+		MaxPayload: func() int { return m.Broker().Sessions().Settings().MaxPayload },
+		Replicas:   func() int { return mqttReplicas(m.Process().Network, m.Options()) },
+	}, mqttStateSettings(o))
+	m.server = server.NewServer(m.Broker().Sessions(), m.state, settings)
+	m.tls.Store(m.tlsSettings(o))
+	return nil
+}
+
+// protocol returns the MQTT protocol for connections of a type. The MQTT component must have started.
+func (m *service) protocol(o *config.Options, t auth.ConnectionType) session.Protocol {
+	p := m.server.Protocol(t)
+	p.Login = configured.ListenerLogin(o, o.MQTT.Authorization, o.MQTT.NoAuthUser)
+	return p
+}
+
+func (m *service) tlsSettings(o *config.Options) *session.TLS {
+	t := o.MQTT.TLS
+	if t == nil {
+		return nil
+	}
+	return &session.TLS{
+		Config: m.Certificates().Config(t), AllowPlain: o.Client.AllowNonTLS,
+		Timeout: cmp.Or(t.Timeout, mqttTLSTimeout), MapUser: t.VerifyAndMap, RateLimit: int(t.RateLimit),
+	}
+}
+
+func (m *service) listen(o *config.Options) error {
+	host, scheme := mqttHost(o.MQTT), "mqtt"
+	l, err := m.Broker().Sessions().Listen(session.ListenConfig{
+		Address:  net.JoinHostPort(host, strconv.Itoa(int(max(o.MQTT.Port, 0)))),
+		Protocol: m.protocol(o, auth.MQTT), TLS: m.tls.Load,
+	})
+	if err != nil {
+		return fmt.Errorf("unable to listen for MQTT connections: %w", err)
+	}
+	if m.listener.Store(l); o.MQTT.TLS != nil {
+		scheme = "tls"
+	}
+	m.Logger.Noticef("Listening for MQTT clients on %s://%s", scheme,
+		net.JoinHostPort(host, strconv.Itoa(l.Addr().Port)))
+	return nil
+}
+
+func (m *service) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
+	tls := m.tlsSettings(next)
+	return module.OnCommit(func() {
+		m.tls.Store(tls)
+		m.CloseUnpinned(old.MQTT.TLS, next.MQTT.TLS, auth.MQTT)
+		m.state.Reload(mqttStateSettings(next))
+		m.state.PruneRetained(mayStillRetain(old, next))
+	}), nil
+}
+
+func (m *service) stop() {
+	if l := m.listener.Load(); l != nil {
+		l.Close()
+	}
+	for _, conn := range m.server.Conns() {
+		conn.Close(session.ServerShutdown)
+	}
+	m.state.Close()
+}
+
+func (m *service) varz() (v monitor.MQTTVarz) {
+	l, c := m.listener.Load(), m.Options().MQTT
+	if l == nil {
+		return v
+	}
+	v = monitor.MQTTVarz{
+		Host: mqttHost(c), Port: l.Addr().Port, NoAuthUser: c.NoAuthUser, JSDomain: c.JSDomain, AckWait: c.AckWait,
+		MaxAckPending: int(c.MaxAckPending), TLSTimeout: mqttTLSTimeout.Seconds(),
+	}
+	if c.Authorization != nil {
+		v.AuthTimeout = c.Authorization.Timeout.Seconds()
+	}
+	if t := c.TLS; t != nil {
+		v.TLSMap, v.TLSTimeout = t.VerifyAndMap, cmp.Or(t.Timeout, mqttTLSTimeout).Seconds()
+		v.TLSOCSPPeerVerify = t.OCSPPeer != nil && t.OCSPPeer.Verify
+		if len(t.PinnedCerts) > 0 {
+			v.TLSPinnedCerts = &t.PinnedCerts
+		}
+		if len(t.Certificates) > 0 && t.Certificates[0].Leaf != nil {
+			v.TLSCertNotAfter = t.Certificates[0].Leaf.NotAfter.UTC()
+		}
+	}
+	return v
+}
+
+// WebSocketEndpoint returns the endpoint for MQTT, whose own tls block says whether certificates name users.
+func (m *service) WebSocketEndpoint(o *config.Options) websocket.Endpoint {
+	serve := websocket.ClientEndpoint(m.Broker().Sessions(), m.protocol(o, auth.MQTTWS))
+	mapUser := o.MQTT.TLS != nil && o.MQTT.TLS.VerifyAndMap
+	return func(c *websocket.Conn, u session.Upgrade) {
+		u.MapUser = mapUser
+		serve(c, u)
+	}
+}
+
+// stats returns the MQTT counts for /metrics, or nil until the listener is open.
+func (m *service) stats() *monitor.MQTTStats {
+	if m.listener.Load() == nil {
+		return nil
+	}
+	s := m.server.Stats()
+	stats := &monitor.MQTTStats{
+		TCP: monitor.MQTTVersions(s.TCP), WebSocket: monitor.MQTTVersions(s.WebSocket),
+		Published: s.Published, Refused: s.Refused,
+	}
+	if count, found := module.Find[wiring.MessageCounter](m.Contract()); found {
+		stats.Sessions = state.CountSessions(state.MessageCounter(count))
+		stats.Retained = state.CountRetained(state.MessageCounter(count))
+	}
+	return stats
+}

@@ -1,0 +1,25 @@
+package streaming
+
+import (
+	"errors"
+
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/monitor"
+)
+
+func (s *service) declareLost(request streamhost.StreamingLostRequest) (any, error) {
+	server := s.recovered()
+	if server == nil {
+		return nil, errors.New("the server does not run NATS Streaming")
+	}
+	return server.DeclareLost(s.Context, request.Channel, request.Declaration)
+}
+
+func (s *service) warnings() (warnings []monitor.HealthError) {
+	if server := s.recovered(); server != nil {
+		for _, text := range server.Warnings() {
+			warnings = append(warnings, monitor.HealthError{Type: monitor.HealthStream, Error: text, Warning: true})
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,18 @@
+package streaming
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/internal/streamhost"
+)
+
+func (s *service) rescue(request streamhost.RescueRequest) (any, error) {
+	server := s.recovered()
+	if server == nil {
+		return nil, errors.New("the server does not run NATS Streaming")
+	}
+	ctx, cancel := context.WithTimeout(s.Context, streamhost.RescueTimeout)
+	defer cancel()
+	return server.Rescue(ctx, request.Apply)
+}

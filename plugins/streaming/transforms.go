@@ -1,0 +1,36 @@
+package streaming
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/streaming/channel"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// streamingTransforms implements [channel.Transforms] with the server's pipeline.
+type streamingTransforms struct{ delegate delivery.Delegate }
+
+func (t streamingTransforms) Applies(hook transform.Hooks, name []byte) bool {
+	return t.delegate.Applies(hook, name)
+}
+
+func (t streamingTransforms) Run(
+	ctx context.Context, hook transform.Hooks, batch []transform.Message, connections []uint64,
+	result func(int, channel.Transformed),
+) error {
+	copies := t.delegate.NewLease()
+	defer copies.Release()
+	take := func(n int, r pipeline.Result) bool {
+		transformed := channel.Transformed{Messages: r.Outputs, Failed: r.Failed}
+		if r.Stage != "" {
+			transformed.Refusal = fmt.Errorf("rejected by %s: %s", r.Stage, r.Reason)
+		}
+		result(n, transformed)
+		return hook != transform.OnDeliver || !r.Full // a page of deliveries may end early
+	}
+	b := delivery.Batch{Messages: batch, Connections: connections, Copies: copies, Result: take}
+	return t.delegate.Run(ctx, hook, b)
+}

@@ -1,0 +1,45 @@
+package streams
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Trailer", wiring.BackupFailure)
+	if err := m.backup(r.Context(), r.URL.Query().Get("store"), w); err != nil {
+		m.Logger.Warnf("Backup failed: %v", err)
+		w.Header().Set(wiring.BackupFailure, err.Error())
+	}
+}
+
+// backup writes a snapshot of a store that stays in service.
+func (m *storeManager) backup(ctx context.Context, name string, to http.ResponseWriter) error {
+	chosen := m.stores.Store(name)
+	if chosen == nil {
+		return fmt.Errorf("store %q: %w", name, streamhost.ErrNoStore)
+	}
+	snapshot, err := chosen.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer snapshot.Release()
+	records := uint64(0)
+	err = storage.EachLog(ctx, snapshot, func(l *storage.LogInfo) error {
+		records += l.Count
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	to.Header().Set(wiring.BackupRecords, strconv.FormatUint(records, 10))
+	_, err = transfer.Backup(ctx, snapshot, nil, to, nil)
+	return err
+}

@@ -1,0 +1,32 @@
+package streams
+
+import (
+	"cmp"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// Module returns the module "streams".
+func Module() module.Module {
+	return module.Module{
+		Name:     "streams",
+		Features: []string{config.FeatureStorageDrivers},
+		Validate: func(next, active *config.Options) error {
+			return cmp.Or(validateReplication(next), validateExtension(next, active))
+		},
+		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
+			_, err := store.NewPlan(o, plugins)
+			return nil, err
+		},
+		New: func(contract *module.Host) []module.Component {
+			h := streamhost.HostOf(contract)
+			return []module.Component{
+				storesComponent(h), replicationComponent(h), engineComponent(h), storeMoveComponent(h),
+			}
+		},
+	}
+}

@@ -1,0 +1,134 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// storeManager owns the configured stores and the private store directory.
+type storeManager struct {
+	streamhost.Host
+	stores     *store.Stores
+	privateDir string // store directory chosen by the server; usually empty
+}
+
+func storesComponent(h streamhost.Host) module.Component {
+	m := &storeManager{Host: h}
+	module.Provide[wiring.PrivateStoreDir](h.Contract(), func() string { return m.privateDir })
+	module.Provide[wiring.Backup](h.Contract(), http.HandlerFunc(m.serveBackup))
+	return module.Component{
+		Name:    "stores",
+		Stage:   module.BeforeBroker,
+		Start:   m.start,
+		Prepare: m.Prepare,
+		Stop:    m.stop,
+		Monitor: func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
+	}
+}
+
+func (m *storeManager) start(ctx context.Context, o *config.Options) error {
+	m.stores = store.NewStores(m.Plugins(), m.Clock, m.Process().PluginLog)
+	module.Provide(m.Contract(), m.stores)
+	if err := wiring.ApplyInitial(ctx, m, o); err != nil {
+		return fmt.Errorf("cannot open the storage: %w", err)
+	}
+	return nil
+}
+
+// Prepare opens the stores. Without a configured directory it may choose a private one, which it records in
+// next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
+// because test harnesses start several servers with nothing but -js.
+func (m *storeManager) Prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
+	needsStore := next.Storage != nil || configured.JetStream(next) || next.Deployments != nil
+	if m.Process().TemporaryStore && !configured.StoreDir(next) && needsStore {
+		return m.preparePrivate(ctx, old, next)
+	}
+	change, err := m.stores.Prepare(ctx, old, next)
+	if !errors.Is(err, storage.ErrLocked) || next.Storage != nil || configured.StoreDir(next) {
+		return change, err
+	}
+	shared := store.Directory(next)
+	if change, err = m.preparePrivate(ctx, old, next); err != nil {
+		return nil, fmt.Errorf("another server uses the default store directory %q: %w", shared, err)
+	}
+	m.Logger.Warnf("Another server uses the default store directory %q; using the private directory %q, "+
+		"which the next start will not find. Set store_dir to keep streams", shared, m.privateDir)
+	return change, nil
+}
+
+func (m *storeManager) preparePrivate(ctx context.Context, old, next *config.Options) (config.Change, error) {
+	dir, err := os.MkdirTemp("", "trellis-jetstream-")
+	if err != nil {
+		return nil, fmt.Errorf("cannot create a private store directory: %w", err)
+	}
+	next.StoreDir = dir
+	change, err := m.stores.Prepare(ctx, old, next)
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	m.privateDir = dir
+	return change, nil
+}
+
+// stop closes the stores, and removes the private directory if it is temporary or holds no stream.
+func (m *storeManager) stop(ctx context.Context) {
+	statuses := m.stores.Statuses()
+	empty := len(statuses) > 0 && !slices.ContainsFunc(statuses, func(s store.Status) bool { return s.Logs > 0 })
+	m.stores.Close(ctx)
+	switch {
+	case m.privateDir == "":
+	case !empty && !m.Process().TemporaryStore:
+		m.Logger.Noticef("Streams remain in the private directory %q", m.privateDir)
+	default:
+		if err := os.RemoveAll(m.privateDir); err != nil {
+			m.Logger.Warnf("Cannot remove the private store directory: %v", err)
+		}
+	}
+}
+
+func (m *storeManager) indexCacheStats() *monitor.IndexCache {
+	if len(m.stores.Statuses()) == 0 {
+		return nil
+	}
+	stats := monitor.IndexCache(m.stores.IndexCache().Stats())
+	return &stats
+}
+
+func (m *storeManager) stats() []monitor.Store {
+	var all []monitor.Store
+	for _, s := range m.stores.Statuses() {
+		stats := monitor.Store{
+			Name: s.Name, Driver: s.Driver, Class: s.Class.String(), Sealed: s.Sealed, State: s.Phase,
+			Logs: s.Logs, Waiting: s.Waiting, Epoch: s.Epoch,
+			Batches: s.Counts.Batches, Records: s.Counts.Records, Bytes: s.Counts.Bytes,
+			Refused: s.Counts.Refused, Reopened: s.Counts.Reopened,
+			Verified: s.Scrub.Bytes, Damaged: s.Counts.Damaged + s.Scrub.Damaged + uint64(len(s.Damage)),
+			Objects: objectStats(s.Remote),
+		}
+		if s.Cause != nil {
+			stats.Reason = s.Cause.Error()
+		}
+		all = append(all, stats)
+	}
+	for name, logs := range m.stores.Missing() {
+		all = append(all, monitor.Store{
+			Name: name, State: "offline", Reason: "the store is not configured", Logs: logs,
+		})
+	}
+	slices.SortFunc(all, func(a, b monitor.Store) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}

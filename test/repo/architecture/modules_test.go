@@ -1,0 +1,88 @@
+package architecture
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// documentedModules returns what each module needs, from the table on the first screen of the architecture page.
+func documentedModules(t *testing.T) map[string][]string {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(root(t), "docs", "design", "architecture.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	top, _, _ := strings.Cut(string(page), "```")
+	modules := make(map[string][]string)
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|.*\\|(.*)\\|$").FindAllStringSubmatch(top, -1) {
+		modules[row[1]] = regexp.MustCompile(`\w+`).FindAllString(row[2], -1)
+	}
+	if len(modules) == 0 {
+		t.Fatal("docs/design/architecture.md lists no modules")
+	}
+	return modules
+}
+
+// linkedModules returns the modules of which a package links any part. Clients of JetStream share its package api.
+func (g importGraph) linkedModules(pkg string, modules map[string][]string) []string {
+	linked := make(map[string]bool)
+	for _, path := range g.linkedBy(pkg) {
+		name, _ := pluginOf(path)
+		if _, isModule := modules[name]; isModule && path != "plugins/jetstream/api" {
+			linked[name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(linked))
+}
+
+func TestCoreLinksNoModule(t *testing.T) {
+	t.Parallel()
+	graph, modules := graphOf(packages(t)), documentedModules(t)
+	foreign := []string{
+		"plugins/engine", "plugins/store", "internal/replication/consensus", "internal/expression", "internal/deploy",
+		"internal/migrate", "internal/script", "storage-drivers",
+	}
+	for _, pkg := range []string{nodePackage, "plugins/monitor", "cmd/program", "cmd/trellis-core"} {
+		if linked := graph.linkedModules(pkg, modules); len(linked) > 0 || graph[pkg] == nil {
+			t.Errorf("%s is missing, or links the modules %q", pkg, linked)
+		}
+		for _, path := range graph.linkedBy(pkg) {
+			if slices.ContainsFunc(foreign, func(folder string) bool { return within(path, folder) }) {
+				t.Errorf("%s links %s", pkg, path)
+			}
+		}
+	}
+}
+
+func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
+	t.Parallel()
+	graph, modules := graphOf(packages(t)), documentedModules(t)
+	for name, needs := range modules {
+		for _, linked := range graph.linkedModules("plugins/"+name, modules) {
+			if linked != name && !slices.Contains(needs, linked) {
+				t.Errorf("module %s links module %s", name, linked)
+			}
+		}
+	}
+}
+
+func TestFullProgramListsTheDocumentedModules(t *testing.T) {
+	t.Parallel()
+	graph, want := graphOf(packages(t)), slices.Sorted(maps.Keys(documentedModules(t)))
+	for _, pkg := range []string{"cmd/trellis", "internal/standard"} {
+		var listed []string
+		for _, path := range graph[pkg] {
+			if name, found := pluginOf(path); found && name != "module" && name != "host" {
+				listed = append(listed, name)
+			}
+		}
+		if !slices.Equal(listed, want) {
+			t.Errorf("%s lists %q, and the architecture page %q", pkg, listed, want)
+		}
+	}
+}
