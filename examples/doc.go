@@ -1,3 +1,3 @@
 // Package examples holds the sources of those examples that "trellis plugin new" begins
-// projects with. Each folder below is an example by itself.
+// projects with. Each folder below is an example by itself. The tests here build and run the programs among them.
 package examples

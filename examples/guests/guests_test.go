@@ -16,14 +16,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/examples/internal/program"
-	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/wasm"
 )
 
 const patience = 15 * time.Second
@@ -115,8 +111,8 @@ func TestSchema(t *testing.T) {
 	next("orders.new", `{"price": 2.5, "item": "tea", "more": []}`)
 }
 
-// The module for tokens is built here: in Go it is too large to be part of the repository. Compiling it can take longer than a program may take to start,
-// so that the broker runs in the test's own process, which waits.
+// The module for tokens is built here: in Go it is too large to be part of the repository. Compiling it can take
+// longer than the usual limit on a start.
 func TestToken(t *testing.T) {
 	runtimes.LargeGuest(t)
 	dir := t.TempDir()
@@ -133,7 +129,7 @@ func TestToken(t *testing.T) {
 	if err := os.WriteFile(configuration, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	url := "nats://" + program.Start(t, daemon.Drivers{Runtimes: []host.Runtime{wasm.Runtime{}}}, configuration)
+	url := server.Start(t, server.Options{Args: []string{"-c", configuration}, Timeout: 10 * time.Minute}).URL("")
 	nc, err := nats.Connect(url, nats.Token(signed(`{"sub": "alice"}`)), nats.Timeout(patience))
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"syscall"
@@ -85,15 +86,19 @@ func (p Program) compile(root, path string) error {
 	return nil
 }
 
-// compileOnce calls compile, unless a test of the same run of go test has done so from the same sources. Even for a
+// compileOnce calls compile, unless a test has done so from the same sources and with the same settings. Even for a
 // program that is up to date, go build takes seconds. The caller holds the program's lock.
 func compileOnce(path string, compile func(path string) error) error {
 	sources, err := fingerprint()
 	if err != nil {
 		return err
 	}
+	settings, err := buildSettings()
+	if err != nil {
+		return err
+	}
 	stampPath := path + ".stamp"
-	stamp := fmt.Sprintln(os.Getppid(), runtime.Version(), os.Getenv("GOFLAGS"), os.Getenv("CGO_ENABLED"), sources)
+	stamp := fmt.Sprintln(runtime.Version(), settings, sources)
 	found, _ := os.ReadFile(stampPath) // a missing stamp matches nothing
 	if _, err := os.Stat(path); err == nil && string(found) == stamp {
 		return nil
@@ -105,6 +110,15 @@ func compileOnce(path string, compile func(path string) error) error {
 		return err
 	}
 	return os.WriteFile(stampPath, []byte(stamp), 0o644)
+}
+
+// buildSettings returns a digest of the go command's settings, whether from the environment or from its own file.
+func buildSettings() (string, error) {
+	out, err := exec.Command("go", "env", "-changed").Output()
+	if err != nil {
+		return "", fmt.Errorf("reading the settings of the go command: %w", err)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(out)), nil
 }
 
 func copyProgram(from, to string) error {

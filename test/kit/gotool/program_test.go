@@ -40,5 +40,7 @@ func TestProgramIsCompiledAgainOnlyAfterAChangeOrAFailure(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("without the program", true, nil)
+	t.Setenv("GOFLAGS", "-tags=other")
+	expect("with other settings", true, nil)
 	expect("at last", false, nil)
 }

@@ -20,6 +20,10 @@ const (
 	replayingProgram = "github.com/trellismq/trellis/test/kit/server/replaying"
 )
 
+// programFolder is the temporary folder as it was before testrun.Main moved it to memory. A program starts faster from
+// a disk's page cache, which Linux maps in larger pieces.
+var programFolder = os.TempDir()
+
 // built is the program made by this test run: at most one, whichever test asks first.
 var built struct {
 	replaying bool // see MainReplaying
@@ -60,18 +64,33 @@ func Binary(tb testing.TB) string {
 
 // build makes the program in a temporary folder.
 func build() (string, error) {
-	dir, err := os.MkdirTemp("", "trellis-test-")
+	dir, err := os.MkdirTemp(programFolder, "trellis-test-")
 	if err != nil {
 		return "", err
 	}
 	built.dir = dir
-	path := filepath.Join(dir, "trellis")
+	if built.replaying {
+		return buildInto(dir, "trellis", replayingProgram)
+	}
+	return buildInto(dir, "trellis", shippedProgram)
+}
+
+// Build makes another main package of the module in the way of the program under test, and returns its path. The file
+// is removed with the test.
+func Build(tb testing.TB, pkg string) string {
+	tb.Helper()
+	path, err := buildInto(tb.TempDir(), filepath.Base(pkg), pkg)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return path
+}
+
+func buildInto(dir, name, pkg string) (string, error) {
+	path := filepath.Join(dir, name)
 	if runtime.GOOS == "windows" {
 		path += ".exe"
 	}
-	program := gotool.Program{Package: shippedProgram, Flags: append([]string{"-ldflags=-w"}, raceFlag...)}
-	if built.replaying {
-		program.Package = replayingProgram
-	}
+	program := gotool.Program{Package: pkg, Flags: append([]string{"-ldflags=-w"}, raceFlag...)}
 	return path, program.Build(path)
 }

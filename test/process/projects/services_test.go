@@ -5,7 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
-	"github.com/trellismq/trellis/test/system/services/kitcheck"
+	"github.com/trellismq/trellis/test/system/plugins/kitcheck"
 )
 
 // probeCases are cases for the probe in testdata, with the services that "plugin test" provides.

@@ -7,7 +7,7 @@ import (
 
 	embedded "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
-	"github.com/trellismq/trellis/test/system/services/probe"
+	"github.com/trellismq/trellis/test/system/plugins/probe"
 )
 
 func TestTransformsKnowThePublisherOfAChannel(t *testing.T) {

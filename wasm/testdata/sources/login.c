@@ -1,4 +1,4 @@
-/* An authenticator that uses every host service, like AuthDriver in test/system/services/probe. */
+/* An authenticator that uses every host service, like AuthDriver in test/system/plugins/probe. */
 #include "trellis.h"
 
 TRELLIS_MANIFEST({"auth": {"name": "login", "summary": "calls host services", "reads": ["user", "password"]}})

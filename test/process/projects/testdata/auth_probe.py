@@ -1,4 +1,4 @@
-"""Behaves like AuthDriver in test/system/services/probe."""
+"""Behaves like AuthDriver in test/system/plugins/probe."""
 
 import hashlib
 import hmac

@@ -1,4 +1,4 @@
-//! Behaves like AuthDriver in test/system/services/probe.
+//! Behaves like AuthDriver in test/system/plugins/probe.
 
 use trellis_guest::services::{announce, ask, hmac, lookup, sha256, verify_password, Error};
 use trellis_guest::{authenticate, Attempt, Authenticate, Identity, Reason, Verdict};

@@ -1,4 +1,4 @@
-"""Behaves like test/system/services/probe."""
+"""Behaves like test/system/plugins/probe."""
 
 from trellis_plugin import Settings, serve
 from trellis_plugin.host import HostError

@@ -1,4 +1,4 @@
-//! Behaves like test/system/services/probe.
+//! Behaves like test/system/plugins/probe.
 
 use std::time::Duration;
 use trellis_guest::services::{ask, increment, lookup, Error};

@@ -1,4 +1,4 @@
-// Behaves like test/system/services/probe, in AssemblyScript.
+// Behaves like test/system/plugins/probe, in AssemblyScript.
 
 import { Answer, Message, Result, Transform, ask, increment, lookup, publisher, serve } from "./kit/assembly";
 export { trellis_abi_1, trellis_buffer, trellis_call, trellis_transform } from "./kit/assembly";

@@ -1,3 +1,0 @@
-// Package transforms tests the program with transforms in its configuration, by published
-// clients.
-package transforms
