@@ -327,7 +327,7 @@ func call[T any](ctx context.Context, s *supervisor, made func(context.Context, 
 			current.served.Store(true)
 			return answer, nil
 		}
-		if !current.lost(err) {
+		if errors.Is(ctx.Err(), context.Canceled) || !current.lost(err) {
 			break
 		}
 	}
