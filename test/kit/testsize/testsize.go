@@ -31,6 +31,14 @@ func FullOnly(tb testing.TB) {
 // Extended reports whether the extended tests run.
 func Extended() bool { return Full() || os.Getenv("TRELLIS_TEST_EXTENDED") != "" }
 
+// PickExtended returns extended when the extended tests run, and small otherwise.
+func PickExtended[T any](small, extended T) T {
+	if Extended() {
+		return extended
+	}
+	return small
+}
+
 // ExtendedOnly skips the test unless the extended tests run. It is for tests that need a database server, and for those
 // that take seconds of CPU time.
 func ExtendedOnly(tb testing.TB) {

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/realm"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // An encoding writes a text as an editor on Windows does: with a byte-order mark and CRLF.
@@ -63,6 +64,7 @@ func saveBeside(t *testing.T, path, name, text string) {
 }
 
 func TestConfigurationReadsTheSameInEveryEncoding(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	inEachEncoding(t, func(t *testing.T, e encoding) {
 		for extension, texts := range map[string][2]string{
 			".conf": {"port: 4333\ninclude more.conf\nserver_metadata { note: (\na\n)\n}\n", "server_name: \"süd\"\n"},

@@ -256,6 +256,7 @@ func (h storehouse) damage(t *testing.T, store string) {
 
 // What is damaged is found, kept out of copies, put back from a backup, or given up; each only when it is meant.
 func TestStoreRepair(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	for _, store := range []string{"main", "archive"} {
 		t.Run(store, func(t *testing.T) {

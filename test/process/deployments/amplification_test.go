@@ -130,6 +130,7 @@ func TestCountersAndStateAreChargedUntilTheirTransformIsRemoved(t *testing.T) {
 }
 
 func TestRemovedTransformsLeaveNoStateOnTheHeap(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	p := startSingle(t, jetStream+"http: \"127.0.0.1:-1\"\nbudgets { max_cpu: -1 }\n"+
 		"deployments { accounts: [APP], rollback_window: 0s, max_grants { state: 64MB } }")
@@ -200,6 +201,7 @@ func TestCopiesOfBucketsAreCharged(t *testing.T) {
 }
 
 func TestDeadLettersOfAnAccountWaitForRoom(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const room, size = 32 << 20, 500_000
 	consumers := testsize.Pick(100, 700)
@@ -237,6 +239,7 @@ func TestDeadLettersOfAnAccountWaitForRoom(t *testing.T) {
 }
 
 func TestConsumersOfLargeMessagesShareTheirAccountsReadBuffers(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	const messages = 2
 	consumers := testsize.Pick(400, 12_000)

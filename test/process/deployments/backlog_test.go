@@ -61,6 +61,7 @@ func awaitInterest(from *user, subject string, sub *nats.Subscription) {
 const starved = "deployments { accounts: [APP], max_cpu: 1, rollback_window: 0s }\n"
 
 func TestSlowDeliverScriptDoesNotHoldUpARoute(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := newCluster(t, 2, jetStream+starved)
 	for _, p := range all { // all accounts share one connection
@@ -90,6 +91,7 @@ func TestSlowDeliverScriptDoesNotHoldUpARoute(t *testing.T) {
 }
 
 func TestBacklogKeepsTheOrderAcrossSubjectsAndARemoval(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	p := startSharing(t, block)
 	app, other := p.as("app"), p.as("other")

@@ -198,6 +198,7 @@ const inflate = `export default m => {
 }`
 
 func TestLargeOutputsOfABatchAreHandledInSteps(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	messages, write := testsize.Pick(30, 2560), testsize.Pick(30, 160) // a stream answers only after a whole write
 	for _, hook := range []string{"publish", "deliver", "ingest"} {

@@ -78,6 +78,7 @@ func largePatterns() string {
 }
 
 func TestFiltersAreRefusedPastTheBudgetAndStoredOnesLoad(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	limit := testsize.Pick(48, 256)
 	p := startSingle(t, jetStream+fmt.Sprintf("http: \"127.0.0.1:-1\"\nbudgets { max_memory: %dMB }", limit))

@@ -23,7 +23,7 @@ import (
 func TestEverythingHappensOnce(t *testing.T) { vnet.Test(t, testEverythingHappensOnce) }
 
 func testEverythingHappensOnce(t *testing.T) {
-	for seed := range uint64(testsize.Pick(testsize.ForRace(200, 20), 3000)) {
+	for seed := range uint64(testsize.Pick(testsize.PickExtended(20, 200), 3000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 34))
 			w := &onceWorld{t: t, systems: randomSystems(r), hosts: map[*system][]*onceServer{}, got: map[arrival]int{}}
