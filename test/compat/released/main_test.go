@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // must returns a function that fails the test on an error and otherwise returns the value.
 func must[T any](value T, err error) func(*testing.T) T {

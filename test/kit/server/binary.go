@@ -45,6 +45,15 @@ func Main(m *testing.M) int {
 	return code
 }
 
+// MainOfShortRuns is [Main] for tests that run the program hundreds of times, and do not measure its memory. Collecting
+// garbage during the start would add a fifth to the cost of each run.
+func MainOfShortRuns(m *testing.M) int {
+	if os.Getenv("GOGC") == "" {
+		_ = os.Setenv("GOGC", "400") // a failure costs only time
+	}
+	return Main(m)
+}
+
 // Binary returns the path of the program under test, building it on the first call if the
 // environment names none. Safe for concurrent use.
 func Binary(tb testing.TB) string {

@@ -37,6 +37,16 @@ func Start(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Ser
 	return server.Start(tb, inProcess(clock, o))
 }
 
+// StartRealTime is Start on the real clock. It saves the start of a process, which costs more than most tests do. If
+// [server.BinaryVariable] names a program, it runs that instead.
+func StartRealTime(tb testing.TB, o server.Options) *server.Server {
+	tb.Helper()
+	if os.Getenv(server.BinaryVariable) != "" {
+		return server.Start(tb, o)
+	}
+	return Start(tb, nil, o)
+}
+
 // Launch is Start for a server that may fail to start; see server.Launch.
 func Launch(tb testing.TB, clock *clocktest.Manual, o server.Options) *server.Server {
 	tb.Helper()

@@ -148,7 +148,7 @@ func TestBackendUsersLogInOverEveryProtocol(t *testing.T) {
 func expectLeafOfAnn(t *testing.T, hub *server.Server, address string) {
 	t.Helper()
 	received := natsgo.Subscribe(t, natsgo.Connect(t, hub.URL("any:"+backendPassword)), "*.leaf")
-	edge := start(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://ann:%s@%s"}] }`, backendPassword, address))
+	edge := startProgram(t, fmt.Sprintf(`leafnodes { remotes: [{url: "nats://ann:%s@%s"}] }`, backendPassword, address))
 	nc := natsgo.Connect(t, edge.URL(""))
 	poll.Until(t, func() error {
 		natsgo.Publish(t, nc, "other.leaf", "")

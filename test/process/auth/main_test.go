@@ -16,11 +16,18 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 const notAuthorized = "Authorization Violation"
 
+// start runs a server in this process. Paths in the configuration must be absolute.
 func start(t *testing.T, config string) *server.Server {
+	t.Helper()
+	return virtual.StartRealTime(t, server.Options{Config: config})
+}
+
+// startProgram runs a server as a child process, in a working directory of its own.
+func startProgram(t *testing.T, config string) *server.Server {
 	t.Helper()
 	return server.Start(t, server.Options{Config: config})
 }

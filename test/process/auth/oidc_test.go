@@ -75,7 +75,7 @@ func TestOIDCLargeTokensOnEveryListener(t *testing.T) {
 		jetstream { store_dir: data }
 		websocket { listen: %q, no_tls: true, token_cookie: session, same_origin: true }
 		mqtt { listen: %q }`, ws, mqtt)
-	s := start(t, config)
+	s := startProgram(t, config)
 	token := i.Token(sso.Claims{"groups": "operators", "padding": strings.Repeat("x", 10000)})
 	for name, connect := range map[string]func(token string) error{
 		"TCP":       func(token string) error { return tryNATS(s.URL(""), nats.Token(token)) },

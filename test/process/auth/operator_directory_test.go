@@ -121,7 +121,7 @@ func TestFullResolver(t *testing.T) {
 		{"spec 03 #119 LIST and LOOKUP return stored accounts", func(t *testing.T) {
 			r := realm.New(t)
 			a, absent := r.Account("A"), r.Account("absent")
-			s := start(t, r.Config(full(""), r.System, a))
+			s := startProgram(t, r.Config(full(""), r.System, a))
 			nc := administrator(t, s, r)
 			want := []string{r.System.Public, a.Public}
 			slices.Sort(want)
@@ -138,7 +138,7 @@ func TestFullResolver(t *testing.T) {
 		{"spec 03 #120 PACK streams JWTs unless hashes match", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
-			s := start(t, r.Config(full(""), r.System, a))
+			s := startProgram(t, r.Config(full(""), r.System, a))
 			nc := administrator(t, s, r)
 			both := hashOf(a.JWT(), r.System.JWT())
 			if got := pack(t, nc, both); len(got) != 0 {
@@ -150,7 +150,7 @@ func TestFullResolver(t *testing.T) {
 		}},
 		{"spec 03 #121 UPDATE rejects garbage", func(t *testing.T) {
 			r := realm.New(t)
-			s := start(t, r.Config(full(""), r.System))
+			s := startProgram(t, r.Config(full(""), r.System))
 			nc := administrator(t, s, r)
 			failed(t, request(t, nc, updateClaims, "garbage"), "n/a", "jwt update resulted in error - expected 3 chunks")
 			failed(t, request(t, nc, updateClaims, ""), "n/a", "jwt update resulted in error - expected 3 chunks")
@@ -158,7 +158,7 @@ func TestFullResolver(t *testing.T) {
 		{"spec 03 #122 UPDATE rejects a foreign subject", func(t *testing.T) {
 			r := realm.New(t)
 			a, b := r.Account("A"), r.Account("B")
-			s := start(t, r.Config(full(""), r.System))
+			s := startProgram(t, r.Config(full(""), r.System))
 			nc := administrator(t, s, r)
 			failed(t, request(t, nc, updateOf(a), b.JWT()), a.Public, "jwt update resulted in error - subject does not match jwt content")
 			if _, err := os.Stat(stored(s, b)); err == nil {
@@ -168,7 +168,7 @@ func TestFullResolver(t *testing.T) {
 		{"spec 03 #123 legacy UPDATE subject works", func(t *testing.T) {
 			r := realm.New(t)
 			a := r.Account("A")
-			s := start(t, r.Config(full(""), r.System))
+			s := startProgram(t, r.Config(full(""), r.System))
 			nc := administrator(t, s, r)
 			updated(t, request(t, nc, "$SYS.ACCOUNT."+a.Public+".CLAIMS.UPDATE", a.JWT()), a.Public, "jwt updated")
 			live := enter(t, s, a.User())
@@ -187,7 +187,7 @@ func TestFullResolver(t *testing.T) {
 		}},
 		{"spec 03 #129 system user can push without a stored account", func(t *testing.T) {
 			r := realm.New(t)
-			s := start(t, r.Config(full("")))
+			s := startProgram(t, r.Config(full("")))
 			nc := administrator(t, s, r)
 			a := r.Account("A")
 			updated(t, request(t, nc, updateClaims, r.System.JWT()), r.System.Public, "jwt updated")
@@ -250,7 +250,7 @@ func TestFullResolver(t *testing.T) {
 func administers(t *testing.T) {
 	r := realm.New(t)
 	a, b := r.Account("A"), r.Account("B")
-	s := start(t, r.Config(full("allow_delete: true"), r.System))
+	s := startProgram(t, r.Config(full("allow_delete: true"), r.System))
 	nc := administrator(t, s, r)
 	for _, account := range []*realm.Account{a, b} {
 		updated(t, request(t, nc, updateClaims, account.JWT()), account.Public, "jwt updated")
@@ -278,10 +278,10 @@ func deletes(t *testing.T) {
 		t.Helper()
 		failed(t, request(t, nc, subject, body), "", fmt.Sprintf("delete accounts request by %s failed - %s", by, why))
 	}
-	s := start(t, r.Config(full(""), r.System, a))
+	s := startProgram(t, r.Config(full(""), r.System, a))
 	refusal(administrator(t, s, r), deletion(t, r.Key, a.Public), r.Public, "delete must be enabled in server config")
 
-	s = start(t, r.Config(full("allow_delete: true"), r.System, a, b, c))
+	s = startProgram(t, r.Config(full("allow_delete: true"), r.System, a, b, c))
 	nc := administrator(t, s, r)
 	other := realm.NewKey(t, nkeys.CreateOperator)
 	refusal(nc, deletion(t, other, a.Public), other.Public, "not trusted")
@@ -304,7 +304,7 @@ func deletes(t *testing.T) {
 	updated(t, request(t, nc, updateClaims, a.JWT()), a.Public, "jwt updated")
 	enter(t, s, a.User())
 
-	s = start(t, r.Config(full("allow_delete: true, hard_delete: true"), r.System, a))
+	s = startProgram(t, r.Config(full("allow_delete: true, hard_delete: true"), r.System, a))
 	request(t, administrator(t, s, r), subject, deletion(t, r.Key, a.Public))
 	if left, _ := filepath.Glob(stored(s, a) + "*"); len(left) != 0 {
 		t.Errorf("left: %v", left)
@@ -320,7 +320,7 @@ func newestWins(t *testing.T) {
 	await(t, "another second", func() bool { return time.Now().Unix() > issued })
 	a.Claims.Tags.Add("recent")
 	recent := a.JWT()
-	s := start(t, r.Config(full(""), r.System))
+	s := startProgram(t, r.Config(full(""), r.System))
 	nc := administrator(t, s, r)
 	updated(t, request(t, nc, updateClaims, recent), a.Public, "jwt updated")
 
@@ -365,7 +365,7 @@ func TestCacheResolver(t *testing.T) {
 		{"spec 03 #126 cache resolver fetches missing accounts", func(t *testing.T) {
 			r := realm.New(t)
 			a, idle := r.Account("A"), r.Account("idle")
-			s := start(t, r.Config(cache("timeout: 1s"), r.System))
+			s := startProgram(t, r.Config(cache("timeout: 1s"), r.System))
 			nc := administrator(t, s, r)
 			shutOut(t, s, a.User()) // nobody has it
 			// Another server.
@@ -414,19 +414,19 @@ func TestPreloadLeavesWhatWasPushed(t *testing.T) {
 	a := r.Account("A")
 	u := a.User()
 	config := r.Config(fmt.Sprintf("{ type: full, dir: %q }", t.TempDir()), r.System, a)
-	s := start(t, config)
+	s := startProgram(t, config)
 	await(t, "another second", func() bool { return time.Now().Unix() > a.Claims.IssuedAt })
 	a.Claims.Revoke(u.Public)
 	push(t, s, r, a)
 	s.Stop()
-	shutOut(t, start(t, config), u)
+	shutOut(t, startProgram(t, config), u)
 }
 
 func TestDeletionCountsFailures(t *testing.T) {
 	t.Parallel()
 	r := realm.New(t)
 	stuck, b := r.Account("stuck"), r.Account("B")
-	s := start(t, r.Config(full("allow_delete: true"), r.System, stuck, b))
+	s := startProgram(t, r.Config(full("allow_delete: true"), r.System, stuck, b))
 	if err := os.Mkdir(stored(s, stuck)+".deleted", 0o700); err != nil {
 		t.Fatal(err)
 	}

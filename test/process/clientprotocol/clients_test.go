@@ -53,7 +53,7 @@ type events struct {
 }
 
 func clientSession(t *testing.T) {
-	s := start(t, "")
+	s := startProgram(t, "")
 	nc, e := client(t, s.URL(""), nats.Name("session"), func(o *nats.Options) error { o.Verbose = true; return nil })
 	sub := natsgo.Subscribe(t, nc, "session")
 	natsgo.Publish(t, nc, "session", "hi")
@@ -87,7 +87,7 @@ func clientSession(t *testing.T) {
 // second attempt stays; one that gets it wrong twice gives up.
 func secondAuthErrorEnds(t *testing.T) {
 	const users = `authorization { users: [ {user: wrong, password: %s}, {user: late, password: %s} ] }`
-	s := start(t, fmt.Sprintf(users, "old", "old"))
+	s := startProgram(t, fmt.Sprintf(users, "old", "old"))
 	var attempts atomic.Int64
 	late, lateEvents := client(t, s.URL(""), nats.UserInfoHandler(func() (string, string) {
 		// The first login, the first after the restart, the second after the restart.
@@ -122,7 +122,7 @@ func secondAuthErrorEnds(t *testing.T) {
 }
 
 func softErrors(t *testing.T) {
-	s := start(t, `
+	s := startProgram(t, `
 max_subscriptions: 2
 authorization { users: [ {user: u, password: p, permissions: { publish: { deny: closed }, subscribe: { deny: closed } } } ] }
 `)
@@ -158,7 +158,7 @@ authorization { users: [ {user: u, password: p, permissions: { publish: { deny: 
 }
 
 func resubscribe(t *testing.T) {
-	s := start(t, "")
+	s := startProgram(t, "")
 	nc, e := client(t, s.URL(""))
 	first, second := natsgo.Subscribe(t, nc, "again.1"), natsgo.Subscribe(t, nc, "again.2")
 	if err := first.Unsubscribe(); err != nil {

@@ -21,8 +21,14 @@ const (
 	noEcho           = `"echo":false`
 )
 
-// start runs the program with this configuration; empty: none.
+// start runs a server in this process. Paths in the configuration must be absolute.
 func start(t *testing.T, config string) *server.Server {
+	t.Helper()
+	return virtual.StartRealTime(t, server.Options{Config: config})
+}
+
+// startProgram runs a server as a child process, in a working directory of its own.
+func startProgram(t *testing.T, config string) *server.Server {
 	t.Helper()
 	return server.Start(t, server.Options{Config: config})
 }

@@ -56,7 +56,7 @@ func TestSlowConsumers(t *testing.T) {
 	t.Run("spec 01 #100 max_pending closes a slow consumer", func(t *testing.T) {
 		t.Parallel()
 		const pending = 1 << 20
-		s := start(t, fmt.Sprintf("max_payload: 65536\nmax_pending: %d\n", pending))
+		s := startProgram(t, fmt.Sprintf("max_payload: 65536\nmax_pending: %d\n", pending))
 		slow, publisher := asleep(t, s, "slow"), wire.Ready(t, s.Addr())
 		healthy := watch(t, s, "slow")
 		publication := strings.Repeat("x", chunk)
@@ -76,7 +76,7 @@ func TestSlowConsumers(t *testing.T) {
 	})
 	t.Run("spec 01 #101 write_deadline closes a blocked consumer", func(t *testing.T) {
 		t.Parallel()
-		s := start(t, `write_deadline: "500ms"`)
+		s := startProgram(t, `write_deadline: "500ms"`)
 		slow, publisher := asleep(t, s, "slow"), wire.Ready(t, s.Addr())
 		flood(publisher, "slow", kernelMost+4*chunk)
 		s.WaitFor("Slow Consumer Detected: WriteDeadline of 500ms exceeded")
@@ -98,7 +98,7 @@ const gate = 48 << 20
 // It returns how many chunks that took.
 func gated(t *testing.T, more string) (s *server.Server, receiver, publisher *wire.Conn, chunks int) {
 	t.Helper()
-	s = start(t, gateConfig(more))
+	s = startProgram(t, gateConfig(more))
 	receiver, publisher = asleep(t, s, "gate"), wire.Ready(t, s.Addr())
 	return s, receiver, publisher, flood(publisher, "gate", gate/4*3+kernelMost)
 }
@@ -198,7 +198,7 @@ func memoryOfDeadReceiver(t *testing.T) {
 		t.Skip("the memory of a process is read from /proc")
 	}
 	const pending = 12 << 20
-	s := start(t, fmt.Sprintf("max_pending: %d", pending))
+	s := startProgram(t, fmt.Sprintf("max_pending: %d", pending))
 	asleep(t, s, "dead")
 	publisher := wire.Ready(t, s.Addr())
 	before := peakMemory(t, s.PID())

@@ -59,14 +59,16 @@ func TestAuthenticationTimeout(t *testing.T) {
 			{auth + tlsBlock(pair, ca, "timeout: 3.5"), true, 4500 * time.Millisecond},
 			{"authorization { token: t, timeout: 0.5 }\n" + tlsBlock(pair, ca, "timeout: 5"), true, 500 * time.Millisecond},
 		} {
-			s := server.Start(t, server.Options{Config: test.config})
-			t.Logf("%s lets a client stay for %v", test.config, test.after)
-			server.Punctual(t, test.after, test.after+time.Second, func() {
-				c := wire.Open(t, s.Addr())
-				if test.secure {
-					c.Secure(ca.Client(nil))
-				}
-				c.ExpectFatal("Authentication Timeout")
+			t.Run(test.after.String(), func(t *testing.T) {
+				t.Parallel()
+				s := server.Start(t, server.Options{Config: test.config})
+				server.Punctual(t, test.after, test.after+time.Second, func() {
+					c := wire.Open(t, s.Addr())
+					if test.secure {
+						c.Secure(ca.Client(nil))
+					}
+					c.ExpectFatal("Authentication Timeout")
+				})
 			})
 		}
 	})

@@ -20,7 +20,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 const (
 	loginOn = "console { login: true }\n"

@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // noSystem is the configuration of a server without a system account, where nobody but clients subscribes or has a number.
 const noSystem = "no_system_account: true\n"

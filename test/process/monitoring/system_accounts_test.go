@@ -4,13 +4,11 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/web"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -183,12 +181,10 @@ func TestSystemUsers(t *testing.T) {
 	})
 	t.Run("spec 03 #52 every connection publishes DISCONNECT", func(t *testing.T) {
 		t.Parallel()
-		clock := virtual.NewClock()
-		s := virtual.Start(t, clock, server.Options{Config: administered})
+		s := server.Start(t, server.Options{Config: administered})
 		admin := as(t, s, "sys")
 		next := follow(t, admin, "$SYS.ACCOUNT.*.DISCONNECT")
 		late := wire.Open(t, s.Addr())
-		clock.Elapse(3 * time.Second)
 		if e := next(); e.subject != "$SYS.ACCOUNT.$G.DISCONNECT" || e.Object["reason"] != "Authentication Timeout" {
 			t.Errorf("too late: %v", e)
 		}

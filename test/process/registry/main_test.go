@@ -17,7 +17,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // Modules of the repository. stamp adds the header Version, and traps on the payload "deadly".
 const (

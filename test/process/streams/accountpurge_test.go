@@ -130,7 +130,7 @@ func TestUnsetLimitsOfAJWTAreReportedAsUnlimited(t *testing.T) {
 
 func TestMovingAConsumerRequiresACluster(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.refused("CONSUMER.PEER.REMOVE.S.c", `{"peer":"n2"}`, 10010, "JetStream clustering support required")
 	c.refused("CONSUMER.PEER.EVACUATE.S.c", `{"peer":"n2"}`, 10010, "JetStream clustering support required")
 }

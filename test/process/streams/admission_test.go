@@ -15,7 +15,7 @@ func eachCopyKind(t *testing.T, test func(t *testing.T, c *client, copies string
 	for name, copies := range copyKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, c := start(t, streams)
+			c := serve(t)
 			c.create("A", `"subjects":["a.>"],"allow_rollup_hdrs":true,"allow_msg_ttl":true`)
 			test(t, c, copies)
 		})
@@ -125,7 +125,7 @@ func TestSealedStreamTakesNoCopies(t *testing.T) {
 
 func TestCounterTakesNoCopyWithoutIncrement(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("A", "")
 	c.stored("A", "no counter")
 	c.create("D", copyKinds["sources"]+`,"allow_msg_counter":true`)
@@ -210,7 +210,7 @@ func TestNothingLeavesASealedStream(t *testing.T) {
 
 func TestSealedStreamIsRestoredWithItsOverdueMessages(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	content := archived(t, storedAgo(time.Hour, "S", "Nats-TTL: 1"), storedAgo(time.Hour, "S"))
 	const sealed = `{"config":{"name":"S","sealed":true,"allow_msg_ttl":true,"retention":"interest"}}`
 	c.restore("S", sealed, content).has("state/messages", "2")

@@ -59,7 +59,7 @@ func TestAdvisories(t *testing.T) {
 
 func TestMarkersAreRepublished(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"max_age":100000000,"allow_msg_ttl":true,"subject_delete_marker_ttl":1000000000,"republish":{"src":"S","dest":"again"}`)
 	sub := natsgo.Subscribe(t, c.Conn, "again")
 	c.stored("S", "x")

@@ -24,7 +24,7 @@ const (
 
 func TestAtomicBatch(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #104 atomic batch is invisible until commit", func(t *testing.T) {
 		c := c.in(t)
 		c.create("A", `"subjects":["a.*"],"allow_atomic":true,"allow_rollup_hdrs":true,"allow_msg_ttl":true`)
@@ -131,7 +131,7 @@ func (c *client) abandoned(advisories *nats.Subscription, id, reason string) {
 
 func TestAtomicLimits(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	_, hasty := start(t, "jetstream { store_dir: data, limits { batch { timeout: 100ms } } }")
 	t.Run("spec 05 #105 atomic batch limits and timeout", func(t *testing.T) {
 		c := c.in(t)

@@ -45,7 +45,7 @@ func check(t *testing.T, err error) {
 
 func TestKeyValue(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #130 key-value operations of stock clients", func(t *testing.T) {
 		ctx, js := library(t, c)
 		create := func() (jetstream.KeyValue, error) {
@@ -124,7 +124,7 @@ func TestKeyValue(t *testing.T) {
 
 func TestObjectStore(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #132 object store operations of stock clients", func(t *testing.T) {
 		ctx, js := library(t, c)
 		store := must(js.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: "o"}))(t)

@@ -10,7 +10,7 @@ import (
 
 func TestNamesAndLists(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #57 subject filter selects streams", func(t *testing.T) {
 		c := c.in(t)
 		c.create("F1", `"subjects":["f.*.x"]`)
@@ -39,7 +39,7 @@ func TestNamesAndLists(t *testing.T) {
 
 func TestStreamCalls(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #58 only info has a cluster block", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", "").has("cluster", "")
@@ -152,7 +152,7 @@ func TestStreamCalls(t *testing.T) {
 
 func TestMessageGet(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("G", `"subjects":["g.*"]`)
 	c.stored("g.a", "one", "A: b")
 	middle := time.Now().UTC().Format(time.RFC3339Nano)
@@ -191,7 +191,7 @@ func TestMessageGet(t *testing.T) {
 func TestSubjectsBeyondOnePage(t *testing.T) {
 	t.Parallel()
 	const page = 100_000
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["s.*"],"storage":"memory"`)
 	for i := range page + 1 {
 		if subject := fmt.Sprintf("s.%06d", i); i%1000 == 0 {

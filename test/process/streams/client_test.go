@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/virtual"
 )
 
 // streams is the configuration of most tests.
@@ -28,6 +29,13 @@ func start(tb testing.TB, config string) (*server.Server, *client) {
 	tb.Helper()
 	s := server.Start(tb, server.Options{Config: config})
 	return s, connect(tb, s, "")
+}
+
+// serve runs a server with streams in this process, and connects to it.
+func serve(tb testing.TB) *client {
+	tb.Helper()
+	config := fmt.Sprintf("server_name: n1\njetstream { store_dir: %q }\n", tb.TempDir())
+	return connect(tb, virtual.StartRealTime(tb, server.Options{Config: config}), "")
 }
 
 // startIn is start in a folder that outlives the server.

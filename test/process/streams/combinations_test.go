@@ -46,7 +46,7 @@ func TestRestartReleasesWhatOnlyAMemoryConsumerHeld(t *testing.T) {
 
 func TestAckRemovesAWorkQueueMessageThatTheFilterNoLongerMatches(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["a","b"],"retention":"workqueue"`)
 	c.stored("a", "job")
 	c.filtered("a")
@@ -58,7 +58,7 @@ func TestAckRemovesAWorkQueueMessageThatTheFilterNoLongerMatches(t *testing.T) {
 
 func TestWiderFilterFindsMessagesBehindTheLastPulledOne(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["a","b"]`)
 	for _, subject := range []string{"b", "a", "b", "b"} {
 		c.stored(subject, "x")
@@ -70,7 +70,7 @@ func TestWiderFilterFindsMessagesBehindTheLastPulledOne(t *testing.T) {
 
 func TestNakAndProgressOfAnUndeliveredMessageAreAnswered(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	c.stored("S", "x")
 	c.filtered("S")
@@ -85,7 +85,7 @@ func TestNakAndProgressOfAnUndeliveredMessageAreAnswered(t *testing.T) {
 
 func TestPauseIsAnnouncedOnChangesAndUpdatesOnly(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	c.filtered("S")
 	c.done("CONSUMER.PAUSE.S.c", `{"pause_until":"2200-01-01T00:00:00Z"}`)
@@ -126,7 +126,7 @@ func TestMirrorOfAnEmptiedStreamTakesItsSequence(t *testing.T) {
 
 func TestSourceNamesItselfInItsConsumer(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"retention":"workqueue"`)
 	created := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.CONSUMER.CREATED.S.*")
 	c.create("D", `"sources":[{"name":"S"}]`)
@@ -140,7 +140,7 @@ func TestSourceNamesItselfInItsConsumer(t *testing.T) {
 
 func TestAtomicBatchNamesTheSequenceThatALaterMessageMissed(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"allow_atomic":true`)
 	c.stored("S", "x")
 	c.exchange("S", "x", "Nats-Batch-Id: b", "Nats-Batch-Sequence: 1")
@@ -150,7 +150,7 @@ func TestAtomicBatchNamesTheSequenceThatALaterMessageMissed(t *testing.T) {
 
 func TestRequestsWithSeveralFaultsNameTheSameOne(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.refused("STREAM.CREATE.N", `{"name":"N","allow_msg_counter":true,"allow_msg_schedules":true,
 		"discard_new_per_subject":true}`, 10052, "counter stream cannot use message schedules")
 	c.refused("STREAM.SNAPSHOT.S", `{"unknown":1}`, 10059, "stream not found")
@@ -172,7 +172,7 @@ func TestRollupWithoutInterestStillRemovesMessages(t *testing.T) {
 
 func TestDeliverLastStartsAtTheLastSequenceEvenIfItWasDeleted(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["a"]`)
 	c.stored("a", "x")
 	c.stored("a", "x")
@@ -185,7 +185,7 @@ func TestDeliverLastStartsAtTheLastSequenceEvenIfItWasDeleted(t *testing.T) {
 // Here Trellis differs from nats-server on purpose: see unsafeRefilter in the differential test.
 func TestWorkQueueMessageAckedByItsNewConsumerIsNotPendingInTheOldOne(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["a","b"],"retention":"workqueue"`)
 	c.stored("a", "job")
 	c.filtered("a")

@@ -8,7 +8,7 @@ import (
 
 func TestStreamConfiguration(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	update := func(c *client, name, settings string) document {
 		c.Helper()
 		return c.call("STREAM.UPDATE."+name, `{"name":"`+name+`",`+settings+"}")

@@ -11,7 +11,7 @@ import (
 
 func TestCopies(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("O", `"subjects":["o.*"],"allow_direct":true`)
 	c.stored("o.a", "first")
 	c.create("M", `"mirror":{"name":"O"},"mirror_direct":true`)
@@ -128,7 +128,7 @@ func TestCopiesThatHaveGoneAreNotMadeAgain(t *testing.T) {
 
 func TestNoCopyOvertakesOneThatHasNoRoom(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("O", "")
 	bodies := []string{"small", long("x", 2000), "small again"}
 	for _, body := range bodies {
@@ -148,7 +148,7 @@ func TestNoCopyOvertakesOneThatHasNoRoom(t *testing.T) {
 func TestSourcesAreToldApartByAllTheirTransforms(t *testing.T) {
 	t.Parallel()
 	const source = `{"name":"O","subject_transforms":[{"src":"o.a","dest":%q},{"src":"o.b"}]}`
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("O", `"subjects":["o.*"]`)
 	c.stored("o.a", "x")
 	c.create("Q", fmt.Sprintf(`"sources":[`+source+`]`, "one"))

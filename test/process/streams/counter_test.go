@@ -70,7 +70,7 @@ func TestCounters(t *testing.T) {
 
 func TestSourcedCounters(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #125 sourced counters aggregate", func(t *testing.T) {
 		c := c.in(t)
 		for _, origin := range []string{"EU", "US"} {

@@ -46,7 +46,7 @@ func TestCaughtUpWatcherGetsValuesThatAreReplacedAtOnce(t *testing.T) {
 
 func TestPushBoundFollowsTheSubscriptionAtOnce(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	for i := range 10 {
 		name := fmt.Sprint("d", i)
@@ -61,7 +61,7 @@ func TestPushBoundFollowsTheSubscriptionAtOnce(t *testing.T) {
 
 func TestLoweredMaxDeliverEndsRedelivery(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	c.consumer("S", "C", `,"max_deliver":5`)
 	advisories := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.S.C")
@@ -81,7 +81,7 @@ func TestLoweredMaxDeliverEndsRedelivery(t *testing.T) {
 
 func TestDeadLetterReasonStaysOneHeader(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	c.create("DEAD", `"allow_rollup_hdrs":true,"allow_direct":true`)
 	c.stored("DEAD", "earlier")

@@ -58,7 +58,7 @@ func sequences(all []*nats.Msg) string {
 
 func TestDirectGet(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("D", `"subjects":["d.>"],"allow_direct":true`)
 	before := time.Now().UTC().Format(time.RFC3339Nano)
 	for i, name := range []string{"d.a", "d.b", "d.a", "d.c", "d.b", "d.a"} {

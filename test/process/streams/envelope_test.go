@@ -121,7 +121,7 @@ func TestWithoutJetStream(t *testing.T) {
 
 func TestStrictness(t *testing.T) {
 	t.Parallel()
-	_, strict := start(t, streams)
+	strict := serve(t)
 	_, lax := start(t, "jetstream { store_dir: data, strict: false }")
 	t.Run("spec 05 #7 strict mode rejects unknown fields", func(t *testing.T) {
 		const body = `{"name":"S","nope":1}`
@@ -186,7 +186,7 @@ accounts { A { jetstream: enabled }, B { users: [{user: b, password: p}] }, SYS 
 
 func TestConsumersOfMissingStreamAreAnEmptyList(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	for _, call := range []string{"CONSUMER.LIST.NOPE", "CONSUMER.NAMES.NOPE"} {
 		c.refused(call, "", 10059, "").has("consumers", "[]")
 	}

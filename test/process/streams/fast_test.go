@@ -62,7 +62,7 @@ func (b *fastBatch) hears(answers ...string) {
 
 func TestFastBatch(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #106 fast batch flows", func(t *testing.T) {
 		c := c.in(t)
 		c.create("F", `"allow_batched":true`)

@@ -4,7 +4,7 @@ import "testing"
 
 func TestSubjectsWithWhiteSpaceAreRefused(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["in.>"],"allow_msg_schedules":true`)
 	c.refused("STREAM.SNAPSHOT.S", `{"deliver_subject":"a 1 0\r\n\r\nPING\r\nb"}`, 10015, "deliver subject not valid")
 	c.publish("in.a", "", "Nats-Schedule: @at 2999-01-01T00:00:00Z", "Nats-Schedule-Target: in.New Zealand").

@@ -77,7 +77,7 @@ func TestOldSnapshots(t *testing.T) {
 	check(t, files.Close())
 	check(t, frames.Close())
 
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #76 restore of v2 and v1 snapshots", func(t *testing.T) {
 		c := c.in(t)
 		c.restore("NEW", `{"config":{"name":"NEW"},"state":{}}`, packed.Bytes()).isError(10062, "restore failed: stream names do not match")

@@ -44,7 +44,7 @@ func TestRequestsOutOfRangeAreRefusedAndTheStreamGoesOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			_, c := start(t, streams)
+			c := serve(t)
 			c.create("S", `"subjects":["s.*"]`)
 			c.consumer("S", "C", "")
 			c.stored("s.a", "first")
@@ -74,7 +74,7 @@ func TestConsumerWithTheHighestStartSequenceSurvivesARestart(t *testing.T) {
 
 func TestStartTimesBeyondUnixNanosecondsAreOrdered(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", "")
 	c.stored("S", "")
 	for year, pending := range map[string]string{"1500": "1", "1600": "1", "2300": "0", "2500": "0"} {

@@ -225,7 +225,7 @@ func TestPublish(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	gone := func(t *testing.T, name string) {
 		t.Helper()
 		until(t, name+" is empty", func() bool { return c.in(t).call("STREAM.INFO."+name, "").get("state/messages") == "0" })
@@ -282,7 +282,7 @@ func TestExpiry(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #112 interest stream without consumers stores nothing", func(t *testing.T) {
 		c := c.in(t)
 		c.create("INT", `"retention":"interest"`)

@@ -37,7 +37,7 @@ const restoreS = `{"config":{"name":"S"}}`
 // The window may have been shorter when they were published.
 func TestRestoreKeepsMessagesWithOneID(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	created := natsgo.Subscribe(t, c.Conn, "$JS.EVENT.ADVISORY.STREAM.CREATED.S")
 	content := archived(t, storedAgo(time.Minute, "S", "Nats-Msg-Id: 1"), storedAgo(0, "S", "Nats-Msg-Id: 1"))
 	c.restore("S", restoreS, content).has("state/messages", "2")
@@ -62,7 +62,7 @@ func TestRestoreCountsStreamsThatCameMeanwhile(t *testing.T) {
 
 func TestSnapshotHasTheConsumersThatItCounts(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"storage":"memory"`)
 	c.done("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C"}}`)
 	c.done("STREAM.SNAPSHOT.S", `{"deliver_subject":"copy"}`).has("state/consumer_count", "1")

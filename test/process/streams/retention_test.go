@@ -31,7 +31,7 @@ func (c *client) holds(t *testing.T, stream, messages string) {
 
 func TestRetention(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 05 #113 interest message goes after the last ack", func(t *testing.T) {
 		c := c.in(t)
 		c.create("I", `"subjects":["i.*"],"retention":"interest"`)

@@ -103,7 +103,7 @@ const scheduling = `"subjects":["in.*","out.*"],"allow_msg_schedules":true,"allo
 
 func TestSchedulesThatAreFoundPublishOnlyWhatWasMissed(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.restore("T", `{"config":{`+scheduling+`}}`, archived(t,
 		storedAgo(4*time.Hour, "out.old", "Nats-Scheduler: in.missed", "Nats-Schedule-Next: 2999-01-01T00:00:00Z"),
 		storedAgo(210*time.Minute, "in.done", "Nats-Schedule: @every 2h", "Nats-Schedule-Target: out.done"),
@@ -115,7 +115,7 @@ func TestSchedulesThatAreFoundPublishOnlyWhatWasMissed(t *testing.T) {
 
 func TestScheduleAtTheZeroTimePublishesOnce(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("T", scheduling)
 	c.stored("in.a", "x", "Nats-Schedule: @at 0001-01-01T00:00:00Z", toTarget)
 	c.last(t, "out.a", is("x"))
@@ -124,7 +124,7 @@ func TestScheduleAtTheZeroTimePublishesOnce(t *testing.T) {
 
 func TestScheduledMessagesAreRenamed(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("T", scheduling+`,"subject_transform":{"src":"out.a","dest":"out.b"}`)
 	c.stored("in.a", "x", past, toTarget)
 	c.last(t, "out.b", is("x"))
@@ -132,7 +132,7 @@ func TestScheduledMessagesAreRenamed(t *testing.T) {
 
 func TestScheduleEndsThoughNobodyWantsItsMessage(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("T", scheduling+`,"retention":"interest"`)
 	c.done("CONSUMER.CREATE.T.C", `{"stream_name":"T","config":{"durable_name":"C","ack_policy":"explicit","filter_subject":"in.*"}}`)
 	c.stored("in.a", "x", past, toTarget)
@@ -141,7 +141,7 @@ func TestScheduleEndsThoughNobodyWantsItsMessage(t *testing.T) {
 
 func TestSchedulesAddNothingToASealedStream(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	const settings = `"subjects":["s.*"],"allow_msg_schedules":true`
 	c.create("S", settings)
 	c.create("T", scheduling)

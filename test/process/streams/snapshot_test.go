@@ -67,7 +67,7 @@ func (c *client) restore(name, request string, content []byte) document {
 
 func TestSnapshots(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("S", `"subjects":["s.>"],"metadata":{"a":"b"}`)
 	for i := range 60 {
 		c.stored(fmt.Sprint("s.", i%5), strings.Repeat(fmt.Sprint(i*i, " "), 200), fmt.Sprint("Nats-Msg-Id: ", i))
@@ -169,7 +169,7 @@ func TestSnapshots(t *testing.T) {
 	})
 	t.Run("advisories", func(t *testing.T) {
 		// On a shared server, the last advisory of an earlier snapshot could still arrive.
-		_, c := start(t, streams)
+		c := serve(t)
 		c.create("S", "")
 		c.stored("S", "x")
 		info := c.done("STREAM.INFO.S", "")
@@ -199,7 +199,7 @@ func (d document) in(tb testing.TB) document { return document{tb, d.text} }
 
 func TestSnapshotOfConsumers(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	t.Run("spec 06 #119 snapshot keeps consumer state", func(t *testing.T) {
 		c := c.in(t)
 		c.create("S", "")

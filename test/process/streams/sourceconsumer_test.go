@@ -4,7 +4,7 @@ import "testing"
 
 func TestOriginAtItsConsumerLimitIsCopied(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("A", `"retention":"interest","max_consumers":1`)
 	c.consumer("A", "FIRST", "")
 	c.stored("A", "")
@@ -19,7 +19,7 @@ func TestOriginAtItsConsumerLimitIsCopied(t *testing.T) {
 
 func TestOriginWithShortInactivityLimitIsCopied(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("A", `"consumer_limits":{"inactive_threshold":5000000000}`)
 	c.stored("A", "")
 	c.create("D", copyKinds["sources"])
@@ -43,7 +43,7 @@ func TestCopyEndedRightAfterARestartLeavesNoConsumer(t *testing.T) {
 
 func TestChangedSourceKeepsItsInterest(t *testing.T) {
 	t.Parallel()
-	_, c := start(t, streams)
+	c := serve(t)
 	c.create("A", `"retention":"interest"`)
 	c.create("D", copyKinds["sources"]+`,"max_msgs":1,"discard":"new"`)
 	until(t, "it copies", func() bool { return c.state("A", "consumer_count") == "1" })

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -130,12 +131,19 @@ func (p listedPackage) written(t *testing.T) []string {
 	return slices.DeleteFunc(p.files(), func(path string) bool { return ast.IsGenerated(parse(t, path)) })
 }
 
+// parsed has the result of parse by path. Tests only read the trees.
+var parsed sync.Map
+
 func parse(t *testing.T, path string) *ast.File {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
+	if file, found := parsed.Load(path); found {
+		return file.(*ast.File)
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
+	parsed.Store(path, file)
 	return file
 }
 

@@ -29,7 +29,7 @@ type habit struct {
 var habits = []habit{
 	{"changes of state inside an if or switch", countHiddenChanges, 406},
 	{"assignments of three or more values", countWideAssignments, 227},
-	{"lines over 120 columns", countLongLines, 687},
+	{"lines over 120 columns", countLongLines, 686},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.

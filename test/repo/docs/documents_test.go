@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // A document is a Markdown file of the repository.
 type document struct {

@@ -12,10 +12,14 @@ import (
 
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestAssignmentsSurviveFailoverAndRestart(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testAssignmentsSurviveFailoverAndRestart)
+}
+
+func testAssignmentsSurviveFailoverAndRestart(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	leader := c.settle(c.Servers...)
 	id, follower := metaOf(leader).ID(), c.others(leader)[0]
@@ -60,7 +64,10 @@ func TestAssignmentsSurviveFailoverAndRestart(t *testing.T) {
 }
 
 func TestConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testConcurrentCreationsOfOneNameHaveOneWinner)
+}
+
+func testConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	errs := make([]error, 12)
 	var requests sync.WaitGroup
@@ -77,7 +84,10 @@ func TestConcurrentCreationsOfOneNameHaveOneWinner(t *testing.T) {
 
 // Who founds it depends on whether the last server comes within ten seconds; TestChoiceOfFounders has those rules.
 func TestServersThatStartApartFoundOneCluster(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testServersThatStartApartFoundOneCluster)
+}
+
+func testServersThatStartApartFoundOneCluster(t *testing.T) {
 	c := reserveMeta(t, "", "", "")
 	c.Servers[1].Start()
 	c.Servers[2].Start()
@@ -95,7 +105,10 @@ func TestServersThatStartApartFoundOneCluster(t *testing.T) {
 }
 
 func TestMajorityBootstrapsAndTheRestJoinsLater(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testMajorityBootstrapsAndTheRestJoinsLater)
+}
+
+func testMajorityBootstrapsAndTheRestJoinsLater(t *testing.T) {
 	c := reserveMeta(t, "", "", "")
 	late := c.Servers[0]
 	for _, s := range c.others(late) {
@@ -108,7 +121,10 @@ func TestMajorityBootstrapsAndTheRestJoinsLater(t *testing.T) {
 }
 
 func TestServerWithoutJetStreamIsNoMember(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testServerWithoutJetStreamIsNoMember)
+}
+
+func testServerWithoutJetStreamIsNoMember(t *testing.T) {
 	c := reserveMeta(t, "", "", "")
 	c.Servers[0].Settings.Config = ""
 	for _, s := range c.Servers {
@@ -119,8 +135,9 @@ func TestServerWithoutJetStreamIsNoMember(t *testing.T) {
 	}
 }
 
-func TestWipedServersRejoin(t *testing.T) {
-	t.Parallel()
+func TestWipedServersRejoin(t *testing.T) { vnet.Test(t, testWipedServersRejoin) }
+
+func testWipedServersRejoin(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	leader := c.settle(c.Servers...)
 	id := metaOf(leader).ID()
@@ -147,7 +164,10 @@ func TestWipedServersRejoin(t *testing.T) {
 }
 
 func TestClustersWithDifferentIDsNeverMerge(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testClustersWithDifferentIDsNeverMerge)
+}
+
+func testClustersWithDifferentIDsNeverMerge(t *testing.T) {
 	c := reserveMeta(t, "", "", "", "")
 	left, right := c.Servers[:2], c.Servers[2:]
 	for i, side := range [][]*testcluster.Server{left, right} {
@@ -173,7 +193,10 @@ func TestClustersWithDifferentIDsNeverMerge(t *testing.T) {
 }
 
 func TestRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testRemovedServerIsReplacedAndStaysOutUntilWiped)
+}
+
+func testRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
 	c := startMeta(t, "", "", "", "")
 	leader := c.settle(c.Servers...)
 	a := c.create(leader, spec("A", 3))
@@ -201,8 +224,9 @@ func TestRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
 	c.settle(c.Servers...)
 }
 
-func TestLeaderCanRemoveItself(t *testing.T) {
-	t.Parallel()
+func TestLeaderCanRemoveItself(t *testing.T) { vnet.Test(t, testLeaderCanRemoveItself) }
+
+func testLeaderCanRemoveItself(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	leader := c.settle(c.Servers...)
 	if err := metaOf(leader).RemoveServer(c.context(), leader.Name); err != nil {
@@ -212,8 +236,9 @@ func TestLeaderCanRemoveItself(t *testing.T) {
 	c.await("it has left", func() bool { return metaOf(leader).Removed() && len(next.Status().Members) == 2 })
 }
 
-func TestStepDown(t *testing.T) {
-	t.Parallel()
+func TestStepDown(t *testing.T) { vnet.Test(t, testStepDown) }
+
+func testStepDown(t *testing.T) {
 	c := startMeta(t, "server_tags: [a]", "server_tags: [b]", "server_tags: [c]")
 	leader := c.settle(c.Servers...)
 	next, asker := c.others(leader)[1], metaOf(c.others(leader)[0])
@@ -235,8 +260,9 @@ func TestStepDown(t *testing.T) {
 	}
 }
 
-func TestRescueAfterLosingAMajority(t *testing.T) {
-	t.Parallel()
+func TestRescueAfterLosingAMajority(t *testing.T) { vnet.Test(t, testRescueAfterLosingAMajority) }
+
+func testRescueAfterLosingAMajority(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	leader := c.settle(c.Servers...)
 	survivor := c.others(leader)[0]
@@ -269,7 +295,10 @@ func TestRescueAfterLosingAMajority(t *testing.T) {
 }
 
 func TestUsageIsSummedOverTheOtherServers(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testUsageIsSummedOverTheOtherServers)
+}
+
+func testUsageIsSummedOverTheOtherServers(t *testing.T) {
 	c := startMeta(t, "", "", "")
 	var mu sync.Mutex
 	var remote []meta.Usage
@@ -300,7 +329,10 @@ func TestUsageIsSummedOverTheOtherServers(t *testing.T) {
 }
 
 func TestWatchersSeeChangesInOrderUntilTheTombstoneIsReleased(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testWatchersSeeChangesInOrderUntilTheTombstoneIsReleased)
+}
+
+func testWatchersSeeChangesInOrderUntilTheTombstoneIsReleased(t *testing.T) {
 	c := startMeta(t, "", "")
 	first := c.create(c.Servers[0], spec("A", 2))
 	var mu sync.Mutex
@@ -337,7 +369,10 @@ func TestWatchersSeeChangesInOrderUntilTheTombstoneIsReleased(t *testing.T) {
 }
 
 func TestStoreDirectoryOfAnotherServerIsRefused(t *testing.T) {
-	t.Parallel()
+	vnet.Test(t, testStoreDirectoryOfAnotherServerIsRefused)
+}
+
+func testStoreDirectoryOfAnotherServerIsRefused(t *testing.T) {
 	c := startMeta(t, "", "")
 	c.wipe(c.Servers[1])
 	c.Servers[0].Stop()

@@ -10,14 +10,14 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/plugins/host"
 )
 
 // Commands returns the subcommands of "trellis plugin".
-func Commands(drivers daemon.Drivers) []*cli.Command {
+func Commands(drivers host.Drivers) []*cli.Command {
 	return []*cli.Command{deployCommand(drivers), historyCommand(), rollbackCommand(), removeCommand(), pushCommand()}
 }
 
@@ -51,7 +51,7 @@ func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, er
 }
 
 // OptionFlags returns the flags for the options of a transform, and the function that reads them.
-func OptionFlags(drivers daemon.Drivers) ([]cli.Flag, func(*cli.Command) (api.Options, error)) {
+func OptionFlags(drivers host.Drivers) ([]cli.Flag, func(*cli.Command) (api.Options, error)) {
 	options := newTransformOptions(drivers)
 	return options.flags(), options.read
 }

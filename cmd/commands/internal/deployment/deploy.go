@@ -9,11 +9,11 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/plugins/host"
 )
 
-func deployCommand(drivers daemon.Drivers) *cli.Command {
+func deployCommand(drivers host.Drivers) *cli.Command {
 	options := newTransformOptions(drivers)
 	own := []cli.Flag{
 		&cli.StringFlag{Name: "driver", Usage: "`NAME` of a compiled-in driver to deploy instead of a module"},

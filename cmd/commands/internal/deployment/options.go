@@ -9,9 +9,9 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/deploy/api"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -23,7 +23,7 @@ var notOptions = []string{"name", "driver", "wasm", "script", "process", "addres
 // transformOptions are the options of a configured transform, with those of the sandboxed runtimes.
 type transformOptions []*option.Option
 
-func newTransformOptions(drivers daemon.Drivers) transformOptions {
+func newTransformOptions(drivers host.Drivers) transformOptions {
 	rows := slices.Clone(config.Table().Lookup("transforms").Table.Options())
 	for _, runtime := range drivers.Runtimes {
 		if kind := api.Kind(runtime.Name()); kind == api.WASM || kind == api.Script {
