@@ -57,7 +57,7 @@ func startMeta(t *testing.T, configs ...string) *metaCluster {
 	return c
 }
 
-func metaOf(s *testcluster.Server) *meta.Cluster { return s.Node().Replication().Meta }
+func metaOf(s *testcluster.Server) *meta.Cluster { return s.Replication().Meta }
 
 // settle waits until the given servers are current voters of one group and see each other, and returns their leader.
 func (c *metaCluster) settle(servers ...*testcluster.Server) (leader *testcluster.Server) {

@@ -91,7 +91,7 @@ func testServersThatStartApartFoundOneCluster(t *testing.T) {
 	c := reserveMeta(t, "", "", "")
 	c.Servers[1].Start()
 	c.Servers[2].Start()
-	c.await("the two are linked", func() bool { return c.Servers[1].Node().Replication().Transport.Up("n3") })
+	c.await("the two are linked", func() bool { return c.Servers[1].Replication().Transport.Up("n3") })
 	c.Servers[0].Start()
 	c.settle(c.Servers...)
 	founded, joined := 0, 0
@@ -275,7 +275,7 @@ func testRescueAfterLosingAMajority(t *testing.T) {
 		s.Stop()
 	}
 	c.await("the survivor is alone", func() bool {
-		return m.Leader() == "" && len(survivor.Node().Replication().Transport.Peers()) == 0
+		return m.Leader() == "" && len(survivor.Replication().Transport.Peers()) == 0
 	})
 	found, err := m.Rescue(c.context(), false)
 	if err != nil || len(found) != 1 || found[0].From != survivor.Name || len(found[0].Offline) != 2 || found[0].Done {
