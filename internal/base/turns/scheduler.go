@@ -6,38 +6,39 @@ import (
 )
 
 const (
-	// Small is how many bytes a flow may have under way without waiting for the window.
+	// Small is the number of in-flight bytes up to which a flow bypasses the window.
 	Small = 64 << 10
-	// minWindow is the least window in bytes, unless the limit is lower.
+	// minWindow is the minimum window size in bytes, unless Limit is lower.
 	minWindow = 1 << 20
-	// The window shrinks when a write takes longer than both minDelay and delayFactor times the shortest.
+	// The window shrinks when a write's latency exceeds both minDelay and delayFactor times the minimum latency.
 	minDelay    = 5 * time.Millisecond
 	delayFactor = 4
-	// soleDelay takes the place of minDelay once soleBytes have been offered while no second flow was under way.
+	// soleDelay replaces minDelay once soleBytes have been offered with only one flow active.
 	soleDelay = 50 * time.Millisecond
 	soleBytes = 8 << 20
 )
 
-// Scheduler decides when writes, of type T, enter a resource. K identifies a flow. It is not safe for concurrent use.
+// Scheduler admits writes of type T to a shared resource by fair queueing. K identifies a flow. It is not safe for
+// concurrent use.
 type Scheduler[K comparable, T any] struct {
-	// Limit is the largest window in bytes. Small flows may exceed it by a quarter.
+	// Limit is the maximum window size in bytes. Small flows may exceed it by a quarter.
 	Limit int
 
 	window   int
-	active   int           // bytes that have entered and are not done
-	shortest time.Duration // of a large write; 0 before the first
-	sole     int           // bytes offered since two flows were under way, up to soleBytes
-	flows    map[K]flow    // those with active or held writes
+	active   int           // bytes in flight: admitted and not yet completed
+	shortest time.Duration // minimum latency of a large write; 0 before the first sample
+	sole     int           // bytes offered since two flows were last active, capped at soleBytes
+	flows    map[K]flow    // flows with in-flight or queued writes
 	held     writes[K, T]
-	clock    uint64 // the tag of the last held write that has entered
+	clock    uint64 // virtual time: the finish tag of the last dequeued write
 }
 
 type flow struct {
-	active, held int    // bytes
-	tag          uint64 // of its last held write
+	active, held int    // bytes in flight and bytes queued
+	tag          uint64 // finish tag of the flow's last queued write
 }
 
-// write is one that is held. Writes enter in the order of their tags.
+// write is a queued write. Writes are admitted in the order of their finish tags.
 type write[K comparable, T any] struct {
 	key   K
 	size  int
@@ -45,13 +46,13 @@ type write[K comparable, T any] struct {
 	value T
 }
 
-// Holding reports whether some writes are held.
+// Holding reports whether any write is queued.
 func (s *Scheduler[K, T]) Holding() bool { return len(s.held) > 0 }
 
-// Holds reports whether some writes of a flow are held.
+// Holds reports whether a flow has queued writes.
 func (s *Scheduler[K, T]) Holds(key K) bool { return s.flows[key].held > 0 }
 
-// IsSmall reports whether a flow would have little under way with one more write.
+// IsSmall reports whether a flow has no queued writes and stays within the small-flow limit after one more write.
 func (s *Scheduler[K, T]) IsSmall(key K, size int) bool {
 	f := s.flows[key]
 	return f.held == 0 && f.active+size <= min(Small, s.Limit/16)
@@ -59,7 +60,8 @@ func (s *Scheduler[K, T]) IsSmall(key K, size int) bool {
 
 func (s *Scheduler[K, T]) currentWindow() int { return min(max(s.window, minWindow), s.Limit) }
 
-// Offer takes a write of a positive size, and reports whether it enters now. If not, Next returns it later.
+// Offer submits a write of a positive size, and reports whether it is admitted immediately. Otherwise the write is
+// queued, and Next returns it later.
 func (s *Scheduler[K, T]) Offer(key K, size int, value T) bool {
 	if s.flows == nil {
 		s.flows = make(map[K]flow)
@@ -83,7 +85,7 @@ func (s *Scheduler[K, T]) Offer(key K, size int, value T) bool {
 	return enters
 }
 
-// Next returns a held write that enters now. Call it after Done until it reports false.
+// Next dequeues and admits a write if the window has room. Call it after Done until it reports false.
 func (s *Scheduler[K, T]) Next() (value T, ok bool) {
 	if s.active >= s.currentWindow() {
 		return value, false
@@ -91,7 +93,7 @@ func (s *Scheduler[K, T]) Next() (value T, ok bool) {
 	return s.Force()
 }
 
-// Force is Next without regard to the window.
+// Force is like Next, but ignores the window.
 func (s *Scheduler[K, T]) Force() (value T, ok bool) {
 	if !s.Holding() {
 		return value, false
@@ -106,7 +108,7 @@ func (s *Scheduler[K, T]) Force() (value T, ok bool) {
 	return w.value, true
 }
 
-// Done ends a write that has entered. took is the time since then, or 0 if that says nothing about the resource.
+// Done completes an admitted write. took is its latency since admission, or 0 if that is not a valid sample.
 func (s *Scheduler[K, T]) Done(key K, size int, took time.Duration) {
 	if took > 0 {
 		s.adapt(size, took)
@@ -121,7 +123,7 @@ func (s *Scheduler[K, T]) Done(key K, size int, took time.Duration) {
 	}
 }
 
-// adapt grows the window by half, or halves it, in the time of one window.
+// adapt adjusts the window by half of a write's size, so a full window of writes grows or shrinks it by 50%.
 func (s *Scheduler[K, T]) adapt(size int, took time.Duration) {
 	if s.shortest == 0 || took < s.shortest {
 		s.shortest = took
@@ -139,7 +141,7 @@ func (s *Scheduler[K, T]) adapt(size int, took time.Duration) {
 	}
 }
 
-// writes is a heap.Interface.
+// writes is a min-heap ordered by finish tag. It implements heap.Interface.
 type writes[K comparable, T any] []write[K, T]
 
 func (h writes[K, T]) Len() int           { return len(h) }

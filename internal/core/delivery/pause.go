@@ -63,7 +63,7 @@ func (s *Source) noteDelivery(to *destination) {
 	t := to.sub.target
 	switch {
 	case s.peer != nil && t.bundles != nil:
-		if s.leaf == nil && t.out.Crowded() && to.sub.takesBundles() {
+		if s.leaf == nil && t.out.Saturated() && to.sub.takesBundles() {
 			s.dispatcher.askToPause(s.peer.peer.ID, to)
 		}
 	case s.kind == KindClient && t.peer != nil && to.sub.account.paused.Load() != nil:

@@ -52,8 +52,8 @@ func (l *Limits) waitMark() int64 {
 	return l.highWater()
 }
 
-// Crowded reports whether senders to an inbox should wait. It takes no lock.
-func (o *Outbox) Crowded() bool {
+// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock.
+func (o *Outbox) Saturated() bool {
 	in := o.inbox
 	return o.gated.Load() ||
 		in != nil && (in.waiters.Load() > 0 || in.share.Exceeds(bulkLevel, 0) || in.share.Bytes() > maxBacklog)

@@ -9,15 +9,15 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
 
-// lostServerMemory is how long a server that has fallen silent still counts as a member, if no configured route leads
-// to it. Nothing tells it from one that was switched off for good.
+// lostServerMemory is how long an unresponsive server still counts as a cluster member if no configured route points
+// to it. Such a server cannot be distinguished from a decommissioned one.
 const lostServerMemory = time.Hour
 
 // lostServer is a server whose last route has closed.
 type lostServer struct {
 	name, url string
 	since     time.Time
-	left      bool // it has closed the route itself, as at a shutdown
+	left      bool // the server closed the route itself, for example at shutdown
 }
 
 func (r *Router) noteLostLocked(info *peerproto.Info, reason peer.Reason) {
@@ -27,15 +27,15 @@ func (r *Router) noteLostLocked(info *peerproto.Info, reason peer.Reason) {
 	}
 }
 
-// forgetLostLocked removes the earlier runs of a server, and the entries that are too old.
+// forgetLostLocked removes expired entries, and those for previous instances of the given server.
 func (r *Router) forgetLostLocked(info *peerproto.Info) {
 	maps.DeleteFunc(r.lost, func(_ string, s lostServer) bool {
 		return s.name == info.Name || s.url == info.IP || r.clock.Now().Sub(s.since) > lostServerMemory
 	})
 }
 
-// Unreached returns the servers that may be running but have no route: those that a configured route leads to, and
-// those that have fallen silent. One whose name is not known is given by its configured address.
+// Unreached returns the servers that may be running but are not connected: the targets of configured routes, and
+// servers that stopped responding. A server whose name is unknown is identified by its configured address.
 func (r *Router) Unreached() (servers []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
