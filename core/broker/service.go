@@ -202,13 +202,18 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 		r.refused.Add(1)
 		if len(m.Reply) > 0 {
 			requests = append(requests, request{m.Account, string(m.Reply)})
-		} else {
+		} else if r.target.CountsDrops(m.Tag) {
 			lost++
 		}
 	}
 	if lost > 0 {
-		r.broker.dispatcher.Drops().Report(drops.InboxFull, lost, r.target.ID(), func() string {
-			return fmt.Sprintf("%s in account %q: its inbox is full", r.options.Name, m.Account)
+		cause, reason := drops.InboxFull, "its inbox is full"
+		if r.target.Closed() {
+			cause = drops.StreamClosed
+			reason = "it has ended on this server"
+		}
+		r.broker.dispatcher.Drops().Report(cause, lost, r.target.ID(), func() string {
+			return fmt.Sprintf("%s in account %q: %s", r.options.Name, m.Account, reason)
 		})
 	}
 	if len(requests) == 0 {

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"bytes"
 	"context"
 	"slices"
 	"sync"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -128,11 +131,22 @@ func (c *cluster) assigned(a *meta.Assignment) {
 		config, _ = c.configOf(a) // the stream's own servers report an error
 	}
 	c.mirrors.set(a, config)
+	c.announceSubjects(a)
 	if c.lacksReplicas(a) {
 		c.unscaled.LoadOrStore(a.ID, false)
 	} else {
 		c.unscaled.Delete(a.ID)
 	}
+}
+
+// announceSubjects lets the dispatcher detect messages for the stream while it has no leader.
+func (c *cluster) announceSubjects(a *meta.Assignment) {
+	stream := delivery.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
+	if !a.Deleted {
+		stream.Subjects = a.Subjects
+		stream.Dormant = bytes.Contains(a.Config, []byte(transfer.OriginKey)) // saves decoding every configuration
+	}
+	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
 }
 
 // metaChanged runs when the meta group's leader or servers change.
@@ -208,6 +222,7 @@ func (c *cluster) close() {
 	}
 	c.js.Broker.Sessions().SetFallbackResponder(nil)
 	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(nil)
+	c.js.Broker.Sessions().Dispatcher().ClearClusterStreams()
 	c.Meta.ReportUsage(nil, nil)
 	c.stopCalls()
 	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)

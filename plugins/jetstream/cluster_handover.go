@@ -18,6 +18,8 @@ const (
 	handOverTimeout = 2 * time.Second
 	// drainTime is how long a leader that steps down still stores the messages that other servers have sent to it.
 	drainTime = 20 * time.Millisecond
+	// maxInboxDrain bounds the wait for the inbox of a leader that steps down, and inboxPoll is its polling interval.
+	maxInboxDrain, inboxPoll = 500 * time.Millisecond, 2 * time.Millisecond
 )
 
 // LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
@@ -122,6 +124,7 @@ func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor 
 	}
 	s.unsubscribeSubjects()
 	wait.SleepOn(ctx, l.env.Clock, drainTime) // Transfer reports the end of ctx
+	s.awaitEmptyInbox(ctx)
 	err := r.Transfer(ctx, successor)
 	if err != nil {
 		l.serviceMu.Lock()
@@ -133,6 +136,14 @@ func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor 
 		}
 	}
 	return err
+}
+
+// awaitEmptyInbox waits until the stream has handled the messages in its inbox, for at most maxInboxDrain.
+func (s *stream) awaitEmptyInbox(ctx context.Context) {
+	deadline := s.Clock.Now().Add(maxInboxDrain)
+	for s.service.Target().Pending() > 0 && s.Clock.Now().Before(deadline) && ctx.Err() == nil {
+		wait.SleepOn(ctx, s.Clock, inboxPoll)
+	}
 }
 
 func (s *stream) unsubscribeSubjects() {

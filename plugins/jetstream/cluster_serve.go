@@ -98,6 +98,7 @@ func (s *stream) resign() consumer.Pulls {
 	pulls := s.consumers.Resign()
 	s.upstreams.Close()
 	s.publisher.window.Close()
+	s.awaitEmptyInbox(s.js.ctx) // the stream declines each message, with a response or a drop count
 	s.publisher.window.Wait()
 	s.close()
 	return pulls

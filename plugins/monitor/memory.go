@@ -33,7 +33,7 @@ func (c *collector) collectMemory(to chan<- prometheus.Metric, id string) {
 	collect(to, c.memory, s, id)
 	for name, pool := range map[string]*budget.Pool{
 		"inboxes": &s.Inboxes, "routes": &s.Routes, "writes": &s.Writes, "replication": &s.Replication,
-		"accounts": &s.Accounts,
+		"accounts": &s.Accounts, "clients": &s.Clients,
 	} {
 		collect(to, c.pools, pool, id, name)
 	}

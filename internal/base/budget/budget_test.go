@@ -229,3 +229,15 @@ func TestAccountsWithoutALimitOfTheirOwnShareAQuarterOfTheServer(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAtomicBatchesGetAQuarterOfTheServersMemory(t *testing.T) {
+	t.Parallel()
+	const usual = 256 << 20
+	for memory, want := range map[int64]int64{0: usual, 32 << 20: 32 << 20, 256 << 20: 64 << 20, 8 << 30: usual} {
+		var s Server
+		s.SetLimit(memory)
+		if got := s.BatchLimit(usual); got != want {
+			t.Errorf("with %d bytes, batches may hold %d, want %d", memory, got, want)
+		}
+	}
+}

@@ -10,10 +10,16 @@ const (
 	writePart    = 32
 	cachePart    = 32 // for each kind of cache or buffer
 	accountsPart = 4
+	clientsPart  = 2
+	batchPart    = 4
 
-	// pressureDivisor shrinks all parts but the accounts' while the live heap takes three quarters of the memory.
+	// pressureDivisor shrinks the queues and caches while the live heap takes three quarters of the memory. It spares
+	// the accounts' and the clients' parts, whose holders would be refused or closed.
 	pressureDivisor = 4
 )
+
+// minBatchLimit is the size in bytes that open atomic batches may reach under any budget.
+const minBatchLimit = 32 << 20
 
 // liveHeap is the size in bytes of the process's heap after the last collection, or 0 if that is not reported.
 var liveHeap atomic.Int64
@@ -25,6 +31,7 @@ func SetLiveHeap(bytes int64) { liveHeap.Store(bytes) }
 type Server struct {
 	Inboxes     Pool // messages that wait for streams and other services
 	Routes      Pool // messages that wait to be written to routes
+	Clients     Pool // messages that wait to be written to slow clients
 	Writes      Pool // messages that streams have taken, and not yet committed
 	Replication Pool // committed Raft entries that are kept for followers
 	Accounts    Pool // the accounts' budgets; it binds those without a configured limit
@@ -39,6 +46,7 @@ func (s *Server) SetLimit(bytes int64) {
 	pressure := bytes / 4 * 3
 	s.Inboxes.set(bytes/inboxPart, pressure)
 	s.Routes.set(bytes/routePart, pressure)
+	s.Clients.set(bytes/clientsPart, 0)
 	s.Writes.set(bytes/writePart, pressure)
 	s.Replication.set(bytes/cachePart, pressure)
 	s.Accounts.set(bytes/accountsPart, 0)
@@ -70,6 +78,14 @@ func (s *Server) BufferLimit(usual int64) int64 {
 	return min(usual, s.Limit()/cachePart)
 }
 
+// BatchLimit returns how many bytes all open atomic batches may hold, given their usual limit.
+func (s *Server) BatchLimit(usual int64) int64 {
+	if s.Limit() == 0 {
+		return usual
+	}
+	return min(usual, max(s.Limit()/batchPart, minBatchLimit))
+}
+
 // part is a size that shrinks under pressure.
 type part struct {
 	bytes    atomic.Int64
@@ -99,6 +115,32 @@ func (p *part) Limit() int64 {
 type Pool struct {
 	part
 	used, holders atomic.Int64
+	resized       atomic.Pointer[chan struct{}] // nil until Resized is called
+}
+
+func (p *Pool) set(bytes, pressure int64) {
+	before := p.bytes.Load()
+	p.part.set(bytes, pressure)
+	if bytes == before {
+		return
+	}
+	resized := p.resized.Swap(nil)
+	if resized != nil {
+		close(*resized)
+	}
+}
+
+// Resized returns a channel that is closed when the pool's configured size next changes. It is nil for a nil Pool.
+func (p *Pool) Resized() <-chan struct{} {
+	if p == nil {
+		return nil
+	}
+	for {
+		if resized := p.resized.Load(); resized != nil {
+			return *resized
+		}
+		p.resized.CompareAndSwap(nil, new(make(chan struct{})))
+	}
 }
 
 // Used returns the bytes that all holders have.

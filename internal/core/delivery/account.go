@@ -28,6 +28,7 @@ type Account struct {
 	blockedBytes  atomic.Int64 // of messages in blocking transform calls
 	backlog       backlog
 	paused        atomic.Pointer[[]*pausedSubject] // nil unless other servers have asked for a pause
+	streams       atomic.Pointer[streamIndex]      // nil unless the account has streams in a cluster
 	cachedMatches atomic.Int64
 	fanout        fanoutStats
 	peerTraffic   [NumKinds]struct{ sent, received outbox.Counter }

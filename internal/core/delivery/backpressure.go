@@ -26,7 +26,7 @@ func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
 	default:
 		result = t.out.Send(bufs, n, nil)
 	}
-	if result == outbox.Refused {
+	if result == outbox.Refused || result == outbox.Dropped && t.IsStream() {
 		t.service.Refuse(bufs)
 	}
 }
@@ -44,8 +44,8 @@ func (s *Source) HeldUntil() int64 { return s.output.heldUntil.Load() }
 const minRouteWait = maxStagedPerTarget / 2
 
 // sendToRoute waits only for the server's memory budget. At its own limit, a route is a slow consumer like any other.
-func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) {
-	t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return true })
+func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) outbox.Result {
+	return t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return true })
 }
 
 // inboxWaiter is the output of a client as an [outbox.Waiter].
@@ -59,11 +59,26 @@ func (w *inboxWaiter) Done() <-chan struct{} {
 	return w.source.sender.Done()
 }
 
-func (w *inboxWaiter) Wait(progress <-chan struct{}) bool {
+func (w *inboxWaiter) Wait(progress, resized <-chan struct{}) bool {
 	d := w.source.dispatcher
 	w.stalls.Add(1)
 	d.stalls.Add(1)
-	return awaitFor(d.config.Clock, maxInboxWait, progress, w.Done())
+	return d.awaitProgress(progress, resized, w.Done())
+}
+
+// awaitProgress reports whether progress or resized is closed within maxInboxWait, and before done is.
+func (d *Dispatcher) awaitProgress(progress, resized, done <-chan struct{}) bool {
+	timeout, release := d.config.Clock.After(maxInboxWait)
+	defer release()
+	select {
+	case <-progress:
+		return true
+	case <-resized:
+		return true
+	case <-timeout:
+	case <-done:
+	}
+	return false
 }
 
 // awaitFor reports whether event is closed within a time, and before done is.

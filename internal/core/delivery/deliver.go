@@ -9,6 +9,9 @@ import (
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	if e.leaderless != nil && len(m.Reply) == 0 {
+		e = s.awaitLeader(e)
+	}
 	if getresponse.IsMark(m.Reply) {
 		return s.deliverGet(e, m)
 	}

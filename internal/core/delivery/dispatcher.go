@@ -78,6 +78,7 @@ type Dispatcher struct {
 	mu struct {
 		sync.Mutex
 		accounts map[string]*Account
+		streams  map[string]*streamIndex // by account, whether that is active or not
 		globals  []*globalSubscription
 		watchers []*func(a *Account, active bool)
 	}
@@ -95,6 +96,7 @@ func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatche
 	d.sweeper.clock = config.Clock
 	d.sweeper.sources = make(map[*Source]struct{})
 	d.mu.accounts = make(map[string]*Account)
+	d.mu.streams = make(map[string]*streamIndex)
 	d.SetLimits(limits)
 	return d
 }
@@ -126,6 +128,12 @@ func (d *Dispatcher) Stalls() int64 { return d.stalls.Load() }
 // IsSystem reports whether a is the system account.
 func (d *Dispatcher) IsSystem(a *account.Account) bool { return a == d.config.Accounts.System() }
 
+// IsSystemName reports whether the system account has this name.
+func (d *Dispatcher) IsSystemName(name string) bool {
+	system := d.config.Accounts.System()
+	return system != nil && system.Name() == name
+}
+
 // Account returns an account, and activates it on first use. The empty name means the default account.
 func (d *Dispatcher) Account(name string) (*Account, error) {
 	d.mu.Lock()
@@ -146,6 +154,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
 	a.local.list = a.interest
+	a.streams.Store(d.mu.streams[name])
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {
 		delete(d.mu.accounts, name)

@@ -64,7 +64,8 @@ type matchEntry struct {
 
 	safeSize int // bytes of payload and reply that need no check against the limits of peers
 
-	replyPath *destination // of responses to a requester in another cluster, or nil
+	replyPath  *destination   // of responses to a requester in another cluster, or nil
+	leaderless *streamSubject // of a stream that captures the subject and is not subscribed to it, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding
@@ -205,6 +206,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 		e.mergePeers()
 	}
 	e.findSafeSize()
+	e.leaderless = e.findLeaderless(s, a, found.Plain)
 	a.fanout.add(len(e.plain) + len(e.queues))
 	if len(e.plain) > 1 {
 		e.groupFrames()

@@ -171,17 +171,26 @@ func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 		clear(bufs)
 		return
 	}
+	result := outbox.Sent
 	switch {
 	case t.service != nil:
 		o.sendToService(t, bufs, n)
 	case t.out.TakesWaiters() && s.canWait() && outbox.Size(bufs) >= minRouteWait:
-		o.sendToRoute(t, bufs, n)
+		result = o.sendToRoute(t, bufs, n)
 	case o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall:
-		t.out.Send(bufs, n, o)
+		result = t.out.Send(bufs, n, o)
 	default:
-		t.out.Send(bufs, n, nil)
+		result = t.out.Send(bufs, n, nil)
 	}
+	t.noteResult(result, n)
 	clear(bufs)
+}
+
+// noteResult counts the messages that a closed connection to another server has not taken.
+func (t *Target) noteResult(result outbox.Result, n outbox.Traffic) {
+	if result == outbox.Dropped && t.peer != nil {
+		t.peer.Dropped(n.Messages)
+	}
 }
 
 // callService lets a service handle a single frame on this goroutine, and reports whether it did.

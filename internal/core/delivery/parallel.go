@@ -31,7 +31,8 @@ func (j *writeJob) work() {
 			return
 		}
 		if st := j.targets[i]; st.writesInParallel() {
-			st.target.out.Send(st.gather(), st.traffic, nil)
+			result := st.target.out.Send(st.gather(), st.traffic, nil)
+			st.target.noteResult(result, st.traffic)
 		}
 		j.pending.Done()
 	}

@@ -122,8 +122,8 @@ type peerWaiter struct{ d *Dispatcher }
 
 func (w peerWaiter) Done() <-chan struct{} { return w.d.ctx.Done() }
 
-func (w peerWaiter) Wait(progress <-chan struct{}) bool {
-	return awaitFor(w.d.config.Clock, maxInboxWait, progress, w.Done())
+func (w peerWaiter) Wait(progress, resized <-chan struct{}) bool {
+	return w.d.awaitProgress(progress, resized, w.Done())
 }
 
 // ApplyPause obeys the request of another server.

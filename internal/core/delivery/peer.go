@@ -33,6 +33,8 @@ type Peer struct {
 	Permissions, Imports atomic.Pointer[account.Permissions]
 	// Log writes a frame to the trace log while the target is logged.
 	Log func(account string, line, payload []byte)
+	// Dropped reports messages that were sent to the connection after it closed.
+	Dropped func(messages int64)
 
 	limits       atomic.Pointer[peerproto.Limits]
 	excessLogged atomic.Int64 // Unix nanoseconds

@@ -1,10 +1,10 @@
 package delivery
 
 import (
+	"encoding/binary"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/outbox"
@@ -25,6 +25,7 @@ type Target struct {
 
 	readsOriginals  bool // see Delegate.ReadOriginals
 	sendsNoRequests bool // see SendNoRequests
+	ignoresDrops    bool // see IgnoreDrops
 
 	headers      atomic.Bool
 	logged       atomic.Bool
@@ -85,7 +86,7 @@ type Service interface {
 	Try(frame []byte, batch *netio.PollBatch) bool
 	// HandleInline is like Try, but may block after it has called link.Detach.
 	HandleInline(frame []byte, link *netio.Link) bool
-	// Refuse receives the frames that did not fit into the service's queue.
+	// Refuse receives the frames that did not fit into the service's queue, or came after a stream closed it.
 	Refuse(bufs [][]byte)
 	// AllRequests reports whether each of the frames has a reply subject, on which it would learn of a refusal.
 	AllRequests(bufs [][]byte) bool
@@ -147,14 +148,21 @@ func (t *Target) MarkClosed() {
 	t.sweeper.targetClosed()
 }
 
+// Closed reports whether MarkClosed was called.
+func (t *Target) Closed() bool { return t.closed.Load() }
+
 // IsStream reports whether the target is the service of a stream.
 func (t *Target) IsStream() bool { return t.bundles != nil }
 
-// CountSlowConsumer counts the queue of a target that is closed for being slow as dropped. A queue holds bytes, so the
-// number of messages is estimated from their mean size.
-func (d *Dispatcher) CountSlowConsumer(t *Target) {
-	const usualFraming = 32 // bytes around a payload
-	sent, pending := t.out.Stats()
-	size := sent.Bytes/max(sent.Messages, 1) + usualFraming
-	d.drops.Count(drops.SlowConsumer, max(min(pending/size, sent.Messages), 1))
+// IgnoreDrops declares that a service recovers whatever its inbox refuses, so that nothing counts as dropped. It must
+// precede the target's subscriptions.
+func (t *Target) IgnoreDrops() { t.ignoresDrops = true }
+
+// CountsDrops reports whether a message that a service misses on a subscription with this tag is lost. For a stream
+// that holds only for publishes: its consumers recover from a lost acknowledgement or flow control response.
+func (t *Target) CountsDrops(tag uint32) bool {
+	if t.bundles == nil {
+		return !t.ignoresDrops
+	}
+	return tag == binary.LittleEndian.Uint32(t.bundles.plain) || tag == binary.LittleEndian.Uint32(t.bundles.bundle)
 }

@@ -22,6 +22,8 @@ const (
 	SplitFailed
 	RejectsFull
 	APIQueueFull
+	NoLeader
+	ConnectionClosed
 	NumCauses
 )
 
@@ -29,6 +31,7 @@ var names = [NumCauses]string{
 	InboxFull: "inbox_full", StreamRefused: "stream_refused", StreamClosed: "stream_closed",
 	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
 	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
+	NoLeader: "no_leader", ConnectionClosed: "connection_closed",
 }
 
 // String returns the name that metrics and the log use.
@@ -67,8 +70,8 @@ func (l *Log) Total(c Cause) int64 { return l.counts[c].Load() }
 // Count adds messages whose loss the caller logs itself.
 func (l *Log) Count(c Cause, messages int64) { l.counts[c].Add(messages) }
 
-// Report counts messages and warns of them, unless it has just done so for the receiver with this connection ID.
-// describe names that receiver and the reason.
+// Report counts messages and warns of them, unless it has just done so for the same receiver, which a number
+// such as its connection ID identifies. describe names that receiver and the reason.
 func (l *Log) Report(c Cause, messages int64, receiver uint64, describe func() string) {
 	total := l.counts[c].Add(messages)
 	if l.due(c, receiver) {

@@ -10,6 +10,9 @@ const (
 	maxPauses = 8
 )
 
+// The levels of Limits.SlowPool, in percent, at which a queue above an equal share stalls producers, and overflows.
+const stallLevel, overflowLevel = 50, 100
+
 var producerPause = fastpath.Enabled("producer-pause")
 
 // Producer is a sender that can be slowed down. Both methods must return after a bounded time.
@@ -23,7 +26,35 @@ type Producer interface {
 // highWater is the queue size in bytes above which producers are stalled.
 func (l *Limits) highWater() int64 { return l.MaxPending / 4 * 3 }
 
-// Congested reports whether the queue is above three quarters of its limit. It takes no lock.
+func (o *Outbox) aboveHighWaterLocked() bool {
+	return o.mu.pending > o.limits.highWater() || o.exceedsShareLocked(stallLevel)
+}
+
+// exceedsShareLocked reports whether SlowPool is above a level, and the queue above an equal share of that. Whatever
+// the pool's size, the queues together may reach MaxPending.
+func (o *Outbox) exceedsShareLocked(level int64) bool {
+	return o.mu.pending > chunkSize && o.excess.Overflows(level) && o.excess.Pool.Used() > o.limits.MaxPending
+}
+
+// OverBudget reports whether the queue exceeds its share of Limits.SlowPool.
+func (o *Outbox) OverBudget() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.exceedsShareLocked(overflowLevel)
+}
+
+// updateShareLocked records the queue's size in its pool. SlowPool omits the first chunk, so that receivers which keep
+// up do not touch the shared counter.
+func (o *Outbox) updateShareLocked() {
+	switch {
+	case o.inbox != nil:
+		o.inbox.share.Set(o.mu.pending)
+	case o.mu.pending > chunkSize || o.excess.Bytes() > 0:
+		o.excess.Set(max(o.mu.pending-chunkSize, 0))
+	}
+}
+
+// Congested reports whether the queue is above its high-water mark. It takes no lock.
 func (o *Outbox) Congested() bool { return o.gated.Load() }
 
 // throttleLocked stalls or pauses the producer, with the lock released.
@@ -51,7 +82,7 @@ func (o *Outbox) throttleLocked(p Producer) {
 }
 
 func (o *Outbox) updateGateLocked() {
-	if o.mu.gate == nil && o.mu.pending > o.limits.highWater() {
+	if o.mu.gate == nil && o.aboveHighWaterLocked() {
 		o.mu.gate = make(chan struct{})
 		o.gated.Store(true)
 	}

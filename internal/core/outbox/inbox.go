@@ -26,8 +26,8 @@ const (
 type Waiter interface {
 	// Done is closed when the sender is gone.
 	Done() <-chan struct{}
-	// Wait waits for progress to close, and reports whether it did so in time.
-	Wait(progress <-chan struct{}) bool
+	// Wait waits for either channel to close, and reports whether one did so in time.
+	Wait(progress, resized <-chan struct{}) bool
 }
 
 // inboxState is what an outbox with Limits.Refuse or Limits.Pool has in addition.
@@ -132,21 +132,24 @@ func (o *Outbox) awaitRoomLocked(level, mark int64, w Waiter) bool {
 		return false
 	}
 	o.mu.Lock()
-	for !o.hasRoomLocked(level, mark) {
+	for {
+		resized := in.share.Pool.Resized() // before the check, so that no change is missed
+		if o.hasRoomLocked(level, mark) {
+			return true
+		}
 		if in.stuck || o.mu.closing {
 			return false
 		}
 		progress := make(chan struct{})
 		in.progress = progress
 		o.mu.Unlock()
-		inTime := w.Wait(progress)
+		inTime := w.Wait(progress, resized)
 		o.mu.Lock()
 		if !inTime {
 			in.stuck = in.progress == progress && !isClosed(w.Done())
 			return false
 		}
 	}
-	return true
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -165,11 +168,11 @@ func (o *Outbox) overflowsLocked() bool {
 
 // shrunkLocked follows a decrease of the pending bytes, or the end of the outbox.
 func (o *Outbox) shrunkLocked() {
+	o.updateShareLocked()
 	in := o.inbox
 	if in == nil {
 		return
 	}
-	in.share.Set(o.mu.pending)
 	in.stuck = false
 	if in.progress != nil {
 		close(in.progress)

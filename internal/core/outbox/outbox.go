@@ -17,9 +17,10 @@ type Outbox struct {
 	limits    *Limits
 	owner     Owner
 	clock     *timing.Clock
-	deadline  clock.Timer // armed while the writer goroutine runs
-	gated     atomic.Bool // mirrors mu.gate != nil
-	inbox     *inboxState // nil without Limits.Refuse and Limits.Pool
+	deadline  clock.Timer  // armed while the writer goroutine runs
+	gated     atomic.Bool  // mirrors mu.gate != nil
+	inbox     *inboxState  // nil without Limits.Refuse and Limits.Pool
+	excess    budget.Share // of Limits.SlowPool
 
 	mu struct {
 		sync.Mutex
@@ -33,6 +34,7 @@ type Outbox struct {
 		pending int64    // bytes in queue
 		written int64    // bytes ever written from queue
 		sent    Traffic
+		lost    int64 // messages that were dropped from queue
 
 		gate    chan struct{} // non-nil above the high-water mark; closed when the queue falls below it
 		drained chan struct{} // non-nil while producers pause; closed when the queue is empty
@@ -47,7 +49,7 @@ type Outbox struct {
 
 // Owner receives an outbox's events. It is called from any goroutine, with no lock held.
 type Owner interface {
-	// Overflow reports that the queue would exceed MaxPending. The outbox accepts nothing more.
+	// Overflow reports that the queue would exceed MaxPending or its share of SlowPool. The outbox accepts nothing more.
 	Overflow()
 	// Overdue reports that the oldest queued byte missed the write deadline, and returns whether to keep writing.
 	Overdue(b Backlog) (keep bool)
@@ -70,6 +72,9 @@ type Limits struct {
 	Deadline   time.Duration // for the oldest queued byte; 0 for none
 	Refuse     bool          // a full queue refuses new output instead of overflowing
 	Pool       *budget.Pool  // that the queue also counts in; may be nil
+	// SlowPool, if set, bounds the queues of many receivers together. When it is used up, a queue above an equal share
+	// overflows. It excludes Pool and Refuse.
+	SlowPool *budget.Pool
 }
 
 // Result is the outcome of Send.
@@ -85,6 +90,7 @@ const (
 // Init prepares the outbox.
 func (o *Outbox) Init(t Transport, owner Owner, limits *Limits, c *timing.Clock) {
 	o.transport, o.owner, o.limits, o.clock = t, owner, limits, c
+	o.excess.Pool = limits.SlowPool
 	if limits.Refuse || limits.Pool != nil {
 		o.inbox = &inboxState{share: budget.Share{Pool: limits.Pool}, turn: make(chan struct{}, 1)}
 	}
@@ -124,11 +130,12 @@ func (o *Outbox) sendAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result
 
 	o.mu.Lock()
 	if err != nil {
+		o.mu.lost += n.Messages
 		o.failAndUnlock(err)
 		return Sent
 	}
 	if rest := Skip(bufs, taken); len(rest) > 0 {
-		o.prependLocked(rest)
+		o.prependLocked(rest, n.Messages-n.Messages*int64(taken)/int64(taken+Size(rest))) // assumes equal sizes
 		o.handOffLocked()
 	} else {
 		o.drainInlineLocked()
@@ -150,7 +157,7 @@ func (o *Outbox) Post(b []byte) {
 		return
 	}
 	o.mu.writing = true
-	o.appendLocked([][]byte{b})
+	o.appendLocked([][]byte{b}, 0)
 	o.handOffLocked()
 	o.mu.Unlock()
 }
@@ -236,6 +243,18 @@ func (o *Outbox) Count(n Traffic) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.mu.sent.Add(n)
+}
+
+// Unwritten returns the number of messages that are queued, or were dropped from the queue. It may include up to one
+// chunk of messages that have been written.
+func (o *Outbox) Unwritten() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	messages := o.mu.lost
+	for i := range o.mu.queue {
+		messages += o.mu.queue[i].messages
+	}
+	return messages
 }
 
 // Stats returns the traffic accepted so far and the number of queued bytes.

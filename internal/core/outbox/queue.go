@@ -11,14 +11,15 @@ const chunkSize = 64 << 10
 
 // chunk is a piece of queued output.
 type chunk struct {
-	buf    *buffer.Buffer
-	off    int       // bytes already written
-	queued time.Time // when its first byte was queued
+	buf      *buffer.Buffer
+	off      int       // bytes already written
+	queued   time.Time // when its first byte was queued
+	messages int64     // of the writes that end in it
 }
 
 // enqueueAndUnlock copies bufs to the end of the queue, if the limit allows.
 func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Result {
-	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending+allowance {
+	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending+allowance || o.exceedsShareLocked(overflowLevel) {
 		if o.limits.Refuse {
 			o.mu.Unlock()
 			return Refused
@@ -29,20 +30,20 @@ func (o *Outbox) enqueueAndUnlock(bufs [][]byte, n Traffic, allowance int64) Res
 		return Dropped
 	}
 	o.mu.sent.Add(n)
-	o.appendLocked(bufs)
+	o.appendLocked(bufs, n.Messages)
 	o.mu.Unlock()
 	return Sent
 }
 
 // prependLocked queues the rest of a short write ahead of what other senders queued during that write.
-func (o *Outbox) prependLocked(bufs [][]byte) {
+func (o *Outbox) prependLocked(bufs [][]byte, messages int64) {
 	later := o.mu.queue
 	o.mu.queue = nil
-	o.appendLocked(bufs)
+	o.appendLocked(bufs, messages)
 	o.mu.queue = append(o.mu.queue, later...)
 }
 
-func (o *Outbox) appendLocked(bufs [][]byte) {
+func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
 	now := o.clock.Now()
 	for _, b := range bufs {
 		o.mu.pending += int64(len(b))
@@ -58,10 +59,11 @@ func (o *Outbox) appendLocked(bufs [][]byte) {
 			b = b[n:]
 		}
 	}
-	o.updateGateLocked()
-	if o.inbox != nil {
-		o.inbox.share.Set(o.mu.pending)
+	if last := len(o.mu.queue) - 1; last >= 0 {
+		o.mu.queue[last].messages += messages
 	}
+	o.updateShareLocked()
+	o.updateGateLocked()
 }
 
 // writeHeadLocked passes the first chunk to write, with the lock released, and removes the bytes written.
@@ -79,7 +81,7 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
 	o.shrunkLocked()
-	if o.mu.gate != nil && o.mu.pending <= o.limits.highWater() {
+	if o.mu.gate != nil && !o.aboveHighWaterLocked() {
 		o.openGateLocked()
 	}
 	if head.off < len(head.buf.B) {
@@ -97,6 +99,7 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 func (o *Outbox) dropQueueLocked() {
 	for i := range o.mu.queue {
 		o.mu.queue[i].buf.Free()
+		o.mu.lost += o.mu.queue[i].messages
 	}
 	o.mu.queue, o.mu.pending = nil, 0
 	o.shrunkLocked()

@@ -87,10 +87,15 @@ type Manager struct {
 // NewManager returns a manager without listeners. Authentication calls are cancelled when ctx ends.
 func NewManager(ctx context.Context, config Config, settings Settings) (*Manager, error) {
 	m := &Manager{config: config, ctx: ctx, clock: config.Dispatcher.Clock()}
-	m.settings.Store(&settings)
+	m.setSettings(settings)
 	var err error
 	m.defaultAccount, err = config.Dispatcher.Account(account.Default)
 	return m, err
+}
+
+func (m *Manager) setSettings(s Settings) {
+	s.Output.SlowPool = &m.config.Dispatcher.Budgets().Server().Clients
+	m.settings.Store(&s)
 }
 
 // Dispatcher returns the server's dispatcher.

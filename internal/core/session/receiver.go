@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -46,12 +47,18 @@ func (r *receiver) countSlowConsumer() {
 }
 
 // countLoss is for a slow consumer that is about to be closed.
-func (r *receiver) countLoss() { r.manager.config.Dispatcher.CountSlowConsumer(&r.target) }
+func (r *receiver) countLoss() {
+	r.manager.config.Dispatcher.Drops().Count(drops.SlowConsumer, max(r.target.Outbox().Unwritten(), 1))
+}
 
 func (r *receiver) Overflow() {
 	r.countSlowConsumer()
 	r.countLoss()
-	r.conn().Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", r.target.Outbox().Limits().MaxPending)
+	if out := r.target.Outbox(); out.OverBudget() {
+		r.conn().Noticef("Slow Consumer Detected: its queue exceeds its share of the server's memory budget")
+	} else {
+		r.conn().Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", out.Limits().MaxPending)
+	}
 	r.conn().Close(SlowPending)
 }
 

@@ -13,7 +13,7 @@ import (
 // Reload applies new settings, and the current account definitions, to open connections. It closes those above the
 // limits and those whose proxy is no longer trusted. It returns the accounts whose imports changed.
 func (m *Manager) Reload(s Settings) (relinked map[*delivery.Account]bool) {
-	m.settings.Store(&s)
+	m.setSettings(s)
 	m.authChanges.add(nil)
 	conns := m.Conns()
 	relinked = m.refreshAccounts(conns)

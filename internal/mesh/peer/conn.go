@@ -167,7 +167,7 @@ func (c *Conn) Establish(r Remote) {
 		Dialect: c.input.parser.Dialect, ID: r.ID, Name: r.Name, ImpliedAccount: r.Account != "", Tracing: r.Tracing,
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
-		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates,
+		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)
@@ -264,6 +264,7 @@ func (c *Conn) finish(err error) {
 	}
 	<-c.released
 	c.target.Outbox().Wait()
+	c.reportDropped(c.target.Outbox().Unwritten())
 	for _, t := range []*clock.Timer{&c.authTimer, &c.writeTimer, &c.lingerTimer, &c.pinger.timer} {
 		c.clock.Stop(t)
 	}

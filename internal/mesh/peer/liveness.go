@@ -1,11 +1,14 @@
 package peer
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -75,7 +78,6 @@ func (o *outboxOwner) Overflow() {
 	c := (*Conn)(o)
 	c.countSlow()
 	c.Noticef("Slow Consumer Detected: MaxPending of %d Exceeded", c.config.Limits.MaxPending)
-	c.host.dispatcher.CountSlowConsumer(&c.target)
 	c.Close(SlowPending)
 }
 
@@ -85,7 +87,6 @@ func (o *outboxOwner) Overdue(b outbox.Backlog) (keep bool) {
 	state := "State"
 	if c.limits.Load().CloseSlow {
 		state = "Detected"
-		c.host.dispatcher.CountSlowConsumer(&c.target)
 		defer c.Close(SlowDeadline)
 	} else {
 		defer c.checkProgress(c.clock.Now())
@@ -118,7 +119,6 @@ func (c *Conn) checkProgress(now time.Time) {
 		remaining -= time.Duration(now.UnixNano() - since)
 	}
 	if remaining <= 0 {
-		c.host.dispatcher.CountSlowConsumer(&c.target)
 		c.Close(SlowDeadline)
 		return
 	}
@@ -130,4 +130,26 @@ func (c *Conn) countSlow() {
 	if !c.wasSlow.Swap(true) {
 		c.host.slow.Add(1)
 	}
+}
+
+// reportDropped counts messages that the closed connection has not written. A route that carries only the system
+// account is exempt: replication and server reports are repeated.
+func (c *Conn) reportDropped(messages int64) {
+	remote, d := c.remote.Load(), c.host.dispatcher
+	if messages == 0 || remote == nil {
+		return
+	}
+	if c.config.Kind == delivery.KindRouter && d.IsSystemName(remote.Account) {
+		return
+	}
+	cause, reason := drops.ConnectionClosed, WriteError // which closes the outbox before it sets a reason
+	if known := c.reason.Load(); known != nil {
+		reason = *known
+	}
+	if reason == SlowPending || reason == SlowDeadline {
+		cause = drops.SlowConsumer
+	}
+	d.Drops().Report(cause, messages, c.ID(), func() string {
+		return fmt.Sprintf("server %q on %s: the connection was closed: %s", remote.Name, c, reason)
+	})
 }

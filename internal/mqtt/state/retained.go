@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// maxCachedRetained bounds the payloads in an account's index, in bytes. Others are loaded for each subscription.
+	// maxCachedRetained bounds the payloads in an account's index, in bytes, unless the server's memory budget is
+	// lower. Other payloads are loaded for each subscription.
 	maxCachedRetained = 64 << 20
 	// tombstoneAge is the time that other servers have to read the record which clears a message.
 	tombstoneAge = time.Minute
@@ -246,7 +247,8 @@ func (f *retainedFeed) receive(m *broker.Message) {
 
 func (f *retainedFeed) setLocked(name string, m *retainedMessage) {
 	if m != nil {
-		if f.cached+len(m.payload) > maxCachedRetained {
+		memory := f.store.account.manager.config.Broker.Sessions().Dispatcher().Budgets().Server()
+		if int64(f.cached+len(m.payload)) > memory.CacheLimit(maxCachedRetained) {
 			m.header = bytes.Clone(m.header)
 			m.payload = nil
 		}

@@ -1,9 +1,11 @@
 package jscluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,15 +15,18 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
+	"github.com/trellismq/trellis/test/system/mqtt"
 )
 
 // brake is an ingest transform that takes a while for each message, and so makes its streams slow.
@@ -69,14 +74,25 @@ type slowSite struct {
 	slow, fast jetstream.Stream
 }
 
+// slowOptions are additions to the configuration of a slowSite.
+type slowOptions struct {
+	jetStream, config string
+	first             string // for the first server only
+	account           string // of clients without credentials; default $G
+}
+
 func startSlowSite(t *testing.T, jetStream, config string) *slowSite {
+	return slowOptions{jetStream: jetStream, config: config}.start(t)
+}
+
+func (o slowOptions) start(t *testing.T) *slowSite {
 	s := &slowSite{T: t, Cluster: testcluster.Start(t, testcluster.Options{}), brake: new(brake)}
-	config += "\njetstream { " + jetStream + " }\n"
+	config := o.config + "\njetstream { " + o.jetStream + " }\n"
 	config += "transforms: [{name: brake, driver: brake, on: ingest, subjects: slow}]\n"
 	servers := s.ReserveCluster("site", 2, testcluster.Settings{Config: config})
 	s.brake.server = servers[0]
 	s.brake.delay.Store(int64(10 * time.Millisecond))
-	servers[0].Settings.Config += "server_tags: streams"
+	servers[0].Settings.Config += "server_tags: streams\n" + o.first
 	for _, server := range servers {
 		drivers := testcluster.Drivers()
 		drivers.Transform = append(drivers.Transform, s.brake)
@@ -96,21 +112,24 @@ func startSlowSite(t *testing.T, jetStream, config string) *slowSite {
 		return stream
 	}
 	s.slow, s.fast = create("SLOW", "slow"), create("FAST", "fast")
-	servers[1].AwaitInterest("$G", "fast", 1)
+	servers[1].AwaitInterest(cmp.Or(o.account, "$G"), "fast", 1)
 	return s
 }
 
 var floodMessage = wire.Pub("slow", strings.Repeat("x", 32<<10))
 
-// flood publishes without reply subjects. It does not use nats.go, which holds a mutex while a write blocks and so
-// stops virtual time. It pauses now and then, since bytes travel in no time.
 func (s *slowSite) flood(from *testcluster.Server, messages int, publishers *sync.WaitGroup) {
-	c := wire.Ready(s, from.Addr).Raw()
-	check(s.T, c.SetDeadline(time.Time{}))
+	flood(s.T, wire.Ready(s, from.Addr).Raw(), floodMessage, messages, publishers)
+}
+
+// flood writes a message many times. It does not use nats.go, which holds a mutex while a write blocks and so stops
+// virtual time. It pauses now and then, since bytes travel in no time.
+func flood(t *testing.T, c net.Conn, message string, messages int, publishers *sync.WaitGroup) {
+	check(t, c.SetDeadline(time.Time{}))
 	publishers.Go(func() {
 		for n := range messages {
-			if _, err := io.WriteString(c, floodMessage); err != nil {
-				s.Error(err)
+			if _, err := io.WriteString(c, message); err != nil {
+				t.Error(err)
 				return
 			}
 			if n%4 == 0 {
@@ -237,5 +256,87 @@ func TestRepublishedMessagesAreNotDroppedForTheMemoryBudget(t *testing.T) {
 		c := wire.Ready(t, s.Servers[0].Addr)
 		c.Send(strings.Repeat(strings.Replace(floodMessage, "slow", "first", 1), messages))
 		s.awaitStored(func() int64 { return messages })
+	})
+}
+
+func TestPublishersBehindAnImportAndARouteWaitAndLoseNothing(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const each = 150
+		s := slowOptions{jetStream: "max_buffered_size: 1MB", account: "A", config: `
+			accounts {
+				A { jetstream: enabled, users: [{user: a, password: a}], exports: [{service: slow}] }
+				B { users: [{user: b, password: b}], imports: [{service: {account: A, subject: slow}, to: imported}] }
+			}
+			no_auth_user: a`}.start(t)
+		var publishers sync.WaitGroup
+		for range 4 {
+			c := wire.Ready(t, s.Servers[1].Addr, `"user":"b"`, `"pass":"b"`)
+			flood(t, c.Raw(), strings.Replace(floodMessage, "slow", "imported", 1), each, &publishers)
+		}
+		publishers.Wait()
+		s.awaitStored(func() int64 { return 4 * each })
+		if peak := s.brake.inbox.Load(); peak > 4<<20 {
+			t.Errorf("the inboxes have held %d bytes", peak)
+		}
+	})
+}
+
+func TestTheBurstOfALeafNodeIsNotDroppedForTheMemoryBudget(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 400 // more than four times the inboxes' part
+		addr := freeport.Addr(t)
+		s := slowOptions{
+			config: "budgets { server_memory: 32MB }\naccounts { SYS {} }\nsystem_account: SYS",
+			first:  fmt.Sprintf("leafnodes { listen: %q }", addr),
+		}.start(t)
+		leaf := s.Add(testcluster.Settings{
+			Standalone: true, Config: fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s"}] }`, addr),
+		})
+		leaf.AwaitLeafInterest("slow", 1)
+		var publishers sync.WaitGroup
+		s.flood(leaf, messages, &publishers)
+		publishers.Wait()
+		s.awaitStored(func() int64 { return messages })
+	})
+}
+
+func TestTheKeepAliveOfAnMQTTClientDoesNotRunWhileItIsPaused(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 60 // more than the inbox holds
+		addr := freeport.Addr(t)
+		s := slowOptions{jetStream: "max_buffered_size: 1MB", first: fmt.Sprintf("mqtt { listen: %q }", addr)}.start(t)
+		c := mqtt.Open(t, addr, 4, mqtt.Connect{ID: "paused", KeepAlive: 2})
+		s.brake.delay.Store(int64(10 * time.Second))
+		message := mqtt.Packet{Type: mqtt.PUBLISH, Topic: "slow", Payload: strings.Repeat("x", 32<<10)}
+		var publishers sync.WaitGroup
+		flood(t, c.Conn, string(message.Encode(4)), messages, &publishers)
+		publishers.Wait()
+		time.Sleep(8 * time.Second)
+		s.brake.delay.Store(0)
+		c.Ping()
+		s.awaitStored(func() int64 { return messages })
+		c.ExpectClosed() // once it is read again, its silence counts
+	})
+}
+
+func TestAcknowledgementsThatFindAFullInboxAreNotCountedAsDropped(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startSlowSite(t, "max_buffered_size: 1MB", "")
+		c := wire.Ready(t, s.Servers[0].Addr)
+		c.Send("SUB deliveries 1\r\n", wire.Pub("slow", "first"))
+		c.Sync()
+		_, err := s.slow.CreatePushConsumer(t.Context(), jetstream.ConsumerConfig{DeliverSubject: "deliveries"})
+		check(t, err)
+		ack := strings.Fields(c.Next())[3]
+		s.brake.delay.Store(int64(time.Second))
+		service, err := s.Servers[0].Node().Broker().NewService(broker.ServiceOptions{Handle: func(*broker.Message) {}})
+		check(t, err)
+		body := make([]byte, 600<<10) // the inbox has room for one
+		check(t, service.Publish("$G", "slow", "", nil, body))
+		check(t, service.Publish("$G", ack, "", nil, body))
+		check(t, service.Publish("$G", "slow", "", nil, body))
+		if n := dropped(s.Servers[0], drops.InboxFull); n != 1 {
+			t.Errorf("%d messages are counted, want only the second publish", n)
+		}
 	})
 }

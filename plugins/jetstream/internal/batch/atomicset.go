@@ -21,7 +21,7 @@ const (
 	defaultAtomicMessages  = 1000
 )
 
-// maxStagedBytes bounds the memory of all open atomic batches of a server.
+// maxStagedBytes bounds the memory of all open atomic batches of a server. Its memory budget may lower that.
 const maxStagedBytes = 256 << 20
 
 // Reasons in the advisory that an atomic batch was abandoned.
@@ -117,7 +117,7 @@ func (s *AtomicSet) stageLocked(
 	}
 	intake.JoinParts(b.messages.Messages[start:])
 	b.count++
-	if s.Usage.stagedBytes.Add(int64(b.bytes-before)) > maxStagedBytes {
+	if s.Usage.stagedBytes.Add(int64(b.bytes-before)) > s.Env.Memory().BatchLimit(maxStagedBytes) {
 		s.abandonLocked(b, reasonLarge)
 		return api.ErrInsufficientResources
 	}

@@ -97,7 +97,9 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	if err != nil {
 		return nil, fmt.Errorf("copying stream %q: %w", upstream.Name, err)
 	}
-	s.env.Delegate().ReadOriginals((*delivery.Target)(w.service.Target()))
+	target := (*delivery.Target)(w.service.Target())
+	target.IgnoreDrops() // a gap starts a new session
+	s.env.Delegate().ReadOriginals(target)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	w.cancel = cancel
 	go w.run(ctx)

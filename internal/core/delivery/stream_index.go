@@ -1,0 +1,120 @@
+package delivery
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/subjectindex"
+)
+
+// ClusterStream describes a stream that is assigned to some server of the cluster.
+type ClusterStream struct {
+	ID            string // differs between streams that have had the same name
+	Account, Name string
+	Subjects      []string // empty for a deleted stream
+	// Dormant says that the stream may be closed on purpose. It then needs no leader until it has been seen with one.
+	Dormant bool
+}
+
+// streamIndex holds the subjects of one account's streams in a cluster.
+type streamIndex struct {
+	mu        sync.RWMutex // guards the fields below
+	bySubject subjectindex.Index[*streamSubject]
+	byID      map[string][]*streamSubject
+}
+
+// streamSubject is one configured subject of a stream. Times are in Unix nanoseconds.
+type streamSubject struct {
+	stream, pattern string
+	number          uint64 // identifies it in the drop log
+
+	dormant         atomic.Bool
+	leaderlessSince atomic.Int64 // when a client began to wait for a leader; 0 once one is found
+	resignedAt      atomic.Int64 // when the stream last unsubscribed on this server, or 0
+}
+
+var lastStreamSubject atomic.Uint64
+
+// SetClusterStream records the current subjects of a stream.
+func (d *Dispatcher) SetClusterStream(c ClusterStream) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	index := d.mu.streams[c.Account]
+	if index == nil {
+		index = &streamIndex{byID: make(map[string][]*streamSubject)}
+		d.mu.streams[c.Account] = index
+	}
+	changed := index.set(c)
+	if len(index.byID) == 0 { // d.mu excludes other writers
+		delete(d.mu.streams, c.Account)
+	}
+	if a := d.mu.accounts[c.Account]; a != nil {
+		a.streams.Store(d.mu.streams[c.Account])
+		for _, pattern := range changed {
+			a.interest.InvalidateSubject(pattern)
+		}
+	}
+}
+
+// ClearClusterStreams forgets all streams.
+func (d *Dispatcher) ClearClusterStreams() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	clear(d.mu.streams)
+	for _, a := range d.mu.accounts {
+		a.streams.Store(nil)
+		a.interest.Invalidate()
+	}
+}
+
+// set replaces the subjects of a stream, and returns those that were added or removed. The others keep their state.
+func (x *streamIndex) set(c ClusterStream) (changed []string) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old := make(map[string]*streamSubject)
+	for _, s := range x.byID[c.ID] {
+		old[s.pattern] = s
+	}
+	var next []*streamSubject
+	for _, pattern := range c.Subjects {
+		s := old[pattern]
+		delete(old, pattern)
+		if s == nil {
+			s = &streamSubject{stream: c.Name, pattern: pattern, number: lastStreamSubject.Add(1)}
+			s.dormant.Store(c.Dormant)
+			x.bySubject.Add(s, pattern)
+			changed = append(changed, pattern)
+		}
+		next = append(next, s)
+	}
+	for pattern, s := range old {
+		x.bySubject.Remove(s, pattern)
+		changed = append(changed, pattern)
+	}
+	x.byID[c.ID] = next
+	if len(next) == 0 {
+		delete(x.byID, c.ID)
+	}
+	return changed
+}
+
+// find returns the stream subject that overlaps name, or nil. The subjects of an account's streams are disjoint.
+func (x *streamIndex) find(name string) *streamSubject {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for s := range x.bySubject.Overlapping(name) {
+		return s
+	}
+	return nil
+}
+
+// noteResigned records that a stream on this server unsubscribes from one of its subjects. x may be nil.
+func (x *streamIndex) noteResigned(pattern string, now time.Time) {
+	if x == nil {
+		return
+	}
+	if s := x.find(pattern); s != nil {
+		s.resignedAt.Store(now.UnixNano())
+	}
+}
