@@ -26,7 +26,7 @@ const (
 // findLeaderless returns the value of e.leaderless, given the plain subscriptions that match.
 func (e *matchEntry) findLeaderless(s *Source, a *Account, matches []*Subscription) *streamSubject {
 	index := a.streams.Load()
-	if index == nil || e.share != 0 || isSingleUse(e.subject) || bytes.HasPrefix(e.subject, []byte("_INBOX.")) {
+	if index == nil || e.share != 0 || e.replyPath != nil || isReplySubject(e.subject) {
 		return nil
 	}
 	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone
@@ -43,6 +43,11 @@ func (e *matchEntry) findLeaderless(s *Source, a *Account, matches []*Subscripti
 		return nil
 	}
 	return stream
+}
+
+// isReplySubject reports whether a subject is typically used once, so that each message would pay for a lookup.
+func isReplySubject(name []byte) bool {
+	return bytes.HasPrefix(name, []byte("_INBOX.")) || isSingleUse(name)
 }
 
 // forwarded reports whether the entry is for messages from a route or gateway, whose server has chosen their receivers.
@@ -68,14 +73,16 @@ func (p *streamSubject) noteLeader() {
 // awaitLeader returns the entry with which to deliver a message for a stream that had no leader when e was built. If
 // there still is none, it counts the message as dropped.
 func (s *Source) awaitLeader(e *matchEntry) *matchEntry {
-	for e.leaderless != nil {
-		switch {
-		case !e.stamp.Fresh() && s.split == nil: // the parts of a message must share their destinations
+	waiting := s.canWait() && s.split == nil // the parts of a message must share their destinations
+	for waiting && e.leaderless != nil {
+		if e.stamp.Fresh() {
+			waiting = s.pauseFor(e.leaderless)
+		} else {
 			e = e.rebuiltCopy(s)
-		case !s.pauseFor(e.leaderless):
-			s.reportLeaderless(e)
-			return e
 		}
+	}
+	if e.leaderless != nil {
+		s.reportLeaderless(e)
 	}
 	return e
 }
@@ -87,9 +94,9 @@ func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
 	return next
 }
 
-// pauseFor holds a client for one polling interval. It reports false if the source cannot wait any longer.
+// pauseFor holds a client for one polling interval. It reports false if the client cannot wait any longer.
 func (s *Source) pauseFor(stream *streamSubject) bool {
-	if !s.canWait() || s.split != nil || s.sender.IsClosed() {
+	if s.sender.IsClosed() {
 		return false
 	}
 	clock := s.dispatcher.config.Clock
