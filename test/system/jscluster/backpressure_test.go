@@ -329,6 +329,8 @@ func TestAcknowledgementsThatFindAFullInboxAreNotCountedAsDropped(t *testing.T) 
 		check(t, err)
 		ack := strings.Fields(c.Next())[3]
 		s.brake.delay.Store(int64(time.Second))
+		c.Send(wire.Pub("slow", "second"))
+		time.Sleep(100 * time.Millisecond) // the brake now holds the stream, so its inbox only fills
 		service, err := s.Servers[0].Node().Broker().NewService(broker.ServiceOptions{Handle: func(*broker.Message) {}})
 		check(t, err)
 		body := make([]byte, 600<<10) // the inbox has room for one
@@ -336,7 +338,7 @@ func TestAcknowledgementsThatFindAFullInboxAreNotCountedAsDropped(t *testing.T) 
 		check(t, service.Publish("$G", ack, "", nil, body))
 		check(t, service.Publish("$G", "slow", "", nil, body))
 		if n := dropped(s.Servers[0], drops.InboxFull); n != 1 {
-			t.Errorf("%d messages are counted, want only the second publish", n)
+			t.Errorf("%d messages are counted, want only the last publish", n)
 		}
 	})
 }
