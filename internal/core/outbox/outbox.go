@@ -49,7 +49,8 @@ type Outbox struct {
 
 // Owner receives an outbox's events. It is called from any goroutine, with no lock held.
 type Owner interface {
-	// Overflow reports that the queue would exceed MaxPending or its share of SlowPool. The outbox accepts nothing more.
+	// Overflow reports that the queue would exceed MaxPending or its share of SlowPool. The outbox accepts
+	// nothing more.
 	Overflow()
 	// Overdue reports that the oldest queued byte missed the write deadline, and returns whether to keep writing.
 	Overdue(b Backlog) (keep bool)

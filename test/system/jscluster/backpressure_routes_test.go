@@ -80,11 +80,11 @@ func TestTheQueueOfAClosedServerConnectionIsCounted(t *testing.T) {
 		cut    bool
 		cause  drops.Cause
 	}{
-		"route at its write deadline": {start: startStalledRoute, config: "write_deadline: 2s", cause: drops.SlowConsumer},
-		"stale route":                 {start: startStalledRoute, config: stale, cause: drops.ConnectionClosed},
-		"broken route":                {start: startStalledRoute, cut: true, cause: drops.ConnectionClosed},
-		"stale gateway":               {start: startStalledGateway, config: stale, cause: drops.ConnectionClosed},
-		"stale leaf node":             {start: startStalledLeaf, config: stale, cause: drops.ConnectionClosed},
+		"slow route":      {start: startStalledRoute, config: "write_deadline: 2s", cause: drops.SlowConsumer},
+		"stale route":     {start: startStalledRoute, config: stale, cause: drops.ConnectionClosed},
+		"broken route":    {start: startStalledRoute, cut: true, cause: drops.ConnectionClosed},
+		"stale gateway":   {start: startStalledGateway, config: stale, cause: drops.ConnectionClosed},
+		"stale leaf node": {start: startStalledLeaf, config: stale, cause: drops.ConnectionClosed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
