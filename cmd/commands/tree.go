@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/accounts"
 	"github.com/trellismq/trellis/cmd/commands/bench"
 	"github.com/trellismq/trellis/cmd/commands/configuration"
+	"github.com/trellismq/trellis/cmd/commands/internal/build"
 	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
 	"github.com/trellismq/trellis/cmd/commands/internal/health"
 	"github.com/trellismq/trellis/cmd/commands/internal/login"
@@ -60,6 +61,7 @@ func ownCommands(modules node.Modules) []*cli.Command {
 		cluster.Command(),
 		migrate.Command(),
 		plugin.Command(drivers),
+		build.Command(),
 		health.Command(),
 		version(modules),
 	}

@@ -51,7 +51,7 @@ func buildOf(info *debug.BuildInfo) Build {
 }
 
 func versionText(v string) string {
-	if v == "" || v == "(devel)" {
+	if v == "" || v == "(devel)" || v == "v0.0.0" { // the last is what a go.mod requires of a folder
 		return unversioned
 	}
 	return strings.TrimPrefix(v, "v")

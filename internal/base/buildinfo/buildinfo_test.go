@@ -26,6 +26,8 @@ func TestBuild(t *testing.T) {
 			},
 			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: revision}},
 		}, Build{Version: "1.2.3"}},
+		{"from a folder", debug.BuildInfo{Deps: []*debug.Module{{Path: module, Version: "v0.0.0"}}},
+			Build{Version: "0.0.0-devel"}},
 		{"unknown", debug.BuildInfo{Main: debug.Module{Path: "example.com/broker"}}, Build{Version: "0.0.0-devel"}},
 	}
 	for _, test := range tests {

@@ -14,7 +14,7 @@ import (
 var every = []string{
 	"config", "config check", "config show", "config convert", "config docs",
 	"passwd", "nkey", "pub", "sub", "request", "bench", "bench pub", "bench sub", "bench request",
-	"auth", "auth test", "top", "health", "account-server", "version", "completion",
+	"auth", "auth test", "top", "build", "health", "account-server", "version", "completion",
 }
 
 func TestHelpFlagFollowsAnArgument(t *testing.T) {
