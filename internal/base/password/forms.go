@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/crypto/argon2"
 	"golang.org/x/crypto/bcrypt"
@@ -29,13 +30,18 @@ const (
 	maxPBKDF2Work = 5_000_000
 )
 
+// lazyPattern compiles a pattern at its first use. Those of this file take 80 KB, which most servers never need.
+func lazyPattern(pattern string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
+}
+
 var (
-	bcryptForm = regexp.MustCompile(`^(bcrypt\$|bcrypt_sha256\$)?(\$2[aby]\$\d\d\$[./A-Za-z0-9]{53})$`)
-	argon2Form = regexp.MustCompile(`^\$argon2id\$v=19\$([mtp]=\d+,[mtp]=\d+,[mtp]=\d+)\$([^$]+)\$([^$]+)$`)
+	bcryptForm = lazyPattern(`^(bcrypt\$|bcrypt_sha256\$)?(\$2[aby]\$\d\d\$[./A-Za-z0-9]{53})$`)
+	argon2Form = lazyPattern(`^\$argon2id\$v=19\$([mtp]=\d+,[mtp]=\d+,[mtp]=\d+)\$([^$]+)\$([^$]+)$`)
 )
 
 func parseBcrypt(text string) (Hash, error) {
-	parts := bcryptForm.FindStringSubmatch(text)
+	parts := bcryptForm().FindStringSubmatch(text)
 	if parts == nil {
 		return Hash{}, ErrUnknown
 	}
@@ -57,7 +63,7 @@ func parseBcrypt(text string) (Hash, error) {
 }
 
 func parseArgon2(text string) (Hash, error) {
-	parts := argon2Form.FindStringSubmatch(text)
+	parts := argon2Form().FindStringSubmatch(text)
 	if parts == nil {
 		return Hash{}, ErrUnknown
 	}
@@ -83,15 +89,15 @@ func parseArgon2(text string) (Hash, error) {
 
 // pbkdf2Forms capture the hash function, the iterations, the salt and the digest.
 var pbkdf2Forms = []struct {
-	form         *regexp.Regexp
+	form         func() *regexp.Regexp
 	salt, digest func(string) []byte
 }{
 	// PHC and passlib
-	{regexp.MustCompile(`^\$pbkdf2(?:-(\w+))?\$(?:i=)?(\d+)(?:,l=\d+)?\$([^$]+)\$([^$]+)$`), fromBase64, fromBase64},
+	{lazyPattern(`^\$pbkdf2(?:-(\w+))?\$(?:i=)?(\d+)(?:,l=\d+)?\$([^$]+)\$([^$]+)$`), fromBase64, fromBase64},
 	// Django
-	{regexp.MustCompile(`^pbkdf2_(\w+)\$(\d+)\$([^$]+)\$([^$]+)$`), fromText, fromBase64},
+	{lazyPattern(`^pbkdf2_(\w+)\$(\d+)\$([^$]+)\$([^$]+)$`), fromText, fromBase64},
 	// Werkzeug
-	{regexp.MustCompile(`^pbkdf2:(\w+):(\d+)\$([^$]+)\$([^$]+)$`), fromText, fromHex},
+	{lazyPattern(`^pbkdf2:(\w+):(\d+)\$([^$]+)\$([^$]+)$`), fromText, fromHex},
 }
 
 var pbkdf2Functions = map[string]func() hash.Hash{
@@ -100,7 +106,7 @@ var pbkdf2Functions = map[string]func() hash.Hash{
 
 func parsePBKDF2(text string) (Hash, error) {
 	for _, f := range pbkdf2Forms {
-		if parts := f.form.FindStringSubmatch(text); parts != nil {
+		if parts := f.form().FindStringSubmatch(text); parts != nil {
 			return newPBKDF2(pbkdf2Functions[parts[1]], count(parts[2]), f.salt(parts[3]), f.digest(parts[4]))
 		}
 	}
