@@ -1,6 +1,7 @@
 package projects
 
 import (
+	"bytes"
 	"context"
 	"debug/buildinfo"
 	"os"
@@ -107,6 +108,10 @@ func TestBuildForAConfigurationHasOnlyWhatItNeeds(t *testing.T) {
 				t.Errorf("the program links %s", linked.Path)
 			}
 		}
+	}
+	// A template calls methods by name. With one, the linker keeps every method, which adds a fifth to the size.
+	if program, _ := os.ReadFile(w.path("broker")); bytes.Contains(program, []byte("text/template.(*state).evalField")) {
+		t.Error("the program can execute a template")
 	}
 	if kept, err := os.ReadFile(w.path("my project/main.go")); !strings.Contains(string(kept), "jetstream.Module(),") {
 		t.Errorf("main.go is %q, %v", kept, err)
