@@ -110,8 +110,9 @@ func TestBuildForAConfigurationHasOnlyWhatItNeeds(t *testing.T) {
 		}
 	}
 	// A template calls methods by name. With one, the linker keeps every method, which adds a fifth to the size.
-	if program, _ := os.ReadFile(w.path("broker")); bytes.Contains(program, []byte("text/template.(*state).evalField")) {
-		t.Error("the program can execute a template")
+	program, err := os.ReadFile(w.path("broker"))
+	if err != nil || bytes.Contains(program, []byte("text/template.(*state).evalField")) {
+		t.Errorf("the program can execute a template (%v)", err)
 	}
 	if kept, err := os.ReadFile(w.path("my project/main.go")); !strings.Contains(string(kept), "jetstream.Module(),") {
 		t.Errorf("main.go is %q, %v", kept, err)

@@ -134,7 +134,8 @@ func (b *builder) compile(ctx context.Context, tool goTool, p *project, dir stri
 	}
 	program := filepath.Join(staging, "broker.exe") // Windows runs no file without that ending
 	// Naming main.go leaves out other files in the folder of --keep.
-	err = tool.run(ctx, dir, "build", "-mod=mod", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", program, "main.go")
+	err = tool.run(ctx, dir,
+		"build", "-mod=mod", "-buildvcs=false", "-trimpath", "-ldflags=-s -w", "-o", program, "main.go")
 	if err != nil {
 		return err
 	}

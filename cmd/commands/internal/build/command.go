@@ -31,7 +31,9 @@ The names for --with:
 				Name:  "with",
 				Usage: "include a built-in `NAME`, or the module of the package IMPORT[@VERSION][=DIR]",
 			},
-			&cli.StringFlag{Name: "o", Aliases: []string{"output"}, TakesFile: true, Usage: "write the program to `FILE`"},
+			&cli.StringFlag{
+				Name: "o", Aliases: []string{"output"}, TakesFile: true, Usage: "write the program to `FILE`",
+			},
 			&cli.StringFlag{
 				Name: "source", TakesFile: true,
 				Usage: "compile the checkout of Trellis in `DIR`, instead of downloading this version",

@@ -34,7 +34,7 @@ func (g goTool) command(ctx context.Context, dir string, args ...string) *exec.C
 	cmd := exec.CommandContext(ctx, g.path, args...)
 	cmd.Dir = dir
 	// A workspace around the project would not list it. Without cgo the program is static, like a release.
-	cmd.Env = append(cmd.Environ(), "GOWORK=off", "GO111MODULE=on", "CGO_ENABLED="+cmp.Or(os.Getenv("CGO_ENABLED"), "0"))
+	cmd.Env = append(cmd.Environ(), "GOWORK=off", "CGO_ENABLED="+cmp.Or(os.Getenv("CGO_ENABLED"), "0"))
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // fails on Windows, so WaitDelay ends it
 	cmd.WaitDelay = exitDelay
 	return cmd

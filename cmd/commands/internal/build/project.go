@@ -46,7 +46,7 @@ func (p *project) addLocal(m *localModule) error {
 	case i < 0:
 		p.local = append(p.local, m)
 	case p.local[i].dir != m.dir:
-		return fmt.Errorf("--with names the Go module %s in two folders: %s and %s", m.Module.Path, p.local[i].dir, m.dir)
+		return fmt.Errorf("--with names the Go module %s in both %s and %s", m.Module.Path, p.local[i].dir, m.dir)
 	}
 	return nil
 }
