@@ -39,6 +39,7 @@ type options struct {
 	consumers bool
 	deploy    bool
 	memory    bool
+	footprint bool
 	console   bool
 	migrate   bool
 	size      float64       // of the scale or cluster suite, as a fraction of the full size
@@ -101,6 +102,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.BoolVar(&o.memory, "memory", false, "run the memory suite: what stays after churn, and the peak in a flood")
+	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
 	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
@@ -175,6 +177,9 @@ func (o options) check() error {
 		return errors.New("-tiered cannot be used with another suite or -futex")
 	case o.console && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.index):
 		return errors.New("-console cannot be used with another suite or -futex")
+	case o.footprint && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both" ||
+		o.open || o.storage != "" || o.disable != ""):
+		return errors.New("-footprint cannot be used with another suite, -futex, -server, -open, -store or -disable")
 	case o.soak < 0:
 		return errors.New("-soak must not be negative")
 	case o.timing.warmup < 0:
@@ -260,6 +265,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.footprint {
+		for _, r := range o.footprintRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.consumers {
 		for _, r := range o.selectionRows() {
 			names = append(names, r.name)
@@ -340,6 +351,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.transform {
 		return benchTransforms(ctx, o, dir, out, log)
+	}
+	if o.footprint {
+		return benchFootprint(ctx, o, dir, out, log)
 	}
 	programs, err := o.programs(ctx, dir)
 	if err != nil {

@@ -18,6 +18,8 @@ const (
 	natsName    = "nats-server"
 )
 
+const natsPackage = "github.com/nats-io/nats-server/v2"
+
 // A program is the executable of a server.
 type program struct {
 	name string // trellisName or natsName
@@ -46,14 +48,22 @@ type program struct {
 // buildTrellis builds the program of the module that holds this one. The bench
 // has to run inside its own folder for that.
 func buildTrellis(ctx context.Context, dir string) (program, error) {
-	home, err := goTool(ctx, ".", "list", "-f", "{{.Module.Dir}}", ".")
+	source, err := trellisSource(ctx)
 	if err != nil {
-		return program{}, fmt.Errorf("find the source of trellis (run bench in its own folder, or name a binary with -trellis): %w", err)
+		return program{}, fmt.Errorf("%w (or name a binary with -trellis)", err)
 	}
 	b := program{name: trellisName, path: filepath.Join(dir, trellisName)}
-	source := filepath.Dir(home)
 	_, err = goTool(ctx, source, "build", revisionStamp(ctx, source), "-o", b.path, "./cmd/trellis")
 	return b, err
+}
+
+// trellisSource returns the folder of the module that holds this one.
+func trellisSource(ctx context.Context) (string, error) {
+	home, err := goTool(ctx, ".", "list", "-f", "{{.Module.Dir}}", ".")
+	if err != nil {
+		return "", fmt.Errorf("find the source of trellis (run bench in its own folder): %w", err)
+	}
+	return filepath.Dir(home), nil
 }
 
 // revisionStamp returns the flag of go build that has the revision of the source
@@ -69,7 +79,7 @@ func revisionStamp(ctx context.Context, source string) string {
 // buildNats builds the nats-server release that go.mod pins.
 func buildNats(ctx context.Context, dir string) (program, error) {
 	b := program{name: natsName, path: filepath.Join(dir, natsName)}
-	_, err := goTool(ctx, ".", "build", "-o", b.path, "github.com/nats-io/nats-server/v2")
+	_, err := goTool(ctx, ".", "build", "-o", b.path, natsPackage)
 	if err != nil {
 		err = fmt.Errorf("%w (run bench in its own folder, or name a binary with -nats)", err)
 	}
