@@ -6,7 +6,7 @@ go 1.26.0
 // patterns keeps nats-server out of this file when it is tidied. Name them to run them.
 ignore (
 	./test/process/streamingdaemon
-	./test/system/streaming
+	./plugins/streaming/internal/stantest
 )
 
 require (

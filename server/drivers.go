@@ -11,13 +11,12 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
-	"github.com/trellismq/trellis/internal/script"
-	"github.com/trellismq/trellis/internal/transformdrivers/identity"
-	"github.com/trellismq/trellis/internal/transformdrivers/ratelimit"
-	"github.com/trellismq/trellis/internal/transformdrivers/rule"
-	"github.com/trellismq/trellis/internal/transformdrivers/schema"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/process"
+	"github.com/trellismq/trellis/plugins/transforms/identity"
+	"github.com/trellismq/trellis/plugins/transforms/ratelimit"
+	"github.com/trellismq/trellis/plugins/transforms/rule"
+	"github.com/trellismq/trellis/plugins/transforms/schema"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/storage/object"
@@ -27,6 +26,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/objects/dir"
 	"github.com/trellismq/trellis/storage-drivers/tiered"
 	"github.com/trellismq/trellis/wasm"
+	"github.com/trellismq/trellis/wasm/script"
 )
 
 // Drivers lists the auth, storage and transform drivers and the plugin runtimes that a configuration can name.

@@ -14,7 +14,9 @@ import (
 const noticesFile = "THIRD-PARTY-NOTICES"
 
 // embeddedLicences match the licences of third-party files in this repository that the program embeds.
-var embeddedLicences = []string{"internal/console/web/lib/*/LICENSE", "internal/script/engine/licenses/*/LICENSE"}
+var embeddedLicences = []string{
+	"plugins/console/internal/pages/web/lib/*/LICENSE", "wasm/script/internal/engine/licenses/*/LICENSE",
+}
 
 var licenceName = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice)(\.txt|\.md|-.*)?$`)
 

@@ -14,9 +14,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/console/backend"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/console/internal/backend"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
 )

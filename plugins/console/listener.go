@@ -14,9 +14,9 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/httpserver"
-	pages "github.com/trellismq/trellis/internal/console"
-	"github.com/trellismq/trellis/internal/console/backend"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/console/internal/backend"
+	"github.com/trellismq/trellis/plugins/console/internal/pages"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

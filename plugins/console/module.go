@@ -4,8 +4,8 @@ import (
 	"net/http"
 
 	"github.com/trellismq/trellis/core/config"
-	pages "github.com/trellismq/trellis/internal/console"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/console/internal/pages"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -9,12 +9,12 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/deploy"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/deployments/internal/deploy"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
-	"github.com/trellismq/trellis/internal/migrate/changeover"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/migration/internal/changeover"
 	"github.com/trellismq/trellis/plugins/module"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/configured"
-	server "github.com/trellismq/trellis/internal/mqtt"
-	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/server"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 )
 
 // Defaults for options that are zero.

@@ -13,12 +13,12 @@ import (
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/websocket"
-	server "github.com/trellismq/trellis/internal/mqtt"
-	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/internal/mqtt/topic"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/server"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 

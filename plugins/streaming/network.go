@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/clientfiles"
-	"github.com/trellismq/trellis/internal/streaming/natsconn"
+	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 )
 
 // network returns how the streaming server reaches NATS, and its account on this server. Here it is an internal

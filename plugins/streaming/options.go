@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streaming"
 	"github.com/trellismq/trellis/internal/streaming/limits"
-	stanserver "github.com/trellismq/trellis/internal/streaming/server"
+	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 )
 
 // validate applies the rules of the streaming server that need no driver.

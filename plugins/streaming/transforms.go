@@ -6,7 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/internal/streaming/channel"
+	"github.com/trellismq/trellis/plugins/streaming/internal/channel"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

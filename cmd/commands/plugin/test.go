@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
-	"github.com/trellismq/trellis/internal/script"
+	"github.com/trellismq/trellis/internal/script/bundle"
 	"github.com/trellismq/trellis/sdk/conformance/plugintest"
 )
 
@@ -62,7 +62,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 				return err
 			}
 			if h.runtime.Name() == scriptRuntime && slices.ContainsFunc(suite.Cases, isAttempt) {
-				h.Name = script.AuthPrefix + h.Name
+				h.Name = bundle.AuthPrefix + h.Name
 			}
 			p, err := h.load(ctx)
 			if err != nil {

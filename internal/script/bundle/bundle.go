@@ -15,23 +15,25 @@ const MaxSize = 16 << 20
 
 const (
 	formatPrefix = "//! trellis script bundle "
-	formatLine   = formatPrefix + "1\n"
-	mapPrefix    = "//# sourceMappingURL=data:application/json;base64,"
+	// FormatLine is the first line of a bundle.
+	FormatLine = formatPrefix + "1\n"
+	mapPrefix  = "//# sourceMappingURL=data:application/json;base64,"
 )
 
 var (
-	// ErrNotBundle means that data was not made by [Build], or is damaged.
+	// ErrNotBundle means that data was not made by package bundler, or is damaged.
 	ErrNotBundle = errors.New("not a script bundle")
 	// ErrOmitted means that this program cannot bundle or run scripts.
 	ErrOmitted = errors.New("this is a slim build, without JavaScript and TypeScript; " +
 		"install the full build, or build without -tags slim")
 )
 
-var extensions = []string{".ts", ".mts", ".cts", ".js", ".mjs", ".cjs"}
+// Extensions are those of JavaScript and TypeScript files.
+var Extensions = []string{".ts", ".mts", ".cts", ".js", ".mjs", ".cjs"}
 
 // IsScript reports whether a file name has the extension of a JavaScript or TypeScript file.
 func IsScript(path string) bool {
-	return slices.Contains(extensions, strings.ToLower(filepath.Ext(path)))
+	return slices.Contains(Extensions, strings.ToLower(filepath.Ext(path)))
 }
 
 // Is reports whether data begins like a bundle of any version.
@@ -52,7 +54,7 @@ func Parse(data []byte) (*Bundle, error) {
 		return nil, fmt.Errorf("the bundle is too large: it has %d bytes, the limit is %d MiB", len(data), MaxSize>>20)
 	case !Is(data):
 		return nil, ErrNotBundle
-	case !bytes.HasPrefix(data, []byte(formatLine)):
+	case !bytes.HasPrefix(data, []byte(FormatLine)):
 		return nil, fmt.Errorf("%w of version 1, which this program reads", ErrNotBundle)
 	}
 	end := bytes.LastIndex(data, []byte("\n"+mapPrefix)) + 1
@@ -90,3 +92,7 @@ func (b *Bundle) Entry() string {
 	}
 	return sources[len(sources)-1]
 }
+
+// AuthPrefix begins the name of an artefact that is to authenticate. A script has no manifest that could tell, and is
+// otherwise a transform.
+const AuthPrefix = "auth/"

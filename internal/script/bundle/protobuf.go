@@ -25,7 +25,7 @@ const refuseRounding = `((bits, convert = bits.toNumber) => { bits.toNumber = fu
 	`})(${1}.LongBits?.prototype ?? {})`
 
 // Linked returns Code as it is run: protobuf.js gets the bundle's package long, or refuses values that need it.
-// This covers the stored bundles in which [Build] has not resolved the search.
+// This covers the stored bundles in which package bundler has not resolved the search.
 func (b *Bundle) Linked() []byte {
 	if !bytes.Contains(b.Code, []byte(inquiry)) {
 		return b.Code
@@ -35,4 +35,12 @@ func (b *Bundle) Linked() []byte {
 		replacement = "(" + string(long[1]) + "?.() ?? " + refuseRounding + ")"
 	}
 	return inquireLong.ReplaceAll(b.Code, []byte(replacement))
+}
+
+// RequireLong makes the search of protobuf.js for the package long visible to the bundler.
+func RequireLong(source []byte) []byte {
+	if !bytes.Contains(source, []byte(inquiry)) {
+		return source
+	}
+	return inquireLong.ReplaceAll(source, []byte(`(() => { try { return require("long") } catch { return $0 } })()`))
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/internal/deploy/api"
-	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/script/bundler"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -19,7 +19,7 @@ func script(t *testing.T, body string) []byte {
 func scriptOf(t *testing.T, source string) []byte {
 	path := filepath.Join(t.TempDir(), "main.js")
 	check(t, os.WriteFile(path, []byte(source), 0o600))
-	code, err := bundle.Build(path)
+	code, err := bundler.Build(path)
 	check(t, err)
 	return code
 }

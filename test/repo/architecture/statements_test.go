@@ -34,7 +34,8 @@ var habits = []habit{
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
 var plainFolders = []string{
-	"internal/base/", "internal/mesh/", "internal/mqtt/", "internal/replication/", "internal/streaming/cluster/",
+	"internal/base/", "internal/mesh/", "internal/mqtt/", "internal/replication/",
+	"plugins/streaming/internal/cluster/", "plugins/mqtt/internal/",
 	"internal/configured/", "internal/provided/", "internal/streamhost/", "internal/wiring/", "plugins/module/",
 	"plugins/engine/replica", "plugins/host/", "plugins/jetstream/cluster", "plugins/store/", "plugins/system/",
 	"plugins/transforms/", "sdk/", "storage-drivers/file/",

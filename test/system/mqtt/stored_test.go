@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/internal/mqtt/state"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -78,7 +78,7 @@ func (s streams) awaitAway() {
 func (s streams) awaitAwayOf(id string) {
 	s.t.Helper()
 	eventually(s.t, "the disconnection is stored", func() bool {
-		return strings.Contains(string(s.last("$MQTT_sess", "$MQTT.sess."+state.Hash(id)).Data), `"disc"`)
+		return strings.Contains(string(s.last("$MQTT_sess", "$MQTT.sess."+sessionHash(id)).Data), `"disc"`)
 	})
 }
 
@@ -470,4 +470,15 @@ func testSessions(t *testing.T) {
 		leave("at the expiry", 100, 3, 0x04)
 		expectAfter("at the expiry", 3*time.Second)
 	})
+}
+
+// sessionHash returns the token that names a client's session in subjects, as nats-server computes it.
+func sessionHash(clientID string) string {
+	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	sum := sha256.Sum256([]byte(clientID))
+	token := make([]byte, 8)
+	for i := range token {
+		token[i] = digits[int(sum[i])%len(digits)]
+	}
+	return string(token)
 }

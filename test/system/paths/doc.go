@@ -6,5 +6,6 @@
 // A new protocol needs its rows in paths_test.go, and a new feature of the server in services_test.go. The feature also
 // belongs in leaks_test.go, which uses features at random and searches for a secret.
 //
-// The rows of NATS Streaming need stan.go, which this package must not import; package test/system/streaming runs them.
+// The rows of NATS Streaming need stan.go, which this package must not import; package
+// plugins/streaming/internal/stantest runs them.
 package paths

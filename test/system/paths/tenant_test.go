@@ -11,7 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
-	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/script/bundler"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -58,7 +58,7 @@ func scriptOf(t *testing.T, source string) []byte {
 	if err := os.WriteFile(path, []byte(source), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return must(bundle.Build(path))(t)
+	return must(bundler.Build(path))(t)
 }
 
 func (d tenant) deployAsker() {

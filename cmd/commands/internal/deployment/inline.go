@@ -9,7 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
-	"github.com/trellismq/trellis/internal/transformdrivers/schema"
+	"github.com/trellismq/trellis/plugins/transforms/schema"
 )
 
 // schemaDriver is the one compiled-in driver whose settings can name files.
@@ -27,7 +27,7 @@ func inlineFiles(ctx context.Context, c *client.Client, request *api.DeployReque
 	if err != nil || driver != schemaDriver {
 		return err
 	}
-	inlined, err := schema.Inline(settings, "")
+	inlined, err := schema.Driver{}.Inline(settings, "")
 	if err != nil {
 		return fmt.Errorf("schema: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/script/bundle"
+	"github.com/trellismq/trellis/internal/script/bundler"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
@@ -115,7 +116,7 @@ func readModule(path string) (*module, error) {
 	var content []byte
 	var err error
 	if bundle.IsScript(path) {
-		content, err = bundle.Build(path)
+		content, err = bundler.Build(path)
 	} else {
 		content, err = textfile.ReadRaw(path, maxModuleSize)
 	}

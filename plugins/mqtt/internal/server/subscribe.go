@@ -1,0 +1,205 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/core/netio"
+	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/packet"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
+)
+
+// subscribe handles SUBSCRIBE. The client gets SUBACK, then the retained messages, then the live ones.
+func (c *codec) subscribe(body []byte) netio.Status {
+	p, err := packet.ReadSubscribe(c.version, body)
+	if err != nil {
+		return c.fail(err)
+	}
+	for _, f := range p.Filters {
+		if c.traced() {
+			c.conn.Tracef("<<- [SUBSCRIBE [%q QoS=%d] pi=%d]", f.Topic, f.QoS, p.ID)
+		}
+		if share, _, _ := topic.CutShare(f.Topic); f.NoLocal && share != "" {
+			return c.fail(packet.Errorf(packet.ProtocolError, "a shared subscription cannot have the No Local option"))
+		}
+	}
+	if c.maxPacket > 0 {
+		response := packet.Suback(c.version, p.ID, make([]byte, len(p.Filters)))
+		if err := c.checkResponse(packet.TypeSuback, response); err != nil {
+			return c.fail(err)
+		}
+	}
+	return c.offload(func() {
+		codes := c.addFilters(p)
+		c.send(packet.Suback(c.version, p.ID, codes), "SUBACK pi=%d", p.ID)
+		c.session.Start()
+		c.releaseHeld()
+	})
+}
+
+// addFilters subscribes in the core and then in the session, and returns the code of each filter. It blocks.
+func (c *codec) addFilters(p *packet.Subscribe) []byte {
+	codes := make([]byte, len(p.Filters))
+	var accepted []state.Subscription
+	var indexes []int
+	for i, f := range p.Filters {
+		sub, code := c.newSubscription(f, p.SubscriptionID)
+		if code == packet.Success {
+			code = c.subscribeCore(sub)
+		}
+		codes[i] = c.failureCode(code)
+		if code == packet.Success {
+			codes[i] = sub.QoS
+			accepted = append(accepted, sub)
+			indexes = append(indexes, i)
+		}
+	}
+	if len(accepted) == 0 {
+		return codes
+	}
+	failures := c.session.Subscribe(accepted)
+	for i, sub := range accepted {
+		if i >= len(failures) || failures[i] == nil {
+			c.filters.confirm(sub)
+			continue
+		}
+		c.conn.Errorf("unable to subscribe to %q: %v", sub.Subject, failures[i])
+		codes[indexes[i]] = byte(packet.Unspecified)
+		if errors.Is(failures[i], state.ErrQuota) {
+			codes[indexes[i]] = c.failureCode(packet.QuotaExceeded)
+		}
+	}
+	for _, sub := range accepted {
+		if c.filters.rollBack(sub) {
+			c.unsubscribeCore(sub)
+		}
+	}
+	return codes
+}
+
+func (c *codec) failureCode(code packet.Code) byte {
+	if c.server.settings.GenericSubackFailure {
+		return byte(min(code, packet.Unspecified))
+	}
+	return byte(code)
+}
+
+// parseFilter returns a subscription with the subject and the share name of a topic filter.
+func (c *codec) parseFilter(filter string) (sub state.Subscription, err error) {
+	if c.version == packet.V5 || c.server.settings.ShareLevel4 {
+		sub.Share, filter, err = topic.CutShare(filter)
+		if err != nil {
+			return sub, err
+		}
+	}
+	sub.Subject, err = topic.FilterSubject(filter)
+	if err == nil && len(sub.Subject)+len(sub.Share) > c.server.settings.MaxSubject {
+		err = errors.New("the subject of the filter is too long for the connections to other servers")
+	}
+	return sub, err
+}
+
+func (c *codec) newSubscription(f packet.Filter, id uint32) (state.Subscription, packet.Code) {
+	sub, err := c.parseFilter(f.Topic)
+	if limit := c.server.settings.MaxShareName; err == nil && len(sub.Share) > limit {
+		err = fmt.Errorf("the share name has more than %d bytes, too many for the connections to other servers", limit)
+	}
+	if err != nil {
+		c.conn.Errorf("invalid topic filter %.100q: %v", f.Topic, err)
+		return sub, packet.InvalidFilter
+	}
+	sub.QoS = f.QoS
+	sub.ID = id
+	sub.NoLocal = f.NoLocal
+	sub.RetainAsPublished = f.RetainAsPublished
+	sub.RetainHandling = f.RetainHandling
+	if sub.QoS == 2 && c.server.settings.DowngradeQoS2 {
+		c.server.sessions.Log().Warnf("%s - Downgrading subscription QoS2 to QoS1 for %q, as configured",
+			c.conn, sub.Subject)
+		sub.QoS = 1
+	}
+	return sub, packet.Success
+}
+
+// subscribeCore makes the core subscriptions of a filter, and enters it in the table without confirming it.
+func (c *codec) subscribeCore(sub state.Subscription) packet.Code {
+	if c.filters.prepareChange(sub) {
+		return packet.Success
+	}
+	for subject, key := range coreSubscriptions(sub) {
+		if err := c.conn.Subscribe(subject, sub.Share, []byte(key)); err != nil {
+			c.unsubscribeCore(sub)
+			switch err.Code {
+			case session.CodeSubscriptionLimit:
+				return packet.QuotaExceeded
+			case session.CodeInvalidSubject:
+				return packet.InvalidFilter
+			}
+			return packet.NotAuthorized
+		}
+	}
+	c.held.active.Store(true)
+	c.filters.add(sub, c.held.round)
+	return packet.Success
+}
+
+func (c *codec) unsubscribeCore(sub state.Subscription) {
+	c.filters.remove(sub)
+	for _, key := range coreSubscriptions(sub) {
+		c.conn.Unsubscribe([]byte(key), 0)
+	}
+}
+
+// restoreFilters subscribes to the filters of a resumed session, and removes those that the user may no longer have.
+// It blocks.
+func (c *codec) restoreFilters() {
+	var refused []state.Subscription
+	for _, sub := range c.session.Subscriptions() {
+		if c.version != packet.V5 {
+			sub = state.Subscription{Subject: sub.Subject, Share: sub.Share, QoS: sub.QoS}
+		}
+		if c.subscribeCore(sub) == packet.Success {
+			c.filters.confirm(sub)
+		} else {
+			refused = append(refused, sub)
+		}
+	}
+	if len(refused) > 0 {
+		c.session.Unsubscribe(refused)
+	}
+}
+
+// unsubscribe handles UNSUBSCRIBE.
+func (c *codec) unsubscribe(body []byte) netio.Status {
+	id, filters, err := packet.ReadUnsubscribe(c.version, body)
+	if err != nil {
+		return c.fail(err)
+	}
+	if c.traced() {
+		c.conn.Tracef("<<- [UNSUBSCRIBE %q pi=%d]", filters, id)
+	}
+	codes := make([]byte, len(filters))
+	if err := c.checkResponse(packet.TypeUnsuback, packet.Unsuback(c.version, id, codes)); err != nil {
+		return c.fail(err)
+	}
+	return c.offload(func() {
+		var removed []state.Subscription
+		for i, filter := range filters {
+			switch sub, err := c.parseFilter(filter); {
+			case err != nil:
+				codes[i] = byte(packet.InvalidFilter)
+			case !c.filters.has(sub):
+				codes[i] = byte(packet.NoSubscriptionExisted)
+			default:
+				c.unsubscribeCore(sub)
+				removed = append(removed, sub)
+			}
+		}
+		if len(removed) > 0 {
+			c.session.Unsubscribe(removed)
+		}
+		c.send(packet.Unsuback(c.version, id, codes), "UNSUBACK pi=%d", id)
+	})
+}

@@ -1,0 +1,257 @@
+package state
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// consumer is the subscription to one consumer of a session's filter.
+type consumer struct {
+	out    *outbound
+	filter string // key in record.Subs
+	config *api.ConsumerConfig
+	tag    uint32
+}
+
+// filterOf returns the filter that a key of record.Consumers belongs to.
+func filterOf(key string) string {
+	if parent, ok := strings.CutSuffix(key, parentSuffix); ok {
+		return parent + ".>"
+	}
+	return key
+}
+
+// newOutgoing copies a consumer's delivery, with the QoS and RETAIN flag of its publisher. It returns nil if m is none.
+func newOutgoing(consumer string, m *broker.Message) (*outgoing, jsclient.Delivery) {
+	info, isDelivery := jsclient.ParseDelivery(m.Reply)
+	name, isMessage := bytes.CutPrefix(m.Subject, []byte(messagePrefix))
+	if !isDelivery || !isMessage {
+		return nil, info
+	}
+	data := append(append(make([]byte, 0, len(name)+len(m.Payload)), name...), m.Payload...)
+	o := &outgoing{origin: origin{consumer: consumer, seq: info.StreamSeq}, ack: string(m.Reply)}
+	o.Subject = data[:len(name)]
+	o.Header = data[len(name):][:m.HeaderSize]
+	o.Payload = data[len(name)+m.HeaderSize:]
+	o.QoS, o.Retain, _ = property.Published(o.Header)
+	o.QoS = max(o.QoS, 1)
+	return o, info
+}
+
+func (c *consumer) receive(m *broker.Message) {
+	out := c.out
+	s := out.session
+	o, info := newOutgoing(c.config.Durable, m)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if o == nil || !s.activeLocked() {
+		return
+	}
+	s.markDirtyLocked()
+	if known := out.byOrigin[o.origin]; known != nil {
+		if known.ack != "" {
+			known.ack = o.ack
+		}
+		return
+	}
+	if s.subs.applyFiltersLocked(c.filter, o) {
+		out.restoreLocked(o, info)
+		out.acceptLocked(o)
+	} else {
+		s.batchLocked().publish(o.ack, ackDone)
+	}
+	out.countRecoveredLocked(o.origin)
+}
+
+// listen subscribes to the consumer with a key of record.Consumers.
+func (out *outbound) listen(key string, config *api.ConsumerConfig) (err error) {
+	s := out.session
+	c := &consumer{out: out, filter: filterOf(key), config: config}
+	s.mu.Lock()
+	put(&out.consumers, key, c)
+	out.noteAckWait(config)
+	s.mu.Unlock()
+	c.tag, err = s.account.listen(config.DeliverSubject, "", c)
+	return err
+}
+
+func (out *outbound) noteAckWait(config *api.ConsumerConfig) {
+	if config.AckWait > 0 {
+		out.ackWait = min(config.AckWait, cmp.Or(out.ackWait, config.AckWait))
+	}
+}
+
+// listenPubRel keeps the PUBREL consumer active. It only retains the journal, which the session reads directly.
+func (out *outbound) listenPubRel(config *api.ConsumerConfig) error {
+	s := out.session
+	s.mu.Lock()
+	out.pubRel = config.DeliverSubject
+	s.mu.Unlock()
+	return s.account.service.SubscribeTagged(tagIgnored, s.account.name, config.DeliverSubject, "")
+}
+
+// unlisten ends the subscription to a consumer that is being deleted. It drops the messages that were not sent yet,
+// unless at level 5 they also stand for another filter.
+func (out *outbound) unlisten(key string) {
+	s := out.session
+	s.mu.Lock()
+	c := out.consumers[key]
+	delete(out.consumers, key)
+	s.mu.Unlock()
+	if c == nil {
+		return
+	}
+	s.account.unlisten(c.tag, c.config.DeliverSubject, "")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for from, o := range out.byOrigin {
+		if from.consumer != c.config.Durable {
+			continue
+		}
+		o.ack = ""
+		if o.QoS == 1 && o.phase == sent || o.phase == queued && !s.subs.stillWantedLocked(o) {
+			out.finishLocked(o)
+		}
+	}
+	if out.recovery != nil {
+		delete(out.recovery.missing, c.config.Durable)
+		out.countRecoveredLocked(origin{})
+	}
+	s.flushLocked()
+}
+
+// stopListening ends all subscriptions to consumers.
+func (out *outbound) stopListening() {
+	a := out.session.account
+	for _, c := range out.consumers {
+		a.unlisten(c.tag, c.config.DeliverSubject, "")
+	}
+	for key := range out.shares {
+		out.leaveGroup(key)
+	}
+	if out.pubRel != "" {
+		a.unlisten(tagIgnored, out.pubRel, "")
+	}
+}
+
+// acceptLocked queues a consumer's message, behind the deliver transforms if there are any.
+func (out *outbound) acceptLocked(o *outgoing) {
+	out.byOrigin[o.origin] = o
+	if !out.transforming && !out.session.account.manager.dispatcher.HasDeliverStages() {
+		out.queue = append(out.queue, o)
+		return
+	}
+	out.untransformed = append(out.untransformed, o)
+	if !out.transforming {
+		out.transforming = true
+		go out.transformQueued()
+	}
+}
+
+// transformQueued runs the deliver transforms, which may block, until no message waits for them.
+func (out *outbound) transformQueued() {
+	s := out.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	copies := out.copiesLocked()
+	for len(out.untransformed) > 0 && s.activeLocked() {
+		list := out.untransformed
+		out.untransformed = nil
+		s.mu.Unlock()
+		results, err := s.transform(list, copies)
+		s.mu.Lock()
+		if err != nil {
+			s.failLocked(err)
+			break
+		}
+		for i, r := range results {
+			out.queueTransformedLocked(list[i], r)
+		}
+		out.untransformed = slices.Concat(list[len(results):], out.untransformed)
+		s.flushLocked()
+	}
+	if !s.activeLocked() {
+		copies.Release()
+	}
+	out.transforming = false
+	out.countRecoveredLocked(origin{})
+	s.flushLocked()
+}
+
+func (out *outbound) copiesLocked() *budget.Lease {
+	if out.copies == nil {
+		out.copies = out.session.account.delegate().NewLease()
+	}
+	return out.copies
+}
+
+func (out *outbound) queueTransformedLocked(o *outgoing, r pipeline.Result) {
+	switch {
+	case o.phase == finished:
+		out.copies.Return(r.Charged)
+	case len(r.Outputs) == 0 && r.Failed:
+		o.ack = "" // the consumer delivers it again after its ack wait
+		out.finishLocked(o)
+	case len(r.Outputs) == 0:
+		out.finishLocked(o)
+	default:
+		o.charged = r.Charged
+		out.queue = append(out.queue, o.split(r.Outputs)...)
+	}
+}
+
+// transform returns copies of what the deliver transforms make of the first messages, which are at least one.
+func (s *Session) transform(list []*outgoing, copies *budget.Lease) (results []pipeline.Result, err error) {
+	b := delivery.Batch{Messages: make([]transform.Message, len(list)), Copies: copies}
+	for i, o := range list {
+		b.Messages[i] = transform.Message{Subject: o.Subject, Header: o.Header, Payload: o.Payload}
+	}
+	b.Result = func(_ int, r pipeline.Result) bool {
+		r.Outputs = slices.Clone(r.Outputs)
+		for i, m := range r.Outputs {
+			r.Outputs[i] = transform.Message{
+				Subject: bytes.Clone(m.Subject), Header: bytes.Clone(m.Header), Payload: bytes.Clone(m.Payload),
+			}
+		}
+		results = append(results, r)
+		return !r.Full
+	}
+	to := delivery.Recipient{User: s.user(), Type: s.conn.Type()}
+	err = s.account.delegate().Deliver(s.account.manager.ctx, to, b)
+	if err != nil {
+		return nil, fmt.Errorf("running deliver transforms: %w", err)
+	}
+	return results, nil
+}
+
+// split returns one delivery for each output of a transform. The last is o, which acknowledges the original.
+func (o *outgoing) split(outputs []transform.Message) []*outgoing {
+	parts, original := make([]*outgoing, len(outputs)), o.Subject
+	for i, output := range outputs {
+		part := o
+		if i < len(outputs)-1 {
+			part = &outgoing{Delivery: o.Delivery, origin: o.origin}
+			part.ID = 0
+		}
+		if !bytes.Equal(output.Subject, original) {
+			part.original = original
+		}
+		part.Subject = output.Subject
+		part.Header = output.Header
+		part.Payload = output.Payload
+		parts[i] = part
+	}
+	return parts
+}

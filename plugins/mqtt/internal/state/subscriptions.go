@@ -1,0 +1,102 @@
+package state
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	permissions "github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/mqtt/topic"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
+)
+
+// subscriptions is the filters of a session, from its record and its pages. A [draft] changes them.
+type subscriptions struct {
+	session *Session
+	filters topic.Index[*filterEntry] // those that are not shared; changed with both Session.changing and mu held
+	pages   map[string]*page          // by key; guarded by Session.changing
+	// memberPermissions are those that the records of the shared subscriptions reflect.
+	memberPermissions atomic.Pointer[permissions.Permissions]
+}
+
+// mayReceiveLocked reports whether the client's permissions let it receive a subject through any subscription.
+func (subs *subscriptions) mayReceiveLocked(name []byte) bool {
+	s := subs.session
+	if s.conn.MayReceive(subject.View(name), "", name) {
+		return true
+	}
+	for key := range s.record.Shares {
+		queue, filter, _ := strings.Cut(key, "/")
+		if topic.Matches(filter, subject.View(name)) && s.conn.MayReceive(filter, queue, name) {
+			return true
+		}
+	}
+	return false
+}
+
+// sourceLocked returns the filter for which a consumer has delivered a message, or nil if it is no longer wanted.
+// key is that of the filter or of a page.
+func (subs *subscriptions) sourceLocked(key string, o *outgoing) (source *filterEntry) {
+	name := subject.View(o.Subject)
+	if !isPageKey(key) {
+		if topic.Hides(key, name) || name == mqttcopy.Withheld {
+			return nil
+		}
+		return subs.filters.Get(key)
+	}
+	subs.filters.Match(name, func(f *filterEntry) bool {
+		if f.page == key && f.qos > 0 && o.origin.seq > f.options.Since {
+			source = f
+		}
+		return source == nil
+	})
+	return source
+}
+
+// applyFiltersLocked sets the QoS, RETAIN flag and subscription identifiers of a message that the consumer of a filter
+// or a page has delivered. It reports false if the message is not to be sent for that filter.
+//
+// Level 5 gets one copy for all matching filters. The oldest filter supplies it, because its consumer has every message
+// that the others have.
+func (subs *subscriptions) applyFiltersLocked(key string, o *outgoing) bool {
+	s := subs.session
+	source, retain := subs.sourceLocked(key, o), o.Retain
+	o.Retain = false
+	if source == nil || source.qos == 0 || !s.conn.MayReceive(source.subject, "", o.Subject) {
+		return false
+	}
+	if s.level < 5 {
+		o.QoS = min(o.QoS, source.qos)
+		return true
+	}
+	own, granted := string(field(o.Header, property.Origin)) == s.hash, source.qos
+	if own && source.options.NoLocal {
+		return false
+	}
+	supplies := subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool {
+		if f != source && (own && f.options.NoLocal || !s.conn.MayReceive(f.subject, "", o.Subject)) {
+			return true
+		}
+		granted = max(granted, f.qos)
+		o.Retain = o.Retain || retain && f.options.RetainAsPublished
+		if f.options.ID != 0 {
+			o.SubscriptionIDs = append(o.SubscriptionIDs, f.options.ID)
+		}
+		return f.qos == 0 || !f.olderThan(source)
+	})
+	slices.Sort(o.SubscriptionIDs)
+	o.QoS = min(o.QoS, granted)
+	return supplies
+}
+
+func (f *filterEntry) olderThan(other *filterEntry) bool {
+	since, otherSince := f.options.Since, other.options.Since
+	return since < otherSince || since == otherSince && f.subject < other.subject
+}
+
+func (subs *subscriptions) stillWantedLocked(o *outgoing) bool {
+	return subs.session.level >= 5 &&
+		!subs.filters.Match(subject.View(o.Subject), func(f *filterEntry) bool { return f.qos == 0 })
+}

@@ -1,0 +1,145 @@
+package state
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/plugins/mqtt/internal/property"
+)
+
+// storedWill is a will after mappings, permissions and transforms, so that any server can publish it as it is.
+type storedWill struct {
+	Messages []willMessage `json:"msgs"`
+	QoS      uint8         `json:"qos,omitempty"`
+	Retain   bool          `json:"retain,omitempty"`
+	Expiry   uint32        `json:"expiry,omitempty"`
+	User     string        `json:"user,omitempty"`
+	Due      time.Time     `json:"due"`
+	// Listed is set if the configuration has its user.
+	Listed *listing `json:"listed,omitempty"`
+
+	delay   time.Duration
+	subject []byte // as the client gave it, if permissions then allowed that; see mayPublishWill
+}
+
+// listing says whose configuration has allowed a will.
+type listing struct {
+	Cluster string `json:"cluster"` // see Config.Cluster
+	Subject string `json:"subject"`
+}
+
+type willMessage struct {
+	Subject string `json:"subject"`
+	Reply   string `json:"reply,omitempty"`
+	Header  []byte `json:"hdrs"`
+	Payload []byte `json:"payload,omitempty"`
+}
+
+// Publishing implements [delivery.Observer]. It keeps the message instead of delivering it.
+func (w *storedWill) Publishing(m *delivery.Message) bool {
+	if !internalSubject(m.Subject) {
+		w.Messages = append(w.Messages,
+			willMessage{string(m.Subject), string(m.Reply), bytes.Clone(m.Header()), bytes.Clone(m.Body())})
+	}
+	return false
+}
+
+// Importing implements [delivery.Observer].
+func (*storedWill) Importing(*delivery.Message) bool { return false }
+
+// Refused implements [delivery.Observer].
+func (*storedWill) Refused() {}
+
+// prepareWill passes a will through the connection's mappings, permissions and transforms. It returns nil if no message
+// remains.
+func (s *Session) prepareWill(w *Will) *storedWill {
+	if w == nil {
+		return nil
+	}
+	will := &storedWill{
+		QoS: w.QoS, Retain: w.Retain, Expiry: w.Expiry, User: s.user(), delay: time.Duration(w.Delay) * time.Second,
+	}
+	s.conn.PublishObserved(w.Subject, w.Reply, w.Header, w.Payload, will)
+	if len(will.Messages) == 0 {
+		return nil
+	}
+	// Permissions apply to the subject after mappings and before transforms, which is usually one of these two.
+	for _, name := range [][]byte{[]byte(will.Messages[0].Subject), bytes.Clone(w.Subject)} {
+		if will.subject == nil && s.conn.CanPublish(name) {
+			will.subject = name
+		}
+	}
+	will.Listed = s.listing(will)
+	return will
+}
+
+// listing returns nil unless the configuration has the user of a will, and allows it.
+func (s *Session) listing(w *storedWill) *listing {
+	m := s.account.manager
+	id, _, _, _ := s.conn.Grant()
+	name := string(w.subject)
+	if id == nil || id.Delegated || !m.settings.Load().allows(s.account.name, w.User, name) {
+		return nil
+	}
+	return &listing{Cluster: m.config.Cluster, Subject: name}
+}
+
+// withdrawn reports whether a will's user, or its permission, has left the configuration since its CONNECT. A
+// server outside the will's cluster has other users, and cannot tell.
+func (a *account) withdrawn(w *storedWill) bool {
+	m := a.manager
+	return w.Listed != nil && w.Listed.Cluster == m.config.Cluster &&
+		!m.settings.Load().allows(a.name, w.User, w.Listed.Subject)
+}
+
+func (s *Settings) allows(account, user, subject string) bool {
+	return s.Allows != nil && s.Allows(account, user, subject)
+}
+
+// mayPublishWill reports whether the client has a will that its current login, permissions and payload limit
+// allow.
+func (s *Session) mayPublishWill() bool {
+	if s.will == nil || s.conn.Withdrawn() {
+		return false
+	}
+	if s.will.subject != nil && !s.conn.CanPublish(s.will.subject) {
+		s.conn.Errorf("Publish Violation - Subject %q", s.will.subject)
+		return false
+	}
+	tooLarge := func(m willMessage) bool { return !s.conn.CheckPayload(len(m.Header) + len(m.Payload)) }
+	return !slices.ContainsFunc(s.will.Messages, tooLarge)
+}
+
+// publishWill publishes a will, and waits until its copies are stored.
+func (a *account) publishWill(w *storedWill) {
+	if a.withdrawn(w) {
+		a.warnf("Discarding the will of user %q in account %q, who was removed or may no longer publish on %q",
+			w.User, a.name, w.Listed.Subject)
+		return
+	}
+	for _, m := range w.Messages {
+		block, name := m.Header, []byte(m.Subject)
+		if w.Expiry > 0 {
+			at := strconv.AppendInt(nil, a.manager.now().Unix()+int64(w.Expiry), 10)
+			block = header.AppendSet(nil, block, property.Expires, at)
+		}
+		var err error
+		if w.Retain {
+			record := a.appendRetainedBlock(nil, m.Subject, block, min(w.QoS, 2), len(m.Payload) == 0, w.User)
+			err = a.store(retainedPrefix+m.Subject, record, m.Payload)
+		}
+		errs := []error{err, a.service.Publish(a.name, m.Subject, m.Reply, block, m.Payload)}
+		if w.QoS > 0 {
+			stored := a.endMessageBlock(a.appendMessageFields(nil, block, min(w.QoS, 2), w.Retain), name)
+			errs = append(errs, a.store(messagePrefix+m.Subject, stored, m.Payload))
+		}
+		if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
+			a.warnf("Unable to publish the will on %q in account %q: %s", name, a.name, redact.Rejection(errs[i]))
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/streaming/internal/bridge"
+)
+
+// addBridgedChannels adds the channels that live in JetStream. Those that have a stream of their own will be moved.
+func (s *service) addBridgedChannels(streams map[string]*engine.Stream) {
+	for name, stream := range s.Bridge {
+		o := bridge.Options{
+			Channel: name, Stream: stream, Limits: s.Limits.For(name), Network: s.Network, ConnName: s.connName("bridge"),
+			Log: s.Log,
+		}
+		if own := streams[name]; own != nil {
+			o.Source = &bridge.Source{
+				Log: store.Log{Stream: own}, Delete: func(ctx context.Context) error { return s.backend.Delete(ctx, name) },
+			}
+		}
+		log := bridge.New(o)
+		s.addChannelLocked(name, log).bridge = log
+	}
+}
+
+func (s *service) startBridges() error {
+	for name := range s.Bridge {
+		entry := s.channels[name]
+		if err := entry.bridge.Start(entry.Wake); err != nil {
+			return fmt.Errorf("stan: bridging channel %q: %w", name, err)
+		}
+	}
+	return nil
+}

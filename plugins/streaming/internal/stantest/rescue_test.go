@@ -1,0 +1,149 @@
+package stantest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/nats-io/stan.go"
+
+	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// rescue waits until the node finds so many groups without a majority, and rescues them.
+func (f *fixture) rescue(groups int) {
+	f.Helper()
+	eventually(f, "the loss is noticed", func() bool {
+		lost, err := f.server.Rescue(context.Background(), false)
+		return err == nil && len(lost) == groups
+	})
+	lost, err := f.server.Rescue(context.Background(), true)
+	must(f, err)
+	for _, r := range lost {
+		if !r.Done {
+			f.Fatalf("%q was not rescued: %s", r.Stream, r.Error)
+		}
+	}
+}
+
+func TestRescue(t *testing.T) {
+	runVirtual(t, map[string]func(*testing.T){
+		"a survivor continues and the others rejoin": func(t *testing.T) {
+			all := startNodes(t, nil)
+			p, seen := newPublisher(t, all[0].broker.URL()), map[uint64]string{}
+			s := p.subscribe("foo", stan.DurableName("d"))
+			p.publish("foo", "1", "2")
+			all.awaitMessages("foo", s.await(seen, "1", "2"))
+			all[0].rescue(0)
+
+			survivor := all.without(all.leader())[0]
+			gone := all.without(survivor)
+			for _, f := range gone {
+				f.cut(true)
+				f.stop()
+			}
+			survivor.rescue(2)
+			p.publish("foo", "3")
+			p.publish("new", "1")
+			s.await(seen, "3")
+
+			gone[0].cut(false)
+			back := nodes{gone[0].start(), newNode(t, survivor, *gone[1].options.Cluster).start()} // old store, empty store
+			p.publish("foo", "4")
+			s.await(seen, "4")
+			for _, channel := range []string{"foo", "new"} {
+				back.awaitMessages(channel, append(back, survivor).leader().channel(channel).LastSequence)
+			}
+		},
+		"a rescued channel continues after the position of its subscriptions": testRescueSkipsLostSequences,
+	})
+}
+
+// testRescueSkipsLostSequences stores a position beyond the channel's end, as if only a lost node had the messages.
+func testRescueSkipsLostSequences(t *testing.T) {
+	var all []*cluster.Node
+	var leader atomic.Pointer[cluster.Node]
+	f, ctx := new(fixture), t.Context()
+	var stop func()
+	for _, id := range []string{"a", "b"} {
+		f = newFixture(t, "file", f.broker)
+		e, release, err := f.openEngine(ctx)
+		must(t, err)
+		n, err := cluster.Start(ctx, cluster.Options{
+			Membership: cluster.Membership{NodeID: id, Peers: []string{"a", "b"}, Incarnation: incarnations.Add(1)},
+			ClusterID:  clusterID, Network: f.options.Network, Engine: e, Store: store.Config{Store: "main"},
+			Log: slog.New(slog.DiscardHandler), OnChannelLead: func(string) {}, OnStop: func(err error) { t.Error(err) },
+			Serve: func(ctx context.Context, n *cluster.Node) error {
+				leader.Store(n)
+				<-ctx.Done()
+				return nil
+			},
+		})
+		must(t, err)
+		all, stop = append(all, n), sync.OnceFunc(func() {
+			must(t, errors.Join(n.Close(context.Background()), release(context.Background())))
+		})
+		t.Cleanup(stop)
+	}
+	eventually(t, "a node leads", func() bool { return leader.Load() != nil })
+	persist(t, func() error {
+		_, err := leader.Load().Create(ctx, "foo")
+		return cmp.Or(err, leader.Load().Registry().Write(ctx, &registry.Group{ID: 1, Channel: "foo", LastSent: 10}))
+	})
+	stop()
+	eventually(t, "the channel has advanced", func() bool {
+		_, _ = all[0].Rescue(ctx, true) // it does nothing until the loss is noticed
+		channels, err := all[0].Channels(ctx)
+		return err == nil && channels["foo"] != nil && channels["foo"].State().Last == 10
+	})
+}
+
+func TestRescueCommandPlansAndRescues(t *testing.T) {
+	t.Parallel()
+	url := server.Start(t, server.Options{}).URL("")
+	socket := filepath.Join(t.TempDir(), "s")
+	node := func(id, more string) *server.Server {
+		return server.Start(t, server.Options{Config: more + fmt.Sprintf(
+			"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }",
+			t.TempDir(), url, id)})
+	}
+	admin := fmt.Sprintf("admin_socket: %q\n", socket)
+	node("a", admin)
+	lost, p := node("b", ""), newPublisher(t, url)
+	p.publish("foo", "1")
+	lost.Kill()
+	config := filepath.Join(t.TempDir(), "admin.conf")
+	must(t, os.WriteFile(config, []byte(admin), 0o600))
+	rescue := func(flags ...string) (string, error) {
+		flags = append([]string{"cluster", "rescue", "-c", config}, flags...)
+		out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()
+		return strings.Join(strings.Fields(string(out)), " "), err
+	}
+	persist(t, func() error {
+		out, err := rescue("--streaming")
+		if err == nil || !strings.Contains(out, `"foo" a b planned registry a b planned`) {
+			return fmt.Errorf("without --yes: %v: %s", err, out)
+		}
+		return nil
+	})
+	if out, err := rescue(); err == nil || !strings.Contains(out, "add --streaming") {
+		t.Errorf("%v: %s", err, out)
+	}
+	if out, err := rescue("--streaming", "--yes"); err != nil || strings.Count(out, "rescued") != 2 {
+		t.Fatalf("%v: %s", err, out)
+	}
+	p.publish("foo", "2")
+	p.subscribe("foo").await(map[uint64]string{}, "1", "2")
+}
