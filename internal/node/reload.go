@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
@@ -12,10 +13,14 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-var errNoConfigFile = errors.New("can only reload config when a file is provided using -c or --config")
+var (
+	errNoConfigFile = errors.New("can only reload config when a file is provided using -c or --config")
+	errIncomplete   = errors.New("the configuration is applied, but a part that it enables has not started")
+)
 
 // Reload reads the configuration again and applies all of it or none of it. It logs the outcome. The context bounds
-// only the wait for an earlier reload.
+// only the wait for an earlier reload. If a newly enabled component fails to start, the options stay in force, the
+// error says so, and the next reload tries again.
 func (n *Node) Reload(ctx context.Context) error {
 	return n.whileServing(ctx, func() error { return n.reload(n.load) })
 }
@@ -34,13 +39,13 @@ func (n *Node) reload(load Loader) error {
 	if err == nil {
 		err = n.apply(next)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errIncomplete) {
 		n.log.Errorf("Failed to reload server configuration: %s", withPosition(err))
 		return err
 	}
 	n.load = load
 	n.log.Noticef("Reloaded server configuration (%s)", next.Digest)
-	return nil
+	return err
 }
 
 // withPosition returns the text of err on one line, followed by the position if it is a syntax error.
@@ -53,7 +58,8 @@ func withPosition(err error) string {
 	return text
 }
 
-// apply switches all components to the next options, or changes nothing and returns the reason.
+// apply switches all components to the next options, or changes nothing and returns the reason. The exception is
+// errIncomplete.
 func (n *Node) apply(next *config.Options) error {
 	old := n.Options()
 	if privateDir, found := module.Find[wiring.PrivateStoreDir](n.host); found && !configured.StoreDir(next) {
@@ -69,13 +75,14 @@ func (n *Node) apply(next *config.Options) error {
 		}
 		n.stopComponents(func(c *component) bool { return !c.enabled(next) })
 	})}
+	var startErr error
 	for _, c := range n.components {
 		switch {
 		case !c.enabled(next), n.postponed(c):
-		case !c.enabled(old):
+		case !c.started:
 			owners = append(owners, committing(func() {
-				if err := n.startComponents([]*component{c}, next); err != nil {
-					n.log.Errorf("%v", err)
+				if startErr == nil { // later components may need the one that has failed
+					startErr = n.startEnabled(c, next)
 				}
 			}))
 		case c.Prepare != nil:
@@ -86,7 +93,18 @@ func (n *Node) apply(next *config.Options) error {
 		return err
 	}
 	n.setOptions(next)
-	return nil
+	return startErr
+}
+
+// startEnabled starts a component that a reload has enabled, and stops it again if that fails.
+func (n *Node) startEnabled(c *component, o *config.Options) error {
+	err := n.startComponents([]*component{c}, o)
+	if err == nil {
+		return nil
+	}
+	n.log.Errorf("%v", err)
+	n.stopComponents(func(other *component) bool { return other == c })
+	return fmt.Errorf("%w: %w", errIncomplete, err)
 }
 
 // committing returns an owner that prepares nothing and runs commit when the reload is committed.

@@ -15,7 +15,8 @@ import (
 //
 //  1. Start runs for all enabled components in order, then Listen, then Ready.
 //  2. A reload calls Prepare in order. If all succeed, it stops the components that the new options disable, in reverse
-//     order, and then commits the changes and starts the newly enabled components in order.
+//     order, and then commits the changes and starts the newly enabled components in order. If one fails, it is
+//     stopped, the reload returns its error, and the next reload starts it and those after it.
 //  3. Stop runs in reverse order for each component whose Start was called, even if Start failed.
 type Component struct {
 	// Name identifies the component in diagnostics.
@@ -37,7 +38,8 @@ type Component struct {
 	Listen func(o *config.Options) error
 	// Ready runs when all listeners are open.
 	Ready func(o *config.Options)
-	// Prepare is config.Owner.Prepare. It is called if the component is enabled both before and after the reload.
+	// Prepare gets ready for a reload, in a way that it can undo. An error refuses the whole reload. The server
+	// then commits the change, which may be nil, or aborts it. It is called if the component runs and stays enabled.
 	Prepare func(ctx context.Context, old, next *config.Options) (config.Change, error)
 	// LameDuck announces lame duck mode, before the client listener closes.
 	LameDuck func()

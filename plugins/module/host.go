@@ -25,7 +25,8 @@ type Host struct {
 
 	// Broker returns the broker, from the stage BeforeClients on.
 	Broker func() *broker.Broker
-	// Options returns the active options, which must not be modified.
+	// Options returns the active options, which must not be modified. During a reload they are still the old ones, so
+	// a component's functions use those that they are given.
 	Options func() *config.Options
 	// Settings returns the module's block of the given options, with defaults. It is nil without Module.Options.
 	Settings func(*config.Options) *option.Settings
