@@ -88,7 +88,7 @@ func (g importGraph) linkedBy(pkg string) []string {
 func (g importGraph) against(c chain) (faults []string) {
 	for pkg := range g {
 		own := c.layerOf(pkg)
-		if own < 0 {
+		if own < 0 || pkg == moduleTestPackage {
 			continue
 		}
 		for _, linked := range g.linkedBy(pkg) {

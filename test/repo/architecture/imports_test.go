@@ -17,6 +17,9 @@ type importRule struct {
 // nodePackage assembles a server. Unlike the rest of internal/, it is above core and the plugins.
 const nodePackage = "internal/node"
 
+// moduleTestPackage runs whole servers for the tests of modules. Unlike the rest of plugins/, it is above cmd.
+const moduleTestPackage = "plugins/module/moduletest"
+
 // nodeUsers are the folders that may import it. No module does.
 var nodeUsers = []string{"server", "cmd", "test", "internal/embedded", "internal/standard"}
 
@@ -95,6 +98,7 @@ var importRules = []importRule{
 	{folder: "wasm", ours: []string{"sdk", "internal/base"}},
 	{folder: "storage-drivers", ours: []string{"sdk", "internal/base"}},
 	{folder: "auth-drivers", ours: []string{"sdk", "internal/base"}},
+	{folder: moduleTestPackage, ours: []string{"cmd/program", "core", "plugins/module"}},
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
 	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
