@@ -58,7 +58,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 // else. They are nil when there are none.
 func (a *authenticator) shown(attempt *auth.Attempt) (user *jwt.UserClaims, text string) {
 	candidates := []string{attempt.JWT, a.sentinel}
-	if attempt.Type == auth.MQTT || attempt.Type == auth.MQTTWS {
+	if attempt.Type == auth.MQTT || attempt.Type == auth.MQTTWS || attempt.Type == auth.Module {
 		candidates = slices.Insert(candidates, 0, attempt.Password)
 	}
 	for _, text := range candidates {

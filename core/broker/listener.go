@@ -27,6 +27,7 @@ func (e *ListenError) Unwrap() error { return e.Err }
 
 // Start opens the client listener, unless Options.DontListen is set.
 func (b *Broker) Start() error {
+	b.sessions.MarkStarted()
 	o := &b.options
 	if o.DontListen {
 		return nil

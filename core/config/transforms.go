@@ -62,7 +62,7 @@ const (
 )
 
 var connectionTypes = []auth.ConnectionType{
-	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS, auth.InProcess,
+	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,
 }
 
 var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { return &t.Place }), []option.Binding[*Transform]{

@@ -83,7 +83,7 @@ var userSchema = option.NewSchema([]option.Binding[*User]{
 		Doc("Publish and subscribe permissions; default: the block's default_permissions, or unrestricted."),
 		func(u *User) **auth.Permissions { return &u.Permissions }),
 	option.Into(auth.ConnectionTypesOption("allowed_connection_types").Alias("connection_types", "clients").
-		Doc("Allowed connection types: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS."),
+		Doc("Allowed connection types: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS, MODULE."),
 		func(u *User) *[]auth.ConnectionType { return &u.ConnectionTypes }),
 	option.Into(auth.SourcesOption(),
 		func(u *User) *[]netip.Prefix { return &u.Sources }),

@@ -71,7 +71,7 @@ func (c clients) prepare(_ context.Context, old, next *config.Options) (config.C
 	}
 	return module.OnCommit(func() {
 		change.Commit()
-		c.closeUnpinned(old.Client.TLS, next.Client.TLS, auth.Standard)
+		c.closeUnpinned(old.Client.TLS, next.Client.TLS, auth.Standard, auth.Module)
 	}), nil
 }
 

@@ -89,6 +89,8 @@ func protocolOf(t auth.ConnectionType) string {
 		return "websocket"
 	case auth.MQTT, auth.MQTTWS:
 		return "mqtt"
+	case auth.Module:
+		return "module"
 	}
 	return "nats"
 }

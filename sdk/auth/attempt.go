@@ -18,6 +18,7 @@ const (
 	MQTT         ConnectionType = "MQTT"
 	MQTTWS       ConnectionType = "MQTT_WS"
 	InProcess    ConnectionType = "IN_PROCESS"
+	Module       ConnectionType = "MODULE" // any protocol that a module serves with package core/codec
 	UnknownCType ConnectionType = ""
 )
 

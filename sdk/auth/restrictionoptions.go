@@ -73,7 +73,7 @@ func ConnectionTypesOption(name string) *option.Of[[]ConnectionType] {
 		var unknown []string
 		eachText(n, func(_ *option.Node, text string) {
 			switch t := ConnectionType(strings.ToUpper(text)); t {
-			case Standard, WebSocket, Leafnode, LeafnodeWS, MQTT, MQTTWS, InProcess:
+			case Standard, WebSocket, Leafnode, LeafnodeWS, MQTT, MQTTWS, InProcess, Module:
 				types = append(types, t)
 			default:
 				unknown = append(unknown, string(t))

@@ -16,7 +16,7 @@ import (
 
 // knownTypes are the connection types that a server can tell apart.
 var knownTypes = []auth.ConnectionType{
-	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS, auth.InProcess,
+	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,
 }
 
 // ErrTypes: connection types are named, and none of them is known.

@@ -68,6 +68,8 @@ func client(a *auth.Attempt) jwt.ClientInformation {
 		i.Type, i.MQTT, i.Name = "mqtt", a.Name, ""
 	case auth.WebSocket:
 		i.Type = "websocket"
+	case auth.Module:
+		i.Type = "module"
 	}
 	if a.Signature != "" {
 		i.Nonce = string(a.Nonce)

@@ -116,7 +116,9 @@ func IsProtocolSubject(name []byte) bool {
 const egressHooks = transform.OnExport | transform.OnImport | transform.OnDeliver
 
 // clientTypes are the types of connection by which transforms can select clients.
-var clientTypes = []auth.ConnectionType{auth.Standard, auth.WebSocket, auth.MQTT, auth.MQTTWS, auth.InProcess}
+var clientTypes = []auth.ConnectionType{
+	auth.Standard, auth.WebSocket, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,
+}
 
 // selects reports whether a transform applies to a subject for any client of an account. A stage without a name only
 // watches the messages.

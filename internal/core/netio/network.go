@@ -158,6 +158,9 @@ type Listener struct {
 	listener net.Listener
 	kind     string
 	release  func() bool // cancels the close that Network.Close would trigger
+
+	// KeepAlive turns on TCP keep-alive, for a protocol that may have no pings. Set it before Start.
+	KeepAlive bool
 }
 
 // Listen opens a TCP listener. kind names its connections in log lines, as in "client".
@@ -199,6 +202,9 @@ func (l *Listener) acceptLoop(accept func(*Conn)) {
 		switch {
 		case err == nil:
 			backoff.Reset()
+			if tcp, isTCP := conn.(*net.TCPConn); isTCP && l.KeepAlive {
+				_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true}) // a broken socket fails its first read
+			}
 			if c, err := n.Adopt(conn); err == nil { // otherwise the peer or the network has closed it
 				accept(c)
 			}

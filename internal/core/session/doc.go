@@ -5,7 +5,7 @@
 // connections for each [Protocol], keeps the registry, and applies reloads to open connections.
 //
 // To add a client protocol, write a codec and pass it to [Manager.Listen]. Package natsclient is the codec of NATS;
-// test/kit/lineprotocol has a minimal one.
+// core/codec is the public way, for modules.
 //
 // # Goroutines and locks
 //

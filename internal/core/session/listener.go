@@ -78,6 +78,12 @@ func (m *Manager) Listen(config ListenConfig) (*netio.Listener, error) {
 	return nl, nil
 }
 
+// MarkStarted records that everything which applies to clients is in place, so that listeners may open.
+func (m *Manager) MarkStarted() { m.started.Store(true) }
+
+// Started reports whether MarkStarted was called.
+func (m *Manager) Started() bool { return m.started.Load() }
+
 // StopAccepting closes all listeners. Open connections stay.
 func (m *Manager) StopAccepting() {
 	m.mu.Lock()

@@ -71,6 +71,7 @@ type Manager struct {
 	authChanges   authChanges
 	accepted      atomic.Uint64
 	slowConsumers atomic.Int64
+	started       atomic.Bool
 	rechecks      sync.WaitGroup
 
 	mu struct {

@@ -136,8 +136,11 @@ func (s *sender) Describe(info *delivery.RequestInfo) {
 		info.JWT = st.JWT
 	}
 	info.Kind, info.ClientType = "Client", "nats"
-	if s.connType == auth.MQTT || s.connType == auth.MQTTWS {
+	switch s.connType {
+	case auth.MQTT, auth.MQTTWS:
 		info.ClientType = "mqtt"
+	case auth.Module:
+		info.ClientType = "module"
 	}
 	if remote := s.conn().Remote(); remote.IsValid() {
 		info.Host = remote.Addr().String()

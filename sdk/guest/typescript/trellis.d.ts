@@ -112,7 +112,7 @@ declare module "trellis" {
     client: string;
     /** The IP address. */
     address: string;
-    connection: "STANDARD" | "WEBSOCKET" | "MQTT" | "MQTT_WS" | "LEAFNODE" | "LEAFNODE_WS" | "IN_PROCESS";
+    connection: "STANDARD" | "WEBSOCKET" | "MQTT" | "MQTT_WS" | "LEAFNODE" | "LEAFNODE_WS" | "IN_PROCESS" | "MODULE";
   }
 
   /** A member may be left out, but not be undefined, null or "". */

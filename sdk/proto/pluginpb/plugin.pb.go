@@ -1885,7 +1885,7 @@ func (x *TickResponse) GetFailure() *Failure {
 type Attempt struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Id        uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Type      string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`     // STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS
+	Type      string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`     // STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS, MODULE
 	Remote    string                 `protobuf:"bytes,3,opt,name=remote,proto3" json:"remote,omitempty"` // address:port, empty for connections inside the broker's process
 	User      string                 `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
 	Password  string                 `protobuf:"bytes,5,opt,name=password,proto3" json:"password,omitempty"`

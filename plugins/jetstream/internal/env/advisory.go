@@ -79,6 +79,8 @@ func protocolName(t auth.ConnectionType) string {
 		return "websocket"
 	case auth.MQTT, auth.MQTTWS:
 		return "mqtt"
+	case auth.Module:
+		return "module"
 	}
 	return "nats"
 }

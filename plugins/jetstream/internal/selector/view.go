@@ -28,7 +28,9 @@ type Author struct {
 
 // AuthorOf returns the author of a request.
 func AuthorOf(client *api.ClientInfo) Author {
-	types := map[string]auth.ConnectionType{"nats": auth.Standard, "websocket": auth.WebSocket, "mqtt": auth.MQTT}
+	types := map[string]auth.ConnectionType{
+		"nats": auth.Standard, "websocket": auth.WebSocket, "mqtt": auth.MQTT, "module": auth.Module,
+	}
 	return Author{Account: client.Account, User: client.User, Connection: types[client.Type]}
 }
 

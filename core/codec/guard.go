@@ -1,0 +1,113 @@
+package codec
+
+import (
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/session"
+)
+
+// codecFailure is the reason for closing a connection whose codec has panicked.
+const codecFailure session.Reason = "Codec Failure"
+
+var errCodecFailed = errors.New("the codec has failed")
+
+// guardedCodec calls a [Codec] from one goroutine at a time, and confines its panics to its connection. It implements
+// delivery.Encoder.
+type guardedCodec struct {
+	conn *session.Conn
+	name string // of the protocol
+
+	mu     sync.Mutex // guards the fields below, and is held during each call of the codec
+	codec  Codec
+	failed bool // it has panicked, and is not called again
+}
+
+// init makes the codec. The connection cannot be closed yet, so a failure here closes it at the codec's first use.
+func (g *guardedCodec) init(conn *session.Conn, config Config) {
+	g.conn = conn
+	g.name = config.Name
+	defer func() {
+		if cause := recover(); cause != nil {
+			g.logPanic(cause)
+		}
+	}()
+	g.codec = config.NewCodec()
+}
+
+// call runs do with the codec, and reports whether that has returned.
+func (g *guardedCodec) call(do func(Codec)) (returned bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.failed {
+		return false
+	}
+	defer func() {
+		if cause := recover(); cause != nil {
+			g.logPanic(cause)
+			g.failed = true
+			go g.conn.Close(codecFailure) // the caller may be in the middle of a delivery
+		}
+	}()
+	if g.codec == nil {
+		panic("NewCodec has returned no codec")
+	}
+	do(g.codec)
+	return true
+}
+
+func (g *guardedCodec) logPanic(cause any) {
+	g.conn.Errorf("The codec of %s has panicked: %q; stack: %q", g.name, fmt.Sprint(cause), debug.Stack())
+}
+
+// decode returns errCodecFailed after it has closed the connection.
+func (g *guardedCodec) decode(p []byte) (op Op, n int, err error) {
+	returned := g.call(func(c Codec) {
+		op, n, err = c.Decode(p)
+		if err == nil && (n < 0 || n > len(p) || n == 0 && op != nil) {
+			panic(fmt.Sprintf("Decode has returned %T with the length %d for %d bytes", op, n, len(p)))
+		}
+	})
+	if !returned {
+		g.conn.Flush()
+		g.conn.Close(codecFailure)
+		return nil, 0, errCodecFailed
+	}
+	return op, n, err
+}
+
+func (g *guardedCodec) greeting() (text string) {
+	g.call(func(c Codec) { text = string(c.AppendGreeting(nil, g.conn.Nonce())) })
+	return text
+}
+
+func (g *guardedCodec) ok() (text string) {
+	g.call(func(c Codec) { text = string(c.AppendOK(nil)) })
+	return text
+}
+
+// EncodeError implements session.Codec.
+func (g *guardedCodec) EncodeError(err *session.Error) (text string) {
+	g.call(func(c Codec) { text = string(c.AppendError(nil, publicError(err))) })
+	return text
+}
+
+// AppendFrame implements delivery.Framer. The codec sees only the free part of dst, so it cannot damage earlier frames.
+func (g *guardedCodec) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
+	message := Message{
+		Subject: slices.Clip(m.Subject), Reply: slices.Clip(m.Reply),
+		Header: slices.Clip(m.Header()), Payload: slices.Clip(m.Body()),
+	}
+	var frame []byte
+	g.call(func(c Codec) { frame = c.AppendMessage(dst[len(dst):], subscriptionOf(key), message) })
+	return append(dst, frame...)
+}
+
+// AppendDelivery implements delivery.Encoder.
+func (g *guardedCodec) AppendDelivery(dst, key []byte, m *delivery.Message, _ delivery.Path) []byte {
+	return g.AppendFrame(dst, key, m)
+}
