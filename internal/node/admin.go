@@ -60,9 +60,11 @@ func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
 		mux.Handle("POST /"+e.Name(), endpointHandler(e))
 	}
-	if backup, found := module.Find[wiring.Backup](a.host); found {
-		mux.Handle("POST /"+wiring.BackupVerb, backup)
+	backup, found := module.Find[wiring.Backup](a.host)
+	if !found {
+		backup = missingHandler("streams", http.StatusNotImplemented)
 	}
+	mux.Handle("POST /"+wiring.BackupVerb, backup)
 	server := &http.Server{Handler: mux}
 	a.server = server
 	a.background.Go(func() {

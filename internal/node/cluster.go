@@ -3,6 +3,8 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"net"
 	"slices"
 	"strconv"
@@ -86,7 +88,7 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	r, err := routing.New(routing.Config{
 		ServerID: c.broker.ID(), ServerName: c.broker.Name(), Version: broker.NATSVersion,
 		Dispatcher: sessions.Dispatcher(), Network: sessions.Network(), Log: c.log,
-		OnTopology: c.topologyChanged,
+		OnTopology: c.topologyChanged, Missing: c.config.Modules.Missing(), OnDeployed: c.metDeployment,
 	}, c.options(o))
 	if err != nil {
 		return err
@@ -99,6 +101,13 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	c.router.Store(r)
 	module.Provide(c.host, r)
 	return nil
+}
+
+// metDeployment stops the server, whose clients would bypass a transform among themselves even without routes.
+func (c *cluster) metDeployment(transform, module string) {
+	if c.Failure() == nil {
+		c.fail(fmt.Errorf("the cluster has the deployed transform %q, but %w", transform, buildinfo.Without(module)))
+	}
 }
 
 // topologyChanged tells the clients. They get no URLs until there has been another server to move to.

@@ -37,7 +37,7 @@ func (n *Node) newComponents() []*component {
 		ofCore(brokerComponent(n), budgetsComponent(n), transformsComponent(n), pluginsComponent(n)),
 		ofCore(resolverComponent(n)),
 		ofCore(n.config.Process...),
-		ofCore(configurationComponent(n), monitorComponent(n)),
+		ofCore(configurationComponent(n), missingComponent(n), monitorComponent(n)),
 		stages[module.BeforeClients],
 		// The protocols that own connections stop after the services below have sent their last messages.
 		ofCore(

@@ -20,6 +20,9 @@ var featureModules = map[string]string{
 	config.FeatureDeployments:    "deployments",
 }
 
+// migrationModule is the built-in module that has no options.
+const migrationModule = "migration"
+
 // ModuleOf returns the name of the built-in module that implements a feature, or "" if the core does.
 func ModuleOf(feature string) string { return featureModules[feature] }
 
@@ -42,6 +45,23 @@ func (e *MissingError) Error() string {
 func (ms Modules) Implements(feature string) bool {
 	implements := func(m module.Module) bool { return slices.Contains(m.Features, feature) }
 	return ModuleOf(feature) == "" || slices.ContainsFunc(ms.list, implements)
+}
+
+// Lacks reports whether the program was built without the named built-in module.
+func (ms Modules) Lacks(name string) bool { return slices.Contains(ms.Missing(), name) }
+
+// Missing returns the sorted names of the built-in modules that the program lacks.
+func (ms Modules) Missing() (names []string) {
+	for feature, name := range featureModules {
+		if !ms.Implements(feature) {
+			names = append(names, name)
+		}
+	}
+	if !ms.Has(migrationModule) {
+		names = append(names, migrationModule)
+	}
+	slices.Sort(names)
+	return names
 }
 
 // CheckFeatures returns a *[MissingError] if o uses features that the program lacks. It lists first those from flags,

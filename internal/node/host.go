@@ -55,6 +55,8 @@ func (c control) Process() wiring.Process {
 	return p
 }
 
+func (c control) Lacks(name string) bool { return c.config.Modules.Lacks(name) }
+
 func (c control) Serving() bool { return c.serving.Load() }
 
 func (c control) Exclusively(ctx context.Context, do func() error) error {

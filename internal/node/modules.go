@@ -2,7 +2,9 @@ package node
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"maps"
 	"regexp"
 	"slices"
@@ -127,6 +129,10 @@ func (ms Modules) Preview(o *config.Options) (all []string, _ error) {
 		}
 		lines, err := m.Preview(o)
 		all = append(all, lines...)
+		var missing *buildinfo.MissingModuleError
+		if errors.As(err, &missing) && !ms.Lacks(missing.Module) {
+			continue // that module says what it would do
+		}
 		if err != nil {
 			return all, err
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"io"
 	"net/http"
 	"slices"
@@ -166,8 +167,23 @@ func TestModuleFollowsItsOptionsThroughReloads(t *testing.T) {
 			t.Errorf("%s: its value is provided: %v", step.block, found)
 		}
 	}
-	if page := get(t, n, "/base/console/"); !strings.Contains(page, `without module "console"`) {
-		t.Errorf("the console's page says %q", page)
+	for path, name := range map[string]string{"/base/console/": "console", "/base/streaming/serverz": "streaming"} {
+		if page := get(t, n, path); !strings.Contains(page, "without module "+strconv.Quote(name)) {
+			t.Errorf("%s says %q", path, page)
+		}
+	}
+}
+
+func TestPreviewOfAMissingModuleCountsOnlyWithoutIt(t *testing.T) {
+	t.Parallel()
+	needy := module.Module{Name: "a", Preview: func(*config.Options) ([]string, error) {
+		return nil, fmt.Errorf("there is data, and %w", buildinfo.Without("migration"))
+	}}
+	if _, err := (Modules{list: []module.Module{needy}}).Preview(nil); err == nil {
+		t.Error("without the module there is no error")
+	}
+	if _, err := (Modules{list: []module.Module{needy, {Name: "migration"}}}).Preview(nil); err != nil {
+		t.Errorf("with the module: %v", err)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -32,8 +31,11 @@ func (m monitoring) handler(basePath string) (http.Handler, error) {
 	mux := http.NewServeMux()
 	mux.Handle("/", standard)
 	pages := m.pages
-	if !m.config.Modules.Implements(config.FeatureConsole) {
-		pages = append(slices.Clip(pages), page{module: "console", path: "/console/", handler: missingConsole})
+	for _, name := range []string{"console", "streaming"} {
+		if m.config.Modules.Lacks(name) {
+			missing := page{module: name, path: "/" + name + "/", handler: missingHandler(name, http.StatusNotFound)}
+			pages = append(slices.Clip(pages), missing)
+		}
 	}
 	taken := make(map[string]bool)
 	for _, p := range pages {
@@ -58,10 +60,6 @@ func hides(standard http.Handler, pagePath string) bool {
 	_, pattern := mux.Handler(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: pagePath}})
 	return pattern != ""
 }
-
-var missingConsole = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-	http.Error(w, `this program was built without module "console"`, http.StatusNotFound)
-})
 
 // moduleMetrics is the prometheus.Collector of the modules' metrics.
 type moduleMetrics struct {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -154,6 +155,9 @@ func (w *webSockets) endpoints(o *config.Options) websocket.Endpoints {
 	}
 	if mqtt, found := module.Find[wiring.MQTT](n.host); found && configured.MQTT(o) {
 		endpoints.MQTT = mqtt.WebSocketEndpoint(o)
+	}
+	if n.config.Modules.Lacks("mqtt") {
+		endpoints.NoMQTT = buildinfo.Without("mqtt")
 	}
 	return endpoints
 }

@@ -31,6 +31,8 @@ const (
 type Control interface {
 	// Process describes how the server is run.
 	Process() Process
+	// Lacks reports whether the program was built without the named built-in module.
+	Lacks(module string) bool
 
 	// Serving reports whether the start has succeeded.
 	Serving() bool

@@ -3,6 +3,8 @@ package deployments
 import (
 	"context"
 	"fmt"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -129,7 +131,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
 	}
 	options := rollout.Options{
-		Server: d.Broker().Name(), Stores: d.candidateStores, Runtime: runtime, Log: d.Process().PluginLog,
+		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,
 		RollbackPolicy: func() rollout.RollbackPolicy { return d.policy.Load().Rollback() },
 		Announce: func(e *api.Event) {
 			if service := d.service.Load(); service != nil {
@@ -141,10 +143,11 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 		options.Cluster = &rollout.Cluster{
 			Meta: r.Meta, Transport: r.Transport, Topology: r.Topology, Routed: d.routedInDomain,
 			Connecting: func() bool { return d.Router() != nil && d.Router().Connecting() },
+			Advertise:  d.advertise,
 		}
 	} else if configured.Replicated(o) {
 		return nil // the cluster failed to start during a reload
-	} else if err := d.checkHomeIsOpen(); err != nil {
+	} else if err := d.CheckDeploymentsAreOpen(); err != nil {
 		return fmt.Errorf("cannot load the deployed transforms: %w", err)
 	}
 	m, err := rollout.Open(ctx, options)
@@ -155,8 +158,7 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	module.Provide(d.Contract(), m)
 	d.warnOfIdleDeployments(o)
 	if options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0) {
-		d.admit = d.Broker().Sessions().Network().Hold("client", "websocket", "leafnode")
-		d.Postpone(wiring.NeedsTransforms)
+		d.admit = d.HoldClients()
 		d.clientsHeld.Store(true)
 	}
 	return nil
@@ -231,17 +233,24 @@ func (d *deployments) closeManager(context.Context) {
 }
 
 // routedInDomain returns the routed servers, except those with JetStream in another domain.
-func (d *deployments) routedInDomain() (names []string) {
+func (d *deployments) routedInDomain() (servers []rollout.RoutedServer) {
 	router, o := d.Router(), d.Options()
 	if router == nil || !configured.JetStream(o) {
 		return nil
 	}
 	for _, s := range router.Servers() {
 		if !s.Replicates && !s.JetStream || s.Domain == o.JetStream.Domain {
-			names = append(names, s.Name)
+			servers = append(servers, rollout.RoutedServer{Name: s.Name, Lacks: routing.LacksForDeployments(s.Missing)})
 		}
 	}
-	return names
+	return servers
+}
+
+// advertise tells the routed servers that this one runs a deployed transform, or none.
+func (d *deployments) advertise(key string, confirmed bool) {
+	if router := d.Router(); router != nil {
+		router.SetDeployed(peerproto.Deployed{Transform: key, Confirmed: confirmed})
+	}
 }
 
 func (d *deployments) startService(context.Context, *config.Options) error {

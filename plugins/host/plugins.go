@@ -139,11 +139,14 @@ func (p *Plugins) authenticator(
 	return authDriver{found.Auth, found.Auth.Describe()}, found.Origin
 }
 
+// buildAdvice ends the error for a driver or a runtime that the program does not have.
+const buildAdvice = "If this build lacks a built-in one, use the full program, or add it with `trellis build --with`"
+
 // compiledIn returns a compiled-in driver, or reports an error that begins with message.
 func compiledIn[D any](known map[string]D, message string, at *config.Place, report *option.Report) D {
 	driver, ok := known[at.Driver]
 	if !ok {
-		report.Errorf(at.Pos, "%s %q, this program has: %s", message, at.Driver, names(known))
+		report.Errorf(at.Pos, "%s %q, this program has: %s. %s", message, at.Driver, names(known), buildAdvice)
 	}
 	return driver
 }
@@ -161,8 +164,8 @@ func (p *Plugins) findIn(
 	key, location := at.Artefact()
 	runtime := p.registry.runtimes[key]
 	if runtime == nil {
-		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s",
-			contract, location, key, names(p.registry.runtimes))
+		report.Errorf(at.Pos, "%s %s: this program has no runtime %q, it has: %s. %s",
+			contract, location, key, names(p.registry.runtimes), buildAdvice)
 		return nil
 	}
 	before := len(report.Errors)

@@ -15,10 +15,12 @@ func Module() module.Module {
 		Name:     "jetstream",
 		Needs:    []string{"streams"},
 		Features: []string{config.FeatureJetStream},
+		Preview:  previewImport,
 		New: func(h *module.Host) []module.Component {
 			s := &moduleService{Host: streamhost.HostOf(h)}
 			module.Provide[wiring.AccountObserver](h, s.applyJWTLimits)
-			return []module.Component{s.component(), sharedStoresComponent(s)}
+			guard := &importGuard{Host: s.Host}
+			return append(guard.components(), s.component(), sharedStoresComponent(s))
 		},
 	}
 }

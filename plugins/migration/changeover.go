@@ -56,14 +56,12 @@ func (s *changeoverService) components() []module.Component {
 
 // changeoverOptions returns false if the configuration cannot be that of a nats-server's directory.
 func changeoverOptions(o *config.Options) (changeover.Options, bool) {
-	if !configured.JetStream(o) || o.Storage != nil && !configured.StoreDir(o) {
+	dir, source, possible := streamhost.ImportDirectories(o)
+	if !possible {
 		return changeover.Options{}, false
 	}
 	c := changeover.Options{
-		Dir: store.Directory(o), Clustered: configured.Replicated(o), Decisions: os.Getenv(changeover.Variable),
-	}
-	if c.Source = c.Dir; configured.StoreDir(o) { // the default directory already ends with this name
-		c.Source = filepath.Join(c.Dir, "jetstream")
+		Dir: dir, Source: source, Clustered: configured.Replicated(o), Decisions: os.Getenv(changeover.Variable),
 	}
 	for _, key := range []string{o.JetStream.Key, o.JetStream.PreviousKey} {
 		if key != "" {

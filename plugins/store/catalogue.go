@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"hash/crc32"
 	"io/fs"
 	"maps"
@@ -59,7 +60,7 @@ type catalogueEntry struct {
 
 // The files in the server's state directory.
 const (
-	catalogueName = "trellis.catalogue"
+	catalogueName = storedir.Catalogue
 	lockName      = "trellis.lock"
 )
 

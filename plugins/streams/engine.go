@@ -3,6 +3,9 @@ package streams
 import (
 	"context"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -17,16 +20,20 @@ import (
 // engineService owns the stream engine, which the frontends share.
 type engineService struct {
 	streamhost.Host
+	guard *deploymentGuard
 	close func(context.Context) error // nil unless the engine is open
 }
 
 // engineComponent is enabled while a component that uses the engine is.
-func engineComponent(h streamhost.Host) module.Component {
-	s := &engineService{Host: h}
+func engineComponent(h streamhost.Host, guard *deploymentGuard) module.Component {
+	s := &engineService{Host: h, guard: guard}
 	return module.Component{Name: "engine", Enabled: h.UsesEngine, NeedsStreams: true, Start: s.start, Stop: s.stop}
 }
 
 func (s *engineService) start(ctx context.Context, _ *config.Options) error {
+	if err := s.guard.err(); err != nil { // it was found by the reload that enables the engine
+		return fmt.Errorf("cannot open the stream engine: %w", err)
+	}
 	open, replaced := module.Find[streamhost.EngineOpener](s.Contract())
 	if !replaced {
 		open = openEngine
@@ -41,9 +48,34 @@ func (s *engineService) start(ctx context.Context, _ *config.Options) error {
 		return fmt.Errorf("cannot open the stream engine: %w", err)
 	}
 	s.close = closeEngine
+	s.warnOfUnservedStreams(e)
 	module.Provide(s.Contract(), e)
 	module.Provide(s.Contract(), streamhost.EngineLoadTime(time.Since(began)))
 	return nil
+}
+
+// kindModules names the built-in module that serves each kind of stream.
+var kindModules = map[string]string{"js": "jetstream", "stan": "streaming"}
+
+// warnOfUnservedStreams logs the stored streams whose module the program lacks.
+func (s *engineService) warnOfUnservedStreams(e *engine.Engine) {
+	counts := make(map[string]int) // by module
+	for _, stream := range e.Recovered() {
+		name := stream.Name()
+		counts[kindModules[name.Kind]]++
+		if streamname.HoldsState(name.Stream) {
+			counts["mqtt"]++
+		}
+	}
+	for _, replica := range e.Replicas() { // another server may serve those of MQTT
+		counts[kindModules[replica.Name.Kind]]++
+	}
+	for _, name := range slices.Sorted(maps.Keys(counts)) {
+		if s.Lacks(name) {
+			s.Logger.Warnf("The stores have data of module %q, which is kept but not served: %v",
+				name, buildinfo.Without(name))
+		}
+	}
 }
 
 func (s *engineService) stop(ctx context.Context) {

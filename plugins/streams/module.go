@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -24,9 +25,12 @@ func Module() module.Module {
 		},
 		New: func(contract *module.Host) []module.Component {
 			h := streamhost.HostOf(contract)
-			return []module.Component{
-				storesComponent(h), replicationComponent(h), engineComponent(h), storeMoveComponent(h),
-			}
+			guard := &deploymentGuard{Host: h}
+			return slices.Concat(
+				[]module.Component{storesComponent(h), replicationComponent(h)},
+				guard.components(),
+				[]module.Component{engineComponent(h, guard), storeMoveComponent(h)},
+			)
 		},
 	}
 }

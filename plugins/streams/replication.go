@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"math"
 	"slices"
 	"time"
@@ -283,6 +284,8 @@ func (s *replicationService) rescue(request streamhost.RescueRequest) (any, erro
 	streaming, hasStreaming := module.Find[streamhost.Streaming](s.Contract())
 	if r == nil && hasStreaming && streaming.Runs() {
 		return nil, errors.New("the server does not run clustered JetStream; for NATS Streaming, add --streaming")
+	} else if r == nil && s.Lacks("jetstream") {
+		return nil, buildinfo.Without("jetstream")
 	} else if r == nil {
 		return nil, errors.New("the server does not run clustered JetStream")
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"slices"
 	"sync"
 	"time"
@@ -133,11 +134,18 @@ func (s *storeMoveService) peers() (peers []storeMovePeer) {
 	account := s.Broker().SystemAccount()
 	for id, name := range s.RoutedServers() {
 		ask := func(ctx context.Context, request []byte) ([]byte, error) { return s.askRouted(ctx, id, request) }
-		if !members[name] && (account == "" || s.Serves(id, trellisVerb)) {
+		if !members[name] && !s.lacksStores(id) && (account == "" || s.Serves(id, trellisVerb)) {
 			peers = append(peers, storeMovePeer{storemove.Report{Server: name, ID: id}, ask})
 		}
 	}
 	return peers
+}
+
+// lacksStores reports whether a routed server was built without this module.
+func (s *storeMoveService) lacksStores(id string) bool {
+	return slices.ContainsFunc(s.Router().Servers(), func(server routing.Server) bool {
+		return server.ID == id && slices.Contains(server.Missing, "streams")
+	})
 }
 
 // askRouted asks a server without JetStream, in the system account.

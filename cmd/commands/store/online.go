@@ -2,6 +2,7 @@ package store
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -56,6 +57,9 @@ func orOnline(offline cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
+// maxReason bounds the text of a refusal, in bytes.
+const maxReason = 1024
+
 // fetchBackup writes the backup that a server gives, and verifies it on the way.
 func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progress *bar) (*transfer.Report, error) {
 	defer progress.end()
@@ -65,7 +69,8 @@ func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progres
 	}
 	defer response.Body.Close() //nolint:errcheck // it was read
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: %s", socket, response.Status)
+		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReason)) // the status stands without it
+		return nil, fmt.Errorf("%s: %s: %s", socket, response.Status, bytes.TrimSpace(reason))
 	}
 	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
 

@@ -49,6 +49,9 @@ type Info struct {
 	Trellis    bool       `json:"trellis,omitempty"`
 	Extensions Extensions `json:"trellis_extensions,omitzero"`
 	Limits     Limits     `json:"trellis_limits,omitzero"`
+	// Missing names the built-in modules that the program of a routed Trellis server lacks.
+	Missing  []string `json:"trellis_missing,omitempty"`
+	Deployed Deployed `json:"trellis_deployed,omitzero"`
 
 	ClientURLs    []string `json:"connect_urls,omitempty"`
 	WebSocketURLs []string `json:"ws_connect_urls,omitempty"`
@@ -82,6 +85,14 @@ type Extensions struct {
 	Splits     bool `json:"splits,omitempty"`      // see package split
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
+}
+
+// Deployed says that a server runs deployed transforms.
+type Deployed struct {
+	// Transform names one of them.
+	Transform string `json:"transform"`
+	// Confirmed is set while a meta leader vouches for it. Otherwise it may have been removed.
+	Confirmed bool `json:"confirmed,omitempty"`
 }
 
 // Limits are the sizes in bytes that a server accepts on a connection.

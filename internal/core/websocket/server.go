@@ -21,6 +21,8 @@ type Endpoints struct {
 	LeafNodes Endpoint // "/leafnode"
 	MQTT      Endpoint // "/mqtt"
 	Clients   Endpoint // any other path
+	// NoMQTT, if set, says why MQTT is nil.
+	NoMQTT error
 }
 
 // Server upgrades the connections of a listener. It is safe for concurrent use.

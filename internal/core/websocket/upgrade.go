@@ -49,6 +49,9 @@ func (s *Server) negotiate(head []byte, secure bool) (*upgrade, *refusal) {
 	default:
 		u.request = s.options.Cookies.read(r)
 	}
+	if mqtt && s.endpoints.NoMQTT != nil {
+		return nil, &refusal{http.StatusNotFound, s.endpoints.NoMQTT.Error()}
+	}
 	if u.endpoint == nil {
 		return nil, &refusal{http.StatusNotFound, name + " websocket endpoint not enabled"}
 	}

@@ -14,7 +14,7 @@ import (
 
 // ErrDisabled means that the server serves no deployment requests.
 var ErrDisabled = errors.New("deployments are not enabled: the server's configuration has no deployments block, " +
-	"or its version does not support them")
+	`it was built without module "deployments", or its version does not support them`)
 
 const (
 	// silenceTimeout is how long a server may send nothing. It reports progress every second.

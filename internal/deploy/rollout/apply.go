@@ -163,13 +163,15 @@ func (m *Manager) forget(ctx context.Context, e *entry) error {
 }
 
 // clusterRecords returns the records of this server's replica of the meta group that apply to it.
-func (m *Manager) clusterRecords() (map[string]*committed, error) {
+func (m *Manager) clusterRecords() (map[string]*committed, error) { return recordsOf(m.Cluster.Meta) }
+
+func recordsOf(group *meta.Cluster) (map[string]*committed, error) {
 	records := make(map[string]*committed)
-	if m.isObserver() {
+	if observes(group) {
 		return records, nil
 	}
-	id := m.Cluster.Meta.ID()
-	for key, d := range m.Cluster.Meta.Deployments() {
+	id := group.ID()
+	for key, d := range group.Deployments() {
 		c, err := decodeCommitted(d.Value)
 		if err != nil {
 			return nil, err
@@ -181,9 +183,11 @@ func (m *Manager) clusterRecords() (map[string]*committed, error) {
 	return records, nil
 }
 
-func (m *Manager) isObserver() bool {
-	return slices.ContainsFunc(m.Cluster.Meta.Servers(), func(s meta.Server) bool {
-		return s.Name == m.Server && s.Observer
+func (m *Manager) isObserver() bool { return observes(m.Cluster.Meta) }
+
+func observes(group *meta.Cluster) bool {
+	return slices.ContainsFunc(group.Servers(), func(s meta.Server) bool {
+		return s.Name == group.Name() && s.Observer
 	})
 }
 

@@ -35,6 +35,29 @@ func (m *Manager) members() (online, offline []string) {
 	return online, offline
 }
 
+// advertise reports a transform that this server runs, and prefers one that is confirmed.
+func (m *Manager) advertise() {
+	if m.Cluster == nil || m.Cluster.Advertise == nil {
+		return
+	}
+	m.advertising.Lock()
+	defer m.advertising.Unlock()
+	group := m.Cluster.Meta
+	current, recorded := group.Current(), group.Deployments()
+	key := ""
+	for _, e := range m.snapshot() {
+		if e.Current() == nil {
+			continue
+		}
+		key = e.Key()
+		if d := recorded[key]; current && d != nil && e.Cluster == group.ID() && e.Revision == d.Revision {
+			m.Cluster.Advertise(key, true)
+			return
+		}
+	}
+	m.Cluster.Advertise(key, false)
+}
+
 // awaitLeader is barrier with the patience for an election.
 func (m *Manager) awaitLeader(ctx context.Context) error {
 	for began := time.Now(); ; {
@@ -62,7 +85,7 @@ func (m *Manager) Refresh(ctx context.Context) {
 }
 
 // checkCluster returns why the cluster cannot take a change. For a new version, every routed server must take part.
-func (m *Manager) checkCluster(ctx context.Context, newVersion bool) error {
+func (m *Manager) checkCluster(ctx context.Context, action api.Action) error {
 	if m.Cluster == nil {
 		return nil
 	}
@@ -76,7 +99,7 @@ func (m *Manager) checkCluster(ctx context.Context, newVersion bool) error {
 			"its hub's JetStream domain, so it cannot run deployed transforms; configure them in its file"}
 	}
 	for began := time.Now(); ; {
-		err := m.findOutsider(newVersion)
+		err := m.findOutsider(action)
 		if err == nil || time.Since(began) > joinTime || !wait.Sleep(ctx, pollInterval) {
 			return err
 		}
@@ -84,7 +107,7 @@ func (m *Manager) checkCluster(ctx context.Context, newVersion bool) error {
 }
 
 // findOutsider returns an error that names a server which would not run a deployed transform.
-func (m *Manager) findOutsider(routed bool) error {
+func (m *Manager) findOutsider(action api.Action) error {
 	refuse := func(server, format string, args ...any) error {
 		return &api.Error{Code: api.Unavailable, Server: server, Description: fmt.Sprintf(format, args...)}
 	}
@@ -102,9 +125,13 @@ func (m *Manager) findOutsider(routed bool) error {
 		return refuse(m.Server, "it is not a member of the JetStream cluster")
 	}
 	for _, server := range m.Cluster.Routed() {
-		if routed && !slices.Contains(online, server) {
-			return refuse(server, "it is not a member of the JetStream cluster, so its clients would bypass the "+
-				"transform; every routed server needs JetStream and a version of Trellis that supports deployments")
+		if server.Lacks != "" && (action == api.Deploy || action == api.Rollback) {
+			return refuse(server.Name, "it was built without module %q, so its clients would bypass the transform",
+				server.Lacks)
+		}
+		if action == api.Deploy && !slices.Contains(online, server.Name) {
+			return refuse(server.Name, "it is not a member of the JetStream cluster, so its clients would bypass "+
+				"the transform; every routed server needs JetStream and a version of Trellis that supports deployments")
 		}
 	}
 	return nil

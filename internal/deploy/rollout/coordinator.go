@@ -110,7 +110,7 @@ func (c *coordinator) run(ctx context.Context, build func(base *Record) (*Record
 
 // prepareAll does everything that comes before the commit, and returns the new record.
 func (c *coordinator) prepareAll(ctx context.Context, build func(*Record) (*Record, error)) (*Record, error) {
-	if err := c.checkCluster(ctx, c.action == api.Deploy); err != nil {
+	if err := c.checkCluster(ctx, c.action); err != nil {
 		return nil, err
 	}
 	added, err := c.reserveOnline(ctx)

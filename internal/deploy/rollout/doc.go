@@ -25,13 +25,15 @@
 //     record.
 //   - Anyone who may publish can make a version fail. So an automatic rollback needs evidence that the previous
 //     version does better, any server may veto it, and it never removes a transform.
+//   - A program that cannot run deployments has no Manager, which would store them and take a record that is being
+//     replayed for a current one. It only looks for deployed transforms, and vetoes new ones.
 //   - An observer in the meta group is a leaf node. It replicates the records, and ignores them.
 //   - A stricter mask fails on crafted messages just as a broken one does. Only earlier messages and probes tell them
 //     apart. A version that works on real traffic stays, with an alert.
 //   - A server with its data serves core clients alone, or one survivor of an outage would be useless. Its streams wait
 //     for the deployments, because what is stored cannot be masked later.
 //
-// Lock order: Manager.applying, localStore.mu, Manager.mu.
+// Lock order: Manager.applying, localStore.mu, Manager.advertising, Manager.mu.
 //
 // # Automatic rollback
 //

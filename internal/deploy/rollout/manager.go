@@ -60,10 +60,20 @@ type Cluster struct {
 	Meta      *meta.Cluster
 	Transport *transport.Transport
 	Topology  func() meta.Topology
-	// Routed returns the names of the routed servers that are not in another JetStream domain.
-	Routed func() []string
+	// Routed returns the routed servers that are not in another JetStream domain.
+	Routed func() []RoutedServer
+	// Advertise, if set, gets the key of a transform that this server runs, or "". Confirmed is set while a meta leader
+	// vouches for it. It must not block.
+	Advertise func(key string, confirmed bool)
 	// Connecting, if set, reports whether the first route is being established.
 	Connecting func() bool
+}
+
+// RoutedServer is a server to which there is a route.
+type RoutedServer struct {
+	Name string
+	// Lacks names a module that deployments need and its program lacks, or is empty.
+	Lacks string
 }
 
 // RollbackPolicy says when a version is rolled back automatically: if it fails on Share of its messages within Window.
@@ -103,6 +113,8 @@ type Manager struct {
 	wake, scheduled, installed chan struct{}
 	// applying is a lock that is held while entries change, and while modules are collected.
 	applying chan struct{}
+	// advertising orders the calls of Cluster.Advertise.
+	advertising sync.Mutex
 
 	mu           sync.Mutex
 	entries      map[string]*entry       // by key
@@ -157,6 +169,7 @@ func Open(ctx context.Context, o Options) (*Manager, error) {
 		m.returning = m.knowsCluster()
 		m.steps = transport.NewMethod(o.Cluster.Transport, stepMethod, transport.JSON, m.handleStep)
 		_, _ = m.follow(ctx, false) // maintain tries again
+		m.advertise()
 		m.steps.Serve()
 		o.Cluster.Transport.Handle(fetchMethod, m.handleFetch)
 		m.unfollow = o.Cluster.Meta.Observe(func() { signal(m.wake) })
@@ -243,5 +256,6 @@ func (m *Manager) whileApplying(ctx context.Context, do func() error) error {
 		return ctx.Err()
 	}
 	defer func() { <-m.applying }()
+	defer m.advertise()
 	return do()
 }

@@ -300,6 +300,7 @@ func (m *Manager) stopShadow(q *stepRequest) (*observe.ShadowReport, error) {
 // confirm returns when this server runs a committed change, or a later one.
 func (m *Manager) confirm(ctx context.Context, q *stepRequest) error {
 	if e := m.entry(q.key()); e != nil && e.ID == q.ID && e.problem == nil {
+		m.advertise()
 		return nil
 	}
 	if err := m.awaitLeader(ctx); err != nil {

@@ -25,6 +25,7 @@ const (
 	ClusterNameConflict Reason = "Cluster Name Conflict"
 	DuplicateServerName Reason = "Duplicate Server Name"
 	MissingAccount      Reason = "Missing Account"
+	MissingModule       Reason = "Missing Module"
 	Shutdown            Reason = "Server Shutdown"
 )
 

@@ -17,6 +17,8 @@ type Server struct {
 	Domain            string
 	LameDuck          bool
 	GatewayURL        string // host:port, or empty
+	// Missing names the built-in modules that its program lacks.
+	Missing []string
 	// Complete is set while all pool and dedicated connections to the server are up.
 	Complete bool
 }
@@ -73,7 +75,7 @@ func (r *Router) describeLocked(server *remote) Server {
 	}
 	return Server{
 		ID: i.ID, Name: i.Name, Version: i.Version, JetStream: i.JetStream, Domain: i.Domain, LameDuck: i.LameDuck,
-		Replicates: i.Replicates, Complete: complete, GatewayURL: i.GatewayURL,
+		Replicates: i.Replicates, Complete: complete, GatewayURL: i.GatewayURL, Missing: i.Missing,
 	}
 }
 

@@ -27,6 +27,8 @@ type remote struct {
 	awaiting bool
 	// gatewayReported is set once the log says that the remote has gateways and this server has none.
 	gatewayReported bool
+	// bypassReported is set while the log has said that one side's clients bypass the other's deployed transforms.
+	bypassReported bool
 }
 
 // routes yields the registered routes, the pool first.
@@ -105,6 +107,10 @@ func (r *Router) registerLocked(rt *route, info *peerproto.Info) {
 		r.notifyServerLocked(server, true)
 		r.awaitDedicatedLocked(server)
 	}
+	if rt.announced != r.deployed { // it has changed during the handshake
+		r.announceDeployedLocked(rt)
+	}
+	r.recheckDeployedLocked(server)
 	r.updateTopologyLocked()
 }
 
@@ -282,6 +288,8 @@ func (r *Router) updateLocked(rt *route, info *peerproto.Info) {
 		rt.remote.info.LameDuck = true
 		r.updateTopologyLocked()
 	}
+	rt.remote.info.Deployed = info.Deployed
+	r.recheckDeployedLocked(rt.remote)
 	was, is := exportRules(rt.info.Export), exportRules(info.Export)
 	if !reflect.DeepEqual(rt.info.Import, info.Import) {
 		rt.imports = importRules(info.Import)

@@ -30,6 +30,10 @@ type Config struct {
 	Log                  peer.Logger
 	// OnTopology is called, one call at a time, when the cluster's name or its URLs change.
 	OnTopology func(Topology)
+	// Missing names the built-in modules that the program lacks.
+	Missing []string
+	// OnDeployed, if set, is called like OnTopology when the cluster has a deployed transform that needs one of them.
+	OnDeployed func(transform, module string)
 }
 
 // Topology is what clients are told about the cluster.

@@ -36,6 +36,7 @@ type route struct {
 	poolSize    int                  // this server's, at registration; 0 if either side does not pool
 	index       int                  // in the pool
 	confirmed   bool                 // the peer has answered a PING after registration
+	announced   peerproto.Deployed   // in the last INFO of the handshake
 	renamed     bool                 // the cluster name changed during its life
 	reason      peer.Reason
 }
@@ -135,6 +136,7 @@ func (rt *route) sendInfoLocked(compression peerproto.Mode) {
 		info.PoolIndex = rt.index
 		info.GossipMode = rt.dialer.gossip
 	}
+	rt.announced = info.Deployed
 	rt.conn.Send(info.Line())
 }
 
@@ -197,7 +199,7 @@ func (rt *route) Info(document []byte) {
 	switch {
 	case rt.conn.Closed():
 	case rt.remote == nil:
-		if rt.checkIdentityLocked(info) && rt.negotiateLocked(info) {
+		if rt.checkIdentityLocked(info) && rt.negotiateLocked(info) && rt.checkDeployedLocked(info) {
 			r.registerLocked(rt, info)
 		}
 	case info.AccountRequest != "":

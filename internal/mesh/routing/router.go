@@ -43,6 +43,7 @@ type Router struct {
 	topology  Topology // as last reported
 	observers []*observer
 	pending   []func() // notifications, of which the first is running
+	deployed  peerproto.Deployed
 
 	gatewayURL     string // empty without gateways
 	gatewayLearned func(*peerproto.Info)
@@ -138,6 +139,8 @@ func (r *Router) infoLocked() *peerproto.Info {
 	}
 	info.Replicates = s.JetStream
 	info.Domain = s.Domain
+	info.Missing = r.config.Missing
+	info.Deployed = r.deployed
 	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true, Splits: true}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL

@@ -66,7 +66,8 @@ func (m *Migration) accountInfo(ctx context.Context, c *client) (*api.AccountInf
 		err := c.call(ctx, "INFO", nil, &response)
 		disabled := errors.Is(err, nats.ErrNoResponders) && time.Since(began) > gatherTime
 		if disabled {
-			return finalf("%s side: the server has no JetStream", c.side)
+			return finalf("%s side: the server has no JetStream: it is disabled, or built without module %q",
+				c.side, "jetstream")
 		}
 		if errors.Is(err, api.ErrNotEnabledForAccount) {
 			return finalError{err}

@@ -31,7 +31,8 @@ func (s *server) openDeployments() (err error) {
 	s.deployer, err = rollout.Open(context.Background(), rollout.Options{
 		Server: s.name, Runtime: s.pipeline, Log: s.cluster.Logger(s.name), Announce: func(*api.Event) {},
 		Cluster: &rollout.Cluster{
-			Meta: s.meta, Transport: s.transport, Topology: s.topology, Routed: func() []string { return nil },
+			Meta: s.meta, Transport: s.transport, Topology: s.topology,
+			Routed: func() []rollout.RoutedServer { return nil },
 		},
 		Stores:         func() []rollout.Store { return []rollout.Store{{Store: s.data}} },
 		RollbackPolicy: func() rollout.RollbackPolicy { return rollout.RollbackPolicy{Window: time.Second, Share: 1} },

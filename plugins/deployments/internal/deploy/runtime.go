@@ -138,11 +138,23 @@ func (r *Runtime) OpenUnavailable(ctx context.Context, c *rollout.Candidate, cau
 	if err != nil {
 		return nil, err
 	}
+	if t.OnError == config.PassOnError && !r.isBuiltIn(c.Version) { // that option is for failures, not for other builds
+		t.OnError = config.RejectOnError
+	}
 	deployed, err := r.Transforms.OpenUnavailable(ctx, deploymentOf(c, t), cause)
 	if err != nil {
 		return nil, err
 	}
 	return &instance{Deployed: deployed, runtime: r, name: t.Name}, nil
+}
+
+// isBuiltIn reports whether the program has the driver or the runtime of a version.
+func (r *Runtime) isBuiltIn(v *api.Version) bool {
+	if v.Kind != api.Driver {
+		return r.Plugins.RuntimeOptions(string(v.Kind)) != nil
+	}
+	driver, _ := r.Plugins.Transform(&config.Place{Driver: v.Driver}, "", new(option.Report))
+	return driver != nil
 }
 
 // Remove implements rollout.Runtime.

@@ -3,13 +3,14 @@ package changeover
 import (
 	"crypto/sha256"
 	"fmt"
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"slices"
 	"strings"
 	"unicode"
 )
 
 // Variable is the environment variable that holds the operator's decisions, separated by commas.
-const Variable = "TRELLIS_IMPORT"
+const Variable = importstate.Variable
 
 // Decision overrides a refusal. The operator gives it with a suffix that identifies the state of the source, so a
 // variable that stays set decides nothing later.

@@ -2,6 +2,7 @@ package changeover
 
 import (
 	"context"
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"sync"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 )
 
 const (
-	statusMethod  = "changeover.status"
+	statusMethod  = importstate.StatusMethod
 	offerMethod   = "changeover.offer"
 	statusTimeout = 5 * time.Second
 	offerTimeout  = time.Minute

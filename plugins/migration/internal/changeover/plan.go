@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"io/fs"
 	"maps"
 	"os"
@@ -17,7 +18,7 @@ import (
 )
 
 // peersDir is the folder, in the store directory, with a copy of the JetStream directory of each other server.
-const peersDir = "jetstream-peers"
+const peersDir = importstate.PeersDir
 
 // Options describe the server that starts.
 type Options struct {

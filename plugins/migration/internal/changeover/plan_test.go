@@ -1,11 +1,13 @@
 package changeover
 
 import (
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/migrate/natsstore"
@@ -81,5 +83,25 @@ func TestAnImportThatDoesNotFitIsRefused(t *testing.T) {
 		if err := r.checkRoom(t.Context()); (err == nil) != fits {
 			t.Errorf("with %d bytes free: %v", free, err)
 		}
+	}
+}
+
+func TestAProgramWithoutThisPackageAnswersAsAFinishedServer(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	r := record{Format: recordFormat, Finished: time.Now(), Cluster: clusterRecord{Agreement: "A"}}
+	if err := r.write(dir); err != nil {
+		t.Fatal(err)
+	}
+	got, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), true)
+	if want := (importstate.Status{Stage: int(finished), Agreement: "A"}); err != nil || got != want {
+		t.Errorf("got %+v, error %v", got, err)
+	}
+	r.Cluster.Placing = true
+	if err := r.write(dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := importstate.Check(dir, filepath.Join(dir, "jetstream"), true); err == nil {
+		t.Error("an import whose streams are not placed counts as finished")
 	}
 }

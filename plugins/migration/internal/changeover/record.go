@@ -17,7 +17,7 @@ import (
 // recordFormat is the version of the record's format.
 const recordFormat = 1
 
-// record is the stored state of the import.
+// record is the stored state of the import. Package importstate reads it too.
 type record struct {
 	Format int `json:"format"`
 	// Generation is random, and part of every stream's ID. It changes when an import replaces an earlier one.
