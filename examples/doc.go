@@ -1,3 +1,3 @@
-// Package examples holds the sources of those examples that "trellis plugin new" begins
-// projects with. Each folder below is an example by itself. The tests here build and run the programs among them.
+// Package examples embeds the sources that "trellis plugin new" starts projects from. Each subfolder is a standalone
+// example. The tests here build and run the programs among them.
 package examples

@@ -22,23 +22,23 @@ func ceiling(size int) int64 { return baseCeiling + ceilingPerByte*int64(size) }
 
 // admit returns the cost of a module, or refuses one that is too costly for its payer. It compiles nothing.
 func admit(module []byte, payer budget.Payer) (fuel.Cost, error) {
-	most := payer.MaxMemory()
-	limited := most > 0 && !payer.Committed
-	limit := max(ceiling(len(module)), 2*most)
+	allowed := payer.MaxMemory()
+	limited := allowed > 0 && !payer.Committed
+	limit := max(ceiling(len(module)), 2*allowed)
 	if limited {
-		limit = 2 * most // for the compiled code, and as much again while it is compiled
+		limit = 2 * allowed // for the compiled code, and as much again while it is compiled
 	}
 	cost, err := fuel.Estimate(module, limit)
 	switch {
 	case limited && errors.Is(err, fuel.ErrCost):
-		return cost, fmt.Errorf("the module exceeds budgets.max_memory of %d bytes: %w", most, err)
+		return cost, fmt.Errorf("the module exceeds budgets.max_memory of %d bytes: %w", allowed, err)
 	case errors.Is(err, fuel.ErrCost):
 		return cost, fmt.Errorf("the module is too costly: %w", err)
 	case err != nil:
 		return cost, fmt.Errorf("%w: %w", ErrGuest, err)
-	case limited && cost.Scratch+cost.Function > most:
+	case limited && cost.Scratch+cost.Function > allowed:
 		return cost, fmt.Errorf("the module exceeds budgets.max_memory of %d bytes: it needs %d to compile",
-			most, cost.Scratch+cost.Function)
+			allowed, cost.Scratch+cost.Function)
 	case payer.Account != nil && !payer.Committed && cost.Time > maxCompileTime:
 		return cost, fmt.Errorf("the module is too costly: it may take %v to compile, and the limit is %v",
 			cost.Time.Round(time.Second), maxCompileTime)

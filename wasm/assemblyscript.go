@@ -53,7 +53,7 @@ func (e *abortError) place() string {
 }
 
 func abort(i *instance, stack []uint64) {
-	message := i.seat.redact(i.utf16String(stack[0]))
+	message := i.hostState.redact(i.utf16String(stack[0]))
 	panic(&abortError{message, i.utf16String(stack[1]), uint32(stack[2]), uint32(stack[3])})
 }
 
@@ -62,7 +62,7 @@ func trace(i *instance, stack []uint64) {
 	for _, value := range stack[2:][:min(uint32(stack[1]), traceValues)] {
 		line = fmt.Append(append(line, ' '), api.DecodeF64(value))
 	}
-	i.seat.log(slog.LevelInfo, line)
+	i.hostState.log(slog.LevelInfo, line)
 }
 
 // seed seeds Math.random.
@@ -70,13 +70,13 @@ func seed(_ *instance, stack []uint64) { stack[0] = api.EncodeF64(rand.Float64()
 
 func console(level slog.Level) function {
 	return function{parameters: types{i32}, run: func(i *instance, stack []uint64) {
-		i.seat.log(level, []byte(i.utf16String(stack[0])))
+		i.hostState.log(level, []byte(i.utf16String(stack[0])))
 	}}
 }
 
 func consoleAssert(i *instance, stack []uint64) {
 	if uint32(stack[0]) == 0 {
-		i.seat.log(slog.LevelError, []byte("assertion failed: "+i.utf16String(stack[1])))
+		i.hostState.log(slog.LevelError, []byte("assertion failed: "+i.utf16String(stack[1])))
 	}
 }
 
@@ -86,8 +86,8 @@ func (i *instance) utf16String(address uint64) string {
 	if uint32(address) == 0 {
 		return ""
 	}
-	size := binary.LittleEndian.Uint32(i.piece(address-4, 4))
-	encoded := i.piece(address, uint64(min(size, 2*maxLine)))
+	size := binary.LittleEndian.Uint32(i.memoryAt(address-4, 4))
+	encoded := i.memoryAt(address, uint64(min(size, 2*maxLine)))
 	units := make([]uint16, len(encoded)/2)
 	for n := range units {
 		units[n] = binary.LittleEndian.Uint16(encoded[2*n:])

@@ -25,10 +25,10 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 	}
 	instances := d.plugin.limits.instances
 	if says := d.Describe(); says.Capabilities&auth.KeepsDocuments != 0 || says.Tick != 0 {
-		instances = 1 // what one has taken, or done by itself, would be unknown to the others
+		instances = 1 // instances would not see each other's documents or ticks
 	}
 	a := &authenticator{o, o.newPool(instances)}
-	i, err := a.pool.take(ctx) // finds out whether the guest takes its settings
+	i, err := a.pool.take(ctx) // validates the settings
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
@@ -36,7 +36,7 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 	return a, nil
 }
 
-// authenticator is a guest that authenticates. Whatever goes wrong in it is an error, which lets nobody in.
+// authenticator is a guest that authenticates. Any failure of the guest is an error, which rejects the login.
 type authenticator struct {
 	*opened
 	pool *pool
@@ -44,20 +44,20 @@ type authenticator struct {
 
 var _ auth.Authenticator = (*authenticator)(nil)
 
-// ask has an instance answer a question. use gets the reply while its bytes are there.
+// ask calls an instance. use receives the reply, whose byte slices are valid only during that call.
 func (a *authenticator) ask(ctx context.Context, q frame.Question, use func(*frame.Reply)) error {
 	i, err := a.pool.take(ctx)
 	if err != nil {
 		return err
 	}
 	i.question, i.reply = q, frame.Reply{}
-	i.question.Now = a.seat.host.Now()
+	i.question.Now = a.hostState.host.Now()
 	if err := i.call(ctx, &i.question, &i.reply, a.plugin.limits.fuel); err != nil {
 		a.pool.discard(i)
 		a.plugin.failed(err)
 		return err
 	}
-	a.plugin.answered()
+	a.plugin.succeeded()
 	use(&i.reply)
 	failure := i.reply.Failure
 	i.question, i.reply = frame.Question{}, frame.Reply{} // secrets are not kept
@@ -67,7 +67,8 @@ func (a *authenticator) ask(ctx context.Context, q frame.Question, use func(*fra
 
 // Authenticate implements auth.Authenticator.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (verdict auth.Verdict, err error) {
-	err = a.ask(ctx, frame.Question{Call: frame.Authenticate, Attempt: attempt}, func(r *frame.Reply) { verdict = r.Verdict })
+	err = a.ask(ctx, frame.Question{Call: frame.Authenticate, Attempt: attempt},
+		func(r *frame.Reply) { verdict = r.Verdict })
 	return verdict, err
 }
 
@@ -82,12 +83,15 @@ func (a *authenticator) Resolve(ctx context.Context, name string) (account *auth
 
 // Document implements auth.Accounts.
 func (a *authenticator) Document(ctx context.Context, name string) (document []byte, err error) {
-	err = a.ask(ctx, frame.Question{Call: frame.Document, Account: name}, func(r *frame.Reply) { document = bytes.Clone(r.Document) })
+	err = a.ask(ctx, frame.Question{Call: frame.Document, Account: name},
+		func(r *frame.Reply) { document = bytes.Clone(r.Document) })
 	return document, err
 }
 
 // Save implements auth.Accounts.
-func (a *authenticator) Save(ctx context.Context, name string, document []byte, by auth.Origin) (saved auth.Saved, err error) {
+func (a *authenticator) Save(
+	ctx context.Context, name string, document []byte, by auth.Origin,
+) (saved auth.Saved, err error) {
 	q := frame.Question{Call: frame.Save, Account: name, Document: document, Origin: by}
 	err = a.ask(ctx, q, func(r *frame.Reply) { saved = r.Saved })
 	return saved, err
@@ -101,7 +105,8 @@ func (a *authenticator) List(ctx context.Context) (kept []auth.Kept, err error) 
 
 // Delete implements auth.Accounts.
 func (a *authenticator) Delete(ctx context.Context, request []byte) (deleted auth.Deleted, err error) {
-	err = a.ask(ctx, frame.Question{Call: frame.Delete, Document: request}, func(r *frame.Reply) { deleted = r.Deleted })
+	err = a.ask(ctx, frame.Question{Call: frame.Delete, Document: request},
+		func(r *frame.Reply) { deleted = r.Deleted })
 	return deleted, err
 }
 

@@ -49,7 +49,7 @@ type tenantHost interface{ FailureBudget() time.Duration }
 
 // hasFailedTooLong reports whether the rest of a batch should be given up.
 func (t *transformer) hasFailedTooLong(since time.Time) bool {
-	h, ok := t.seat.host.(tenantHost)
+	h, ok := t.hostState.host.(tenantHost)
 	return ok && h.FailureBudget() > 0 && time.Since(since) > h.FailureBudget()
 }
 

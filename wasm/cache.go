@@ -38,8 +38,8 @@ func (g *guest) holdCache() (dir string, release func()) {
 	now := time.Now()
 	_ = os.Chtimes(dir, now, now) // it may not exist yet
 	deleteStaleLocked(filepath.Dir(dir))
-	// The delay lets a process end that has closed its transforms in order to stop.
-	return dir, func() { time.AfterFunc(afterlife, func() { releaseCache(dir) }) }
+	// The delay keeps the folder if the process is closing its transforms in order to exit.
+	return dir, func() { time.AfterFunc(unloadDelay, func() { releaseCache(dir) }) }
 }
 
 func releaseCache(dir string) {

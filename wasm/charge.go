@@ -25,7 +25,7 @@ type charge struct {
 }
 
 // newCharge returns the charge for a further instance.
-func (s *seat) newCharge() charge {
+func (s *hostState) newCharge() charge {
 	c := charge{account: s.payer.Account}
 	others := s.instances.Add(1) - 1
 	switch {
@@ -52,13 +52,13 @@ func (c *charge) take(bytes int64) error {
 
 // serve ends the opening of a transform, of which i is the first instance.
 func (i *instance) serve() {
-	i.seat.serving.Store(true)
+	i.hostState.serving.Store(true)
 	i.charge.guaranteed = min(i.charge.guaranteed, guaranteedMemory)
 }
 
 // releaseCharge returns the instance's memory to the budget.
 func (i *instance) releaseCharge() {
-	i.seat.instances.Add(-1)
+	i.hostState.instances.Add(-1)
 	i.charge.account.Release(i.charge.bytes)
 	i.charge = charge{}
 }

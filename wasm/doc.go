@@ -1,19 +1,17 @@
 // Package wasm runs drivers that are WebAssembly modules.
 //
-// [Runtime] makes a plugin of a module: drivers of the contracts, like those that are
-// compiled in. It owns what a guest may use (memory, fuel, time, and what the
-// configuration grants), the instances of a module, and what becomes of a batch when
-// one of them fails. What crosses the border is sdk/proto/frame, and how a guest is
-// called docs/plugins/abi.md.
+// [Runtime] loads a module as a plugin, whose drivers implement the same contracts as compiled-in ones. It owns a
+// guest's limits (memory, fuel and time) and grants, the instances of a module, and the handling of a batch when an
+// instance fails. sdk/proto/frame defines the messages between host and guest, and docs/plugins/abi.md the calling
+// convention.
 //
-// A guest runs compiled, on the goroutine that asks it, and nothing can interrupt it
-// but the fuel counter that wasm/fuel adds to its code. It sees nothing of the machine:
-// a module that imports what is not granted is not loaded. An instance that trapped,
-// ran out of fuel or answered nonsense is thrown away.
+// A guest runs as machine code on the calling goroutine, and only the fuel counter that wasm/fuel adds can interrupt
+// it. It has no access to the machine: a module that imports a function without its grant is not loaded. An instance
+// that traps, runs out of fuel or returns an invalid result is discarded.
 //
 // [Interpreter] runs scripts in the same sandbox, in a module that is part of the program.
 //
-// cmd hands the Runtime to plugins/host, which asks for it by an interface of its own.
+// A program passes the Runtime to plugins/host, which uses it through its own interface.
 //
 // # Design
 //

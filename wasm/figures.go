@@ -6,20 +6,20 @@ import (
 	"sync"
 )
 
-// figures are what a module counts, by names of its own, for monitoring.
+// figures are a module's custom counters for monitoring.
 type figures struct {
 	mu     sync.Mutex // guards counts
 	counts map[string]uint64
 }
 
-// maxFigures is how many names a module can have.
+// maxFigures limits the number of a module's counters.
 const maxFigures = 100
 
 var figureName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[a-z][a-z0-9_]{0,63}$`)
 })
 
-// add reports false when there is no such figure, and cannot be.
+// add adds to a counter. It reports false for a new name that is invalid or exceeds maxFigures.
 func (f *figures) add(name []byte, n uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,10 +39,11 @@ func (f *figures) all() map[string]uint64 {
 	return maps.Clone(f.counts)
 }
 
-// count adds to a figure. It returns 1, or 0 when the name is none, or one too many.
+// count adds to a counter. It returns 1, or 0 if the name is invalid or there are too many.
 func count(i *instance, stack []uint64) {
-	added := i.seat.shadow || i.program.figures.add(i.piece(stack[0], stack[1]), stack[2])
-	if stack[0] = 0; added {
+	added := i.hostState.shadow || i.program.figures.add(i.memoryAt(stack[0], stack[1]), stack[2])
+	stack[0] = 0
+	if added {
 		stack[0] = 1
 	}
 }

@@ -11,18 +11,18 @@ import (
 	"github.com/tetratelabs/wazero/sys"
 )
 
-// folder is a granted folder as guests see it through WASI: all that there is. The runtime's own file system follows links out of it; here
-// every path is held against an os.Root first, and links cannot be made.
+// folder is a granted folder, which a WASI guest sees as its root. wazero's file system follows links out of the
+// folder, so every path is first checked against an os.Root, and links cannot be created.
 type folder struct {
 	experimentalsys.FS
-	root reach
+	root fileSystem
 	open map[*openFile]struct{}
 }
 
-// maxOpenFiles is how many files an instance can have open. They are the broker's, which needs its own for clients and stores.
+// maxOpenFiles limits the open files of an instance. They share the broker's descriptors with clients and stores.
 const maxOpenFiles = 128
 
-// openFile is a file that counts until it is closed.
+// openFile is a file that counts towards maxOpenFiles until it is closed.
 type openFile struct {
 	experimentalsys.File
 	in *folder
@@ -34,8 +34,8 @@ func (f *openFile) Close() experimentalsys.Errno {
 	return f.File.Close()
 }
 
-// newFolder is what one instance sees of an open folder, or of single files.
-func newFolder(root reach) *folder {
+// newFolder returns one instance's view of a granted folder or of single files.
+func newFolder(root fileSystem) *folder {
 	d := &folder{root: root, open: make(map[*openFile]struct{})}
 	switch root := root.(type) {
 	case *os.Root:
@@ -46,9 +46,10 @@ func newFolder(root reach) *folder {
 	return d
 }
 
-// inside returns a path that a guest names as the runtime wants it, or why the guest must not have what is there.
+// inside converts a guest's path to wazero's form. It returns an error if the path leaves the folder.
 func (d *folder) inside(name string) (string, experimentalsys.Errno) {
-	if name = path.Clean("/" + name)[1:]; name == "" {
+	name = path.Clean("/" + name)[1:]
+	if name == "" {
 		name = "."
 	}
 	if _, err := d.root.Stat(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -58,13 +59,15 @@ func (d *folder) inside(name string) (string, experimentalsys.Errno) {
 }
 
 // OpenFile implements experimentalsys.FS.
-func (d *folder) OpenFile(name string, flag experimentalsys.Oflag, _ fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
+func (d *folder) OpenFile(
+	name string, flag experimentalsys.Oflag, _ fs.FileMode,
+) (experimentalsys.File, experimentalsys.Errno) {
 	name, errno := d.inside(name)
 	if errno != 0 {
 		return nil, errno
 	}
 	if len(d.open) >= maxOpenFiles {
-		return nil, experimentalsys.EPERM // the runtime has no word for too many
+		return nil, experimentalsys.EPERM // wazero has no EMFILE
 	}
 	file, errno := d.FS.OpenFile(name, flag, 0o600)
 	if errno != 0 {
@@ -105,7 +108,7 @@ func (d *folder) Rename(from, to string) experimentalsys.Errno {
 	})
 }
 
-// with does something with a path if it is inside.
+// with calls do with a path if it is inside the folder.
 func (d *folder) with(name string, do func(string) experimentalsys.Errno) experimentalsys.Errno {
 	name, errno := d.inside(name)
 	if errno != 0 {
@@ -114,7 +117,7 @@ func (d *folder) with(name string, do func(string) experimentalsys.Errno) experi
 	return do(name)
 }
 
-// Guests do not change modes and times, and make and read no links.
+// Guests cannot change modes or times, or create or read links.
 
 // Chmod implements experimentalsys.FS.
 func (*folder) Chmod(string, fs.FileMode) experimentalsys.Errno { return experimentalsys.ENOSYS }

@@ -8,11 +8,12 @@ import (
 	"github.com/tetratelabs/wazero/api"
 )
 
-// function is one that guests can import.
+// function is a host function that guests can import.
 type function struct {
-	grant               string          // that it needs, empty for none
+	grant               string          // the required grant; empty for none
 	parameters, results []api.ValueType // nil for any
-	// run finds the parameters on the stack and leaves the result there. Of a parameter of 32 bits only those count: the others can be anything.
+	// run takes the parameters from the stack and leaves the result there. The upper half of a 32-bit parameter is
+	// undefined.
 	run func(i *instance, stack []uint64)
 }
 
@@ -32,7 +33,7 @@ const (
 
 type types = []api.ValueType
 
-// functionNamed returns what a guest gets that imports a name from a module.
+// functionNamed returns the host function for an import.
 func functionNamed(module, name string) (f function, ok bool) {
 	switch module {
 	case moduleTrellis:
@@ -42,7 +43,8 @@ func functionNamed(module, name string) (f function, ok bool) {
 		f, ok = assemblyScriptFunctions[name]
 		return f, ok
 	case moduleWASI:
-		if f, ok = wasiFunctions[name]; !ok {
+		f, ok = wasiFunctions[name]
+		if !ok {
 			f = function{run: func(_ *instance, stack []uint64) { stack[0] = errnoNoSys }}
 		}
 		return f, true
@@ -50,21 +52,21 @@ func functionNamed(module, name string) (f function, ok bool) {
 	return function{}, false
 }
 
-// functions are the broker's own. Each works on the memory of the guest that calls it: an address with a length stands for bytes. A
-// piece that is not in its memory ends the call.
+// functions are the host functions of the module "trellis". Bytes are passed as an address and a length in the guest's
+// memory. An access out of bounds ends the call.
 var functions = map[string]function{
-	"host":       {"", types{i32, i32}, types{i32}, appeal},
+	"host":       {"", types{i32, i32}, types{i32}, hostCall},
 	"host_fetch": {"", types{i32}, nil, fetch},
 	"log": {"log", types{i32, i32, i32}, nil, func(i *instance, stack []uint64) {
 		level := slog.Level(int32(stack[0]))
-		i.seat.log(min(max(level, slog.LevelDebug), slog.LevelError), i.piece(stack[1], stack[2]))
+		i.hostState.log(min(max(level, slog.LevelDebug), slog.LevelError), i.memoryAt(stack[1], stack[2]))
 	}},
 	"clock": {"clock", nil, types{i64}, func(i *instance, stack []uint64) {
-		stack[0] = uint64(i.seat.host.Now().UnixNano())
+		stack[0] = uint64(i.hostState.host.Now().UnixNano())
 	}},
 	"random": {"random", types{i32, i32}, nil, func(i *instance, stack []uint64) {
 		i.drewRandom = true
-		rand.Read(i.piece(stack[0], stack[1])) // never fails
+		rand.Read(i.memoryAt(stack[0], stack[1])) // never fails
 	}},
 	"count":         {"metrics", types{i32, i32, i64}, types{i32}, count},
 	"state_get":     {"state", types{i32, i32, i32, i32}, types{i32}, stateGet},
@@ -77,13 +79,13 @@ var functions = map[string]function{
 	"file_remove":   {"files", types{i32, i32}, types{i32}, fileRemove},
 }
 
-// errMemory ends a call that names memory which the guest does not have.
+// errMemory ends a call that passes memory out of bounds.
 type errMemory struct{}
 
 func (errMemory) Error() string { return "out-of-bounds memory passed to a host function" }
 
-// piece is memory of the guest.
-func (i *instance) piece(at, size uint64) []byte {
+// memoryAt returns a slice of the guest's memory. It panics with errMemory if that is out of bounds.
+func (i *instance) memoryAt(at, size uint64) []byte {
 	b, ok := i.memory.Read(uint32(at), uint32(size))
 	if !ok {
 		panic(errMemory{})
@@ -91,10 +93,10 @@ func (i *instance) piece(at, size uint64) []byte {
 	return b
 }
 
-// now is the time for a guest that has no clock: the same during a call.
+// now returns the guest's time. Without the clock grant it is constant during a call.
 func (i *instance) now() time.Time {
-	if i.program.grants.clock || i.moment.IsZero() {
-		i.moment = i.seat.host.Now()
+	if i.program.grants.clock || i.guestTime.IsZero() {
+		i.guestTime = i.hostState.host.Now()
 	}
-	return i.moment
+	return i.guestTime
 }

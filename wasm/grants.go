@@ -17,7 +17,8 @@ var (
 	randomOption = option.Switch("random").
 			Doc("Allow the host function random, and crypto in scripts.")
 	logOption   = option.Switch("log").Doc("Allow logging, at most 100 lines per second.")
-	stateOption = option.Size("state").Unit("bytes").Doc("Size of the key-value state shared by the module's instances.")
+	stateOption = option.Size("state").Unit("bytes").
+			Doc("Size of the key-value state shared by the module's instances.")
 	filesOption = option.Custom("files", option.TypeTextOrList, readFileGrant).
 			Doc("Folder that the module may read and write, or a list of files that it may read.")
 	metricsOption = option.Switch("metrics").Doc("Allow up to 100 named counters, shown in /pluginz and /metrics.")
@@ -25,7 +26,7 @@ var (
 	grantsOption  = option.Block("grants", grantsTable).Doc("Capabilities granted to the module; it has no others.")
 )
 
-// grants are what a guest may do beside answering.
+// grants are the capabilities of a guest.
 type grants struct {
 	clock, random, log, metrics bool
 	state                       int64 // bytes; 0: none
@@ -67,12 +68,19 @@ func grantsOf(s *option.Settings) grants {
 	}
 }
 
-// has reports whether the grant of that name is given.
+// has reports whether the named grant is set.
 func (g *grants) has(name string) bool {
-	return map[string]bool{"clock": g.clock, "random": g.random, "log": g.log, "metrics": g.metrics, "state": g.state > 0, "files": g.files.given()}[name]
+	return map[string]bool{
+		"clock":   g.clock,
+		"random":  g.random,
+		"log":     g.log,
+		"metrics": g.metrics,
+		"state":   g.state > 0,
+		"files":   g.files.given(),
+	}[name]
 }
 
-// list is what monitoring shows. All of it is enforced: what is not granted is not there.
+// list returns the grants for monitoring. The sandbox enforces all of them.
 func (g *grants) list() []artefact.Grant {
 	var list []artefact.Grant
 	for _, o := range grantsTable.Options() {
@@ -83,7 +91,7 @@ func (g *grants) list() []artefact.Grant {
 	return list
 }
 
-// check refuses a module that imports what no host has, or what is not granted.
+// check refuses a module that imports an unknown function, or one without its grant.
 func (g *grants) check(imported []api.FunctionDefinition) error {
 	var missing []string
 	for _, f := range imported {
@@ -92,7 +100,8 @@ func (g *grants) check(imported []api.FunctionDefinition) error {
 		switch {
 		case !ok:
 			return fmt.Errorf("%w: it imports %s from %s, which the broker does not provide", ErrGuest, name, module)
-		case known.parameters != nil && (!slices.Equal(known.parameters, f.ParamTypes()) || !slices.Equal(known.results, f.ResultTypes())):
+		case known.parameters != nil &&
+			(!slices.Equal(known.parameters, f.ParamTypes()) || !slices.Equal(known.results, f.ResultTypes())):
 			return fmt.Errorf("%w: it imports %s from %s with the wrong signature", ErrGuest, name, module)
 		case known.grant != "" && !g.has(known.grant) && !slices.Contains(missing, known.grant):
 			missing = append(missing, known.grant)

@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 
-// What a guest exports. The marker's name ends with the version of the ABI.
+// The exports of a guest. The marker's name ends with the version of the ABI.
 const (
 	markerPrefix    = "trellis_abi_"
 	exportMarker    = markerPrefix + "1"
@@ -26,11 +26,11 @@ const (
 	exportCall      = "trellis_call"
 	exportTransform = "trellis_transform"
 	exportMemory    = "memory"
-	// exportInitialize is what languages with a runtime of their own call the function that starts it.
+	// exportInitialize starts the language runtime of a guest that has one.
 	exportInitialize = "_initialize"
 )
 
-// guest is a module that was found good, ready to be compiled. It is immutable but for its counters and warnings.
+// guest is a validated module, ready to be compiled. It is immutable except for its counters and warnings.
 type guest struct {
 	name    string
 	metered []byte // the module with its fuel counter
@@ -53,7 +53,9 @@ type guest struct {
 // newGuest checks a module and adds the fuel counter. The estimate of its cost comes first: it refuses what would
 // exhaust the runtime.
 func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
-	g := &guest{name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures)}
+	g := &guest{
+		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures),
+	}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
 	payer := budget.From[budget.Payer](ctx)
 	var err error
@@ -98,12 +100,14 @@ func (g *guest) meter(ctx context.Context, module []byte) error {
 	return err
 }
 
-// checkExports refuses a module without the functions by which guests are called.
+// checkExports refuses a module that lacks the functions of the guest ABI.
 func checkExports(exports map[string]api.FunctionDefinition) error {
 	if exports[exportMarker] == nil {
 		for name := range exports {
 			if version, found := strings.CutPrefix(name, markerPrefix); found {
-				return fmt.Errorf("%w: it was built for version %s of the guest ABI, this broker supports version %d: rebuild it with a matching kit", ErrGuest, version, frame.Version)
+				return fmt.Errorf(
+					"%w: it was built for version %s of the guest ABI, this broker supports version %d: rebuild it "+
+						"with a matching kit", ErrGuest, version, frame.Version)
 			}
 		}
 		return fmt.Errorf("%w: it does not export the ABI version marker %s", ErrGuest, exportMarker)
@@ -127,10 +131,12 @@ type signature struct{ parameters, results []api.ValueType }
 var (
 	one        = []api.ValueType{api.ValueTypeI32}
 	signatures = map[string]signature{
-		exportMarker: {}, exportInitialize: {}, exportBuffer: {one, one}, exportCall: {one, one}, exportTransform: {one, one},
+		exportMarker: {}, exportInitialize: {}, exportBuffer: {one, one}, exportCall: {one, one},
+		exportTransform: {one, one},
 	}
 )
 
 func (g *guest) configured(c wazero.RuntimeConfig) wazero.RuntimeConfig {
-	return c.WithCoreFeatures(api.CoreFeaturesV2).WithMemoryLimitPages(uint32(g.limits.memory / pageSize)).WithDebugInfoEnabled(false)
+	return c.WithCoreFeatures(api.CoreFeaturesV2).WithMemoryLimitPages(uint32(g.limits.memory / pageSize)).
+		WithDebugInfoEnabled(false)
 }

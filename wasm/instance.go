@@ -17,51 +17,51 @@ import (
 	"github.com/trellismq/trellis/wasm/fuel"
 )
 
-// instance is one copy of a program, with memory of its own. It belongs to one goroutine at a time. After an error of a call it is
-// worthless: whoever has it closes it.
+// instance is one copy of a program, with its own memory. One goroutine uses it at a time. After a failed call it must
+// be closed.
 type instance struct {
-	program *program
-	seat    *seat
-	module  api.Module
-	memory  api.Memory
-	linear  *linearMemory // behind memory, for a script or a tenant; otherwise nil
-	charge  charge
-	counter api.MutableGlobal
-	stock   api.MutableGlobal // what the counter is filled up from; nil when all of the fuel is in that
-	buffer  export
-	answer  export // exportCall
-	convert export // exportTransform, with a nil Function when the guest has none
-	ctx     context.Context
-	stack   [1]uint64
-	room    uint32             // bytes of the guest's buffer
-	at      uint32             // where it is
-	shown   transform.Batch    // what the guest is shown
-	reader  frame.AnswerReader // of what it answers
+	program   *program
+	hostState *hostState
+	module    api.Module
+	memory    api.Memory
+	linear    *linearMemory // behind memory, for a script or a tenant; otherwise nil
+	charge    charge
+	counter   api.MutableGlobal
+	reserve   api.MutableGlobal // refills the counter; nil if fuel is not sliced
+	buffer    export
+	answer    export // exportCall
+	convert   export // exportTransform, with a nil Function when the guest has none
+	ctx       context.Context
+	stack     [1]uint64
+	room      uint32             // size of the guest's buffer
+	at        uint32             // address of the guest's buffer
+	shown     transform.Batch    // the batch of the current call
+	reader    frame.AnswerReader // decodes the guest's results
 
 	extraTime  time.Duration // added to the timeout of the next call
 	drewRandom bool          // it has called the import random
 
-	// What an authenticator was asked last, and what it said. In here they need no memory for each call.
+	// The last request and reply of an authenticator, kept here to avoid an allocation per call.
 	question frame.Question
 	reply    frame.Reply
 
-	// What functions of the host keep during a call.
-	deadline time.Time       // when it is over; zero until the first is called
-	moment   time.Time       // what time it is for a guest without a clock; zero until it asks
-	line     []byte          // of its output, so far
-	panicked []byte          // what a transform has printed since it began to panic
-	ruling   []byte          // the answer to its last appeal, not yet fetched
-	calling  context.Context // of who calls
+	// The state of host functions during a call.
+	deadline     time.Time       // zero until the first host function is called
+	guestTime    time.Time       // the guest's time; zero until it reads the clock
+	line         []byte          // the incomplete line of its output
+	panicked     []byte          // what a transform has printed since it began to panic
+	hostResponse []byte          // the response of the last host call, not yet fetched
+	calling      context.Context // the caller's context
 	// serviceFailed is set if a host service has been unavailable.
 	serviceFailed bool
 	announced     []host.Change // by a script, and not yet passed on
 }
 
-// instanceKey is the key of the context under which host functions find the instance that calls them.
+// instanceKey is the context key under which host functions find the calling instance.
 type instanceKey struct{}
 
-// start makes an instance, which uses what the seat offers.
-func (p *program) start(s *seat) (*instance, error) {
+// start creates and initializes an instance that uses the given host state.
+func (p *program) start(s *hostState) (*instance, error) {
 	i, err := p.instantiate(s)
 	if err != nil {
 		return nil, err
@@ -77,8 +77,8 @@ func (p *program) start(s *seat) (*instance, error) {
 }
 
 // instantiate makes an instance in which no code has run.
-func (p *program) instantiate(s *seat) (*instance, error) {
-	i := &instance{program: p, seat: s, ctx: context.Background(), calling: context.Background()}
+func (p *program) instantiate(s *hostState) (*instance, error) {
+	i := &instance{program: p, hostState: s, ctx: context.Background(), calling: context.Background()}
 	if p.imports {
 		i.ctx = context.WithValue(i.ctx, instanceKey{}, i)
 	}
@@ -109,7 +109,7 @@ func (p *program) instantiate(s *seat) (*instance, error) {
 	i.module, i.memory = module, module.Memory()
 	i.counter = module.ExportedGlobal(fuel.Global).(api.MutableGlobal)
 	if !p.short {
-		i.stock = module.ExportedGlobal(fuel.Reserve).(api.MutableGlobal)
+		i.reserve = module.ExportedGlobal(fuel.Reserve).(api.MutableGlobal)
 	}
 	i.buffer = exportOf(module, exportBuffer)
 	i.answer = exportOf(module, exportCall)
@@ -119,29 +119,29 @@ func (p *program) instantiate(s *seat) (*instance, error) {
 
 // refill gives the guest fuel for a call.
 func (i *instance) refill(budget int64) {
-	if i.stock == nil {
+	if i.reserve == nil {
 		i.counter.Set(uint64(budget))
 		return
 	}
 	i.counter.Set(0)
-	i.stock.Set(uint64(budget))
+	i.reserve.Set(uint64(budget))
 }
 
-// left is how much fuel there is; below zero when it has run out.
+// left returns the remaining fuel, which is negative if it has run out.
 func (i *instance) left() int64 {
 	left := int64(i.counter.Get())
-	if i.stock != nil {
-		left += int64(i.stock.Get())
+	if i.reserve != nil {
+		left += int64(i.reserve.Get())
 	}
 	return left
 }
 
 func (i *instance) close() {
-	i.module.Close(i.ctx) // the only error is that it was closed before
+	i.module.Close(i.ctx) // fails only if already closed
 	i.releaseCharge()
 }
 
-// withRefusal adds to the error of a call that the budget has refused memory during it.
+// withRefusal adds the budget's refusal of memory, if any, to the error of a call.
 func (i *instance) withRefusal(err error) error {
 	if i.charge.refusal == nil {
 		return err
@@ -149,15 +149,17 @@ func (i *instance) withRefusal(err error) error {
 	return fmt.Errorf("%w: %w", err, i.charge.refusal)
 }
 
-// begin forgets what functions of the host kept for the last call.
+// begin resets the state of host functions for a new call.
 func (i *instance) begin(ctx context.Context) {
-	i.deadline, i.moment, i.calling = time.Time{}, time.Time{}, ctx
+	i.deadline = time.Time{}
+	i.guestTime = time.Time{}
+	i.calling = ctx
 	i.charge.refusal = nil
 	i.panicked = nil
 	i.serviceFailed = false
 }
 
-// makeRoom returns size bytes of the guest's memory for a question. They are valid until the guest runs.
+// makeRoom returns size bytes of the guest's memory for a request. They are valid until the guest runs.
 func (i *instance) makeRoom(size int) ([]byte, error) {
 	if uint64(size) > uint64(i.program.limits.memory) {
 		return nil, fmt.Errorf("%d bytes exceed the module's memory limit", size)
@@ -179,15 +181,16 @@ func (i *instance) makeRoom(size int) ([]byte, error) {
 	return b[:0], nil
 }
 
-// write puts a question into the guest's buffer, and returns how long it is.
+// write puts a request into the guest's buffer, and returns its length.
 func (i *instance) write(q *frame.Question) (size int, err error) {
 	b, err := i.makeRoom(0)
 	if err != nil {
 		return 0, err
 	}
 	question := frame.AppendQuestion(b, q)
-	if len(question) > cap(b) { // so it is elsewhere
-		if b, err = i.makeRoom(len(question)); err != nil {
+	if len(question) > cap(b) { // it did not fit, and was reallocated
+		b, err = i.makeRoom(len(question))
+		if err != nil {
 			return 0, err
 		}
 		copy(b[:len(question)], question)
@@ -195,8 +198,8 @@ func (i *instance) write(q *frame.Question) (size int, err error) {
 	return len(question), nil
 }
 
-// ask calls a function about the question of that size in the buffer, and returns the frame that it answers with. It is valid until the
-// guest runs again.
+// ask calls f with the request of that size in the buffer, and returns the response frame. It is valid until the guest
+// runs again.
 func (i *instance) ask(f *export, size int, budget int64) ([]byte, error) {
 	i.refill(budget)
 	at, err := i.run(f, uint32(size))
@@ -228,11 +231,11 @@ func (i *instance) run(f *export, argument uint32) (uint32, error) {
 	return uint32(i.stack[0]), nil
 }
 
-// call asks the guest anything but to transform messages. An error means that it has to be closed; what the guest says is in the reply's
-// Failure. Byte slices of the reply are valid until the guest runs again.
+// call makes any call other than a transform. After an error the instance must be closed; an error that the guest
+// reports is in the reply's Failure. Byte slices of the reply are valid until the guest runs again.
 func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, budget int64) error {
 	i.begin(ctx)
-	i.moment = q.Now // which the guest is told
+	i.guestTime = q.Now // the time in the request
 	size, err := i.write(q)
 	var b []byte
 	if err == nil {
@@ -246,6 +249,6 @@ func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, 
 	if err != nil {
 		return fmt.Errorf("%s: %w", q.Call, err)
 	}
-	r.Failure = redact.Replace(r.Failure, i.seat.secrets)
+	r.Failure = redact.Replace(r.Failure, i.hostState.secrets)
 	return nil
 }

@@ -63,7 +63,7 @@ func openKitGuests(t testing.TB) (all []kitGuest) {
 
 // framed is a question that has text wherever a client decides what there is.
 func (g kitGuest) framed(text []byte) []byte {
-	switch g.seat.contract {
+	switch g.hostState.contract {
 	case frame.Transform:
 		m := transform.Message{Subject: text, Reply: text, Header: text, Payload: text}
 		return frame.AppendBatch(nil, &transform.Batch{Hook: transform.OnPublish, Messages: []transform.Message{m}})
@@ -100,7 +100,7 @@ func (g kitGuest) put(t *testing.T, question []byte, messages bool) ([]byte, err
 
 // endures checks that a question which need not be a frame is answered with one, or ends the instance: kits trust the broker's frames.
 func (g kitGuest) endures(t *testing.T, question []byte) {
-	for _, messages := range slices.Compact([]bool{false, g.seat.contract == frame.Transform}) {
+	for _, messages := range slices.Compact([]bool{false, g.hostState.contract == frame.Transform}) {
 		if _, err := g.put(t, question, messages); err != nil && !errors.Is(err, ErrTrap) && !errors.Is(err, ErrFuel) {
 			t.Errorf("%s, asked %q: %v", g.path, question, err)
 		}
@@ -109,12 +109,12 @@ func (g kitGuest) endures(t *testing.T, question []byte) {
 
 // answers checks that nothing which a client can send ends an instance or spoils its answer.
 func (g kitGuest) answers(t *testing.T, text []byte) {
-	answer, err := g.put(t, g.framed(text), g.seat.contract == frame.Transform)
+	answer, err := g.put(t, g.framed(text), g.hostState.contract == frame.Transform)
 	switch {
 	case err != nil:
-	case g.seat.contract == frame.Transform:
+	case g.hostState.contract == frame.Transform:
 		err = new(frame.AnswerReader).Read(answer, new(transform.Answer))
-	case g.seat.contract == frame.Auth:
+	case g.hostState.contract == frame.Auth:
 		err = frame.ReadReply(answer, frame.Authenticate, new(frame.Reply))
 	default:
 		err = frame.ReadReply(answer, frame.Apply, new(frame.Reply))
@@ -152,7 +152,7 @@ func FuzzKits(f *testing.F) {
 	for which, g := range guests {
 		f.Add(uint8(which), []byte(someJSON))
 		f.Add(uint8(which), g.framed([]byte("a")))
-		f.Add(uint8(which), frame.AppendQuestion(nil, &frame.Question{Call: frame.Open, Contract: g.seat.contract, Settings: g.settings}))
+		f.Add(uint8(which), frame.AppendQuestion(nil, &frame.Question{Call: frame.Open, Contract: g.hostState.contract, Settings: g.settings}))
 	}
 	f.Fuzz(func(t *testing.T, which uint8, input []byte) {
 		g := guests[int(which)%len(guests)]

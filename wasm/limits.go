@@ -7,16 +7,16 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Limits of what can be configured.
+// Limits and defaults.
 const (
 	pageSize  = 64 << 10
 	maxMemory = 4 << 30
-	// slice is the longest stretch of work, about 1 ms, in which nobody can stop a module that has its fuel in slices.
+	// slice is the fuel for about 1 ms: the longest that a module with sliced fuel runs without yielding.
 	slice = 10_000_000
-	// shortFuel and longFuel are what a module may use for a call by default, with all of it in one stretch and with slices.
+	// shortFuel and longFuel are the default budgets of a call, without and with slices.
 	shortFuel = slice
 	longFuel  = 1_000_000_000
-	// startFuel is what an instance may use to start: for the initialisers of its language, before the first call.
+	// startFuel is the budget for initializing an instance, before its first call.
 	startFuel = 200_000_000
 )
 
@@ -50,10 +50,10 @@ var (
 	limitsOption = option.Block("limits", limitsTable).Doc("Resource limits of the module.")
 )
 
-// limits are what one module may use.
+// limits are the resource limits of one module.
 type limits struct {
 	memory    int64 // bytes of one instance
-	fuel      int64 // units for one message or one call; 0: what its kind of module has by default
+	fuel      int64 // units for one message or one call; 0 for the default
 	instances int   // for one account
 	timeout   time.Duration
 }
@@ -65,10 +65,12 @@ func limitsOf(s *option.Settings) limits {
 	if instances == 0 {
 		instances = 2 * runtime.GOMAXPROCS(0)
 	}
-	return limits{memory: memoryOption.Get(l), fuel: fuelOption.Get(l), instances: instances, timeout: timeoutOption.Get(l)}
+	return limits{
+		memory: memoryOption.Get(l), fuel: fuelOption.Get(l), instances: instances, timeout: timeoutOption.Get(l),
+	}
 }
 
-// block is a block of s, with the defaults of its table when it was not written.
+// block returns a block of s, or the defaults of its table if it is omitted.
 func block(s *option.Settings, o *option.Of[*option.Settings], table *option.Table) *option.Settings {
 	if s != nil {
 		if written := o.Get(s); written != nil {

@@ -72,8 +72,8 @@ func (i *instance) snapshot() *snapshot {
 }
 
 // restore makes an instance in the state of the snapshot.
-func (s *snapshot) restore(p *program, seat *seat) (*instance, error) {
-	i, err := p.instantiate(seat)
+func (s *snapshot) restore(p *program, hostState *hostState) (*instance, error) {
+	i, err := p.instantiate(hostState)
 	if err != nil {
 		return nil, err
 	}

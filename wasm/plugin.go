@@ -19,49 +19,49 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
-// plugin is a guest with what it says of itself, and all that was opened of it.
+// plugin is a guest with its manifest and its open drivers.
 type plugin struct {
 	*guest
 	manifest artefact.Manifest
-	failures atomic.Uint64           // instances that were thrown away
-	trouble  atomic.Pointer[trouble] // nil unless the last call ended an instance
+	failures atomic.Uint64          // instances that were discarded
+	outage   atomic.Pointer[outage] // nil unless the last call ended an instance
 
-	loading sync.Mutex  // guards program and ending; taken before mu
-	program *program    // shared by all that is open, nil when nothing was for a while
-	ending  *time.Timer // ends the program
+	loading sync.Mutex  // guards program and unload; taken before mu
+	program *program    // shared by all open drivers; nil when unloaded
+	unload  *time.Timer // unloads the program
 
 	mu     sync.Mutex // guards all below
 	opened map[*opened]struct{}
 	since  time.Time // when the first of them was opened, or the last was closed
 }
 
-// trouble is since when no call was answered, and why the first was not.
-type trouble struct {
+// outage records the start and the first error of a series of failed calls.
+type outage struct {
 	since  time.Time
 	reason error
 }
 
-// failed notes that a call has ended an instance.
+// failed records that a call has ended an instance.
 func (p *plugin) failed(err error) {
 	p.failures.Add(1)
-	p.trouble.CompareAndSwap(nil, &trouble{time.Now(), redact.Summarized(err)}) // monitoring shows it
+	p.outage.CompareAndSwap(nil, &outage{time.Now(), redact.Summarized(err)}) // monitoring shows it
 }
 
-// answered notes that a call went well. It writes nothing while all do.
-func (p *plugin) answered() {
-	if p.trouble.Load() != nil {
-		p.trouble.Store(nil)
+// succeeded records a successful call. It writes to memory only after a failure.
+func (p *plugin) succeeded() {
+	if p.outage.Load() != nil {
+		p.outage.Store(nil)
 	}
 }
 
-// describe runs a guest to ask what it is.
+// describe runs a guest to get its manifest.
 func (p *plugin) describe(ctx context.Context) (m artefact.Manifest, err error) {
 	o, err := p.openWith(ctx, unopened{})
 	if err != nil {
 		return m, err
 	}
 	defer o.close()
-	i, err := o.program.start(o.seat)
+	i, err := o.program.start(o.hostState)
 	if err != nil {
 		return m, err
 	}
@@ -76,7 +76,7 @@ func (p *plugin) describe(ctx context.Context) (m artefact.Manifest, err error) 
 	return m, json.Unmarshal(r.Manifest, &m)
 }
 
-// unopened is the host of a guest that only says what it is.
+// unopened is the host of a guest that only describes itself.
 type unopened struct{}
 
 func (unopened) Log() *slog.Logger                                 { return slog.New(slog.DiscardHandler) }
@@ -90,25 +90,27 @@ func (unopened) Unseal([]byte, string) ([]byte, error)             { return nil,
 
 // opened is a guest that was opened with settings.
 type opened struct {
-	plugin   *plugin
-	program  *program
-	seat     *seat
-	settings []byte
-	lease    *budget.Lease // for the source and the snapshot of a script
-	snapshot *snapshot     // of an opened script whose instances are copies; otherwise nil
+	plugin    *plugin
+	program   *program
+	hostState *hostState
+	settings  []byte
+	lease     *budget.Lease // for the source and the snapshot of a script
+	snapshot  *snapshot     // of an opened script whose instances are copies; otherwise nil
 
-	// alone is how much memory the one instance of a store has, 0 when there is none.
-	alone atomic.Uint64
+	// storeMemory is the memory size of a store's single instance, or 0 if there is none.
+	storeMemory atomic.Uint64
 
 	mu    sync.Mutex // guards pools
-	pools []*pool    // all that there are
+	pools []*pool    // every pool of this driver
 }
 
-// afterlife is how long a program is kept of which nothing is open any more: it may be opened again at once, and to read a large one takes long.
-const afterlife = time.Second
+// unloadDelay is how long an unused program stays loaded. It may be reopened at once, and loading a large one is slow.
+const unloadDelay = time.Second
 
-// open compiles the guest, and finds out whether it takes its settings.
-func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *option.Settings, h host.Host) (*opened, error) {
+// open compiles the guest and encodes its settings.
+func (p *plugin) open(
+	ctx context.Context, contract frame.Contract, settings *option.Settings, h host.Host,
+) (*opened, error) {
 	encoded := option.WriteJSON(withDeclaredNames(settings.Written(), settings.Table())).Text
 	if !utf8.Valid(encoded) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
@@ -117,28 +119,29 @@ func (p *plugin) open(ctx context.Context, contract frame.Contract, settings *op
 	if err != nil {
 		return nil, err
 	}
-	o.seat.contract = contract
+	o.hostState.contract = contract
 	o.settings = encoded
-	o.seat.secrets = settings.Redactor()
+	o.hostState.secrets = settings.Redactor()
 	return o, nil
 }
 
-// openWith compiles the guest unless it has a program, and keeps that until the result is closed.
+// openWith compiles the guest unless it has a program, and keeps that loaded until the result is closed.
 func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
-	s, err := newSeat(h, p.grants)
+	s, err := newHostState(h, p.grants)
 	if err != nil {
 		return nil, err
 	}
 	s.payer = budget.From[budget.Payer](ctx)
 	s.stateLease = s.payer.Account.NewLease()
-	o := &opened{plugin: p, seat: s, lease: s.payer.NewLease()}
+	o := &opened{plugin: p, hostState: s, lease: s.payer.NewLease()}
 	p.loading.Lock()
 	defer p.loading.Unlock()
-	if p.ending != nil {
-		p.ending.Stop()
+	if p.unload != nil {
+		p.unload.Stop()
 	}
 	if p.program == nil {
-		if p.program, err = p.compile(ctx); err != nil {
+		p.program, err = p.compile(ctx)
+		if err != nil {
 			return nil, errors.Join(err, s.close())
 		}
 	}
@@ -152,14 +155,14 @@ func (p *plugin) openWith(ctx context.Context, h host.Host) (*opened, error) {
 	return o, nil
 }
 
-// newPool makes a pool of at most that many instances, which have their settings.
-func (o *opened) newPool(most int) *pool { return o.newPoolOf(o.program, most) }
+// newPool makes a pool of at most limit instances, each opened with the settings.
+func (o *opened) newPool(limit int) *pool { return o.newPoolOf(o.program, limit) }
 
 // newPoolOf is newPool for any program of the guest.
-func (o *opened) newPoolOf(p *program, most int) *pool {
-	q := newPool(most, func() (*instance, error) {
+func (o *opened) newPoolOf(p *program, limit int) *pool {
+	q := newPool(limit, func() (*instance, error) {
 		if o.snapshot != nil {
-			return o.snapshot.restore(p, o.seat)
+			return o.snapshot.restore(p, o.hostState)
 		}
 		if p.script != nil {
 			return o.openScript(context.Background())
@@ -173,16 +176,18 @@ func (o *opened) newPoolOf(p *program, most int) *pool {
 	return q
 }
 
-// start makes an instance that has its settings. The reply is what it said to them, valid until the instance runs again.
+// start creates an instance and opens it with the settings. The reply is valid until the instance runs again.
 func (o *opened) start() (*instance, *frame.Reply, error) { return o.startProgram(o.program) }
 
 func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
-	i, err := p.start(o.seat)
+	i, err := p.start(o.hostState)
 	if err != nil {
 		return nil, nil, err
 	}
 	r := new(frame.Reply)
-	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.seat.contract, Settings: o.settings}
+	q := frame.Question{
+		Call: frame.Open, Now: o.hostState.host.Now(), Contract: o.hostState.contract, Settings: o.settings,
+	}
 	if err = i.call(context.Background(), &q, r, startFuel); err == nil {
 		err = r.Failure
 	}
@@ -193,7 +198,7 @@ func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
 	return i, r, nil
 }
 
-// close ends all instances. None is in use any more.
+// close closes all instances. None may be in use.
 func (o *opened) close() error {
 	o.mu.Lock()
 	for _, q := range o.pools {
@@ -202,12 +207,12 @@ func (o *opened) close() error {
 	o.mu.Unlock() // status takes this lock while it holds the plugin's
 	o.lease.Release()
 	o.snapshot = nil // an idle connection may refer to a closed transform for long
-	o.seat.dropState()
+	o.hostState.dropState()
 	o.plugin.forget(o)
-	return o.seat.close()
+	return o.hostState.close()
 }
 
-// forget has the program end when nothing is open any more.
+// forget removes o, and unloads the program if nothing else is open.
 func (p *plugin) forget(o *opened) {
 	p.loading.Lock()
 	defer p.loading.Unlock()
@@ -215,11 +220,11 @@ func (p *plugin) forget(o *opened) {
 	case last && p.digest != "" && o.settings != nil: // a deployed version is not opened again, and its tenant pays
 		p.endLocked()
 	case last:
-		p.ending = time.AfterFunc(afterlife, p.end)
+		p.unload = time.AfterFunc(unloadDelay, p.end)
 	}
 }
 
-// end ends the program, unless something was opened in the meantime.
+// end unloads the program, unless a driver was opened in the meantime.
 func (p *plugin) end() {
 	p.loading.Lock()
 	defer p.loading.Unlock()
@@ -231,12 +236,12 @@ func (p *plugin) endLocked() {
 	used := len(p.opened) > 0
 	p.mu.Unlock()
 	if !used && p.program != nil {
-		p.program.close(context.Background()) // all instances are closed, and nothing else could fail
+		p.program.close(context.Background()) // cannot fail once all instances are closed
 		p.program = nil
 	}
 }
 
-// last takes o out of what is open, and reports whether nothing is left.
+// last removes o from the open drivers, and reports whether none is left.
 func (p *plugin) last(o *opened) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -248,7 +253,7 @@ func (p *plugin) last(o *opened) bool {
 	return true
 }
 
-// status tells how the plugin is.
+// status returns the plugin's status for monitoring.
 func (p *plugin) status() artefact.Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -258,15 +263,18 @@ func (p *plugin) status() artefact.Status {
 		instances, memory := o.size()
 		s.Instances, s.Memory = s.Instances+instances, s.Memory+memory
 	}
-	if t := p.trouble.Load(); t != nil && s.State == artefact.Running {
-		s.State, s.Since, s.Reason = artefact.Failing, t.since, t.reason
+	if t := p.outage.Load(); t != nil && s.State == artefact.Running {
+		s.State = artefact.Failing
+		s.Since = t.since
+		s.Reason = t.reason
 	}
 	return s
 }
 
-// size is how many instances there are, and how much memory the idle ones have.
+// size returns the number of instances, and the memory of the idle ones.
 func (o *opened) size() (instances int, memory uint64) {
-	if memory = o.alone.Load(); memory > 0 {
+	memory = o.storeMemory.Load()
+	if memory > 0 {
 		instances++
 	}
 	o.mu.Lock()

@@ -10,35 +10,35 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
-// idleTime is how long an instance is kept that nobody uses.
+// idleTime is how long an unused instance is kept.
 const idleTime = 30 * time.Second
 
-// pool is instances of one program that any caller may use, as many as are needed at the same time. The last that was used is
-// the next, so that those which are not needed are left alone, and end.
+// pool holds interchangeable instances of one program, and grows on demand. The most recently used one is taken first,
+// so that surplus ones stay idle and are closed.
 type pool struct {
-	most  int                       // instances
-	start func() (*instance, error) // makes one that is ready
+	limit int                       // maximum number of instances
+	start func() (*instance, error) // creates a ready instance
 
 	mu    sync.Mutex // guards all below
 	freed sync.Cond
 	idle  []*instance
 	live  int // instances, idle ones included
 	trim  *time.Timer
-	// trimming: trim is to fire.
+	// trimming is set while trim is pending.
 	trimming bool
 }
 
-func newPool(most int, start func() (*instance, error)) *pool {
-	q := &pool{most: most, start: start}
+func newPool(limit int, start func() (*instance, error)) *pool {
+	q := &pool{limit: limit, start: start}
 	q.freed.L = &q.mu
 	return q
 }
 
-// take returns an instance for the caller alone, who gives it back by put or by discard. It waits while as many as there may be are in use,
-// until ctx ends.
+// take returns an instance for exclusive use, to be returned by put or discard. If all are in use and the pool is full,
+// it waits until ctx ends.
 func (q *pool) take(ctx context.Context) (*instance, error) {
 	q.mu.Lock()
-	for len(q.idle) == 0 && q.live >= q.most {
+	for len(q.idle) == 0 && q.live >= q.limit {
 		if ctx.Err() != nil {
 			q.mu.Unlock()
 			return nil, fmt.Errorf("no instance is free: %w", context.Cause(ctx))
@@ -57,7 +57,7 @@ func (q *pool) take(ctx context.Context) (*instance, error) {
 	if err == nil {
 		return i, nil
 	}
-	q.gone()
+	q.decrementLive()
 	if errors.As(err, new(*budget.MemoryError)) {
 		i = q.awaitIdle(ctx)
 	}
@@ -83,8 +83,8 @@ func (q *pool) awaitIdle(ctx context.Context) *instance {
 	return i
 }
 
-// waitLocked waits until an instance may be free or ctx ends. It gives up the caller's turn meanwhile, which those who
-// have the instances may need.
+// waitLocked waits until an instance may be free or ctx ends. It gives up the caller's turn meanwhile, which the users
+// of the instances may need.
 func (q *pool) waitLocked(ctx context.Context) {
 	budget.Pause(ctx, func(ctx context.Context) {
 		stop := context.AfterFunc(ctx, q.wake)
@@ -95,14 +95,14 @@ func (q *pool) waitLocked(ctx context.Context) {
 	q.mu.Lock()
 }
 
-// wake has all who wait look whether their time is over.
+// wake wakes all waiters, so that they check their contexts.
 func (q *pool) wake() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.freed.Broadcast()
 }
 
-// put gives an instance back that can be used again.
+// put returns an instance for reuse.
 func (q *pool) put(i *instance) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -118,24 +118,25 @@ func (q *pool) put(i *instance) {
 	}
 }
 
-// discard ends an instance that failed.
+// discard closes an instance that failed.
 func (q *pool) discard(i *instance) {
 	i.close()
-	q.gone()
+	q.decrementLive()
 }
 
-func (q *pool) gone() {
+func (q *pool) decrementLive() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.live--
 	q.freed.Broadcast()
 }
 
-// shrink ends one idle instance, and comes again as long as there are more than one.
+// shrink closes one idle instance, and reschedules itself while there is more than one.
 func (q *pool) shrink() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.trimming = len(q.idle) > 1; !q.trimming {
+	q.trimming = len(q.idle) > 1
+	if !q.trimming {
 		return
 	}
 	q.idle[0].close()
@@ -144,7 +145,7 @@ func (q *pool) shrink() {
 	q.trim.Reset(idleTime)
 }
 
-// size is how many instances there are, and how many bytes of memory the idle ones have.
+// size returns the number of instances, and the memory of the idle ones in bytes.
 func (q *pool) size() (instances int, memory uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -154,14 +155,14 @@ func (q *pool) size() (instances int, memory uint64) {
 	return q.live, memory
 }
 
-// close ends all instances. None is in use any more.
+// close closes all instances. None may be in use.
 func (q *pool) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.trim != nil {
 		q.trim.Stop()
 	}
-	q.trimming = true // for good
+	q.trimming = true // stops put from scheduling another trim
 	for _, i := range q.idle {
 		i.close()
 	}

@@ -21,7 +21,7 @@ func (h loggingHost) Log() *slog.Logger { return h.log }
 func TestLogShowsNeitherSecretsNorTheTextOfATransformsPanic(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	i := &instance{seat: &seat{
+	i := &instance{hostState: &hostState{
 		host:    loggingHost{log: slog.New(slog.NewTextHandler(&log, nil))},
 		secrets: strings.NewReplacer("sesame", "[REDACTED]"),
 	}}

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
-// program is a guest that is compiled. It is safe for concurrent use.
+// program is a compiled guest. It is safe for concurrent use.
 type program struct {
 	*guest
 	runtime wazero.Runtime
@@ -171,7 +171,7 @@ func codeSize(module wazero.CompiledModule) (size int64, known bool) {
 	return size, true
 }
 
-// close ends the program and all instances of it. An interpreter is shared, and stays.
+// close closes the program and its instances. An interpreter is shared, and stays open.
 func (p *program) close(ctx context.Context) error {
 	if p.script != nil {
 		return nil

@@ -15,16 +15,16 @@ import (
 // Runtime runs guests. It is immutable and safe for concurrent use; the zero Runtime is ready.
 type Runtime struct{}
 
-// Name is the key under which configurations name a module.
+// Name returns the configuration key that names a module.
 func (Runtime) Name() string { return "wasm" }
 
 var optionsTable = option.NewTable(artefact.SumOption, limitsOption, grantsOption)
 
-// Options describes what can be written beside the module.
+// Options returns the options of a module in the configuration.
 func (Runtime) Options() *option.Table { return optionsTable }
 
-// Inspect reads the manifest of a module, which lies in it or beside it. The error is an artefact.ErrNoManifest when there is none: then the
-// module says what it is only when it is loaded.
+// Inspect reads the manifest in or beside a module. If there is none, it returns artefact.ErrNoManifest, and only Load
+// can describe the module.
 func (Runtime) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 	module, _, err := readModule(a)
 	if err != nil {
@@ -63,7 +63,7 @@ func inspect(a *artefact.Artefact, module []byte) (artefact.Manifest, error) {
 	return m, nil
 }
 
-// Load makes a plugin of a module. One without a manifest is run to say what it is.
+// Load loads a module as a plugin. One without a manifest is run to describe itself.
 func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
 	p, sum, err := readPlugin(ctx, a)
 	if err != nil {
@@ -88,7 +88,7 @@ func (Runtime) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin
 	return made, nil
 }
 
-// readPlugin reads a module as it is now, and finds out what it is.
+// readPlugin reads a module's current file and its manifest.
 func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Sum, error) {
 	module, sum, err := readModule(a)
 	if err != nil {
@@ -102,7 +102,8 @@ func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Su
 		g.digest = sum.String()
 	}
 	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
-	if p.manifest, err = inspect(a, module); errors.Is(err, artefact.ErrNoManifest) {
+	p.manifest, err = inspect(a, module)
+	if errors.Is(err, artefact.ErrNoManifest) {
 		p.manifest, err = p.describe(ctx)
 	}
 	return p, sum, err

@@ -43,7 +43,7 @@ func (d *scriptDriver) Open(
 	}
 	err = o.lease.Take(sourceCopies * d.plugin.script.size)
 	if err == nil {
-		err = o.seat.payer.Compile(ctx, 0, func() error { return o.takeSnapshot(ctx) })
+		err = o.hostState.payer.Compile(ctx, 0, func() error { return o.takeSnapshot(ctx) })
 	}
 	if err != nil {
 		return nil, errors.Join(err, o.close())
@@ -73,7 +73,7 @@ func (o *opened) takeSnapshot(ctx context.Context) error {
 
 // openScript makes an instance that has run the top level.
 func (o *opened) openScript(ctx context.Context) (*instance, error) {
-	i, err := o.program.start(o.seat)
+	i, err := o.program.start(o.hostState)
 	if errors.As(err, new(*budget.MemoryError)) {
 		return nil, err
 	}
@@ -91,7 +91,9 @@ func (o *opened) openScript(ctx context.Context) (*instance, error) {
 func (o *opened) runTopLevel(ctx context.Context, i *instance) error {
 	s := o.plugin.script
 	settings := s.Settings(o.settings, o.plugin.grants.list())
-	q := frame.Question{Call: frame.Open, Now: o.seat.host.Now(), Contract: o.seat.contract, Settings: settings}
+	q := frame.Question{
+		Call: frame.Open, Now: o.hostState.host.Now(), Contract: o.hostState.contract, Settings: settings,
+	}
 	i.extraTime = scriptTimePerByte * time.Duration(len(settings))
 	var r frame.Reply
 	err := i.call(ctx, &q, &r, scriptOpenFuel)
@@ -174,12 +176,12 @@ func (t scriptTransformer) transformPortion(
 	i.extraTime = s.timePerByte * time.Duration(size)
 	err := t.ask(ctx, i, batch, at, n, answer)
 	if err == nil {
-		t.plugin.answered()
+		t.plugin.succeeded()
 		return true
 	}
 	if thrown, ok := errors.AsType[*frame.FailureError](err); ok && answer.Answered() < at+n {
 		if i.linear.refused && answer.Answered() > at { // the earlier outputs have taken the memory
-			t.wary.Store(wary)
+			t.singleCalls.Store(singleCallsAfterFailure)
 			return true
 		}
 		text, place := s.Explain(thrown.Reason)
@@ -193,7 +195,7 @@ func (t scriptTransformer) transformPortion(
 	answer.Truncate(at)
 	err = s.explainStop(i, err)
 	t.plugin.failed(err)
-	t.wary.Store(wary)
+	t.singleCalls.Store(singleCallsAfterFailure)
 	if n == 1 {
 		failures.add(answer, failureReason(err), err)
 	}

@@ -47,7 +47,7 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 		return auth.Verdict{}, err
 	}
 	s := a.plugin.script
-	q := frame.Question{Call: frame.Authenticate, Now: a.seat.host.Now(), Attempt: attempt}
+	q := frame.Question{Call: frame.Authenticate, Now: a.hostState.host.Now(), Attempt: attempt}
 	var r frame.Reply
 	i.linear.refused = false
 	err = i.call(ctx, &q, &r, a.plugin.limits.fuel)
@@ -57,11 +57,11 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 		a.plugin.failed(err)
 		return auth.Verdict{}, err
 	}
-	a.plugin.answered()
+	a.plugin.succeeded()
 	defer a.release(i)
 	a.announce(i, attempt)
 	if r.Failure == nil {
-		r.Verdict.Detail = a.seat.redact(r.Verdict.Detail)
+		r.Verdict.Detail = a.hostState.redact(r.Verdict.Detail)
 		return r.Verdict, nil
 	}
 	text, _ := s.Explain(r.Failure.Error())
@@ -82,7 +82,7 @@ func (a *scriptAuthenticator) announce(i *instance, attempt *auth.Attempt) {
 	if len(changes) == 0 || attempt.Before != nil {
 		return
 	}
-	h := a.seat.host
+	h := a.hostState.host
 	time.AfterFunc(announceDelay, func() {
 		for _, change := range changes {
 			err := h.Announce(change)

@@ -12,7 +12,7 @@ import (
 // ManifestSection is the name of the custom section that holds a module's manifest.
 const ManifestSection = "trellis.manifest"
 
-// manifestIn reads the manifest that lies in a module. The error is artefact.ErrNoManifest when there is none.
+// manifestIn reads the manifest embedded in a module. It returns artefact.ErrNoManifest if there is none.
 func manifestIn(module []byte) (m artefact.Manifest, err error) {
 	text := customSection(module, ManifestSection)
 	if text == nil {
@@ -24,7 +24,7 @@ func manifestIn(module []byte) (m artefact.Manifest, err error) {
 	return m, nil
 }
 
-// WithManifest returns a module with a manifest in it, instead of the one that it may have.
+// WithManifest returns a module with m embedded, replacing any existing manifest.
 func WithManifest(module []byte, m artefact.Manifest) ([]byte, error) {
 	text, err := json.Marshal(m)
 	if err != nil {
@@ -50,7 +50,7 @@ func WithManifest(module []byte, m artefact.Manifest) ([]byte, error) {
 	return append(out, content...), nil
 }
 
-// preambleSize is the length of what a module begins with.
+// preambleSize is the length of a module's magic number and version.
 const preambleSize = 8
 
 // customSection returns the content of a custom section, nil when there is none.
@@ -88,7 +88,7 @@ func nextSection(b []byte) (s section, rest []byte, ok bool) {
 	return section{string(name), content}, rest, ok
 }
 
-// prefixed takes bytes off b whose length stands before them.
+// prefixed splits a length-prefixed value off b.
 func prefixed(b []byte) (value, rest []byte, ok bool) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {

@@ -9,19 +9,19 @@ import (
 	"path/filepath"
 )
 
-// reach is the files that a guest gets at: an os.Root, or singles.
-type reach interface {
+// fileSystem is the files that a guest may access: an os.Root, or singles.
+type fileSystem interface {
 	OpenFile(name string, flags int, mode fs.FileMode) (*os.File, error)
 	Stat(name string) (fs.FileInfo, error)
 	Remove(name string) error
 	Close() error
 }
 
-// singles are files that were granted one by one, for reading: their paths, by guestName. They are looked for each time, so that a guest
-// sees a file that has taken the place of another.
+// singles maps guestName to the path of each individually granted, read-only file. A path is resolved on every access,
+// so that the guest sees a file that has been replaced.
 type singles map[string]string
 
-// guestName is the same for all ways in which a guest can write a path.
+// guestName normalizes a guest's path.
 func guestName(name string) string { return path.Clean("/" + filepath.ToSlash(name)) }
 
 func newSingles(paths []string) (singles, error) {
@@ -50,7 +50,7 @@ func (s singles) Open(name string) (fs.File, error) {
 	return s.OpenFile(name, os.O_RDONLY, 0)
 }
 
-// OpenFile implements reach.
+// OpenFile implements fileSystem.
 func (s singles) OpenFile(name string, flags int, _ fs.FileMode) (*os.File, error) {
 	if flags != os.O_RDONLY {
 		return nil, fs.ErrPermission
@@ -61,7 +61,7 @@ func (s singles) OpenFile(name string, flags int, _ fs.FileMode) (*os.File, erro
 	return os.Open(s[guestName(name)])
 }
 
-// Stat implements reach.
+// Stat implements fileSystem.
 func (s singles) Stat(name string) (fs.FileInfo, error) {
 	p, granted := s[guestName(name)]
 	if !granted {
@@ -74,8 +74,8 @@ func (s singles) Stat(name string) (fs.FileInfo, error) {
 	return info, err
 }
 
-// Remove implements reach.
+// Remove implements fileSystem.
 func (singles) Remove(string) error { return fs.ErrPermission }
 
-// Close implements reach.
+// Close implements fileSystem.
 func (singles) Close() error { return nil }

@@ -4,12 +4,14 @@ import "bytes"
 
 // State is keys and values that the instances of a guest share. It is lost when the guest is closed.
 
-// absent is what functions return for what is not there.
+// absent is the result for a missing key.
 const absent = uint64(0xffffffff)
 
-// stateGet copies the value of a key into memory of the guest, as much as has room, and returns its length, or absent.
+// stateGet copies as much of a key's value as fits into the guest's memory, and returns its full length, or absent.
 func stateGet(i *instance, stack []uint64) {
-	s, key, into := i.seat, i.piece(stack[0], stack[1]), i.piece(stack[2], stack[3])
+	s := i.hostState
+	key := i.memoryAt(stack[0], stack[1])
+	into := i.memoryAt(stack[2], stack[3])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	value, ok := s.state[string(key)]
@@ -21,11 +23,13 @@ func stateGet(i *instance, stack []uint64) {
 	stack[0] = uint64(len(value))
 }
 
-// statePut gives a key another value; an empty one removes it. It returns 1, or 0 when the granted memory or
-// the tenant's budget is full.
+// statePut sets the value of a key; an empty value deletes it. It returns 1, or 0 if the granted memory or the tenant's
+// budget is full.
 func statePut(i *instance, stack []uint64) {
-	s, key, value := i.seat, i.piece(stack[0], stack[1]), i.piece(stack[2], stack[3])
-	const overhead = 64 // what an entry takes beside its bytes
+	s := i.hostState
+	key := i.memoryAt(stack[0], stack[1])
+	value := i.memoryAt(stack[2], stack[3])
+	const overhead = 64 // bytes per entry besides its key and value
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old, had := s.state[string(key)]
@@ -55,7 +59,7 @@ func statePut(i *instance, stack []uint64) {
 }
 
 // dropState frees the state of a guest that is closed.
-func (s *seat) dropState() {
+func (s *hostState) dropState() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.state, s.size = make(map[string][]byte), 0

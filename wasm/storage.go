@@ -14,29 +14,31 @@ import (
 )
 
 const (
-	// storeFuel is the budget of a call of a store, if the configured one is not larger. A store that runs out of it may have lost all it
-	// had, so it gets enough for the work that its language does once in a while.
+	// storeFuel is the minimum budget of a store's call. A store that runs out may lose all its data, so this covers
+	// occasional work of its language runtime, such as garbage collection.
 	storeFuel = 100_000_000
-	// storeBudget is how many bytes of batches wait for a store.
+	// storeBudget limits a store's queued batches, in bytes.
 	storeBudget = 16 << 20
-	// applyBytes is about how much a store is given to apply at a time.
+	// applyBytes is the approximate size of the batches in one call.
 	applyBytes = 1 << 20
 )
 
-// errLost is why a store that kept everything in its memory cannot be reopened after its instance failed.
+// errLost means that a volatile store cannot be reopened after its instance has failed.
 var errLost = fmt.Errorf("%w: the module's in-memory data is lost", storage.ErrStopped)
 
 // storageDriver makes stores of a guest.
 type storageDriver struct {
 	plugin *plugin
-	stores sync.Map // whose keys are the *applier that are open
+	stores sync.Map // the set of open *applier
 }
 
 // Describe implements storage.Driver.
 func (d *storageDriver) Describe() storage.Description { return *d.plugin.manifest.Storage }
 
 // Open implements storage.Driver.
-func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+func (d *storageDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
 	o, err := d.plugin.open(ctx, frame.Storage, settings, h)
 	if err != nil {
 		return nil, storage.Opening{}, err
@@ -50,15 +52,15 @@ func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h h
 	return storage.NewSerial(a, opening, d.Describe().Limits, storeBudget), opening, nil
 }
 
-// applier is a guest that stores: exactly one instance, since what it has in its memory is the store.
+// applier is a guest that stores data. It has exactly one instance, because that holds the store's state.
 type applier struct {
 	*opened
 	driver *storageDriver
 
-	mu       sync.Mutex       // held during calls; guards all below
-	instance *instance        // nil after it failed
-	untold   *storage.Opening // of an epoch that an exchange began: nothing is applied until Reopen has told of it
-	owned    *program         // that an exchange brought
+	mu         sync.Mutex       // held during calls; guards all below
+	instance   *instance        // nil after it failed
+	unreported *storage.Opening // set by a swap; Apply fails until Reopen has reported it
+	owned      *program         // set by a swap
 }
 
 var _ storage.Applier = (*applier)(nil)
@@ -70,12 +72,12 @@ func (a *applier) begin() (storage.Opening, error) {
 		return storage.Opening{}, err
 	}
 	a.instance = i
-	a.plugin.answered()
-	a.alone.Store(uint64(i.memory.Size()))
+	a.plugin.succeeded()
+	a.storeMemory.Store(uint64(i.memory.Size()))
 	return ownOpening(r.Opening), nil
 }
 
-// ownOpening is o without anything that points into the memory of the guest.
+// ownOpening returns o without references to the guest's memory.
 func ownOpening(o storage.Opening) storage.Opening {
 	o.Damage = ownDamage(o.Damage)
 	return o
@@ -88,7 +90,8 @@ func ownDamage(list []storage.Damage) []storage.Damage {
 	return list
 }
 
-// ask has the instance answer a question. use gets the reply while its bytes are there. After an error of the instance there is none any more.
+// ask calls the instance. use may read the reply, whose byte slices are valid only during that call. A failed instance
+// is closed.
 func (a *applier) ask(q *frame.Question, r *frame.Reply, use func()) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -97,20 +100,20 @@ func (a *applier) ask(q *frame.Question, r *frame.Reply, use func()) error {
 
 // askLocked is ask for a caller who holds mu.
 func (a *applier) askLocked(q *frame.Question, r *frame.Reply, use func()) error {
-	if a.untold != nil && q.Call == frame.Apply {
-		return errExchanged
+	if a.unreported != nil && q.Call == frame.Apply {
+		return errSwapped
 	}
 	if a.instance == nil {
 		return errLost
 	}
-	q.Now = a.seat.host.Now()
+	q.Now = a.hostState.host.Now()
 	if err := a.instance.call(context.Background(), q, r, max(a.program.limits.fuel, storeFuel)); err != nil {
 		a.end()
 		a.plugin.failed(err)
 		return fmt.Errorf("%w: %w", storage.ErrStopped, err)
 	}
-	a.alone.Store(uint64(a.instance.memory.Size()))
-	a.plugin.answered()
+	a.storeMemory.Store(uint64(a.instance.memory.Size()))
+	a.plugin.succeeded()
 	use()
 	return r.Failure
 }
@@ -118,8 +121,8 @@ func (a *applier) askLocked(q *frame.Question, r *frame.Reply, use func()) error
 // end closes the instance. The caller holds mu.
 func (a *applier) end() {
 	a.instance.close()
-	a.instance, a.untold = nil, nil
-	a.alone.Store(0)
+	a.instance, a.unreported = nil, nil
+	a.storeMemory.Store(0)
 }
 
 // Apply implements storage.Applier. The guest gets as many batches at a time as its memory has room for.
@@ -128,7 +131,8 @@ func (a *applier) Apply(_ context.Context, batches []*storage.Batch) (int, error
 		var q frame.Question
 		for size := 0; applied+len(q.Batches) < len(batches); {
 			next := batches[applied+len(q.Batches)]
-			if size += next.Size(); size > applyBytes && len(q.Batches) > 0 {
+			size += next.Size()
+			if size > applyBytes && len(q.Batches) > 0 {
 				break
 			}
 			q.Batches = append(q.Batches, *next)
@@ -139,7 +143,8 @@ func (a *applier) Apply(_ context.Context, batches []*storage.Batch) (int, error
 		if err == nil && r.Applied != len(q.Batches) {
 			err = fmt.Errorf("%w: %d of %d batches were applied", ErrAnswer, r.Applied, len(q.Batches))
 		}
-		if applied += min(max(r.Applied, 0), len(q.Batches)); err != nil {
+		applied += min(max(r.Applied, 0), len(q.Batches))
+		if err != nil {
 			return min(applied, len(batches)-1), err
 		}
 	}
@@ -188,12 +193,12 @@ func (a *applier) Check(_ context.Context, cursor []byte, budget int64) (storage
 	return r.Slice, err
 }
 
-// Reopen implements storage.Applier. A store that does not depend on its instance is opened by another one when that failed.
+// Reopen implements storage.Applier. A persistent store whose instance has failed is opened by a new one.
 func (a *applier) Reopen(context.Context) (storage.Opening, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if opening := a.untold; opening != nil {
-		a.untold = nil
+	if opening := a.unreported; opening != nil {
+		a.unreported = nil
 		return *opening, nil
 	}
 	if a.instance == nil && a.plugin.manifest.Storage.Capabilities&storage.Persistent != 0 {
@@ -214,7 +219,7 @@ func (a *applier) Close(context.Context) (storage.State, error) {
 	return state, errors.Join(err, a.close())
 }
 
-// shut has the instance close the store, and ends it. The caller holds mu.
+// shut closes the store and its instance. The caller holds mu.
 func (a *applier) shut() (storage.State, error) {
 	var r frame.Reply
 	err := a.askLocked(&frame.Question{Call: frame.Close}, &r, func() {})

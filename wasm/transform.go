@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// callFuel is the most that a call about several messages has, if one alone has not more.
+	// callFuel is the budget of a call with several messages, unless that of one message is larger.
 	callFuel = slice
-	// callBytes is how much a call about several messages may be about.
+	// callBytes limits the input of a call with several messages.
 	callBytes = 256 << 10
-	// callOutput is how many bytes a call about several messages should return.
+	// callOutput is the target limit for the output of a call with several messages, in bytes.
 	callOutput = 2 << 20
 	// manyItems is the number of results and replacements that any call may return.
 	manyItems = 16 << 10
-	// wary is how many messages are asked about one by one after a call has failed, so that the next one that ends a guest ends only one
-	// instance.
-	wary = 4096
+	// singleCallsAfterFailure is how many messages get a call each after a failure, so that the next bad message costs
+	// only one instance.
+	singleCallsAfterFailure = 4096
 )
 
 // transformDriver makes transformers of a guest.
@@ -35,18 +35,21 @@ type transformDriver struct {
 	description transform.Description
 }
 
-// Describe implements transform.Driver. A guest with a state has to be told whose messages it sees, also when it does not ask.
+// Describe implements transform.Driver. A stateful guest always reads the account, even if its manifest does not say
+// so.
 func (d *transformDriver) Describe() transform.Description { return d.description }
 
 // Open implements transform.Driver.
-func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
+func (d *transformDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (transform.Transformer, error) {
 	o, err := d.plugin.open(ctx, frame.Transform, settings, h)
 	if err != nil {
 		return nil, err
 	}
 	t := &transformer{opened: o, reads: d.plugin.manifest.Transform.Reads}
 	p := t.newPool(t.plugin.limits.instances)
-	i, err := p.take(ctx) // finds out whether the guest takes its settings
+	i, err := p.take(ctx) // validates the settings
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
@@ -75,20 +78,21 @@ func grantsEffects(h host.Host) bool {
 	return ok && services.GrantsEffects()
 }
 
-// transformer is a guest that transforms. Instances that remember something serve one account only, so that none learns of another.
+// transformer is a guest that transforms. A stateful instance serves only one account, so that no data leaks between
+// accounts.
 type transformer struct {
 	*opened
 	reads   transform.Parts // as the guest itself declares
-	shared  *pool           // whose instances serve any account; nil when they remember something
-	effects bool            // a message must not be shown twice
-	sliced  *program        // for large messages, and for all if instances remember something; may be nil
+	shared  *pool           // serves all accounts; nil if the guest is stateful
+	effects bool            // a message must not be processed twice
+	sliced  *program        // for large messages, and for all if the guest is stateful; may be nil
 	large   *pool           // of sliced, beside shared; may be nil
 
-	byAccount sync.Map     // of *pool, when none is shared
-	making    sync.Mutex   // held while a pool is made
-	spending  atomic.Int64 // fuel that a message costs of late
-	output    atomic.Int64 // bytes that a message becomes of late
-	wary      atomic.Int64 // messages that are still to be asked about one by one
+	byAccount   sync.Map     // of *pool, when none is shared
+	making      sync.Mutex   // held while a pool is made
+	recentFuel  atomic.Int64 // recent fuel per message
+	output      atomic.Int64 // recent output bytes per message
+	singleCalls atomic.Int64 // messages that still get a call each
 }
 
 // pool returns the instances for an account.
@@ -109,7 +113,7 @@ func (t *transformer) pool(account string) *pool {
 	return p.(*pool)
 }
 
-// Transform implements transform.Transformer. A message that ends an instance is left unanswered, and it alone.
+// Transform implements transform.Transformer. Only a message that ends an instance is left unanswered.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	usual := t.pool(batch.Account)
 	p := usual
@@ -135,11 +139,11 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		}
 		err := t.ask(ctx, i, batch, at, n, answer)
 		if err == nil {
-			t.plugin.answered()
+			t.plugin.succeeded()
 			at += n
 			continue
 		}
-		if told := new(frame.FailureError); errors.As(err, &told) {
+		if reported := new(frame.FailureError); errors.As(err, &reported) {
 			if !t.effects {
 				p.put(i)
 				return err
@@ -154,7 +158,7 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 		answer.Truncate(at)
 		p.discard(i)
 		t.plugin.failed(err)
-		t.wary.Store(wary)
+		t.singleCalls.Store(singleCallsAfterFailure)
 		if firstFailure.IsZero() {
 			firstFailure = time.Now()
 		} else if t.hasFailedTooLong(firstFailure) {
@@ -168,7 +172,8 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 			}
 			at += n
 		}
-		if i, err = p.take(ctx); err != nil {
+		i, err = p.take(ctx)
+		if err != nil {
 			return fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 		}
 	}
@@ -176,37 +181,42 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 	return fault
 }
 
-// most is the largest budget of a call.
-func (t *transformer) most() int64 { return max(t.plugin.limits.fuel, callFuel) }
+// maxCallFuel returns the largest budget of a call.
+func (t *transformer) maxCallFuel() int64 { return max(t.plugin.limits.fuel, callFuel) }
 
-// portion is how many messages the next call is about: as many as will not use up its fuel or return too much, if
-// they are like those before.
+// portion returns the number of messages for the next call: as many as should fit its fuel and output limit, judging by
+// recent messages.
 func (t *transformer) portion(messages []transform.Message) int {
 	if len(messages) == 1 || t.effects {
 		return 1
 	}
-	if left := t.wary.Load(); left > 0 {
-		t.wary.Store(left - 1) // others may count too: it does not matter
+	if left := t.singleCalls.Load(); left > 0 {
+		t.singleCalls.Store(left - 1) // a lost update is harmless
 		return 1
 	}
-	most := min(int64(len(messages)), max(1, t.most()/2/(t.spending.Load()+1)))
-	most = min(most, max(1, callOutput/(t.output.Load()+1)))
+	limit := min(int64(len(messages)), max(1, t.maxCallFuel()/2/(t.recentFuel.Load()+1)))
+	limit = min(limit, max(1, callOutput/(t.output.Load()+1)))
 	size := 0
-	for n := range messages[:most] {
+	for n := range messages[:limit] {
 		own := frame.MessageSize(&messages[n])
 		size += own
 		if size > callBytes || t.plugin.scalesFuel && int64(own)*t.plugin.byteFuel() > t.plugin.limits.fuel {
 			return max(n, 1)
 		}
 	}
-	return int(most)
+	return int(limit)
 }
 
-// ask shows n messages of a batch to a guest. Each of them is answered, or there is an error.
-func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Batch, at, n int, answer *transform.Answer) error {
+// ask passes n messages of a batch to a guest. It returns an error unless each has a result.
+func (t *transformer) ask(
+	ctx context.Context, i *instance, batch *transform.Batch, at, n int, answer *transform.Answer,
+) error {
 	i.begin(ctx)
-	i.shown.Hook, i.shown.Connection, i.shown.Messages = batch.Hook, batch.Connection, batch.Messages[at:at+n]
-	if i.shown.Account = ""; t.reads&transform.Account != 0 {
+	i.shown.Hook = batch.Hook
+	i.shown.Connection = batch.Connection
+	i.shown.Messages = batch.Messages[at : at+n]
+	i.shown.Account = ""
+	if t.reads&transform.Account != 0 {
 		i.shown.Account = batch.Account
 	}
 	i.shown.Subscriber = batch.Subscriber
@@ -218,17 +228,18 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	}
 	frame.AppendBatch(b, &i.shown)
 	i.shown.Messages = nil
-	budget := min(int64(n)*t.plugin.limits.fuel, t.most())
+	budget := min(int64(n)*t.plugin.limits.fuel, t.maxCallFuel())
 	if n == 1 && !i.program.short {
 		budget = t.budget(&batch.Messages[at])
 	}
-	if b, err = i.ask(&i.convert, size, budget); err != nil {
+	b, err = i.ask(&i.convert, size, budget)
+	if err != nil {
 		return i.metered(err, budget)
 	}
-	t.learnOutput(len(b) / n)
+	t.recordOutput(len(b) / n)
 	if err = i.readAnswer(b, n, answer); err != nil {
-		if told := new(frame.FailureError); errors.As(err, &told) {
-			told.Reason = i.seat.redact(told.Reason)
+		if reported := new(frame.FailureError); errors.As(err, &reported) {
+			reported.Reason = i.hostState.redact(reported.Reason)
 			return i.metered(err, budget)
 		}
 		return fmt.Errorf("%w: %w", ErrAnswer, err)
@@ -236,7 +247,7 @@ func (t *transformer) ask(ctx context.Context, i *instance, batch *transform.Bat
 	if answer.Answered() != at+n {
 		return fmt.Errorf("%w: %d results for %d messages", ErrAnswer, answer.Answered()-at, n)
 	}
-	t.learn(i, budget, n)
+	t.recordFuel(i, budget, n)
 	return nil
 }
 
@@ -252,22 +263,22 @@ func (i *instance) readAnswer(b []byte, n int, answer *transform.Answer) error {
 	return i.reader.Read(b, answer)
 }
 
-// learnOutput notes how many bytes each message of a call has become.
-func (t *transformer) learnOutput(each int) {
+// recordOutput updates the estimate of output bytes per message.
+func (t *transformer) recordOutput(each int) {
 	if before := t.output.Load(); int64(each) > before || int64(each) < before/4 {
 		t.output.Store(int64(each))
 	}
 }
 
-// learn notes what each of n messages has cost, of a budget. A message alone is looked at only when nothing is known: that itself would be a
-// good part of what it costs.
-func (t *transformer) learn(i *instance, budget int64, n int) {
-	before := t.spending.Load()
+// recordFuel updates the estimate of fuel per message after a call with n messages. It skips a single message once
+// there is an estimate, because reading the counter would add much to that call's cost.
+func (t *transformer) recordFuel(i *instance, budget int64, n int) {
+	before := t.recentFuel.Load()
 	if n == 1 && before > 0 {
 		return
 	}
 	if each := (budget - i.left()) / int64(n); each > before || each < before/4 {
-		t.spending.Store(each)
+		t.recentFuel.Store(each)
 	}
 }
 

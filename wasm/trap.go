@@ -10,21 +10,22 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
-// What can be wrong with a guest. They come wrapped, with what it was doing.
+// The failures of a guest. They are wrapped with the operation that failed.
 var (
-	// ErrGuest: the module is not a guest that this runtime can run.
+	// ErrGuest means that this runtime cannot run the module.
 	ErrGuest = errors.New("not a guest")
-	// ErrFuel: a call did more work than it may.
+	// ErrFuel means that a call exceeded its fuel budget.
 	ErrFuel = errors.New("ran out of fuel")
-	// ErrTrap: a call ended in the middle: by a memory access that cannot be, a division by zero, an exit, too deep a recursion.
+	// ErrTrap means that a call trapped, as on an access out of bounds, a division by zero, an exit or a stack
+	// overflow.
 	ErrTrap = errors.New("trapped")
-	// ErrTime: a call took longer than it may, in functions of the host.
+	// ErrTime means that a call exceeded its timeout, which host functions check.
 	ErrTime = errors.New("took too long")
-	// ErrAnswer: what a call returned is no answer to it.
+	// ErrAnswer means that a call returned an invalid result.
 	ErrAnswer = errors.New("answered nonsense")
 )
 
-// trap says what ended a call of a guest that had so much fuel left.
+// trap classifies the error of a call, given the remaining fuel.
 func trap(err error, left int64) error {
 	var exit *sys.ExitError
 	var aborted *abortError
@@ -38,7 +39,7 @@ func trap(err error, left int64) error {
 	case errors.As(err, &exit):
 		return fmt.Errorf("%w: it exited with code %d", ErrTrap, exit.ExitCode())
 	}
-	reason, _, _ := strings.Cut(err.Error(), "\n") // what follows is a trace of the stack
+	reason, _, _ := strings.Cut(err.Error(), "\n") // a stack trace follows
 	return fmt.Errorf("%w: %s", ErrTrap, strings.TrimPrefix(reason, "wasm error: "))
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// validate holds the original against the rules of WebAssembly, which the metering counts on, and against what a guest
-// has to be. It returns what the guest imports. Its code is not compiled for that.
+// validate checks that the original module is valid WebAssembly, which metering relies on, and a valid guest. It
+// returns the guest's imports. It does not compile the code.
 func (g *guest) validate(ctx context.Context, module []byte) (imported []api.FunctionDefinition, err error) {
 	runtime := wazero.NewRuntimeWithConfig(ctx, g.configured(wazero.NewRuntimeConfigInterpreter()))
 	defer runtime.Close(ctx)

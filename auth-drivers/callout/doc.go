@@ -1,15 +1,11 @@
-// Package callout is the authenticator that asks a service about connections: a client
-// of the broker that gets requests in an account of its own and answers with a user
-// (accounts, auth callout).
+// Package callout delegates authentication to an auth callout service: a client of the broker that receives requests in
+// its own account and responds with a user JWT (accounts, auth callout).
 //
-// It reviews what the authenticators before it answered, whether they let a connection
-// in or not. The users of the service itself, and connections in accounts that the
-// service has no say about, are left as they are; everybody else is let in when the
-// service says so and in no other case. An answer that is late, forged, for somebody
-// else or unreadable refuses the connection.
+// It reviews the verdict of the earlier authenticators, whether accept or reject. The service's own users, and
+// connections in accounts that are not delegated to it, keep that verdict. Any other connection is accepted only if the
+// service accepts it. A response that is late, forged, malformed or for another user rejects the connection.
 //
-// The host opens it for auth_callout in the configuration, and grants it to make its
-// requests there.
+// The host opens it for the auth_callout block, and allows it to send requests in the service's account.
 //
 // The driver runs last, because whether to ask the service depends on the earlier verdicts, and it must be able to
 // overrule an accept. It signs and encrypts through sdk/host and never holds the server's keys, so it also works out of

@@ -14,10 +14,10 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Driver makes authenticators that ask a service.
+// Driver makes authenticators that call an auth callout service.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:    "callout",
@@ -31,17 +31,20 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// defaultAccount is the one that an empty name stands for.
+// defaultAccount is the account that an empty name refers to.
 const defaultAccount = "$G"
 
-// Open takes over the settings.
+// Open returns an authenticator for the settings.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	a := &authenticator{
 		host: h, issuer: issuerOption.Get(settings), users: usersOption.Get(settings),
 		allowed: allowedOption.Get(settings), accounts: accountsOption.Get(settings),
 	}
 	a.service = inquiry.Service{
-		Account: cmp.Or(accountOption.Get(settings), defaultAccount), Key: a.issuer, XKey: xkeyOption.Get(settings), Trusts: a.trusts,
+		Account: cmp.Or(accountOption.Get(settings), defaultAccount),
+		Key:     a.issuer,
+		XKey:    xkeyOption.Get(settings),
+		Trusts:  a.trusts,
 	}
 	if !slices.Contains(a.accounts, a.service.Account) {
 		h.Log().Error(fmt.Sprintf("Authorization callout account %q not valid", a.service.Account))
@@ -56,24 +59,24 @@ type authenticator struct {
 	host     host.Host
 	service  inquiry.Service
 	issuer   string
-	users    []string // that the service is not asked about
-	allowed  []string // accounts that it has a say about; empty means all
-	accounts []string // that it may let people into
+	users    []string // bypass the callout
+	allowed  []string // accounts delegated to the service; empty means all
+	accounts []string // accounts that the service may bind users to
 }
 
-// Authenticate asks the service about whoever it has a say about.
+// Authenticate calls the service if the attempt is delegated to it.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	if judged := attempt.Judged; !a.decides(attempt, judged) {
-		return a.left(judged), nil
+	if earlier := attempt.Judged; !a.isDelegated(attempt, earlier) {
+		return a.keepVerdict(earlier), nil
 	}
-	return a.service.Decide(ctx, a.host, certified(attempt), func(user *jwt.UserClaims) (*inquiry.Place, error) {
+	return a.service.Decide(ctx, a.host, withMappedUser(attempt), func(user *jwt.UserClaims) (*inquiry.Place, error) {
 		return a.place(user, attempt)
 	})
 }
 
-// certified is the attempt with the user that its certificate was mapped to, if any, in
-// place of the one that the client says it is.
-func certified(attempt *auth.Attempt) *auth.Attempt {
+// withMappedUser returns the attempt with the user that its certificate was mapped to, if any, in place of the user in
+// CONNECT.
+func withMappedUser(attempt *auth.Attempt) *auth.Attempt {
 	if attempt.TLS == nil || !attempt.TLS.MapUser || attempt.Judged == nil || attempt.Judged.Identity == nil {
 		return attempt
 	}
@@ -82,41 +85,41 @@ func certified(attempt *auth.Attempt) *auth.Attempt {
 	return &mapped
 }
 
-// decides reports whether the service has a say about an attempt: not about its own
-// users, whether they were let in or not, and of those that were let in only about
-// the ones in certain accounts.
-func (a *authenticator) decides(attempt *auth.Attempt, judged *auth.Verdict) bool {
-	if judged == nil || judged.Identity == nil {
+// isDelegated reports whether the service decides an attempt. It never decides for its own users. For users who are
+// already accepted, it decides only in the delegated accounts.
+func (a *authenticator) isDelegated(attempt *auth.Attempt, earlier *auth.Verdict) bool {
+	if earlier == nil || earlier.Identity == nil {
 		return !slices.Contains(a.users, cmp.Or(attempt.NKey, attempt.User))
 	}
-	in := cmp.Or(judged.Identity.Account, defaultAccount)
-	return !slices.Contains(a.users, judged.Identity.Key) &&
-		(leafnode(attempt) || in == defaultAccount || len(a.allowed) == 0 || slices.Contains(a.allowed, in))
+	in := cmp.Or(earlier.Identity.Account, defaultAccount)
+	return !slices.Contains(a.users, earlier.Identity.Key) &&
+		(isLeafnode(attempt) || in == defaultAccount || len(a.allowed) == 0 || slices.Contains(a.allowed, in))
 }
 
-// left leaves an attempt as it was judged. When one of the service's own users is not
-// let in, their account is told.
-func (a *authenticator) left(judged *auth.Verdict) auth.Verdict {
-	if judged != nil && judged.Outcome == auth.Accept {
+// keepVerdict keeps the earlier verdict. A rejection of one of the service's own users is reported to its account.
+func (a *authenticator) keepVerdict(earlier *auth.Verdict) auth.Verdict {
+	if earlier != nil && earlier.Outcome == auth.Accept {
 		return auth.Verdict{Outcome: auth.NotMine}
 	}
 	verdict := auth.Verdict{Reason: auth.UnknownCredentials}
-	if judged != nil && judged.Outcome == auth.Reject {
-		verdict = *judged
+	if earlier != nil && earlier.Outcome == auth.Reject {
+		verdict = *earlier
 	}
-	verdict.Outcome, verdict.Account, verdict.Detail = auth.Reject, a.service.Account, failed
+	verdict.Outcome = auth.Reject
+	verdict.Account = a.service.Account
+	verdict.Detail = authFailure
 	return verdict
 }
 
-// failed is what the service's account is told of its own users (close reasons).
-const failed = "Authentication Failure"
+// authFailure is the reason reported to the service's account when one of its own users is rejected (close reasons).
+const authFailure = "Authentication Failure"
 
-// leafnode reports whether the connection is one of another server.
-func leafnode(attempt *auth.Attempt) bool {
+// isLeafnode reports whether the attempt comes from a leaf node.
+func isLeafnode(attempt *auth.Attempt) bool {
 	return attempt.Type == auth.Leafnode || attempt.Type == auth.LeafnodeWS
 }
 
-// trusts is described at inquiry.Service.
+// trusts implements inquiry.Service.Trusts.
 func (a *authenticator) trusts(issuer, _ string) error {
 	if issuer != a.issuer {
 		return inquiry.ErrSigner
@@ -124,26 +127,29 @@ func (a *authenticator) trusts(issuer, _ string) error {
 	return nil
 }
 
-// place is the account that a user of the service names by its audience. The error is
-// an *inquiry.Refusal.
+// place returns the account that an issued user names in its audience. The error is an *inquiry.Refusal.
 func (a *authenticator) place(user *jwt.UserClaims, attempt *auth.Attempt) (*inquiry.Place, error) {
-	of := a.service.Account
+	account := a.service.Account
 	switch {
-	case judgedProxyless(attempt):
+	case lacksRequiredProxy(attempt):
 		return nil, inquiry.Refuse(auth.ProxyRequired, inquiry.ProxyRequired)
 	case user.Issuer != a.issuer:
-		return nil, inquiry.Refuse(auth.BadCredentials, "Wrong issuer for auth callout response on account %q, expected %q got %q", of, a.issuer, user.Issuer)
+		return nil, inquiry.Refuse(auth.BadCredentials,
+			"Wrong issuer for auth callout response on account %q, expected %q got %q", account, a.issuer, user.Issuer)
 	case user.IssuerAccount != "":
-		return nil, inquiry.Refuse(auth.BadCredentials, "Error non operator mode account %q: attempted to use issuer_account", of)
+		return nil, inquiry.Refuse(auth.BadCredentials,
+			"Error non operator mode account %q: attempted to use issuer_account", account)
 	case !slices.Contains(a.accounts, user.Audience):
-		return nil, inquiry.Refuse(auth.BadCredentials, "No valid account %q for auth callout response on account %q: %v", user.Audience, of, host.ErrNoAccount)
+		return nil, inquiry.Refuse(auth.BadCredentials,
+			"No valid account %q for auth callout response on account %q: %v",
+			user.Audience, account, host.ErrNoAccount)
 	}
 	return &inquiry.Place{Account: user.Audience, Granted: &user.UserPermissionLimits}, nil
 }
 
-// judgedProxyless reports whether the connection was refused before because no proxy
-// vouches for it: nobody may overrule that.
-func judgedProxyless(attempt *auth.Attempt) bool {
+// lacksRequiredProxy reports whether the connection was already rejected for not using a trusted proxy. The service
+// cannot overrule that.
+func lacksRequiredProxy(attempt *auth.Attempt) bool {
 	return attempt.Judged != nil && attempt.Judged.Outcome == auth.Reject && attempt.Judged.Reason == auth.ProxyRequired
 }
 

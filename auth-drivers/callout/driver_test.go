@@ -97,7 +97,7 @@ func TestConformance(t *testing.T) {
 			user.Times = []jwt.TimeRange{{Start: "12:00:00", End: "12:00:00"}}
 		}
 	}
-	judged := func(in auth.Identity) *auth.Verdict { return &auth.Verdict{Outcome: auth.Accept, Identity: &in} }
+	earlier := func(in auth.Identity) *auth.Verdict { return &auth.Verdict{Outcome: auth.Accept, Identity: &in} }
 	rejected := func(name string, reason auth.Reason, attempt auth.Attempt) authtest.Case {
 		return authtest.Case{Name: name, Attempt: attempt, Outcome: auth.Reject, Reason: reason}
 	}
@@ -118,11 +118,11 @@ func TestConformance(t *testing.T) {
 			answered("not known before", auth.Accept, auth.Attempt{User: "carol", Password: "carol-secret", Judged: new(auth.Verdict)}),
 			answered("rejected before", auth.Accept, auth.Attempt{User: "carol", Judged: &auth.Verdict{Outcome: auth.Reject}}),
 			answered("a token", auth.Accept, auth.Attempt{Token: "token-secret"}),
-			answered("accepted into the default account", auth.Accept, auth.Attempt{User: "joe", Judged: judged(auth.Identity{User: "joe", Key: "joe"})}),
-			answered("accepted into a delegated account", auth.Accept, auth.Attempt{User: "joe", Judged: judged(auth.Identity{User: "joe", Key: "joe", Account: "APP"})}),
-			answered("accepted into another account", auth.NotMine, auth.Attempt{User: "joe", Judged: judged(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
-			answered("leaf node in another account", auth.Accept, auth.Attempt{Type: auth.Leafnode, User: "joe", Judged: judged(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
-			answered("the service itself", auth.NotMine, auth.Attempt{User: "service", Judged: judged(auth.Identity{User: "service", Key: "service", Account: "AUTH"})}),
+			answered("accepted into the default account", auth.Accept, auth.Attempt{User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe"})}),
+			answered("accepted into a delegated account", auth.Accept, auth.Attempt{User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe", Account: "APP"})}),
+			answered("accepted into another account", auth.NotMine, auth.Attempt{User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
+			answered("leaf node in another account", auth.Accept, auth.Attempt{Type: auth.Leafnode, User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
+			answered("the service itself", auth.NotMine, auth.Attempt{User: "service", Judged: earlier(auth.Identity{User: "service", Key: "service", Account: "AUTH"})}),
 			answered("networks of issued users do not count", auth.Accept, auth.Attempt{User: "far"}),
 			rejected("the service with a wrong password", auth.BadCredentials, auth.Attempt{User: "service", Judged: &auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials}}),
 			rejected("the service's name, unknown", auth.UnknownCredentials, auth.Attempt{User: "service", Judged: new(auth.Verdict)}),

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// describe puts account claims in the terms of the contract. Activation tokens are judged at now.
+// describe converts account claims to an auth.Account. Activation tokens are checked against now.
 func (t *trust) describe(claims *jwt.AccountClaims, now time.Time) *auth.Account {
 	a := &auth.Account{
 		Name: claims.Subject, Label: claims.Name, Tags: claims.Tags, Expires: grants.Unix(claims.Expires),
@@ -30,7 +30,7 @@ func (t *trust) describe(claims *jwt.AccountClaims, now time.Time) *auth.Account
 		a.Exports = append(a.Exports, export(e, signers))
 	}
 	for _, i := range claims.Imports {
-		a.Imports = append(a.Imports, imported(i, t.activation(i, now)))
+		a.Imports = append(a.Imports, convertImport(i, t.activation(i, now)))
 	}
 	for source, destinations := range claims.Mappings {
 		a.Mappings = append(a.Mappings, mapping(string(source), destinations))
@@ -60,7 +60,8 @@ func accountLimits(l *jwt.OperatorLimits) auth.AccountLimits {
 	return limits
 }
 
-// streams are the limits of streams: one for all, or one for each number of replicas. An account that may store nothing has none.
+// streams returns the JetStream limits: one set, or one for each replica tier. It returns nil if JetStream is disabled
+// for the account.
 func streams(l *jwt.OperatorLimits) (all []auth.StreamLimits) {
 	if !l.IsJSEnabled() {
 		return nil
@@ -77,8 +78,15 @@ func streams(l *jwt.OperatorLimits) (all []auth.StreamLimits) {
 
 func streamLimits(tier string, l *jwt.JetStreamLimits) auth.StreamLimits {
 	return auth.StreamLimits{
-		Tier: tier, MaxMemory: l.MemoryStorage, MaxStorage: l.DiskStorage, MaxStreams: l.Streams, MaxConsumers: l.Consumer,
-		MaxAckPending: l.MaxAckPending, MaxStreamMemory: l.MemoryMaxStreamBytes, MaxStreamStorage: l.DiskMaxStreamBytes, BytesRequired: l.MaxBytesRequired,
+		Tier:             tier,
+		MaxMemory:        l.MemoryStorage,
+		MaxStorage:       l.DiskStorage,
+		MaxStreams:       l.Streams,
+		MaxConsumers:     l.Consumer,
+		MaxAckPending:    l.MaxAckPending,
+		MaxStreamMemory:  l.MemoryMaxStreamBytes,
+		MaxStreamStorage: l.DiskMaxStreamBytes,
+		BytesRequired:    l.MaxBytesRequired,
 	}
 }
 
@@ -106,9 +114,9 @@ func export(e *jwt.Export, signers []string) auth.Export {
 	return x
 }
 
-// imported reads an import. Its older member to is what a stream is put behind, and
-// for a service it is the other side of the subject.
-func imported(i *jwt.Import, token *auth.Activation) auth.Import {
+// convertImport converts an import. Its deprecated field "to" is the local prefix of a stream. For a service it is the
+// exporter's subject, and "subject" is the local one.
+func convertImport(i *jwt.Import, token *auth.Activation) auth.Import {
 	m := auth.Import{
 		Service: i.IsService(), Account: i.Account, Subject: string(i.Subject), To: string(i.LocalSubject),
 		Share: i.Share, AllowTrace: i.AllowTrace, Activation: token,
@@ -123,7 +131,7 @@ func imported(i *jwt.Import, token *auth.Activation) auth.Import {
 	return m
 }
 
-// activation returns the activation token of an import, or nil if it has none that counts. Validating the account has
+// activation returns the activation token of an import, or nil if it has no usable one. Validating the account has
 // shown that the token is for this account and import; signer, expiry and revocation are checked against the export.
 func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 	if i.Token == "" {
@@ -137,7 +145,7 @@ func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 	case claims.IssuerAccount != i.Account:
 		return nil
 	case claims.Issuer == i.Account && slices.ContainsFunc(t.operators, func(o *Operator) bool { return o.Strict }):
-		return nil // issuer_account asks for a signing key, and under a strict operator the account's own key is none
+		return nil // issuer_account implies a signing key, and a strict operator excludes the account's own key
 	}
 	return &auth.Activation{
 		Signer: claims.Issuer, Subject: string(claims.ImportSubject),
@@ -148,7 +156,9 @@ func (t *trust) activation(i *jwt.Import, now time.Time) *auth.Activation {
 func mapping(source string, destinations []jwt.WeightedMapping) auth.Mapping {
 	m := auth.Mapping{Source: source}
 	for _, d := range destinations {
-		m.Destinations = append(m.Destinations, auth.Destination{Subject: string(d.Subject), Weight: int(d.GetWeight()), Cluster: d.Cluster})
+		m.Destinations = append(m.Destinations, auth.Destination{
+			Subject: string(d.Subject), Weight: int(d.GetWeight()), Cluster: d.Cluster,
+		})
 	}
 	return m
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// The resolvers, by the values of the option type.
+// The values of the resolver's option "type".
 const (
 	memoryResolver = "memory"
 	urlResolver    = "url"
@@ -17,7 +17,7 @@ const (
 	cacheResolver  = "cache"
 )
 
-// defaultTimeout is how long a look-up may take.
+// defaultTimeout limits a lookup.
 const defaultTimeout = 1900 * time.Millisecond
 
 var (
@@ -38,7 +38,8 @@ var (
 	sentinelOption = option.Text("default_sentinel").
 			Doc("User JWT for clients that send none.")
 
-	table = option.NewTable(operatorOption, trustedOption, systemOption, resolverOption, preloadOption, pinnedOption, sentinelOption)
+	table = option.NewTable(operatorOption, trustedOption, systemOption, resolverOption, preloadOption, pinnedOption,
+		sentinelOption)
 )
 
 var (
@@ -61,7 +62,8 @@ var (
 	deleteOption = option.Switch("allow_delete").Doc("Accounts may be deleted by a signed request; full only.")
 	hardOption   = option.Switch("hard_delete").Doc("Deleted files are removed, not renamed; full only.")
 
-	resolverTable = option.NewTable(typeOption, urlOption, tlsOption, dirOption, limitOption, ttlOption, timeoutOption, deleteOption, hardOption)
+	resolverTable = option.NewTable(typeOption, urlOption, tlsOption, dirOption, limitOption, ttlOption, timeoutOption,
+		deleteOption, hardOption)
 )
 
 var (

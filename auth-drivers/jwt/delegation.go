@@ -16,19 +16,18 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 )
 
-// delegation is what an account leaves to a service of its own: who its users are, and
-// into which account they are let (accounts, auth callout in operator mode).
+// delegation is an account's auth callout configuration: a service decides who its users are and which account they are
+// bound to (accounts, auth callout in operator mode).
 type delegation struct {
 	service inquiry.Service
-	users   []string // that the service is not asked about: its own
-	allowed []string // other accounts that it may let users into
+	users   []string // the service's own users, which bypass the callout
+	allowed []string // other accounts that the service may bind users to
 }
 
-// everywhere stands for all accounts in place of a list.
-const everywhere = "*"
+// anyAccount, as the only allowed account, allows all.
+const anyAccount = "*"
 
-// newDelegation reads what the claims of an account say, whose users are signed by
-// those.
+// newDelegation reads an account's callout claims. users are the keys that may sign its users.
 func newDelegation(key string, claims *jwt.ExternalAuthorization, users signers) *delegation {
 	return &delegation{
 		users: claims.AuthUsers, allowed: claims.AllowedAccounts,
@@ -47,39 +46,45 @@ func newDelegation(key string, claims *jwt.ExternalAuthorization, users signers)
 	}
 }
 
-// decides reports whether the service has a say about a user of the account.
-func (d *delegation) decides(user string) bool { return d != nil && !slices.Contains(d.users, user) }
+// appliesTo reports whether a user of the account is subject to the callout.
+func (d *delegation) appliesTo(user string) bool { return d != nil && !slices.Contains(d.users, user) }
 
-// reaches reports whether the service may let users into an account.
-func (d *delegation) reaches(account string) bool {
-	return account == d.service.Account || slices.Contains(d.allowed, account) || slices.Equal(d.allowed, []string{everywhere})
+// allowsAccount reports whether the service may bind users to an account.
+func (d *delegation) allowsAccount(account string) bool {
+	return account == d.service.Account || slices.Contains(d.allowed, account) ||
+		slices.Equal(d.allowed, []string{anyAccount})
 }
 
-// delegate asks the service of an account about somebody whom the account would let
-// in. Whatever it says, they do not stay longer than they might.
-func (a *authenticator) delegate(ctx context.Context, in *record, attempt *auth.Attempt, shown *auth.Identity) (auth.Verdict, error) {
-	verdict, err := in.delegation.service.Decide(ctx, a.host, attempt, func(user *jwt.UserClaims) (*inquiry.Place, error) {
-		return a.place(ctx, in, user)
-	})
+// delegate calls an account's service for a user whom the account has accepted. The issued identity expires no later
+// than the presented one.
+func (a *authenticator) delegate(
+	ctx context.Context, in *record, attempt *auth.Attempt, presented *auth.Identity,
+) (auth.Verdict, error) {
+	verdict, err := in.delegation.service.Decide(ctx, a.host, attempt,
+		func(user *jwt.UserClaims) (*inquiry.Place, error) {
+			return a.place(ctx, in, user)
+		})
 	if id := verdict.Identity; id != nil {
-		id.Name, id.Expires = shown.Name, grants.Earlier(id.Expires, shown.Expires)
+		id.Name, id.Expires = presented.Name, grants.Earlier(id.Expires, presented.Expires)
 	}
 	return verdict, err
 }
 
-// place is where a user of the service belongs: in the account that issued it, with
-// what the signing key gives. The error is an *inquiry.Refusal.
+// place returns the account of an issued user, which is its issuer's, and the permissions under the signing key's
+// scope. The error is an *inquiry.Refusal.
 func (a *authenticator) place(ctx context.Context, in *record, user *jwt.UserClaims) (*inquiry.Place, error) {
 	refuse := func(reason auth.Reason, text string, args ...any) (*inquiry.Place, error) {
 		return nil, inquiry.Refuse(reason, text, args...)
 	}
 	key := cmp.Or(user.IssuerAccount, user.Issuer)
-	if !in.delegation.reaches(key) {
-		return refuse(auth.BadCredentials, "Account %q not permitted as valid account option for auth callout for account %q", key, in.account.Name)
+	if !in.delegation.allowsAccount(key) {
+		return refuse(auth.BadCredentials,
+			"Account %q not permitted as valid account option for auth callout for account %q", key, in.account.Name)
 	}
 	target, err := a.forUser(ctx, key, false)
 	if err != nil {
-		refusal := inquiry.Refuse(auth.BadCredentials, "No valid account %q for auth callout response on account %q: %v", key, in.account.Name, host.ErrNoAccount)
+		refusal := inquiry.Refuse(auth.BadCredentials,
+			"No valid account %q for auth callout response on account %q: %v", key, in.account.Name, host.ErrNoAccount)
 		if errors.Is(err, auth.ErrUnknownAccount) && a.store.shared() {
 			refusal.Missing = key
 		}
@@ -91,7 +96,8 @@ func (a *authenticator) place(ctx context.Context, in *record, user *jwt.UserCla
 	}
 	granted := user.UserPermissionLimits
 	if scope != nil {
-		if granted, err = scope.apply(user, target.account); errors.Is(err, errNotEmpty) {
+		granted, err = scope.apply(user, target.account)
+		if errors.Is(err, errNotEmpty) {
 			return refuse(auth.BadCredentials, "User JWT is not valid: %v", err)
 		} else if err != nil {
 			return refuse(auth.BadCredentials, "User JWT generated invalid permissions: %v", err)
@@ -105,20 +111,19 @@ func (a *authenticator) place(ctx context.Context, in *record, user *jwt.UserCla
 	}, nil
 }
 
-// issuance is what has to be known of a user that a service made, as long as it is
-// connected.
+// issuance is what a re-check needs to know about a user that a service issued.
 type issuance struct {
-	issued int64  // when, in Unix seconds
-	scope  string // of the signing key, empty for a plain one
+	issued int64  // Unix seconds
+	scope  string // digest of the signing key's scope; empty for an unscoped key
 }
 
-// issuanceForm is how the proof of an identity holds it.
+// issuanceForm is the format of an issuance in Identity.Proof.
 const issuanceForm = "issued at %d by scope %q"
 
-// String is the proof of the identity.
+// String returns the value of Identity.Proof.
 func (i issuance) String() string { return fmt.Sprintf(issuanceForm, i.issued, i.scope) }
 
-// issuanceOf reports whether somebody who is connected was made a user by a service.
+// issuanceOf returns the issuance of a live connection's identity, if a service issued it.
 func issuanceOf(before *auth.Identity) (i issuance, ok bool) {
 	if before == nil {
 		return i, false
@@ -127,9 +132,9 @@ func issuanceOf(before *auth.Identity) (i issuance, ok bool) {
 	return i, err == nil
 }
 
-// judgeIssued judges a user again that a service made. The service is not asked once
-// more: the claims of the account that the user is in decide.
-func (a *authenticator) judgeIssued(ctx context.Context, before *auth.Identity, i issuance) (auth.Verdict, error) {
+// recheckIssued re-checks a user that a service issued. It does not call the service again: the claims of the user's
+// account decide.
+func (a *authenticator) recheckIssued(ctx context.Context, before *auth.Identity, i issuance) (auth.Verdict, error) {
 	in, err := a.forUser(ctx, before.Account, true)
 	if err != nil {
 		return a.unresolved(before.Account, err)
@@ -137,7 +142,8 @@ func (a *authenticator) judgeIssued(ctx context.Context, before *auth.Identity, 
 	scope, known := in.signers.scope(before.Issuer)
 	switch {
 	case !known:
-		return reject(auth.TermsChanged, "account %s no longer has the signing key %s", in.account.Name, before.Issuer), nil
+		return reject(auth.TermsChanged, "account %s no longer has the signing key %s",
+			in.account.Name, before.Issuer), nil
 	case scope.name() != i.scope:
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", before.Issuer), nil
 	case in.revoked.IsRevoked(before.Key, time.Unix(i.issued, 0)):

@@ -46,7 +46,7 @@ func TestReaches(t *testing.T) {
 		{[]string{"*"}, "B", true}, {[]string{"A", "*"}, "B", false},
 	} {
 		d := newDelegation("HOME", &jwt.ExternalAuthorization{AllowedAccounts: test.allowed}, nil)
-		if got := d.reaches(test.account); got != test.want {
+		if got := d.allowsAccount(test.account); got != test.want {
 			t.Errorf("allowed %v, reaches %s: %v", test.allowed, test.account, got)
 		}
 	}

@@ -25,17 +25,16 @@ import (
 const (
 	suffix        = ".jwt"
 	deletedSuffix = ".deleted"
-	// cacheLimit is how many JWTs a cache keeps unless it is told.
+	// cacheLimit is the default number of JWTs in a cache.
 	cacheLimit = 1000
 )
 
-// directory keeps account JWTs in files of one folder that belongs to this server
-// alone: ACCOUNT.jwt, and nothing else is looked at.
+// directory stores account JWTs as files ACCOUNT.jwt in a directory that only this server uses. It ignores other files.
 type directory struct {
 	path   string
 	host   host.Host
-	cache  bool  // takes only what is in use, and drops what is not
-	limit  int64 // files, 0 for any number
+	cache  bool  // stores only accounts in use, and evicts unused ones
+	limit  int64 // maximum number of files; 0 for no limit
 	ttl    time.Duration
 	delete bool
 	hard   bool
@@ -44,21 +43,21 @@ type directory struct {
 	index map[string]entry // by account
 }
 
-// entry is a file as the index knows it. There are as many as accounts, so it is small.
+// entry is the index entry of a file. It is kept small, because there is one per account.
 type entry struct {
-	sum           [sha256.Size]byte
-	id            [sha256.Size / 2]byte // tells one ID of a JWT from another
-	issued, until int64                 // Unix seconds; until is 0 for ever
-	used          int64                 // Unix nanoseconds
+	sum             [sha256.Size]byte
+	id              [sha256.Size / 2]byte // truncated hash of the JWT's ID
+	issued, expires int64                 // Unix seconds; expires is 0 for never
+	used            int64                 // Unix nanoseconds
 }
 
-// ended reports whether the document's time is over.
-func (e *entry) ended(now time.Time) bool { return e.until != 0 && e.until <= now.Unix() }
+// expired reports whether the JWT has expired.
+func (e *entry) expired(now time.Time) bool { return e.expires != 0 && e.expires <= now.Unix() }
 
-// olderThan reports whether another document may take the place when servers compare.
+// olderThan reports whether other replaces e when servers synchronize.
 func (e *entry) olderThan(other *entry) bool { return e.id != other.id && e.issued <= other.issued }
 
-// idle is how long nobody asked for the document.
+// idle returns the time since the JWT was last used.
 func (e *entry) idle(now time.Time) time.Duration { return time.Duration(now.UnixNano() - e.used) }
 
 var (
@@ -66,7 +65,7 @@ var (
 	errNoDelete = errors.New("delete must be enabled in server config")
 )
 
-// openDirectory reads the folder, which is made when it is not there.
+// openDirectory indexes the directory, and creates it if necessary.
 func openDirectory(r *option.Settings, h host.Host) (*directory, error) {
 	d := &directory{
 		path: dirOption.Get(r), host: h, cache: typeOption.Get(r) == cacheResolver, limit: limitOption.Get(r),
@@ -84,21 +83,21 @@ func openDirectory(r *option.Settings, h host.Host) (*directory, error) {
 	}
 	for _, file := range files {
 		if key, ok := strings.CutSuffix(file.Name(), suffix); ok && nkeys.IsValidPublicAccountKey(key) {
-			d.enter(key)
+			d.indexFile(key)
 		}
 	}
 	return d, nil
 }
 
-// enter indexes a file. One that is no account's JWT is told of and left alone.
-func (d *directory) enter(key string) {
+// indexFile adds a file to the index. A file that is not the account's JWT is logged and left in place.
+func (d *directory) indexFile(key string) {
 	text, err := d.read(key)
 	var found *document
 	if err == nil {
 		found, err = readDocument(text)
 	}
 	if err == nil && found.key != key {
-		err = errOther
+		err = errWrongAccount
 	}
 	if err != nil {
 		d.host.Log().Warn(fmt.Sprintf("ignored %s of the account resolver: %v", key+suffix, err))
@@ -107,9 +106,9 @@ func (d *directory) enter(key string) {
 	d.index[key] = d.entry(found)
 }
 
-func (d *directory) entry(of *document) entry {
-	id := sha256.Sum256([]byte(of.id))
-	e := entry{sum: of.sum, issued: of.issued, until: of.expires, used: d.host.Now().UnixNano()}
+func (d *directory) entry(doc *document) entry {
+	id := sha256.Sum256([]byte(doc.id))
+	e := entry{sum: doc.sum, issued: doc.issued, expires: doc.expires, used: d.host.Now().UnixNano()}
 	copy(e.id[:], id[:])
 	return e
 }
@@ -141,12 +140,12 @@ func (d *directory) save(next *document, by auth.Origin, inUse bool) (auth.Saved
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before, there := d.index[next.key]
+	before, exists := d.index[next.key]
 	e := d.entry(next)
-	if there && (before.sum == e.sum || by == auth.Copied && !before.olderThan(&e)) {
+	if exists && (before.sum == e.sum || by == auth.Copied && !before.olderThan(&e)) {
 		return saved, nil
 	}
-	if !there && !d.roomLocked() {
+	if !exists && !d.makeRoomLocked() {
 		return saved, errFull
 	}
 	if err := d.write(next); err != nil {
@@ -157,9 +156,8 @@ func (d *directory) save(next *document, by auth.Origin, inUse bool) (auth.Saved
 	return saved, nil
 }
 
-// roomLocked reports whether another file may be added. A cache drops the one that
-// was not used for the longest time.
-func (d *directory) roomLocked() bool {
+// makeRoomLocked reports whether another file may be added. A full cache evicts the least recently used one.
+func (d *directory) makeRoomLocked() bool {
 	if d.limit <= 0 || int64(len(d.index)) < d.limit {
 		return true
 	}
@@ -175,19 +173,19 @@ func (d *directory) roomLocked() bool {
 	return d.dropLocked(oldest) == nil
 }
 
-// write puts a JWT in place, whole or not at all.
+// write stores a JWT atomically.
 func (d *directory) write(next *document) error {
 	return fsync.WriteShared(d.file(next.key), []byte(next.text))
 }
 
-// list purges what is over and returns the rest.
+// list removes expired and idle JWTs, and returns the rest.
 func (d *directory) list() ([]auth.Kept, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.host.Now()
 	var kept []auth.Kept
 	for key, e := range d.index {
-		if e.ended(now) || d.ttl > 0 && e.idle(now) >= d.ttl {
+		if e.expired(now) || d.ttl > 0 && e.idle(now) >= d.ttl {
 			if err := d.dropLocked(key); err != nil {
 				return nil, err
 			}
@@ -199,32 +197,32 @@ func (d *directory) list() ([]auth.Kept, error) {
 	return kept, nil
 }
 
-// dropLocked forgets a JWT for good.
+// dropLocked deletes a JWT's file and index entry.
 func (d *directory) dropLocked(key string) error {
 	delete(d.index, key)
-	return unlessAbsent(os.Remove(d.file(key)))
+	return ignoreNotExist(os.Remove(d.file(key)))
 }
 
-// unlessAbsent is the error of taking a file away: none if it was not there.
-func unlessAbsent(err error) error {
+// ignoreNotExist returns nil if err reports a missing file, and otherwise err.
+func ignoreNotExist(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	return err
 }
 
-// remove takes a JWT away as a request wants it.
+// remove deletes a JWT on request, or renames its file if deletes are soft.
 func (d *directory) remove(key string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.cache || d.hard {
-		return errors.Join(d.dropLocked(key), unlessAbsent(fsync.Dir(d.path)))
+		return errors.Join(d.dropLocked(key), ignoreNotExist(fsync.Dir(d.path)))
 	}
 	delete(d.index, key)
-	return unlessAbsent(fsync.Rename(d.file(key), d.file(key)+deletedSuffix))
+	return ignoreNotExist(fsync.Rename(d.file(key), d.file(key)+deletedSuffix))
 }
 
-func (d *directory) deletes() error {
+func (d *directory) checkDelete() error {
 	if d.cache || d.delete {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// document is an account JWT that can be read, whoever signed it.
+// document is a decoded account JWT. Its issuer may be untrusted.
 type document struct {
 	key, text string
 	id        string // of the JWT
@@ -38,11 +38,11 @@ func documentOf(claims *jwt.AccountClaims, text string) *document {
 }
 
 var (
-	errOther     = errors.New("subject does not match jwt content")
-	errSignsSelf = errors.New("operator requires issuer to be a signing key")
+	errWrongAccount    = errors.New("subject does not match jwt content")
+	errNeedsSigningKey = errors.New("operator requires issuer to be a signing key")
 )
 
-// Resolve says what an account is by its JWT.
+// Resolve returns the account that a JWT defines.
 func (a *authenticator) Resolve(ctx context.Context, account string) (*auth.Account, error) {
 	r, err := a.forUser(ctx, account, false)
 	if err != nil {
@@ -51,7 +51,7 @@ func (a *authenticator) Resolve(ctx context.Context, account string) (*auth.Acco
 	return r.account, nil
 }
 
-// Document returns the JWT that is kept for an account, or in force where none is kept.
+// Document returns an account's JWT: the one in effect if the store keeps none, or else the stored one.
 func (a *authenticator) Document(ctx context.Context, account string) ([]byte, error) {
 	if r := a.known(account); r != nil && r.text != "" {
 		return []byte(r.text), nil
@@ -60,8 +60,7 @@ func (a *authenticator) Document(ctx context.Context, account string) ([]byte, e
 	return []byte(text), err
 }
 
-// Save takes over an account JWT. One that the store keeps and that does not hold up
-// leaves the account as it was.
+// Save stores an account JWT. If the store keeps it but verification fails, the account stays unchanged.
 func (a *authenticator) Save(_ context.Context, account string, text []byte, by auth.Origin) (auth.Saved, error) {
 	claims, err := decode(string(text))
 	if err != nil {
@@ -69,17 +68,17 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 	}
 	d := documentOf(claims, string(text))
 	if a.store.shared() {
-		if err := valid(claims); err != nil {
+		if err := validate(claims); err != nil {
 			return auth.Saved{}, &auth.DocumentError{Account: d.key, Invalid: true, Err: err}
 		}
 	}
 	switch {
 	case account != "" && account != d.key:
-		return auth.Saved{}, &auth.DocumentError{Account: account, Err: errOther}
+		return auth.Saved{}, &auth.DocumentError{Account: account, Err: errWrongAccount}
 	case by == auth.Pushed && a.trust.forbids(claims.Issuer):
-		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errSignsSelf}
+		return auth.Saved{}, &auth.DocumentError{Account: d.key, Err: errNeedsSigningKey}
 	}
-	before := a.settled(d.key)
+	before := a.awaitKnown(d.key)
 	var next *record
 	if before != nil && before.sum != d.sum {
 		next, err = a.verify(d.text, d.key)
@@ -96,13 +95,13 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 		return saved, nil
 	}
 	if saved.Changed {
-		a.enter(d.key, next)
+		a.install(d.key, next)
 	}
 	return saved, nil
 }
 
-// valid holds claims against all rules but those about time.
-func valid(claims *jwt.AccountClaims) error {
+// validate checks claims, except for their times.
+func validate(claims *jwt.AccountClaims) error {
 	issues := jwt.CreateValidationResults()
 	claims.Validate(issues)
 	if issues.IsBlocking(false) {
@@ -111,32 +110,31 @@ func valid(claims *jwt.AccountClaims) error {
 	return nil
 }
 
-// List returns what the store keeps.
+// List returns the stored JWTs.
 func (a *authenticator) List(context.Context) ([]auth.Kept, error) { return a.store.list() }
 
-// Refusals of requests to delete.
+// Errors of delete requests.
 var (
-	errSelfSigned = errors.New("not self signed")
-	errNotTrusted = errors.New("not trusted")
-	errMalformed  = errors.New("malformed request")
-	errDeletesSys = errors.New("not allowed to delete system account")
+	errNotSelfSigned = errors.New("not self signed")
+	errNotTrusted    = errors.New("not trusted")
+	errMalformed     = errors.New("malformed request")
+	errDeletesSys    = errors.New("not allowed to delete system account")
 )
 
-// Delete carries out a request that an operator signed. Nothing is deleted when any
-// part of it is wrong.
+// Delete executes a request signed by an operator. Nothing is deleted if any part of the request is invalid.
 func (a *authenticator) Delete(_ context.Context, request []byte) (auth.Deleted, error) {
 	claims, err := jwt.DecodeGeneric(string(request))
 	if err != nil {
 		return auth.Deleted{}, err
 	}
 	done := auth.Deleted{By: claims.Issuer}
-	if err := a.store.deletes(); err != nil {
+	if err := a.store.checkDelete(); err != nil {
 		return done, err
 	}
 	if claims.Subject != claims.Issuer {
-		return done, errSelfSigned
+		return done, errNotSelfSigned
 	}
-	if !a.trust.commands(claims.Issuer) {
+	if !a.trust.mayDelete(claims.Issuer) {
 		return done, errNotTrusted
 	}
 	keys, err := a.toDelete(claims)
@@ -150,14 +148,14 @@ func (a *authenticator) Delete(_ context.Context, request []byte) (auth.Deleted,
 			continue
 		}
 		done.Accounts = append(done.Accounts, key)
-		if r := a.settled(key); r != nil {
+		if r := a.awaitKnown(key); r != nil {
 			a.records.Store(key, r.deleted(a.host.Now()))
 		}
 	}
 	return done, err
 }
 
-// toDelete reads the accounts of a request.
+// toDelete returns the accounts that a request lists.
 func (a *authenticator) toDelete(claims *jwt.GenericClaims) ([]string, error) {
 	listed, ok := claims.Data["accounts"].([]any)
 	if !ok {
@@ -177,9 +175,9 @@ func (a *authenticator) toDelete(claims *jwt.GenericClaims) ([]string, error) {
 	return keys, nil
 }
 
-// deleted is the record of an account whose JWT was taken away.
+// deleted returns the record of an account whose JWT was deleted.
 func (r *record) deleted(now time.Time) *record {
 	gone := *r.account
 	gone.Expires = now
-	return &record{account: &gone, read: now.Add(-again)}
+	return &record{account: &gone, read: now.Add(-refetchInterval)}
 }

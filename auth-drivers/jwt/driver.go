@@ -18,7 +18,7 @@ import (
 // Driver makes authenticators for users with JWTs.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:    "jwt",
@@ -65,56 +65,55 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	return a, err
 }
 
-// authenticator is one open driver.
+// authenticator is an open instance of the driver.
 type authenticator struct {
 	auth.NoTick
 	host     host.Host
 	trust    *trust
 	store    store
-	system   string // account
+	system   string // key of the system account
 	pinned   []string
 	sentinel string
-	timeout  time.Duration // of a look-up
+	timeout  time.Duration // of a lookup
 
 	mu      sync.Mutex // guards flights
 	flights map[string]*flight
 	records sync.Map // string to *record: the accounts in use
-	// lastGood outlasts reloads. String to string: the texts of records.
+	// lastGood maps account keys to their last verified JWT. It survives reloads.
 	lastGood *sync.Map
 }
 
-// flight is a look-up that is under way.
+// flight is a lookup in progress, shared by all its callers.
 type flight struct {
-	landed chan struct{}
+	done   chan struct{}
 	record *record
 	err    error
 }
 
-// again is how soon a JWT that was fetched is fetched again.
-const again = time.Second
+// refetchInterval is the minimum time between two fetches of a JWT.
+const refetchInterval = time.Second
 
-// forUser returns the record of an account that a user wants to be in. Without live
-// connections that are judged again, a JWT whose time is over is fetched anew. So is
-// that of the system account, as long as an account server has not given it.
-func (a *authenticator) forUser(ctx context.Context, key string, judgedAgain bool) (*record, error) {
+// forUser returns the record of a user's account. An expired JWT is fetched again, unless a live connection is being
+// re-checked. So is the system account's, until an account server has supplied it.
+func (a *authenticator) forUser(ctx context.Context, key string, recheck bool) (*record, error) {
 	r, now := a.known(key), a.host.Now()
 	switch {
 	case r == nil:
 		return a.fetch(ctx, key)
-	case r.provisional && !a.store.shared() && now.Sub(r.read) >= again:
+	case r.provisional && !a.store.shared() && now.Sub(r.read) >= refetchInterval:
 		if fetched, err := a.fetch(ctx, key); err == nil {
 			return fetched, nil
 		}
 		return r, nil
-	case !r.ended(now):
+	case !r.expired(now):
 		return r, nil
-	case judgedAgain || now.Sub(r.read) < again:
+	case recheck || now.Sub(r.read) < refetchInterval:
 		return nil, auth.ErrAccountExpired
 	}
 	return a.fetch(ctx, key)
 }
 
-// known returns the record of an account in use, nil for none.
+// known returns the record of an account in use, or nil.
 func (a *authenticator) known(key string) *record {
 	if r, ok := a.records.Load(key); ok {
 		return r.(*record)
@@ -122,19 +121,19 @@ func (a *authenticator) known(key string) *record {
 	return nil
 }
 
-// settled is known once a look-up that is under way has ended, which would else put
-// the JWT that it has read in the place of a later one.
-func (a *authenticator) settled(key string) *record {
+// awaitKnown is like known, but first waits for a running lookup, which could otherwise replace a newer JWT with the
+// one that it has read.
+func (a *authenticator) awaitKnown(key string) *record {
 	a.mu.Lock()
 	f := a.flights[key]
 	a.mu.Unlock()
 	if f != nil {
-		<-f.landed
+		<-f.done
 	}
 	return a.known(key)
 }
 
-// fetch has the store find an account JWT, once for all who ask at the same time.
+// fetch loads an account JWT from the store. Concurrent callers share one lookup.
 func (a *authenticator) fetch(ctx context.Context, key string) (*record, error) {
 	if !nkeys.IsValidPublicAccountKey(key) {
 		return nil, fmt.Errorf("%w: will only fetch valid account keys", auth.ErrUnknownAccount)
@@ -142,44 +141,43 @@ func (a *authenticator) fetch(ctx context.Context, key string) (*record, error) 
 	a.mu.Lock()
 	f := a.flights[key]
 	if f == nil {
-		f = &flight{landed: make(chan struct{})}
+		f = &flight{done: make(chan struct{})}
 		a.flights[key] = f
-		go a.fly(f, key)
+		go a.runFlight(f, key)
 	}
 	a.mu.Unlock()
 	select {
-	case <-f.landed:
+	case <-f.done:
 		return f.record, f.err
 	case <-ctx.Done():
 		return nil, fmt.Errorf("fetching jwt timed out: %w", context.Cause(ctx))
 	}
 }
 
-// slow is how long a look-up may take without a word about it.
-const slow = time.Second
+// slowFetch is the duration above which a lookup is logged.
+const slowFetch = time.Second
 
-func (a *authenticator) fly(f *flight, key string) {
+func (a *authenticator) runFlight(f *flight, key string) {
 	ctx, cancel := context.WithTimeout(context.Background(), a.timeout)
 	defer cancel()
 	began := time.Now()
 	f.record, f.err = a.load(ctx, key)
-	if took := time.Since(began); took > slow {
+	if took := time.Since(began); took > slowFetch {
 		a.host.Log().Warn(fmt.Sprintf("Account [%s] fetch took %v", key, took))
 	}
 	if f.record != nil {
-		a.enter(key, f.record)
+		a.install(key, f.record)
 	}
 	a.mu.Lock()
 	delete(a.flights, key)
 	a.mu.Unlock()
-	close(f.landed)
+	close(f.done)
 }
 
-// load makes a record of what the store has. The system account is let in without a
-// JWT where one can still be pushed.
+// load returns the record of a stored JWT. The system account gets a provisional record if its JWT can still arrive.
 func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 	text, err := a.store.load(ctx, key)
-	if last, ok := a.standIn(key, text, err); ok {
+	if last, ok := a.fallback(key, text, err); ok {
 		text, err = last, nil
 	}
 	if err == nil {
@@ -191,9 +189,9 @@ func (a *authenticator) load(ctx context.Context, key string) (*record, error) {
 	return nil, err
 }
 
-// standIn returns the last good JWT of an account if a look-up failed or brought no JWT. When
-// the store has answered, if only that it has none, that JWT is forgotten.
-func (a *authenticator) standIn(key, text string, err error) (string, bool) {
+// fallback returns the last good JWT of an account if a lookup failed or returned no valid JWT. A definite answer of
+// the store, including "unknown account", discards that JWT.
+func (a *authenticator) fallback(key, text string, err error) (string, bool) {
 	last, ok := a.lastGood.Load(key)
 	if !ok {
 		return "", false
@@ -209,15 +207,15 @@ func (a *authenticator) standIn(key, text string, err error) (string, bool) {
 	return last.(string), true
 }
 
-// enter puts a record into force.
-func (a *authenticator) enter(key string, r *record) {
+// install puts a record into effect.
+func (a *authenticator) install(key string, r *record) {
 	a.records.Store(key, r)
 	if r.text != "" {
 		a.lastGood.Store(key, r.text)
 	}
 }
 
-// verify makes a record of an account JWT.
+// verify checks an account JWT and returns its record.
 func (a *authenticator) verify(text, key string) (*record, error) {
 	r, err := a.trust.verify(text, key, a.host.Now())
 	if err == nil && !a.store.shared() {

@@ -7,8 +7,8 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// memory is the JWTs of the configuration, by account. It never changes: what is
-// pushed is known to the authenticator alone, until the next reload.
+// memory holds the preloaded JWTs by account. It is immutable: a pushed JWT lives only in the authenticator, until the
+// next reload.
 type memory map[string]string
 
 func (m memory) load(_ context.Context, key string) (string, error) {
@@ -24,7 +24,7 @@ func (memory) save(d *document, _ auth.Origin, inUse bool) (auth.Saved, error) {
 
 func (memory) list() ([]auth.Kept, error) { return nil, errors.ErrUnsupported }
 func (memory) remove(string) error        { return errors.ErrUnsupported }
-func (memory) deletes() error             { return errors.ErrUnsupported }
+func (memory) checkDelete() error         { return errors.ErrUnsupported }
 func (memory) shared() bool               { return false }
 func (memory) awaitsSystem() bool         { return false }
 func (memory) close() error               { return nil }

@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// Operator is what an operator JWT says to a server.
+// Operator holds the claims of an operator JWT that a server uses.
 type Operator struct {
 	Key         string // public key
 	Name        string
@@ -24,17 +24,17 @@ type Operator struct {
 	SystemAccount string
 	// AccountServer is the URL of a server of account JWTs, empty for none.
 	AccountServer string
-	// ServerVersion is the least version of a server, empty for any.
+	// ServerVersion is the minimum server version, empty for any.
 	ServerVersion string
 	Issued        time.Time
 	Expires       time.Time // zero means never
 }
 
-// jwtPrefix is what every JWT begins with.
+// jwtPrefix is the start of every JWT.
 const jwtPrefix = "eyJ"
 
-// ReadOperator reads an operator JWT, from a file or inline, bare or between lines of
-// dashes. Its times are not held against it: it counts because the configuration names it.
+// ReadOperator reads an operator JWT, from a file or inline, bare or decorated. Its times are not checked: it is
+// trusted because the configuration names it.
 func ReadOperator(source string) (*Operator, error) {
 	text := source
 	content, err := textfile.Read(source)
@@ -57,13 +57,19 @@ func ReadOperator(source string) (*Operator, error) {
 		return nil, fmt.Errorf("invalid operator JWT: %v", issues.Errors())
 	}
 	return &Operator{
-		Key: claims.Subject, Name: claims.Name, SigningKeys: claims.SigningKeys, Strict: claims.StrictSigningKeyUsage,
-		SystemAccount: claims.SystemAccount, AccountServer: claims.AccountServerURL, ServerVersion: claims.AssertServerVersion,
-		Issued: grants.Unix(claims.IssuedAt), Expires: grants.Unix(claims.Expires),
+		Key:           claims.Subject,
+		Name:          claims.Name,
+		SigningKeys:   claims.SigningKeys,
+		Strict:        claims.StrictSigningKeyUsage,
+		SystemAccount: claims.SystemAccount,
+		AccountServer: claims.AccountServerURL,
+		ServerVersion: claims.AssertServerVersion,
+		Issued:        grants.Unix(claims.IssuedAt),
+		Expires:       grants.Unix(claims.Expires),
 	}, nil
 }
 
-// trust says whose signatures count. It is immutable.
+// trust holds the trusted keys. It is immutable.
 type trust struct {
 	operators []*Operator
 	issuers   map[string]bool // of account JWTs
@@ -87,8 +93,8 @@ func newTrust(operators []*Operator, keys []string) *trust {
 	return t
 }
 
-// commands reports whether a key may delete accounts: it is the first operator's.
-func (t *trust) commands(key string) bool {
+// mayDelete reports whether a key may delete accounts. Only the keys of the first operator may.
+func (t *trust) mayDelete(key string) bool {
 	if len(t.operators) == 0 {
 		return false
 	}
@@ -101,7 +107,7 @@ func (t *trust) commands(key string) bool {
 	return key == first.Key && !first.Strict
 }
 
-// forbids reports whether the first operator wants its own key not to sign accounts.
+// forbids reports whether issuer is the identity key of a strict first operator, which must not sign accounts.
 func (t *trust) forbids(issuer string) bool {
 	return len(t.operators) > 0 && t.operators[0].Strict && t.operators[0].Key == issuer
 }

@@ -12,17 +12,17 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// record is what a verified account JWT says. It is immutable.
+// record holds the contents of a verified account JWT. It is immutable.
 type record struct {
 	sum [sha256.Size]byte // of the JWT
-	// text is the JWT where the store cannot give it again.
+	// text is the JWT, if the store cannot supply it again.
 	text           string
 	account        *auth.Account
 	signers        signers
 	revoked        jwt.RevocationList
 	disallowBearer bool
-	delegation     *delegation // nil when the account's users need nobody's word
-	provisional    bool        // stands for a JWT that is not there yet
+	delegation     *delegation // nil if the account has no auth callout
+	provisional    bool        // a placeholder until the JWT arrives
 	read           time.Time   // when the JWT was fetched or pushed
 }
 
@@ -32,7 +32,7 @@ type signer struct {
 	scope *scope
 }
 
-// signers are those of an account. Most have one.
+// signers are the keys that sign an account's users. Most accounts have one.
 type signers []signer
 
 // scope returns the scope of a key, nil for none, and whether the key signs users.
@@ -45,8 +45,7 @@ func (s signers) scope(key string) (of *scope, known bool) {
 	return nil, false
 }
 
-// newSigners reads the keys of claims. The account's own is not among them where it is
-// not to sign users.
+// newSigners reads the signing keys of claims. It includes the account's own key if own is set.
 func newSigners(claims *jwt.AccountClaims, own bool) (signers, error) {
 	all := make(signers, 0, len(claims.SigningKeys)+1)
 	if own {
@@ -62,16 +61,15 @@ func newSigners(claims *jwt.AccountClaims, own bool) (signers, error) {
 	return all, nil
 }
 
-// ended reports whether the account's time is over.
-func (r *record) ended(now time.Time) bool {
+// expired reports whether the account has expired.
+func (r *record) expired(now time.Time) bool {
 	return !r.account.Expires.IsZero() && !r.account.Expires.After(now)
 }
 
-// errUntrusted: an account JWT was not signed by an operator that counts, is not the
-// account's that was asked for, or is not valid.
+// errUntrusted means that an account JWT has an untrusted issuer, belongs to another account, or is invalid.
 var errUntrusted = errors.New("account validation failed")
 
-// decode reads the claims of an account JWT, whoever signed it.
+// decode reads the claims of an account JWT without checking that its issuer is trusted.
 func decode(text string) (*jwt.AccountClaims, error) {
 	claims, err := jwt.DecodeAccountClaims(text)
 	if err != nil {
@@ -80,14 +78,18 @@ func decode(text string) (*jwt.AccountClaims, error) {
 	return claims, nil
 }
 
-// verify makes a record of an account JWT.
+// verify checks an account JWT and returns its record.
 func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	claims, err := decode(text)
 	if err != nil {
 		return nil, err
 	}
 	invalid := func(why string, args ...any) error {
-		return &auth.DocumentError{Account: claims.Subject, Invalid: true, Err: fmt.Errorf("%w: "+why, append([]any{errUntrusted}, args...)...)}
+		return &auth.DocumentError{
+			Account: claims.Subject,
+			Invalid: true,
+			Err:     fmt.Errorf("%w: "+why, append([]any{errUntrusted}, args...)...),
+		}
 	}
 	switch {
 	case claims.Subject != key:
@@ -99,15 +101,16 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	case claims.NotBefore > now.Unix():
 		return nil, invalid("not before %v", grants.Unix(claims.NotBefore))
 	}
-	if err := valid(claims); err != nil {
+	if err := validate(claims); err != nil {
 		return nil, invalid("%w", err)
 	}
-	claims.Subject = key // one string for all who know the account
+	claims.Subject = key // shares one copy of the string
 	r := &record{
 		sum: sha256.Sum256([]byte(text)), account: t.describe(claims, now),
 		revoked: claims.Revocations, disallowBearer: claims.Limits.DisallowBearer, read: now,
 	}
-	if r.signers, err = newSigners(claims, !t.strict[claims.Issuer]); err != nil {
+	r.signers, err = newSigners(claims, !t.strict[claims.Issuer])
+	if err != nil {
 		return nil, invalid("%v", err)
 	}
 	if claims.Authorization.IsEnabled() {
@@ -116,7 +119,7 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	return r, nil
 }
 
-// provisional is the record of the system account until its JWT comes.
+// provisional returns the record of the system account until its JWT arrives.
 func provisional(key string, now time.Time) *record {
 	return &record{
 		account: &auth.Account{Name: key, Limits: auth.Unlimited()},

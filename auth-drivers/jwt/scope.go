@@ -12,10 +12,10 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// scope is the template of a scoped signing key: what every user gets that it signs.
+// scope is the permission template that a scoped signing key applies to its users.
 type scope struct {
 	template jwt.UserPermissionLimits
-	sum      string // tells one content from another
+	sum      string // digest of the template
 }
 
 // newScope reads the scope of a signing key, nil for a plain key.
@@ -37,8 +37,7 @@ func newScope(s jwt.Scope) (*scope, error) {
 
 var errNotEmpty = errors.New("a user of a scoped signing key has permissions or limits of its own")
 
-// apply returns what a user gets: the template, with what is known of user and account
-// filled in.
+// apply returns a user's permissions: the template, expanded for the user and account.
 func (s *scope) apply(user *jwt.UserClaims, in *auth.Account) (jwt.UserPermissionLimits, error) {
 	if !user.HasEmptyPermissions() {
 		return jwt.UserPermissionLimits{}, errNotEmpty

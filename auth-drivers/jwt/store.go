@@ -9,25 +9,25 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// store is where account JWTs come from. All methods are safe for concurrent use.
+// store supplies account JWTs. All methods are safe for concurrent use.
 type store interface {
 	// load returns the JWT of an account. The error is auth.ErrUnknownAccount when
 	// there is none.
 	load(ctx context.Context, key string) (string, error)
-	// save takes over a JWT that can be read; inUse says whether somebody needs it now.
+	// save stores a decoded JWT. inUse reports whether the account is loaded.
 	save(d *document, by auth.Origin, inUse bool) (auth.Saved, error)
-	// list and remove are errors.ErrUnsupported where nothing is kept.
+	// list and remove return errors.ErrUnsupported if the store keeps no JWTs.
 	list() ([]auth.Kept, error)
 	remove(key string) error
-	deletes() error // why nothing is deleted at all, nil when it is
-	// shared reports whether other servers may have what this one has not.
+	checkDelete() error // returns an error if deleting is disabled
+	// shared reports whether other servers may have JWTs that this one lacks.
 	shared() bool
-	// awaitsSystem reports whether the system account may begin without a JWT.
+	// awaitsSystem reports whether the system account may start without a JWT.
 	awaitsSystem() bool
 	close() error
 }
 
-// openStore opens the store that the settings name, with the preloaded JWTs in it.
+// openStore opens the configured store and adds the preloaded JWTs.
 func openStore(ctx context.Context, settings *option.Settings, h host.Host) (store, error) {
 	r, preload := resolverOption.Get(settings), preloadOption.Get(settings)
 	if r == nil || typeOption.Get(r) == memoryResolver {
@@ -43,10 +43,10 @@ func openStore(ctx context.Context, settings *option.Settings, h host.Host) (sto
 	for key, text := range preload {
 		saved, err := readDocument(text)
 		if err == nil && saved.key != key {
-			err = errOther
+			err = errWrongAccount
 		}
 		if err == nil {
-			_, err = d.save(saved, auth.Copied, true) // what was pushed since then stays
+			_, err = d.save(saved, auth.Copied, true) // keeps a newer JWT that was pushed
 		}
 		if err != nil {
 			return nil, fmt.Errorf("resolver_preload of %s: %w", key, err)

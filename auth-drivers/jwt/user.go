@@ -16,10 +16,9 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Authenticate judges attempts that show a user JWT (accounts, user JWT
-// authentication).
+// Authenticate decides attempts that have a user JWT (accounts, user JWT authentication).
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	user, text := a.shown(attempt)
+	user, text := a.presentedClaims(attempt)
 	if user == nil {
 		if attempt.JWT != "" {
 			return reject(auth.BadCredentials, "cannot decode the user JWT"), nil
@@ -28,9 +27,9 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	}
 	now := a.host.Now()
 	if issued, ok := issuanceOf(attempt.Before); ok {
-		return a.judgeIssued(ctx, attempt.Before, issued)
+		return a.recheckIssued(ctx, attempt.Before, issued)
 	}
-	if verdict, ok := inTime(user, now); !ok {
+	if verdict, ok := checkClaims(user, now); !ok {
 		return verdict, nil
 	}
 	key := user.IssuerAccount
@@ -45,7 +44,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 		return a.unresolved(key, err)
 	}
 	verdict := in.admit(user, attempt, now)
-	if verdict.Outcome == auth.Accept && in.delegation.decides(user.Subject) && !lives(attempt.Before, user) {
+	if verdict.Outcome == auth.Accept && in.delegation.appliesTo(user.Subject) && !isConnectedAs(attempt.Before, user) {
 		asked := *attempt
 		asked.JWT = text
 		return a.delegate(ctx, in, &asked, verdict.Identity)
@@ -53,10 +52,9 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	return verdict, nil
 }
 
-// shown returns the claims that an attempt shows: in the place of a password where
-// clients have no other, as a JWT, or those that the configuration has for everybody
-// else. They are nil when there are none.
-func (a *authenticator) shown(attempt *auth.Attempt) (user *jwt.UserClaims, text string) {
+// presentedClaims returns the first user JWT among the password of an MQTT client, the attempt's JWT and the default
+// sentinel. It returns nil if there is none.
+func (a *authenticator) presentedClaims(attempt *auth.Attempt) (user *jwt.UserClaims, text string) {
 	candidates := []string{attempt.JWT, a.sentinel}
 	if attempt.Type == auth.MQTT || attempt.Type == auth.MQTTWS || attempt.Type == auth.Module {
 		candidates = slices.Insert(candidates, 0, attempt.Password)
@@ -72,8 +70,8 @@ func (a *authenticator) shown(attempt *auth.Attempt) (user *jwt.UserClaims, text
 	return nil, ""
 }
 
-// inTime checks what claims say by themselves.
-func inTime(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
+// checkClaims validates user claims, including their times.
+func checkClaims(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
 	issues := jwt.CreateValidationResults()
 	user.Validate(issues)
 	switch {
@@ -82,12 +80,13 @@ func inTime(user *jwt.UserClaims, now time.Time) (auth.Verdict, bool) {
 	case user.Expires != 0 && user.Expires <= now.Unix():
 		return reject(auth.Expired, "the user JWT of %s expired at %v", user.Subject, grants.Unix(user.Expires)), false
 	case user.NotBefore > now.Unix():
-		return reject(auth.BadCredentials, "the user JWT of %s is not valid before %v", user.Subject, grants.Unix(user.NotBefore)), false
+		return reject(auth.BadCredentials, "the user JWT of %s is not valid before %v",
+			user.Subject, grants.Unix(user.NotBefore)), false
 	}
 	return auth.Verdict{}, true
 }
 
-// unresolved is the verdict when the account's JWT cannot be had.
+// unresolved returns the verdict for a user whose account JWT is unavailable.
 func (a *authenticator) unresolved(key string, err error) (auth.Verdict, error) {
 	var document *auth.DocumentError
 	switch {
@@ -105,23 +104,26 @@ func (a *authenticator) unresolved(key string, err error) (auth.Verdict, error) 
 	return auth.Verdict{}, fmt.Errorf("account %s: %w", key, err)
 }
 
-// admit judges a user of the account.
+// admit returns the verdict for a user of the account.
 func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Time) auth.Verdict {
 	scope, known := r.signers.scope(user.Issuer)
-	before, live := attempt.Before, lives(attempt.Before, user)
+	before, live := attempt.Before, isConnectedAs(attempt.Before, user)
 	switch {
 	case !known && live:
 		return reject(auth.TermsChanged, "account %s no longer has the signing key %s", r.account.Name, user.Issuer)
 	case !known:
-		return reject(auth.UnknownCredentials, "account %s does not have the signing key %s", r.account.Name, user.Issuer)
+		return reject(auth.UnknownCredentials, "account %s does not have the signing key %s",
+			r.account.Name, user.Issuer)
 	case live && before.Proof != scope.name():
 		return reject(auth.TermsChanged, "the scope of the signing key %s has changed", user.Issuer)
 	}
 	granted := user.UserPermissionLimits
 	if scope != nil {
 		var err error
-		if granted, err = scope.apply(user, r.account); err != nil {
-			return reject(auth.BadCredentials, "user %s of the scoped signing key %s: %v", user.Subject, user.Issuer, err)
+		granted, err = scope.apply(user, r.account)
+		if err != nil {
+			return reject(auth.BadCredentials, "user %s of the scoped signing key %s: %v",
+				user.Subject, user.Issuer, err)
 		}
 		if user.Issuer == r.account.Name {
 			granted.NatsLimits = user.NatsLimits // nats-server takes limits only from the scopes of other keys
@@ -138,11 +140,18 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 	case !granted.BearerToken && !signed(user.Subject, attempt):
 		return reject(auth.BadCredentials, "user %s: missing or wrong signature", user.Subject)
 	case r.revoked.IsRevoked(user.Subject, grants.Unix(user.IssuedAt)):
-		return reject(auth.Revoked, "user %s: the JWT issued at %v is revoked", user.Subject, grants.Unix(user.IssuedAt))
+		return reject(auth.Revoked, "user %s: the JWT issued at %v is revoked",
+			user.Subject, grants.Unix(user.IssuedAt))
 	}
 	terms.Account = r.account.Name
 	verdict := terms.Admit(attempt, now, auth.Identity{
-		User: user.Subject, Name: user.Name, Key: user.Subject, Issuer: user.Issuer, Bearer: granted.BearerToken, Tags: user.Tags, Proof: scope.name(),
+		User:   user.Subject,
+		Name:   user.Name,
+		Key:    user.Subject,
+		Issuer: user.Issuer,
+		Bearer: granted.BearerToken,
+		Tags:   user.Tags,
+		Proof:  scope.name(),
 		Limits: limits(granted.NatsLimits),
 	})
 	if id := verdict.Identity; id != nil {
@@ -151,12 +160,12 @@ func (r *record) admit(user *jwt.UserClaims, attempt *auth.Attempt, now time.Tim
 	return verdict
 }
 
-// lives reports whether somebody who is connected is that user.
-func lives(before *auth.Identity, user *jwt.UserClaims) bool {
+// isConnectedAs reports whether before, the identity of a live connection, is that user.
+func isConnectedAs(before *auth.Identity, user *jwt.UserClaims) bool {
 	return before != nil && before.Key == user.Subject && before.Issuer == user.Issuer
 }
 
-// name tells the contents of scopes apart; a plain key has none.
+// name returns the digest of a scope, or "" for an unscoped key.
 func (s *scope) name() string {
 	if s == nil {
 		return ""
@@ -200,14 +209,14 @@ func reject(reason auth.Reason, detail string, args ...any) auth.Verdict {
 	return auth.Verdict{Outcome: auth.Reject, Reason: reason, Detail: fmt.Sprintf(detail, args...)}
 }
 
-// Refusals of a sentinel.
+// Errors of CheckSentinel.
 var (
 	errSentinelUnreadable = errors.New("default sentinel JWT not valid")
 	errSentinelNotBearer  = errors.New("default sentinel must be a bearer token")
 )
 
-// CheckSentinel returns an error unless a JWT may stand for clients that show none: it
-// needs no signature, or has its permissions from a scoped signing key.
+// CheckSentinel returns an error unless a JWT can serve clients that send none: it must be a bearer token, or take its
+// permissions from a scoped signing key.
 func CheckSentinel(text string) error {
 	claims, err := jwt.DecodeUserClaims(text)
 	switch {

@@ -21,13 +21,13 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
-// web is a server that answers a GET of its URL and an account key with the JWT.
+// web is the URL resolver. A GET of the base URL and an account key returns the JWT.
 type web struct {
 	base   string
 	client *http.Client
 }
 
-// openWeb makes sure that the server is there: it has to answer for the URL alone.
+// openWeb checks that the server responds at the base URL.
 func openWeb(ctx context.Context, r *option.Settings) (*web, error) {
 	transport := &http.Transport{
 		Proxy: http.ProxyFromEnvironment, MaxIdleConns: 10, IdleConnTimeout: 30 * time.Second,
@@ -39,7 +39,10 @@ func openWeb(ctx context.Context, r *option.Settings) (*web, error) {
 		}
 		transport.TLSClientConfig = verify
 	}
-	w := &web{base: strings.TrimSuffix(urlOption.Get(r), "/") + "/", client: &http.Client{Transport: transport, Timeout: timeoutOption.Get(r)}}
+	w := &web{
+		base:   strings.TrimSuffix(urlOption.Get(r), "/") + "/",
+		client: &http.Client{Transport: transport, Timeout: timeoutOption.Get(r)},
+	}
 	if _, err := w.get(ctx, ""); err != nil {
 		return nil, err
 	}
@@ -68,7 +71,7 @@ func clientTLS(t *option.Settings) (*tls.Config, error) {
 	return c, nil
 }
 
-// statusError is an answer without a JWT.
+// statusError is an HTTP status other than 200.
 type statusError int
 
 func (e statusError) Error() string { return fmt.Sprintf("%d %s", int(e), http.StatusText(int(e))) }
@@ -85,11 +88,11 @@ func (w *web) load(ctx context.Context, key string) (string, error) {
 func (w *web) get(ctx context.Context, key string) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, w.base+key, nil)
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), unwrapped(err))
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), withoutURL(err))
 	}
 	response, err := w.client.Do(request)
 	if err != nil {
-		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), unwrapped(err))
+		return "", fmt.Errorf("could not fetch <%q>: %w", redact.URL(w.base+key), withoutURL(err))
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
@@ -102,12 +105,11 @@ func (w *web) get(ctx context.Context, key string) (string, error) {
 	return string(body), nil
 }
 
-// unwrapped is an error of the HTTP client without the URL, which may hold
-// credentials.
-func unwrapped(err error) error {
-	var of *url.Error
-	if errors.As(redact.Error(err), &of) {
-		return of.Err
+// withoutURL strips the URL, which may hold credentials, from an error of the HTTP client.
+func withoutURL(err error) error {
+	var urlErr *url.Error
+	if errors.As(redact.Error(err), &urlErr) {
+		return urlErr.Err
 	}
 	return err
 }
@@ -118,7 +120,7 @@ func (*web) save(d *document, _ auth.Origin, inUse bool) (auth.Saved, error) {
 
 func (*web) list() ([]auth.Kept, error) { return nil, errors.ErrUnsupported }
 func (*web) remove(string) error        { return errors.ErrUnsupported }
-func (*web) deletes() error             { return errors.ErrUnsupported }
+func (*web) checkDelete() error         { return errors.ErrUnsupported }
 func (*web) shared() bool               { return false }
 func (*web) awaitsSystem() bool         { return true }
 

@@ -41,7 +41,8 @@ func (d *directory) use(ctx context.Context, exchange func(*ldap.Conn) error) er
 			return nil
 		}
 		failures = append(failures, fmt.Sprintf("%s: %v", d.servers[at].url, err))
-		if d.preferred.CompareAndSwap(at, (at+1)%count); ctx.Err() != nil {
+		d.preferred.CompareAndSwap(at, (at+1)%count)
+		if ctx.Err() != nil {
 			break
 		}
 	}

@@ -42,7 +42,8 @@ func (l *lookup) readGroups(conn *ldap.Conn, user result) ([]*ldap.DN, error) {
 	groups := make([]*ldap.DN, len(names))
 	for i, name := range names {
 		var err error
-		if groups[i], err = ldap.ParseDN(name); err != nil {
+		groups[i], err = ldap.ParseDN(name)
+		if err != nil {
 			return nil, fmt.Errorf("group %.200q of %q is not a DN", name, user.entry.DN)
 		}
 	}

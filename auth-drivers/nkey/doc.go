@@ -1,8 +1,6 @@
-// Package nkey is the authenticator that knows users by their public key: the
-// client proves to hold the private one by signing the nonce of its INFO.
+// Package nkey authenticates users by their public key. The client proves that it holds the private key by signing the
+// nonce in INFO.
 //
-// Every attempt that carries an nkey is its own, also one with an unknown key:
-// a client that shows a key wants to be nobody else. The host opens it for the
-// nkeys of the configuration's authorization and accounts blocks, or with a
-// configuration of its own in an auth chain.
+// It decides every attempt that has an nkey, and rejects an unknown key instead of passing it down the chain. The host
+// opens it for the nkeys in the authorization and accounts blocks, or with its own settings in an auth chain.
 package nkey

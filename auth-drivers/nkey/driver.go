@@ -15,7 +15,7 @@ import (
 // Driver makes authenticators for users with public keys.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "nkey",
@@ -26,7 +26,7 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// Open takes over the keys of the settings.
+// Open parses the users' public keys.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	a := &authenticator{host: h, users: make(map[string]*user)}
 	for _, entry := range usersOption.Get(settings) {
@@ -41,7 +41,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 }
 
 type user struct {
-	key   nkeys.KeyPair // public half only
+	key   nkeys.KeyPair // public key only
 	terms auth.Terms
 }
 
@@ -53,8 +53,7 @@ type authenticator struct {
 	users map[string]*user // by public key
 }
 
-// Authenticate judges attempts that carry an nkey. The configured default user
-// needs no signature.
+// Authenticate decides attempts that have an nkey. The configured default user needs no signature.
 func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.NKey == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil

@@ -70,7 +70,9 @@ func checkSettings(n *option.Node, s *option.Settings) {
 	} else if _, err := providerURL(s); err != nil {
 		n.Report().Errorf(s.PosOf(urlOption(s)), "%s: %v", urlOption(s), err)
 	}
-	cooldown, refresh, maxAge := cooldownOption.Get(s), refreshOption.Get(s), maxAgeOption.Get(s)
+	cooldown := cooldownOption.Get(s)
+	refresh := refreshOption.Get(s)
+	maxAge := maxAgeOption.Get(s)
 	if cooldown <= 0 || refresh < cooldown || maxAge <= refresh {
 		n.Errorf("expected 0 < key_cooldown <= key_refresh < key_max_age, got %v, %v and %v", cooldown, refresh, maxAge)
 	}

@@ -171,8 +171,12 @@ func (c *keyCache) fetch() {
 	set := &keySet{keys: keys, fetched: c.host.Now()}
 
 	c.mu.Lock()
-	previous, wasFailing, done := c.set, c.failure != nil, c.inflight
-	c.ended, c.failure, c.inflight = set.fetched, err, nil
+	previous := c.set
+	wasFailing := c.failure != nil
+	done := c.inflight
+	c.ended = set.fetched
+	c.failure = err
+	c.inflight = nil
 	if err == nil {
 		c.set = set
 		c.notes.Store(noteKey{c.provider.issuer, c.provider.jwksURL}, set)

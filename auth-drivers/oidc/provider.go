@@ -56,7 +56,8 @@ func (p *provider) fetchKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
 	location := p.jwksURL
 	if location == "" {
 		var err error
-		if location, err = p.discover(ctx); err != nil {
+		location, err = p.discover(ctx)
+		if err != nil {
 			return nil, fmt.Errorf("discovery: %w", err)
 		}
 	}

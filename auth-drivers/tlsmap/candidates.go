@@ -10,9 +10,9 @@ import (
 // certificateNames are the names under which a certificate can select a user,
 // in the order in which they are tried.
 type certificateNames struct {
-	exact      []string // e-mail addresses, DNS names, URIs
-	subject    name     // nil when the subject cannot be compared as a name
-	afterwards []string // the subject as text, with and without domain components
+	exact        []string // e-mail addresses, DNS names, URIs
+	subject      name     // nil when the subject cannot be compared as a name
+	subjectTexts []string // the subject as text, with and without domain components
 }
 
 // namesOf lists the names of a certificate.
@@ -26,13 +26,13 @@ func namesOf(cert *x509.Certificate) certificateNames {
 	if subject, ok := subjectName(cert.RawSubject); ok {
 		names.subject = subject
 	}
-	// Only the fields that the library knows: its String would add unknown types.
+	// pkix.Name.String would add attribute types that the library does not know.
 	text := cert.Subject.ToRDNSequence().String()
 	if domain := domainComponents(cert.RawSubject); domain != "" {
-		names.afterwards = append(names.afterwards, text+","+domain)
+		names.subjectTexts = append(names.subjectTexts, text+","+domain)
 	}
 	if text != "" {
-		names.afterwards = append(names.afterwards, text)
+		names.subjectTexts = append(names.subjectTexts, text)
 	}
 	return names
 }

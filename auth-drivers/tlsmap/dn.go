@@ -15,10 +15,10 @@ import (
 // equal relative names: attribute types in capitals, multi-valued parts sorted.
 type name []string
 
-// ordered is equal for names with equal parts in the same order.
+// ordered returns a key that is equal for names with the same parts in the same order.
 func (n name) ordered() string { return strings.Join(n, ",") }
 
-// unordered is equal for names with equal parts in any order.
+// unordered returns a key that is equal for names with the same parts in any order.
 func (n name) unordered() string {
 	return strings.Join(slices.Sorted(slices.Values(n)), ",")
 }

@@ -1,11 +1,7 @@
-// Package tlsmap is the authenticator that knows users by their TLS client
-// certificate.
+// Package tlsmap authenticates users by their TLS client certificate.
 //
-// It serves every attempt that comes in on a listener with verify_and_map, and
-// no other: there the certificate alone names the user, whatever CONNECT says.
-// The names of a certificate are tried in a fixed order: e-mail addresses, DNS
-// names and URIs as they are, then the subject as a distinguished name, then the
-// subject as text. The host opens it for the users of the configuration's
-// authorization and accounts blocks, or with a configuration of its own in an
-// auth chain.
+// It decides every attempt on a listener with verify_and_map, and no other. There the certificate alone selects the
+// user, and the user in CONNECT is ignored. The names of a certificate are tried in a fixed order: e-mail addresses,
+// DNS names and URIs literally, then the subject as a distinguished name, then the subject as text. The host opens it
+// for the users in the authorization and accounts blocks, or with its own settings in an auth chain.
 package tlsmap

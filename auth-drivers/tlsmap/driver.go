@@ -12,7 +12,7 @@ import (
 // Driver makes authenticators for users with certificates.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "tlsmap",
@@ -23,7 +23,7 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// Open takes over the users of the settings.
+// Open indexes the configured users.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	return &authenticator{host: h, users: newIndex(roster.Read(settings))}, nil
 }
@@ -36,8 +36,8 @@ type authenticator struct {
 	users *index
 }
 
-// Authenticate judges attempts on listeners where the certificate names the
-// user. A password, if the user has one, is needed as well.
+// Authenticate decides attempts on listeners that map certificates to users. A user who has a password must send it
+// too.
 func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.TLS == nil || !attempt.TLS.MapUser {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
@@ -50,9 +50,12 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 	}
 	user := a.users.find(namesOf(attempt.TLS.PeerCertificates[0]), attempt.Type)
 	if user == nil {
-		return auth.Verdict{Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no user for the client certificate"}, nil
+		return auth.Verdict{
+			Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no user for the client certificate",
+		}, nil
 	}
-	return user.Admit(attempt, a.host.Now(), user.Password.Proven(attempt) || user.Password.Matches(attempt.Password)), nil
+	return user.Admit(attempt, a.host.Now(),
+		user.Password.Proven(attempt) || user.Password.Matches(attempt.Password)), nil
 }
 
 func refused(why string) auth.Verdict {

@@ -7,8 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// index finds users by the names of a certificate. Where several users answer to
-// one name, they stand in the order of the settings.
+// index finds users by the names of a certificate. Users who match the same name are in configuration order.
 type index struct {
 	exact     map[string][]*roster.User
 	ordered   map[string][]*roster.User // by distinguished name
@@ -23,7 +22,7 @@ func newIndex(users []*roster.User) *index {
 	}
 	for _, user := range users {
 		x.exact[user.Name] = append(x.exact[user.Name], user)
-		if n, err := parseName(user.Name); err == nil { // most users are no distinguished names
+		if n, err := parseName(user.Name); err == nil { // most user names are not distinguished names
 			x.ordered[n.ordered()] = append(x.ordered[n.ordered()], user)
 			x.unordered[n.unordered()] = append(x.unordered[n.unordered()], user)
 		}
@@ -54,7 +53,7 @@ func (x *index) find(names certificateNames, t auth.ConnectionType) *roster.User
 			return user
 		}
 	}
-	for _, text := range names.afterwards {
+	for _, text := range names.subjectTexts {
 		if user := first(x.exact[text]); user != nil {
 			return user
 		}

@@ -1,8 +1,6 @@
-// Package token is the authenticator that knows one shared token.
+// Package token authenticates clients by one shared token.
 //
-// It serves attempts that carry a token. A token that is not its own is left to
-// the rest of the chain: MQTT clients show their password as a token, too, and
-// another driver may know it. The host opens it for the token of the
-// configuration's authorization block, or with a configuration of its own in an
-// auth chain.
+// A token that does not match is left to the rest of the chain: an MQTT client's password is also offered as a token,
+// and another driver may accept it. The host opens it for the token in the authorization block, or with its own
+// settings in an auth chain.
 package token

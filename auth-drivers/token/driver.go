@@ -12,7 +12,7 @@ import (
 // Driver makes authenticators for a token.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "token",
@@ -24,15 +24,14 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// Open takes over the token of the settings.
+// Open returns an authenticator for the configured token.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	token := secret.Of(tokenOption.Get(settings))
 	return &authenticator{
 		host:  h,
 		token: token,
 		terms: auth.TermsOf(settings),
-		// Everybody who knows the token: it must not show in logs and monitoring, and
-		// nothing else tells the holders apart.
+		// All clients share one identity. The token must not appear in logs or monitoring.
 		identity: auth.Identity{User: option.Redacted, Key: "token", Proof: token.Proof()},
 	}, nil
 }
@@ -47,7 +46,7 @@ type authenticator struct {
 	identity auth.Identity
 }
 
-// Authenticate judges attempts that carry the token.
+// Authenticate accepts attempts that have the token.
 func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.Token == "" || !a.token.Proven(attempt) && !a.token.Matches(attempt.Token) {
 		return auth.Verdict{Outcome: auth.NotMine}, nil

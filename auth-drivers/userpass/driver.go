@@ -13,7 +13,7 @@ import (
 // Driver makes authenticators for users with passwords.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "userpass",
@@ -25,7 +25,7 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// Open takes over the users of the settings.
+// Open indexes the configured users.
 func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	a := &authenticator{
 		host:            h,
@@ -54,14 +54,12 @@ type authenticator struct {
 	host            host.Host
 	users           map[string]*roster.User
 	requirePassword bool
-	// decoy is what the password of an unknown user is compared with, the
-	// costliest hash of all, so that the time taken does not tell which names exist. A
-	// connection that is judged again waits for no answer.
+	// decoy is the most expensive configured hash. An unknown user's password is compared with it, so that timing does
+	// not reveal which names exist. A re-check skips this, because no client waits for it.
 	decoy secret.Secret
 }
 
-// Authenticate judges attempts that carry a user name it knows. The configured
-// default user needs no password.
+// Authenticate decides attempts that have a known user name. The configured default user needs no password.
 func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.User == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
@@ -73,9 +71,9 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
-	right := attempt.Default || user.Password.Proven(attempt) ||
+	authenticated := attempt.Default || user.Password.Proven(attempt) ||
 		user.Password.Matches(attempt.Password) && !(user.Password.Empty() && a.requirePassword)
-	return user.Admit(attempt, a.host.Now(), right), nil
+	return user.Admit(attempt, a.host.Now(), authenticated), nil
 }
 
 // Close has nothing to release.

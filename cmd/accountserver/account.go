@@ -14,10 +14,10 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// account answers with the JWT of an account.
+// account serves the JWT of an account.
 func (s *Server) account(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Query().Has("jti") {
-		return &refusal{http.StatusNotImplemented, "lookup by jti is no longer supported", nil}
+		return &httpError{http.StatusNotImplemented, "lookup by jti is no longer supported", nil}
 	}
 	key := r.PathValue("key")
 	d := s.store.load(key)
@@ -25,14 +25,14 @@ func (s *Server) account(w http.ResponseWriter, r *http.Request) error {
 		d = s.system
 	}
 	if d == nil {
-		return &refusal{http.StatusNotFound, "no matching account JWT", nil}
+		return &httpError{http.StatusNotFound, "no matching account JWT", nil}
 	}
-	if asks(r, "check") && d.ended(time.Now()) {
-		return &refusal{http.StatusNotFound, "the account JWT has expired", nil}
+	if queryFlag(r, "check") && d.expired(time.Now()) {
+		return &httpError{http.StatusNotFound, "the account JWT has expired", nil}
 	}
-	if asks(r, "notify") {
-		if err := s.tell(d); err != nil {
-			return &refusal{http.StatusInternalServerError, "error sending notification of change", err}
+	if queryFlag(r, "notify") {
+		if err := s.publishUpdate(d); err != nil {
+			return &httpError{http.StatusInternalServerError, "error sending notification of change", err}
 		}
 	}
 	return serveJWT(w, r, d.id, d.text, d.expires)
@@ -41,21 +41,21 @@ func (s *Server) account(w http.ResponseWriter, r *http.Request) error {
 // serveJWT serves a JWT in the form that the query asks for.
 func serveJWT(w http.ResponseWriter, r *http.Request, id, text string, expires time.Time) error {
 	switch {
-	case asks(r, "text"):
+	case queryFlag(r, "text"):
 		return reply(w, plainText, text)
-	case asks(r, "decode"):
+	case queryFlag(r, "decode"):
 		readable, err := render(text)
 		if err != nil {
 			return err
 		}
 		return reply(w, plainText, readable)
 	}
-	return cached(w, r, id, text, expires)
+	return serveCacheable(w, r, id, text, expires)
 }
 
-// postAccount takes over the JWT of an account.
+// postAccount stores the JWT of an account.
 func (s *Server) postAccount(w http.ResponseWriter, r *http.Request) error {
-	text, err := s.posted(w, r)
+	text, err := s.readPosted(w, r)
 	if err != nil {
 		return err
 	}
@@ -66,21 +66,21 @@ func (s *Server) postAccount(w http.ResponseWriter, r *http.Request) error {
 	if d.pending != "" {
 		w.Header().Set("Content-Type", plainText)
 		w.WriteHeader(http.StatusAccepted)
-		_, _ = io.WriteString(w, d.pending) // a client that went away is its own business
+		_, _ = io.WriteString(w, d.pending) // fails only if the client has disconnected
 		return nil
 	}
 	if err := s.store.save(d.document); err != nil {
-		return &refusal{http.StatusInternalServerError, "error saving JWT", err}
+		return &httpError{http.StatusInternalServerError, "error saving JWT", err}
 	}
-	if err := s.tell(d.document); err != nil {
-		return &refusal{http.StatusInternalServerError, "error sending notification of change", err}
+	if err := s.publishUpdate(d.document); err != nil {
+		return &httpError{http.StatusInternalServerError, "error sending notification of change", err}
 	}
 	s.log.Noticef("Updated the JWT of account %s to %s", d.key, d.id)
 	return nil
 }
 
-// posted reads the JWT in a request, if JWTs are taken at all.
-func (s *Server) posted(w http.ResponseWriter, r *http.Request) (string, error) {
+// readPosted reads the JWT in a request. It fails if the server does not accept JWTs.
+func (s *Server) readPosted(w http.ResponseWriter, r *http.Request) (string, error) {
 	why := ""
 	switch {
 	case s.store.readOnly:
@@ -90,30 +90,30 @@ func (s *Server) posted(w http.ResponseWriter, r *http.Request) (string, error) 
 	}
 	if why != "" {
 		w.Header().Set("Allow", http.MethodGet)
-		return "", &refusal{http.StatusMethodNotAllowed, why, nil}
+		return "", &httpError{http.StatusMethodNotAllowed, why, nil}
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, jwt.MaxTokenSize))
 	var long *http.MaxBytesError
 	switch {
 	case errors.As(err, &long):
-		return "", &refusal{http.StatusRequestEntityTooLarge, errTooLarge.Error(), nil}
+		return "", &httpError{http.StatusRequestEntityTooLarge, errTooLarge.Error(), nil}
 	case err != nil:
-		return "", &refusal{http.StatusBadRequest, "bad JWT in request", err}
+		return "", &httpError{http.StatusBadRequest, "bad JWT in request", err}
 	}
 	return string(body), nil
 }
 
-// submission is a JWT that may be stored, or the reason why there is none yet.
+// submission is a JWT that may be stored, or the signing service's message if signing is pending.
 type submission struct {
 	*document
 	pending string
 }
 
-// admit holds a JWT that was sent for an account against all rules.
+// admit validates a JWT that was posted for an account.
 func (s *Server) admit(ctx context.Context, key, text string) (submission, error) {
 	claims, d, err := decode(text)
 	bad := func(text string) (submission, error) {
-		return submission{}, &refusal{http.StatusBadRequest, text, err}
+		return submission{}, &httpError{http.StatusBadRequest, text, err}
 	}
 	switch {
 	case err != nil:
@@ -137,11 +137,11 @@ func (s *Server) admit(ctx context.Context, key, text string) (submission, error
 		}
 		return bad("untrusted issuer in request")
 	}
-	return submission{document: d}, valid(claims)
+	return submission{document: d}, validate(claims)
 }
 
-// selfSigned reports whether the account itself signed a JWT, with its own key or with
-// one that is its signing key by the JWT that is stored as well as by the new one.
+// selfSigned reports whether a JWT was signed by the account's own key, or by a signing key that both the stored and
+// the new JWT list.
 func (s *Server) selfSigned(d *document) bool {
 	if d.issuer == d.key {
 		return true
@@ -150,24 +150,28 @@ func (s *Server) selfSigned(d *document) bool {
 	return before != nil && slices.Contains(before.signers, d.issuer) && slices.Contains(d.signers, d.issuer)
 }
 
-// sign has a service sign a JWT in the name of the operator.
+// sign asks the signing service to sign a JWT on behalf of the operator.
 func (s *Server) sign(ctx context.Context, d *document) (submission, error) {
-	answer, err := s.askSigner(ctx, d.text)
+	answer, err := s.requestSignature(ctx, d.text)
 	if err != nil {
-		return submission{}, &refusal{http.StatusInternalServerError, "error signing JWT", err}
+		return submission{}, &httpError{http.StatusInternalServerError, "error signing JWT", err}
 	}
 	claims, signed, err := decode(answer)
 	if err != nil {
 		return submission{pending: answer}, nil
 	}
 	if signed.key != d.key || !s.trusted(signed.issuer) {
-		return submission{}, &refusal{http.StatusInternalServerError, "error signing JWT", fmt.Errorf("the service returned a JWT of %s signed by %s", signed.key, signed.issuer)}
+		return submission{}, &httpError{
+			http.StatusInternalServerError,
+			"error signing JWT",
+			fmt.Errorf("the service returned a JWT of %s signed by %s", signed.key, signed.issuer),
+		}
 	}
-	return submission{document: signed}, valid(claims)
+	return submission{document: signed}, validate(claims)
 }
 
-// valid holds claims against the rules that JWTs have for themselves.
-func valid(claims jwt.Claims) error {
+// validate checks claims, including their times.
+func validate(claims jwt.Claims) error {
 	issues := jwt.CreateValidationResults()
 	claims.Validate(issues)
 	if !issues.IsBlocking(true) {
@@ -177,5 +181,5 @@ func valid(claims jwt.Claims) error {
 	for _, issue := range issues.Issues {
 		lines = append(lines, "\t - "+issue.Description)
 	}
-	return &refusal{http.StatusBadRequest, strings.Join(lines, "\n"), nil}
+	return &httpError{http.StatusBadRequest, strings.Join(lines, "\n"), nil}
 }

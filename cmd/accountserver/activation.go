@@ -14,15 +14,14 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// activationHash is the form of the name of an activation token: base32 of a SHA-256
-// sum.
+// activationHash matches the name of an activation token: a SHA-256 sum in base32.
 var activationHash = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Z2-7]{52}====$`)
 })
 
-// activation answers with an activation token.
+// activation serves an activation token.
 func (s *Server) activation(w http.ResponseWriter, r *http.Request) error {
-	none := &refusal{http.StatusNotFound, "no matching activation JWT", nil}
+	none := &httpError{http.StatusNotFound, "no matching activation JWT", nil}
 	hash := r.PathValue("hash")
 	if s.store.nsc || !activationHash().MatchString(hash) {
 		return none
@@ -36,11 +35,11 @@ func (s *Server) activation(w http.ResponseWriter, r *http.Request) error {
 		claims, err = jwt.DecodeActivationClaims(text)
 	}
 	if err != nil {
-		return &refusal{http.StatusInternalServerError, "error loading JWT", err}
+		return &httpError{http.StatusInternalServerError, "error loading JWT", err}
 	}
-	if asks(r, "notify") {
-		if err := s.tellActivation(claims, hash, text); err != nil {
-			return &refusal{http.StatusInternalServerError, "error sending notification of change", err}
+	if queryFlag(r, "notify") {
+		if err := s.publishActivation(claims, hash, text); err != nil {
+			return &httpError{http.StatusInternalServerError, "error sending notification of change", err}
 		}
 	}
 	var expires time.Time
@@ -50,9 +49,9 @@ func (s *Server) activation(w http.ResponseWriter, r *http.Request) error {
 	return serveJWT(w, r, claims.ID, text, expires)
 }
 
-// postActivation takes over an activation token.
+// postActivation stores an activation token.
 func (s *Server) postActivation(w http.ResponseWriter, r *http.Request) error {
-	text, err := s.posted(w, r)
+	text, err := s.readPosted(w, r)
 	if err != nil {
 		return err
 	}
@@ -61,20 +60,20 @@ func (s *Server) postActivation(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := writeFile(s.store.file(hash), text); err != nil {
-		return &refusal{http.StatusInternalServerError, "error saving activation JWT", err}
+		return &httpError{http.StatusInternalServerError, "error saving activation JWT", err}
 	}
-	if err := s.tellActivation(claims, hash, text); err != nil {
-		return &refusal{http.StatusInternalServerError, "error sending notification of change", err}
+	if err := s.publishActivation(claims, hash, text); err != nil {
+		return &httpError{http.StatusInternalServerError, "error sending notification of change", err}
 	}
 	s.log.Noticef("Updated the activation of %q by %s for %s", claims.ImportSubject, claims.Issuer, claims.Subject)
 	return nil
 }
 
-// admitActivation reads an activation token and returns the hash that names it.
+// admitActivation validates an activation token and returns the hash that names it.
 func (s *Server) admitActivation(text string) (*jwt.ActivationClaims, string, error) {
 	claims, err := jwt.DecodeActivationClaims(text)
 	bad := func(text string) (*jwt.ActivationClaims, string, error) {
-		return nil, "", &refusal{http.StatusBadRequest, text, err}
+		return nil, "", &httpError{http.StatusBadRequest, text, err}
 	}
 	switch {
 	case err != nil:
@@ -86,7 +85,7 @@ func (s *Server) admitActivation(text string) (*jwt.ActivationClaims, string, er
 	case !s.mayActivate(claims):
 		return bad("untrusted activation JWT Issuer in request")
 	}
-	if err := valid(claims); err != nil {
+	if err := validate(claims); err != nil {
 		return nil, "", err
 	}
 	hash, err := claims.HashID()
@@ -96,8 +95,8 @@ func (s *Server) admitActivation(text string) (*jwt.ActivationClaims, string, er
 	return claims, hash, nil
 }
 
-// mayActivate reports whether the issuer of an activation is an operator, or an account
-// that is stored, or a signing key of the latter. Anybody else could fill the disk.
+// mayActivate reports whether the issuer of an activation is a trusted operator, a stored account or one of its signing
+// keys. Accepting any issuer would let anyone fill the disk.
 func (s *Server) mayActivate(claims *jwt.ActivationClaims) bool {
 	if nkeys.IsValidPublicOperatorKey(claims.Issuer) {
 		return s.trusted(claims.Issuer)
@@ -106,7 +105,7 @@ func (s *Server) mayActivate(claims *jwt.ActivationClaims) bool {
 	return exporter != nil && (claims.Issuer == exporter.key || slices.Contains(exporter.signers, claims.Issuer))
 }
 
-// exporterOf is the account whose export a token activates.
+// exporterOf returns the account whose export a token activates.
 func exporterOf(claims *jwt.ActivationClaims) string {
 	return cmp.Or(claims.IssuerAccount, claims.Issuer)
 }

@@ -29,8 +29,7 @@ const (
 	responders  = "responder"
 )
 
-// brokers is the connection to those that are told of changes, as a user of their
-// system account.
+// brokers is the connection on which changes are published, as a user of the brokers' system account.
 type brokers struct {
 	*Server
 	nc       *nats.Conn
@@ -38,7 +37,7 @@ type brokers struct {
 	seq      atomic.Uint64
 }
 
-// identity is what the account server says of itself in answers.
+// identity describes the account server in responses.
 type identity struct {
 	Name    string    `json:"name"`
 	Host    string    `json:"host"`
@@ -48,7 +47,7 @@ type identity struct {
 	Time    time.Time `json:"time"`
 }
 
-// connect begins to connect, and goes on trying until a broker lets it in.
+// connect starts connecting, and retries in the background until a broker accepts.
 func (s *Server) connect(ctx context.Context) error {
 	o := s.options.NATS
 	options := []nats.Option{
@@ -60,7 +59,7 @@ func (s *Server) connect(ctx context.Context) error {
 		nats.ReconnectHandler(func(nc *nats.Conn) {
 			s.log.Noticef("Reconnected to NATS at %s", redact.URL(nc.ConnectedUrl()))
 		}),
-		nats.ReconnectErrHandler(s.unreachable()),
+		nats.ReconnectErrHandler(s.connectErrorLogger()),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil {
 				s.log.Warnf("Disconnected from NATS: %v", err)
@@ -80,11 +79,12 @@ func (s *Server) connect(ctx context.Context) error {
 		options = append(options, clientfiles.TLS(t.Cert, t.Key, t.Root))
 	}
 	b := &brokers{Server: s}
-	if err := b.introduce(); err != nil {
+	if err := b.initIdentity(); err != nil {
 		return err
 	}
 	var err error
-	if b.nc, err = nats.Connect(strings.Join(o.Servers, ","), options...); err != nil {
+	b.nc, err = nats.Connect(strings.Join(o.Servers, ","), options...)
+	if err != nil {
 		err = redact.Error(err)
 		return fmt.Errorf("connecting to NATS: %w", err)
 	}
@@ -93,13 +93,13 @@ func (s *Server) connect(ctx context.Context) error {
 		return fmt.Errorf("connecting to NATS: %w", err)
 	}
 	if !s.store.readOnly {
-		s.running.Go(func() { b.compare(ctx, o.ReconnectWait) })
+		s.running.Go(func() { b.syncLoop(ctx, o.ReconnectWait) })
 	}
 	return nil
 }
 
-// unreachable logs why there is no connection, once per reason.
-func (s *Server) unreachable() nats.ConnErrHandler {
+// connectErrorLogger returns a handler that logs connection errors, except for repeats.
+func (s *Server) connectErrorLogger() nats.ConnErrHandler {
 	last := ""
 	return func(_ *nats.Conn, err error) {
 		if text := err.Error(); text != last {
@@ -109,7 +109,7 @@ func (s *Server) unreachable() nats.ConnErrHandler {
 	}
 }
 
-func (b *brokers) introduce() error {
+func (b *brokers) initIdentity() error {
 	pair, err := nkeys.CreateServer()
 	if err != nil {
 		return err
@@ -129,21 +129,21 @@ func (b *brokers) subscribe() error {
 			return err
 		}
 	}
-	_, err := b.nc.QueueSubscribe(packs, responders, b.give)
+	_, err := b.nc.QueueSubscribe(packs, responders, b.servePack)
 	return err
 }
 
 func (b *brokers) close() {
 	if b.nc.IsConnected() {
-		if err := b.nc.FlushTimeout(goodbye); err != nil {
+		if err := b.nc.FlushTimeout(shutdownTimeout); err != nil {
 			b.log.Warnf("The last changes may not have reached NATS: %v", err)
 		}
 	}
 	b.nc.Close()
 }
 
-// tell publishes the JWT of an account to brokers.
-func (s *Server) tell(d *document) error {
+// publishUpdate publishes the JWT of an account to brokers.
+func (s *Server) publishUpdate(d *document) error {
 	b := s.brokers.Load()
 	if b == nil {
 		return nil
@@ -151,8 +151,8 @@ func (s *Server) tell(d *document) error {
 	return b.nc.Publish(strings.Replace(updates, "*", d.key, 1), []byte(d.text))
 }
 
-// tellActivation publishes an activation token to brokers.
-func (s *Server) tellActivation(claims *jwt.ActivationClaims, hash, text string) error {
+// publishActivation publishes an activation token to brokers.
+func (s *Server) publishActivation(claims *jwt.ActivationClaims, hash, text string) error {
 	b := s.brokers.Load()
 	if b == nil {
 		return nil
@@ -162,8 +162,8 @@ func (s *Server) tellActivation(claims *jwt.ActivationClaims, hash, text string)
 
 var errNoNATS = errors.New("no NATS server is configured")
 
-// askSigner returns what the signing service answers.
-func (s *Server) askSigner(ctx context.Context, text string) (string, error) {
+// requestSignature returns the response of the signing service.
+func (s *Server) requestSignature(ctx context.Context, text string) (string, error) {
 	b := s.brokers.Load()
 	if b == nil {
 		return "", errNoNATS
@@ -177,28 +177,28 @@ func (s *Server) askSigner(ctx context.Context, text string) (string, error) {
 	return string(m.Data), nil
 }
 
-// lookup answers a broker that looks for an account, if it is known.
+// lookup responds to a broker's lookup if the account is known.
 func (b *brokers) lookup(m *nats.Msg) {
 	if d := b.store.load(accountIn(m.Subject)); d != nil {
 		b.respond(m, []byte(d.text))
 	}
 }
 
-// accountIn returns the account that a subject of system services names.
+// accountIn returns the account in a system subject.
 func accountIn(subject string) string {
 	_, rest, _ := strings.Cut(subject, ".ACCOUNT.")
 	key, _, _ := strings.Cut(rest, ".")
 	return key
 }
 
-// update takes over a JWT that somebody else published.
+// update stores a JWT that another client published.
 func (b *brokers) update(m *nats.Msg) {
 	key := accountIn(m.Subject)
 	d, err := readDocument(string(m.Data))
 	switch {
 	case err != nil:
 	case d.key != key:
-		err = errOther
+		err = errWrongAccount
 	case !b.trusted(d.issuer):
 		err = fmt.Errorf("the issuer %s is not trusted", d.issuer)
 	default:
@@ -208,12 +208,12 @@ func (b *brokers) update(m *nats.Msg) {
 		b.log.Warnf("refused the JWT of account %s: %v", key, err)
 	}
 	if m.Reply != "" {
-		b.answer(m, key, err)
+		b.respondToUpdate(m, key, err)
 	}
 }
 
-// answer tells the result of an update, as resolvers do.
-func (b *brokers) answer(m *nats.Msg, key string, failure error) {
+// respondToUpdate sends the result of an update in the resolvers' format.
+func (b *brokers) respondToUpdate(m *nats.Msg, key string, failure error) {
 	type result struct {
 		Account     string `json:"account"`
 		Code        int    `json:"code"`
@@ -229,7 +229,9 @@ func (b *brokers) answer(m *nats.Msg, key string, failure error) {
 	if failure == nil {
 		document.Data = &result{Account: key, Code: 200, Message: "Updated jwt"}
 	} else {
-		document.Error = &result{Account: key, Code: 500, Description: "jwt update resulted in error - " + failure.Error()}
+		document.Error = &result{
+			Account: key, Code: 500, Description: "jwt update resulted in error - " + failure.Error(),
+		}
 	}
 	text, err := json.Marshal(document)
 	if err != nil {
@@ -245,7 +247,7 @@ func (b *brokers) respond(m *nats.Msg, text []byte) {
 	}
 }
 
-// activate takes over an activation token that somebody else published.
+// activate stores an activation token that another client published.
 func (b *brokers) activate(m *nats.Msg) {
 	_, hash, err := b.admitActivation(string(m.Data))
 	if err == nil {
@@ -256,21 +258,21 @@ func (b *brokers) activate(m *nats.Msg) {
 	}
 }
 
-// give sends all JWTs to a resolver that has others.
-func (b *brokers) give(m *nats.Msg) {
+// servePack sends all unexpired JWTs to a resolver whose hash differs. An empty message ends the response.
+func (b *brokers) servePack(m *nats.Msg) {
 	if hash := b.store.hash(); len(m.Data) != sha256.Size || hash != [sha256.Size]byte(m.Data) {
 		now := time.Now()
 		for _, d := range b.store.list() {
-			if !d.ended(now) {
-				b.respond(m, []byte(packed(d)))
+			if !d.expired(now) {
+				b.respond(m, []byte(packLine(d)))
 			}
 		}
 	}
 	b.respond(m, nil)
 }
 
-// compare asks other resolvers for what they have, again and again.
-func (b *brokers) compare(ctx context.Context, every time.Duration) {
+// syncLoop periodically requests the JWTs of other resolvers.
+func (b *brokers) syncLoop(ctx context.Context, every time.Duration) {
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()
 	for {
@@ -279,20 +281,20 @@ func (b *brokers) compare(ctx context.Context, every time.Duration) {
 			return
 		case <-ticker.C:
 			if b.nc.IsConnected() {
-				b.ask(ctx, every)
+				b.requestPack(ctx, every)
 			}
 		}
 	}
 }
 
-// ask merges what one resolver answers.
-func (b *brokers) ask(ctx context.Context, patience time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// requestPack requests the JWTs of one resolver and merges them.
+func (b *brokers) requestPack(ctx context.Context, timeout time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	inbox := b.nc.NewInbox()
 	sub, err := b.nc.SubscribeSync(inbox)
 	if err != nil {
-		return // the connection is gone; there is a next time
+		return // the connection is closed; the next interval retries
 	}
 	defer sub.Unsubscribe()
 	hash := b.store.hash()
@@ -308,14 +310,14 @@ func (b *brokers) ask(ctx context.Context, patience time.Duration) {
 	}
 }
 
-// mergeLine takes over a line of a pack, if it is newer than what is known.
+// mergeLine stores the JWT in a line of a pack if it is newer than the stored one.
 func (s *Server) mergeLine(line string) {
 	key, text, _ := strings.Cut(line, "|")
 	d, err := readDocument(text)
 	switch {
 	case err != nil:
 	case d.key != key:
-		err = errOther
+		err = errWrongAccount
 	case !s.trusted(d.issuer):
 		err = fmt.Errorf("the issuer %s is not trusted", d.issuer)
 	default:

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// document is an account JWT that can be read, whoever signed it. It is immutable.
+// document is a decoded account JWT. Its issuer may be untrusted. It is immutable.
 type document struct {
 	key, text string
 	id        string // of the JWT
@@ -22,12 +22,12 @@ type document struct {
 	issued    int64
 	expires   time.Time // zero means never
 	sum       [sha256.Size]byte
-	signers   []string // keys that may sign for the account, its own excepted
+	signers   []string // the account's signing keys, without its own key
 }
 
 var (
-	errTooLarge = fmt.Errorf("a JWT has at most %d bytes", jwt.MaxTokenSize)
-	errOther    = errors.New("the JWT belongs to another account")
+	errTooLarge     = fmt.Errorf("a JWT has at most %d bytes", jwt.MaxTokenSize)
+	errWrongAccount = errors.New("the JWT belongs to another account")
 )
 
 func readDocument(text string) (*document, error) {
@@ -35,7 +35,7 @@ func readDocument(text string) (*document, error) {
 	return d, err
 }
 
-// decode reads an account JWT, whose signature has to be that of its issuer.
+// decode reads an account JWT and verifies its signature.
 func decode(text string) (*jwt.AccountClaims, *document, error) {
 	text = strings.TrimSpace(text)
 	if len(text) > jwt.MaxTokenSize {
@@ -55,15 +55,15 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 	return claims, d, nil
 }
 
-// ended reports whether the document's time is over.
-func (d *document) ended(now time.Time) bool { return !d.expires.IsZero() && !d.expires.After(now) }
+// expired reports whether the JWT has expired.
+func (d *document) expired(now time.Time) bool { return !d.expires.IsZero() && !d.expires.After(now) }
 
-// olderThan reports whether other may take the place of d when servers compare.
+// olderThan reports whether other replaces d when servers synchronize.
 func (d *document) olderThan(other *document) bool {
 	return d.id != other.id && d.issued <= other.issued
 }
 
-// operator is whose signatures count. It is immutable.
+// operator holds the trusted keys. It is immutable.
 type operator struct {
 	text string
 	keys map[string]bool
@@ -85,8 +85,7 @@ func readOperator(file string) (*operator, error) {
 	return o, nil
 }
 
-// readJWT reads a file that holds one JWT, bare or between the lines that tools put
-// around it.
+// readJWT reads a file that holds one JWT, bare or decorated.
 func readJWT(file string) (string, error) {
 	info, err := os.Stat(file)
 	if err == nil && info.Size() > 2*jwt.MaxTokenSize {

@@ -10,7 +10,7 @@ import (
 
 const suffix = ".jwt"
 
-// layout says where in a folder the files of JWTs lie:
+// layout defines the paths of JWT files in a folder:
 //
 //	KEY.jwt                      a directory
 //	XY/KEYXY.jwt                 with shards
@@ -20,8 +20,8 @@ type layout struct {
 	nsc, shard bool
 }
 
-// file returns the path for an account key, or for the hash of an activation token.
-// There is none in a folder of nsc, where names stand for accounts.
+// file returns the path for an account key, or for the hash of an activation token. It does not apply to an nsc folder,
+// where files are named after accounts.
 func (l layout) file(name string) string {
 	if l.shard {
 		return filepath.Join(l.root, name[len(name)-2:], name+suffix)
@@ -29,8 +29,8 @@ func (l layout) file(name string) string {
 	return filepath.Join(l.root, name+suffix)
 }
 
-// operator is the path of the operator's JWT in a folder of nsc, which is named after
-// the operator; empty in other folders.
+// operator returns the path of the operator's JWT in an nsc folder, which is named after the operator. It returns ""
+// for other layouts.
 func (l layout) operator() string {
 	if !l.nsc {
 		return ""
@@ -38,8 +38,8 @@ func (l layout) operator() string {
 	return filepath.Join(l.root, filepath.Base(l.root)+suffix)
 }
 
-// holds reports whether a path is that of an account's file.
-func (l layout) holds(path string) bool {
+// isAccountFile reports whether a path is that of an account's JWT.
+func (l layout) isAccountFile(path string) bool {
 	name, found := strings.CutSuffix(filepath.Base(path), suffix)
 	if !found {
 		return false
@@ -50,7 +50,7 @@ func (l layout) holds(path string) bool {
 	return nkeys.IsValidPublicAccountKey(name) && path == l.file(name)
 }
 
-// key is the account that the name of a file says, empty when it says none.
+// key returns the account key in a file's name, or "" in an nsc folder.
 func (l layout) key(path string) string {
 	if l.nsc {
 		return ""
@@ -58,7 +58,7 @@ func (l layout) key(path string) string {
 	return strings.TrimSuffix(filepath.Base(path), suffix)
 }
 
-// parent is the folder that holds files, or the folders with them.
+// parent returns the folder that holds the files or their subfolders.
 func (l layout) parent() string {
 	if l.nsc {
 		return filepath.Join(l.root, "accounts")
@@ -66,8 +66,8 @@ func (l layout) parent() string {
 	return l.root
 }
 
-// nests reports whether a path is that of a folder with files below the parent.
-func (l layout) nests(path string) bool {
+// isSubfolder reports whether a path is a subfolder of the parent that may hold files.
+func (l layout) isSubfolder(path string) bool {
 	return (l.nsc || l.shard) && filepath.Dir(path) == l.parent()
 }
 
@@ -79,7 +79,7 @@ func (l layout) folders() ([]string, error) {
 		return nil, err
 	}
 	for _, item := range items {
-		if path := filepath.Join(l.parent(), item.Name()); item.IsDir() && l.nests(path) {
+		if path := filepath.Join(l.parent(), item.Name()); item.IsDir() && l.isSubfolder(path) {
 			all = append(all, path)
 		}
 	}
@@ -94,7 +94,7 @@ func (l layout) files(folder string) ([]string, error) {
 	}
 	var all []string
 	for _, item := range items {
-		if path := filepath.Join(folder, item.Name()); l.holds(path) {
+		if path := filepath.Join(folder, item.Name()); l.isAccountFile(path) {
 			all = append(all, path)
 		}
 	}

@@ -27,7 +27,7 @@ func TestLayoutHolds(t *testing.T) {
 		{layout{nsc: true}, key + ".jwt", false},
 	} {
 		c.layout.root = filepath.FromSlash("/store")
-		if got := c.layout.holds(filepath.Join(c.layout.root, filepath.FromSlash(c.path))); got != c.want {
+		if got := c.layout.isAccountFile(filepath.Join(c.layout.root, filepath.FromSlash(c.path))); got != c.want {
 			t.Errorf("%+v holds %s: %t", c.layout, c.path, got)
 		}
 	}

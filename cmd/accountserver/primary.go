@@ -12,8 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
-// copyPrimary takes over what another account server has. A server that cannot do so
-// begins with what is on disk.
+// copyPrimary merges the JWTs of the primary account server. If that fails, the server starts with its stored JWTs.
 func (s *Server) copyPrimary(ctx context.Context) {
 	r := s.options.Replication
 	if s.store.readOnly {

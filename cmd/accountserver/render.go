@@ -14,35 +14,35 @@ import (
 const indentation = "    "
 
 var (
-	moment     = regexp.MustCompile(`(?m)^( *"(?:iat|exp|nbf)": )(\d+)(,?)$`)
+	timeClaim  = regexp.MustCompile(`(?m)^( *"(?:iat|exp|nbf)": )(\d+)(,?)$`)
 	activation = regexp.MustCompile(`(?m)^( *)"token": "([^"]+)"(,?)$`)
 )
 
-// render makes a JWT readable: header, claims, signature. Times have their date beside
-// them, and activation tokens are opened, so that the result is for people only.
+// render formats a JWT's header, claims and signature for reading. It adds dates to times and decodes activation
+// tokens, so the result is not valid JSON.
 func render(text string) (string, error) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 {
 		return "", fmt.Errorf("a JWT has 3 parts, not %d", len(parts))
 	}
-	header, err := opened(parts[0], "")
+	header, err := indentPart(parts[0], "")
 	if err != nil {
 		return "", err
 	}
-	claims, err := opened(parts[1], "")
+	claims, err := indentPart(parts[1], "")
 	if err != nil {
 		return "", err
 	}
 	claims = activation.ReplaceAllStringFunc(claims, func(line string) string {
 		m := activation.FindStringSubmatch(line)
-		inner, err := nested(m[2], m[1])
+		inner, err := nestedClaims(m[2], m[1])
 		if err != nil {
 			return line
 		}
 		return fmt.Sprintf(`%s"token": %s%s`, m[1], inner, m[3])
 	})
-	claims = moment.ReplaceAllStringFunc(claims, func(line string) string {
-		m := moment.FindStringSubmatch(line)
+	claims = timeClaim.ReplaceAllStringFunc(claims, func(line string) string {
+		m := timeClaim.FindStringSubmatch(line)
 		seconds, err := strconv.ParseInt(m[2], 10, 64)
 		if err != nil {
 			return line
@@ -52,18 +52,18 @@ func render(text string) (string, error) {
 	return header + "\n\n" + claims + "\n\n" + parts[2] + "\n", nil
 }
 
-// nested returns the claims of a JWT inside of another.
-func nested(text, prefix string) (string, error) {
+// nestedClaims returns the claims of an embedded JWT as indented JSON.
+func nestedClaims(text, prefix string) (string, error) {
 	_, rest, _ := strings.Cut(text, ".")
 	claims, _, found := strings.Cut(rest, ".")
 	if !found {
 		return "", fmt.Errorf("%q is not a JWT", text)
 	}
-	return opened(claims, prefix)
+	return indentPart(claims, prefix)
 }
 
-// opened returns an encoded part of a JWT as indented JSON.
-func opened(part, prefix string) (string, error) {
+// indentPart returns an encoded part of a JWT as indented JSON.
+func indentPart(part, prefix string) (string, error) {
 	raw, err := base64.RawURLEncoding.DecodeString(part)
 	if err != nil {
 		return "", err

@@ -10,10 +10,10 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// Run serves until ctx ends. It calls load at the start and whenever again gets a
-// signal; options that cannot be read then leave the server as it is.
-func Run(ctx context.Context, load func() (*Options, error), again <-chan os.Signal, stderr io.Writer) error {
-	current, log, err := begin(ctx, load, stderr)
+// Run serves until ctx ends. It calls load at startup and for each signal on reload. If a reload cannot read the
+// options, the server keeps running unchanged.
+func Run(ctx context.Context, load func() (*Options, error), reload <-chan os.Signal, stderr io.Writer) error {
+	current, log, err := prepareAndStart(ctx, load, stderr)
 	if err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func Run(ctx context.Context, load func() (*Options, error), again <-chan os.Sig
 			current.Stop()
 			log.Close()
 			return nil
-		case <-again:
+		case <-reload:
 			log.Noticef("Reloading the configuration")
 			next, nextLog, err := prepare(load, stderr)
 			if err != nil {
@@ -41,8 +41,10 @@ func Run(ctx context.Context, load func() (*Options, error), again <-chan os.Sig
 	}
 }
 
-// begin makes a server and starts it.
-func begin(ctx context.Context, load func() (*Options, error), stderr io.Writer) (*Server, *logging.Log, error) {
+// prepareAndStart creates a server and starts it.
+func prepareAndStart(
+	ctx context.Context, load func() (*Options, error), stderr io.Writer,
+) (*Server, *logging.Log, error) {
 	s, log, err := prepare(load, stderr)
 	if err != nil {
 		return nil, nil, err
@@ -50,7 +52,7 @@ func begin(ctx context.Context, load func() (*Options, error), stderr io.Writer)
 	return s, log, start(ctx, s, log)
 }
 
-// prepare makes a server with a log of its own.
+// prepare creates a server with its own log.
 func prepare(load func() (*Options, error), stderr io.Writer) (*Server, *logging.Log, error) {
 	o, err := load()
 	if err != nil {
@@ -70,7 +72,7 @@ func prepare(load func() (*Options, error), stderr io.Writer) (*Server, *logging
 	return s, log, nil
 }
 
-// start starts a server; one that does not start is stopped.
+// start starts a server, and stops it if that fails.
 func start(ctx context.Context, s *Server, log *logging.Log) error {
 	log.Noticef("Starting %s", name)
 	err := s.Start(ctx)

@@ -17,7 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
-// Server is an account server: New, Start once, Stop once.
+// Server is an account server. Call Start and Stop once each.
 type Server struct {
 	options *Options
 	log     *logging.Log
@@ -26,7 +26,7 @@ type Server struct {
 	// operator is nil when there is none.
 	operator atomic.Pointer[operator]
 	system   *document // served when the store does not have it; nil for none
-	// brokers is nil while nobody is to be told.
+	// brokers is nil until Start has connected, and if no broker is configured.
 	brokers atomic.Pointer[brokers]
 
 	tls      *tls.Config // nil for plain HTTP
@@ -36,14 +36,15 @@ type Server struct {
 	running  sync.WaitGroup
 }
 
-// goodbye is how long requests that are under way may take when the server stops.
-const goodbye = 2 * time.Second
+// shutdownTimeout is how long Stop waits for running requests.
+const shutdownTimeout = 2 * time.Second
 
-// New reads what the options name. Nothing is served yet.
+// New reads the files that the options name. It does not listen.
 func New(o *Options, log *logging.Log) (*Server, error) {
 	s := &Server{options: o, log: log}
 	var err error
-	if s.store, err = openStore(o.Store); err != nil {
+	s.store, err = openStore(o.Store)
+	if err != nil {
 		return nil, err
 	}
 	file := o.OperatorFile
@@ -71,14 +72,17 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 		if err != nil {
 			return nil, fmt.Errorf("http.tls: %w", err)
 		}
-		s.tls = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"}}
+		s.tls = &tls.Config{
+			MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"},
+		}
 	}
 	if file := o.NATS.UserCredentials; file != "" {
 		if _, err := os.Stat(file); err != nil {
 			return nil, fmt.Errorf("credentials for NATS: %w", err)
 		}
 	}
-	if s.watcher, err = watch(s.store.layout); err != nil {
+	s.watcher, err = watch(s.store.layout)
+	if err != nil {
 		return nil, err
 	}
 	s.watcher.known, s.watcher.changed = s.store.known, s.reread
@@ -89,7 +93,7 @@ func New(o *Options, log *logging.Log) (*Server, error) {
 // Start serves until Stop.
 func (s *Server) Start(ctx context.Context) error {
 	ctx, s.cancel = context.WithCancel(ctx)
-	for _, path := range s.watcher.everything() {
+	for _, path := range s.watcher.rescan() {
 		if _, err := s.store.refresh(path); err != nil {
 			s.log.Warnf("ignored: %v", err)
 		}
@@ -101,7 +105,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.listen(); err != nil {
 		return err
 	}
-	s.announceStore()
+	s.logStore()
 	if len(s.options.NATS.Servers) == 0 {
 		s.log.Noticef("no NATS server is configured: changes will not be published")
 	} else if err := s.connect(ctx); err != nil {
@@ -116,7 +120,7 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) announceStore() {
+func (s *Server) logStore() {
 	kind := "directory"
 	if s.store.nsc {
 		kind = "folder of nsc"
@@ -136,10 +140,11 @@ func (s *Server) listen() error {
 	o := s.options.HTTP
 	s.http = &http.Server{
 		Handler: s.routes(), ReadTimeout: o.ReadTimeout, WriteTimeout: o.WriteTimeout, IdleTimeout: time.Minute,
-		ErrorLog: s.faults(),
+		ErrorLog: s.httpErrorLog(),
 	}
 	var err error
-	if s.listener, err = net.Listen("tcp", net.JoinHostPort(o.Host, strconv.FormatInt(max(o.Port, 0), 10))); err != nil {
+	s.listener, err = net.Listen("tcp", net.JoinHostPort(o.Host, strconv.FormatInt(max(o.Port, 0), 10)))
+	if err != nil {
 		return fmt.Errorf("can't listen for requests: %w", err)
 	}
 	if s.tls != nil {
@@ -153,7 +158,7 @@ func (s *Server) listen() error {
 	return nil
 }
 
-// URL is where the server is found, without a path.
+// URL returns the server's base URL.
 func (s *Server) URL() string {
 	scheme := "http"
 	if s.tls != nil {
@@ -170,16 +175,16 @@ func (s *Server) URL() string {
 	return scheme + "://" + net.JoinHostPort(host, port)
 }
 
-// Stop ends what Start began, also when Start failed.
+// Stop stops the server. Call it even if Start failed.
 func (s *Server) Stop() {
 	s.cancel()
 	if s.listener != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
 		if err := s.http.Shutdown(ctx); err != nil {
-			s.http.Close() // its error is that of the listener, closed already
+			s.http.Close() // can only report that the listener is already closed
 		}
-		s.listener.Close() // the same
+		s.listener.Close() // may already be closed
 	}
 	if b := s.brokers.Load(); b != nil {
 		b.close()
@@ -187,7 +192,7 @@ func (s *Server) Stop() {
 	s.running.Wait()
 }
 
-// reread takes over files that somebody else changed, and tells brokers.
+// reread loads files that another program changed, and publishes the updates.
 func (s *Server) reread(paths []string) {
 	for _, path := range paths {
 		if path == s.store.operator() {
@@ -202,7 +207,7 @@ func (s *Server) reread(paths []string) {
 			continue
 		}
 		s.log.Noticef("The file of account %s has changed", d.key)
-		if err := s.tell(d); err != nil {
+		if err := s.publishUpdate(d); err != nil {
 			s.log.Errorf("account %s: %v", d.key, err)
 		}
 	}
@@ -218,7 +223,7 @@ func (s *Server) rereadOperator(path string) {
 	}
 }
 
-// trusted reports whether a key may sign accounts. Without an operator nobody can tell.
+// trusted reports whether a key may sign accounts. Without an operator, every key may.
 func (s *Server) trusted(key string) bool {
 	o := s.operator.Load()
 	return o == nil || o.keys[key]

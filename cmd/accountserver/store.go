@@ -15,9 +15,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/fsync"
 )
 
-// store is the account JWTs of a folder. What is asked for comes from memory; files
-// that others change are read again when a watcher says so. Its methods are safe for
-// concurrent use.
+// store holds the account JWTs of a folder. It serves reads from memory, and rereads a file when the watcher reports a
+// change. It is safe for concurrent use.
 type store struct {
 	layout
 	readOnly bool
@@ -25,7 +24,7 @@ type store struct {
 	writing sync.Mutex // held while a file and the index change
 	mu      sync.RWMutex
 	index   map[string]entry  // by account
-	paths   map[string]string // the account that a file holds
+	paths   map[string]string // account by file
 }
 
 // entry is a JWT and the file that it is in.
@@ -36,7 +35,7 @@ type entry struct {
 
 var errReadOnly = errors.New("the store is read-only")
 
-// openStore makes sure that the folder is there. It does not read it.
+// openStore checks that the folder exists, and creates it unless it is read-only. It loads no JWT.
 func openStore(o *Store) (*store, error) {
 	s := &store{index: make(map[string]entry), paths: make(map[string]string)}
 	s.readOnly = o.ReadOnly || o.NSC != ""
@@ -79,7 +78,7 @@ func (s *store) list() []*document {
 	return all
 }
 
-// hash is what resolvers compare: the sums of all JWTs, added without carry.
+// hash returns the XOR of the digests of all JWTs, which resolvers compare.
 func (s *store) hash() (all [sha256.Size]byte) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -91,18 +90,18 @@ func (s *store) hash() (all [sha256.Size]byte) {
 	return all
 }
 
-// save takes over a JWT, whatever there was before.
+// save stores a JWT, even if the stored one is newer.
 func (s *store) save(d *document) error {
-	_, err := s.take(d, func(before *document) bool { return before == nil || before.sum != d.sum })
+	_, err := s.saveIf(d, func(before *document) bool { return before == nil || before.sum != d.sum })
 	return err
 }
 
-// merge takes over a JWT that is newer than what there is, and reports whether it was.
+// merge stores a JWT if it is newer than the stored one, and reports whether it was.
 func (s *store) merge(d *document) (bool, error) {
-	return s.take(d, func(before *document) bool { return before == nil || before.olderThan(d) })
+	return s.saveIf(d, func(before *document) bool { return before == nil || before.olderThan(d) })
 }
 
-func (s *store) take(d *document, wanted func(before *document) bool) (bool, error) {
+func (s *store) saveIf(d *document, wanted func(before *document) bool) (bool, error) {
 	if s.readOnly {
 		return false, errReadOnly
 	}
@@ -115,18 +114,17 @@ func (s *store) take(d *document, wanted func(before *document) bool) (bool, err
 	if err := writeFile(path, d.text); err != nil {
 		return false, err
 	}
-	s.enter(path, d)
+	s.setFile(path, d)
 	return true, nil
 }
 
-// refresh reads a file again and returns its JWT when it is another than before. The
-// JWT of a file that cannot be understood stays as it was.
+// refresh rereads a file and returns its JWT if that has changed. An invalid file leaves the previous JWT in effect.
 func (s *store) refresh(path string) (*document, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	text, err := readJWT(path)
 	if errors.Is(err, os.ErrNotExist) {
-		s.enter(path, nil)
+		s.setFile(path, nil)
 		return nil, nil
 	}
 	if err != nil {
@@ -137,22 +135,22 @@ func (s *store) refresh(path string) (*document, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if key := s.key(path); key != "" && key != d.key {
-		return nil, fmt.Errorf("%s: %w", path, errOther)
+		return nil, fmt.Errorf("%s: %w", path, errWrongAccount)
 	}
-	if before := s.load(d.key); before != nil && before.sum == d.sum && s.held(path) == d.key {
+	if before := s.load(d.key); before != nil && before.sum == d.sum && s.accountAt(path) == d.key {
 		return nil, nil
 	}
-	s.enter(path, d)
+	s.setFile(path, d)
 	return d, nil
 }
 
-// enter notes what a file holds, nil for nothing.
-func (s *store) enter(path string, d *document) {
+// setFile records the JWT in a file. d is nil for a removed file.
+func (s *store) setFile(path string, d *document) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if before, found := s.paths[path]; found && (d == nil || d.key != before) {
 		delete(s.paths, path)
-		if s.index[before].path == path { // else it was renamed, and is there already
+		if s.index[before].path == path { // otherwise the file was renamed, and the new path is indexed
 			delete(s.index, before)
 		}
 	}
@@ -162,26 +160,26 @@ func (s *store) enter(path string, d *document) {
 	}
 }
 
-func (s *store) held(path string) string {
+func (s *store) accountAt(path string) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.paths[path]
 }
 
-// known returns the files whose JWTs the store has.
+// known returns the paths of the indexed files.
 func (s *store) known() []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return slices.Collect(maps.Keys(s.paths))
 }
 
-// expire removes the files of JWTs whose time is over.
+// expire removes the files of expired JWTs.
 func (s *store) expire(now time.Time) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	var failures []error
 	for _, d := range s.list() {
-		if !d.ended(now) {
+		if !d.expired(now) {
 			continue
 		}
 		path := s.file(d.key)
@@ -189,12 +187,12 @@ func (s *store) expire(now time.Time) error {
 			failures = append(failures, err)
 			continue
 		}
-		s.enter(path, nil)
+		s.setFile(path, nil)
 	}
 	return errors.Join(failures...)
 }
 
-// writeFile puts a file in place, whole or not at all.
+// writeFile writes a file atomically.
 func writeFile(path, text string) error {
 	if err := fsync.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err

@@ -13,24 +13,22 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// settling is how long a file has to be left alone before it is read: tools write
-// files in several steps.
-const settling = 50 * time.Millisecond
+// debounce is the delay between a change and reading the file, because tools write files in several steps.
+const debounce = 50 * time.Millisecond
 
-// watcher notices files that somebody changes.
+// watcher detects changes to files.
 type watcher struct {
 	layout
 	notify *fsnotify.Watcher
 	// known returns the files that were read already.
 	known func() []string
-	// changed takes the paths of files that may have been written, removed or renamed.
-	// Calls do not overlap.
+	// changed receives the paths of files that may have been written, removed or renamed. Calls do not overlap.
 	changed func(paths []string)
 	failed  func(error)
 }
 
-// watch begins to watch a folder, and the operator's file in a folder of nsc. What
-// changes from now on is noticed; the folder can be read after that.
+// watch starts watching a folder, including the operator's file in an nsc folder. Read the folder afterwards, so that
+// no change is missed.
 func watch(l layout) (*watcher, error) {
 	notify, err := fsnotify.NewWatcher()
 	if err != nil {
@@ -50,7 +48,7 @@ func watch(l layout) (*watcher, error) {
 	return &watcher{layout: l, notify: notify}, nil
 }
 
-// run tells of changes until ctx ends.
+// run reports changes until ctx ends.
 func (w *watcher) run(ctx context.Context) {
 	defer w.notify.Close()
 	waiting := make(map[string]bool)
@@ -65,16 +63,16 @@ func (w *watcher) run(ctx context.Context) {
 				w.failed(fmt.Errorf("watching %s: it was removed, changes are no longer detected", event.Name))
 			}
 			idle := len(waiting) == 0
-			for _, path := range w.concerned(event) {
+			for _, path := range w.affectedFiles(event) {
 				waiting[path] = true
 			}
 			if idle && len(waiting) > 0 {
-				settled.Reset(settling)
+				settled.Reset(debounce)
 			}
 		case err := <-w.notify.Errors:
 			w.failed(fmt.Errorf("watching %s: %w", w.root, err))
 			if errors.Is(err, fsnotify.ErrEventOverflow) {
-				paths := w.everything()
+				paths := w.rescan()
 				if w.nsc {
 					paths = append(paths, w.operator())
 				}
@@ -88,12 +86,12 @@ func (w *watcher) run(ctx context.Context) {
 	}
 }
 
-// concerned returns the files that an event is about.
-func (w *watcher) concerned(event fsnotify.Event) []string {
-	if w.holds(event.Name) || event.Name == w.operator() {
+// affectedFiles returns the files that an event affects.
+func (w *watcher) affectedFiles(event fsnotify.Event) []string {
+	if w.isAccountFile(event.Name) || event.Name == w.operator() {
 		return []string{event.Name}
 	}
-	if !w.nests(event.Name) {
+	if !w.isSubfolder(event.Name) {
 		return nil
 	}
 	if event.Has(fsnotify.Remove) || event.Has(fsnotify.Rename) {
@@ -113,8 +111,8 @@ func (w *watcher) concerned(event fsnotify.Event) []string {
 	return files
 }
 
-// everything returns all files, those that were known included, and watches all folders.
-func (w *watcher) everything() []string {
+// rescan watches all folders and returns all files, including known ones that no longer exist.
+func (w *watcher) rescan() []string {
 	all := w.known()
 	folders, err := w.folders()
 	if err != nil {

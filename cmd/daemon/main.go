@@ -17,8 +17,8 @@ func Main(drivers Drivers) { program.Main(standard.With(drivers)...) }
 // Process is the process that the server runs in. It has the fields of program.Process.
 type Process program.Process
 
-// Run is Main in a process of the caller's. It returns the exit code: at once if the command line asks for no server or
-// the server cannot start, and otherwise after a signal or when ctx ends.
+// Run is like Main, but takes the process's environment from p. It returns the exit code: at once if the command line
+// asks for no server or the server cannot start, and otherwise after a signal or when ctx ends.
 func Run(ctx context.Context, p Process, drivers Drivers) int {
 	return program.Run(ctx, program.Process(p), standard.With(drivers)...)
 }

@@ -62,7 +62,8 @@ func Shelves(s OpenStores) engine.Stores { return streamhost.NewStoreSet(s) }
 // AtRest calls do with the streams of the account owner while no server runs. The configured limits apply. New streams
 // go to the named store unless they name another.
 func AtRest(
-	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*jetstream.UnservedAccount) error,
+	ctx context.Context, o *config.Options, in engine.Options, owner, store string,
+	do func(*jetstream.UnservedAccount) error,
 ) error {
 	return jetstream.AtRest(ctx, o, in, owner, store, do)
 }

@@ -13,46 +13,48 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-// spareHeap is how many bytes of garbage the collector leaves at least, before it collects again.
+// spareHeap is the heap growth, in bytes, that tuneGC allows on top of the scannable heap.
 const spareHeap = 16 << 20
 
-// paceCollector has garbage take as much memory as is worth it, from now on. The runtime lets it take as much as everything in use does. But collecting costs
-// what there is to look through for pointers, and that is little of what streams have: names and numbers. So it is this part alone that garbage may equal.
-// It also reports the size of the heap to the memory budget. With fixed, it does only that.
-func paceCollector(fixed bool) {
-	at := ordinaryPace
-	var collected func(*collection)
-	collected = func(*collection) {
-		runtime.SetFinalizer(new(collection), collected)
+// tuneGC sets GOGC from the scannable part of the heap, after every collection. By default the heap may grow by the
+// size of all live data. But the cost of a collection depends on the data with pointers, and streams hold little of
+// that, so the heap may grow by only that part. tuneGC also reports the live heap to the memory budget. With fixed, it
+// does only that.
+func tuneGC(fixed bool) {
+	at := defaultGCPercent
+	var collected func(*gcSentinel)
+	collected = func(*gcSentinel) {
+		runtime.SetFinalizer(new(gcSentinel), collected)
 		values := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(values)
 		budget.SetLiveHeap(int64(values[0].Value.Uint64()))
 		if fixed {
 			return
 		}
-		next := pace(values[0].Value.Uint64(), values[1].Value.Uint64())
-		if next < at-closePace || next > at+closePace || next == ordinaryPace && at != next {
+		next := gcPercent(values[0].Value.Uint64(), values[1].Value.Uint64())
+		if next < at-minGCPercentChange || next > at+minGCPercentChange || next == defaultGCPercent && at != next {
 			at = next
 			debug.SetGCPercent(at)
 		}
 	}
-	runtime.SetFinalizer(new(collection), collected)
+	runtime.SetFinalizer(new(gcSentinel), collected)
 }
 
-// collection is found to be garbage by the next run of the collector. The pointer gives it a place of its own in the heap.
-type collection struct{ _ *byte }
+// gcSentinel is an object whose finalizer runs after the next collection. The pointer keeps it out of the tiny
+// allocator, which could delay that.
+type gcSentinel struct{ _ *byte }
 
 const (
-	ordinaryPace = 100 // what the runtime begins with
-	closePace    = 5   // changes that small are not worth stopping for
+	defaultGCPercent   = 100 // the runtime's default
+	minGCPercentChange = 5   // a smaller change is not worth a stop-the-world pause
 )
 
-// pace is how much garbage there may be, in per cent of a heap with so many bytes in use, of which so many have to be looked through.
-func pace(live, scanned uint64) int {
+// gcPercent returns GOGC for a heap with the given live and scannable bytes.
+func gcPercent(live, scanned uint64) int {
 	if scanned+spareHeap >= live {
-		return ordinaryPace
+		return defaultGCPercent
 	}
-	return int(ordinaryPace * (scanned + spareHeap) / live)
+	return int(defaultGCPercent * (scanned + spareHeap) / live)
 }
 
 // memoryLimitComponent makes the garbage collector keep the process within the server's memory.

@@ -14,7 +14,7 @@ func TestPace(t *testing.T) {
 		{100 * mega, 4 * mega, 20},
 		{1000 * mega, 484 * mega, 50},
 	} {
-		if got := pace(c.live, c.scanned); got != c.want {
+		if got := gcPercent(c.live, c.scanned); got != c.want {
 			t.Errorf("%d MiB, %d of them with pointers: %d %%, want %d", c.live/mega, c.scanned/mega, got, c.want)
 		}
 	}

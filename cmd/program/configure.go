@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// errNothingToTest: -t was given without a file.
+// errNothingToTest means that -t was given without a file.
 var errNothingToTest = errors.New("must specify [-c, --config] option to check configuration file syntax")
 
 // test implements -t: it reports the errors in the file, ignoring flags.
@@ -47,7 +47,7 @@ func (p Process) test(command *config.CommandLine, modules node.Modules, registr
 	return exitOK
 }
 
-// configure returns the options to start with, found possible for this program.
+// configure returns the startup options, validated for this program's modules and drivers.
 func (p Process) configure(
 	command *config.CommandLine, modules node.Modules, registry *host.Registry,
 ) (*config.Options, error) {
@@ -59,8 +59,7 @@ func (p Process) configure(
 	return o, modules.Resolve(o, registry)
 }
 
-// read returns the options that the configuration file says, with the flags over
-// it, and what the file is warned about.
+// read returns the options of the configuration file with the flags applied, and the file's warnings.
 func (p Process) read(command *config.CommandLine) (o *config.Options, warnings []string, err error) {
 	o, report, err := p.load(command)
 	if err != nil {

@@ -55,7 +55,7 @@ Answers are kept in a cache, configured at the top level:
   }
 `
 
-// printTLSHelp answers --help_tls.
+// printTLSHelp prints the output of --help_tls.
 func printTLSHelp(w io.Writer) {
 	fmt.Fprint(w, tlsExample)
 	printNames(w, "Cipher suites:", config.CipherSuiteNames())

@@ -16,7 +16,7 @@ func Main(modules ...module.Module) {
 	if code, found := runCommand(os.Args, modules); found {
 		os.Exit(code)
 	}
-	paceCollector(os.Getenv("GOGC") != "")
+	tuneGC(os.Getenv("GOGC") != "")
 	signals := make(chan os.Signal, pendingSignals)
 	signal.Notify(signals, handled()...)
 	args := os.Args[1:]

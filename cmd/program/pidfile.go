@@ -45,11 +45,11 @@ func pidFileComponent(log node.Logger) module.Component {
 
 // pidFile is a file that is about to receive the process id.
 type pidFile struct {
-	file  *os.File // nil when none is wanted
+	file  *os.File // nil if none is configured
 	fresh bool     // it did not exist before
 }
 
-// openPIDFile opens a file, whose content stays as it is. An empty path is no file.
+// openPIDFile opens or creates a file without changing its contents. An empty path opens nothing.
 func openPIDFile(path string) (*pidFile, error) {
 	if path == "" {
 		return &pidFile{}, nil
@@ -74,7 +74,7 @@ func (f *pidFile) fill() error {
 	return errors.Join(err, f.file.Close())
 }
 
-// discard leaves everything as it was before the file was opened.
+// discard closes the file, and removes it if it is new.
 func (f *pidFile) discard() error {
 	if f.file == nil {
 		return nil

@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// siblings returns the pids of the other processes whose program file has that
-// name, in increasing order. A program that was replaced or removed while it runs
-// counts; a process of somebody else does not: it could not be signalled.
+// siblings returns the pids of the other processes whose executable has that name, in increasing order. It includes a
+// process whose executable was replaced or removed, but not one of another user, which could not be signalled.
 func siblings(name string) ([]int, error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// signalError says why a signal was not sent, in words that scripts know.
+// signalError is an error of --signal. Scripts depend on its text.
 type signalError struct{ Text string }
 
 func (e *signalError) Error() string { return e.Text }
@@ -14,8 +14,7 @@ func signalErrorf(format string, args ...any) error {
 	return &signalError{fmt.Sprintf(format, args...)}
 }
 
-// sendSignal carries out --signal: a word alone, or word=target (process,
-// signals). The target is a process, or a service where there are no signals.
+// sendSignal implements --signal WORD[=TARGET] (process, signals). The target is a process, or a service on Windows.
 func sendSignal(text string) error {
 	word, target, _ := strings.Cut(text, "=")
 	target, rest, more := strings.Cut(target, "=")

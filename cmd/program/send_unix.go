@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// words are the signals that --signal knows.
+// words maps the arguments of --signal to signals.
 var words = map[string]syscall.Signal{
 	"stop":   syscall.SIGKILL,
 	"quit":   syscall.SIGINT,
@@ -23,8 +23,8 @@ var words = map[string]syscall.Signal{
 	"reload": syscall.SIGHUP,
 }
 
-// deliver signals the processes that target means: a pid, a file that holds one,
-// the beginning of pids followed by "*", or nothing for the only server there is.
+// deliver signals the processes that target selects: a pid, a pid file, a pid prefix followed by "*", or "" for the
+// only running server.
 func deliver(word, target string) error {
 	pids, err := processes(target)
 	if err != nil {
@@ -46,14 +46,14 @@ func deliver(word, target string) error {
 	return nil
 }
 
-// processes returns the pids that a target means.
+// processes returns the pids that a target selects.
 func processes(target string) ([]int, error) {
 	if content, err := textfile.Read(target); err == nil {
 		target = strings.TrimSpace(string(content))
 	}
 	prefix, several := strings.CutSuffix(target, "*")
 	if prefix != "" {
-		// 0 and less would mean whole groups of processes.
+		// kill treats 0 and negative pids as process groups.
 		pid, err := strconv.Atoi(prefix)
 		if err != nil || pid <= 0 {
 			return nil, signalErrorf("invalid pid: %s", prefix)

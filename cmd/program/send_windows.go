@@ -7,16 +7,16 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 )
 
-// serviceName is the service that is meant when none is named.
+// serviceName is the default name of the service.
 const serviceName = "nats-server"
 
-// The controls that a service takes beside those of the system.
+// The user-defined service controls.
 const (
 	controlReopen   svc.Cmd = 128
 	controlLameDuck svc.Cmd = 129
 )
 
-// words are what --signal knows, as controls of a service.
+// words maps the arguments of --signal to service controls.
 var words = map[string]svc.Cmd{
 	"stop":   svc.Stop,
 	"quit":   svc.Stop,

@@ -12,15 +12,13 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-// notifyVariable names the socket on which a service manager awaits word that the
-// service has started (systemd, Type=notify).
+// notifyVariable names the socket for readiness notifications (systemd, Type=notify).
 const notifyVariable = "NOTIFY_SOCKET"
 
 // startExtension is how long the service manager is asked to wait after each report of a long start.
 const startExtension = 5 * time.Minute
 
-// supervise runs the program and tells the service manager when it is ready, if
-// that wants to know.
+// supervise runs the program, and notifies the service manager of readiness if it has set notifyVariable.
 func supervise(p Process, modules []module.Module) int {
 	if socket := p.variable(notifyVariable); socket != "" {
 		var extended atomic.Bool
@@ -45,8 +43,7 @@ func supervise(p Process, modules []module.Module) int {
 	return Run(context.Background(), p, modules...)
 }
 
-// notify sends a state to a service manager; an address that begins with "@" is not
-// in the file system.
+// notify sends a state to a service manager. An address that begins with "@" is an abstract socket.
 func notify(socket, state string) error {
 	manager, err := net.Dial("unixgram", socket)
 	if err != nil {

@@ -26,17 +26,17 @@ var actions = map[os.Signal]action{
 	control(controlLameDuck): actionLameDuck,
 }
 
-// accepted are the controls that the manager may send; it sends those that are not
-// of the system, such as controlReopen, to every service.
+// accepted lists the standard controls that the service accepts. User-defined ones, such as controlReopen, are always
+// delivered.
 const accepted = svc.AcceptStop | svc.AcceptShutdown | svc.AcceptParamChange
 
-// control is what the service manager asks for, in the form of a signal.
+// control is a service control as an os.Signal.
 type control svc.Cmd
 
 // Signal implements os.Signal.
 func (control) Signal() {}
 
-// String names the word of --signal that asks for the same.
+// String returns the matching argument of --signal.
 func (c control) String() string {
 	switch svc.Cmd(c) {
 	case svc.Stop:
@@ -55,15 +55,14 @@ func (c control) String() string {
 
 // The environment of a service.
 const (
-	// plainVariable is "1" where a process is none although it looks like one, as in
-	// a container.
+	// plainVariable is "1" for a process that only looks like a service, as in a container.
 	plainVariable = "NATS_DOCKERIZED"
-	// delayVariable is how long a start may take, as a duration.
+	// delayVariable sets the startup timeout, as a duration.
 	delayVariable = "NATS_STARTUP_DELAY"
 )
 
-// usualStart is how long a start may take if nothing else is said.
-const usualStart = 10 * time.Second
+// defaultStartDelay is the default startup timeout.
+const defaultStartDelay = 10 * time.Second
 
 // supervise runs the program, as a service if the service manager started it.
 func supervise(p Process, modules []module.Module) int {
@@ -89,7 +88,7 @@ func supervise(p Process, modules []module.Module) int {
 	return s.code
 }
 
-// eventWriter writes to the event log what would be read on a terminal.
+// eventWriter redirects standard error to the event log.
 type eventWriter struct{ log *eventlog.Log }
 
 // Write implements io.Writer.
@@ -102,43 +101,47 @@ func (w eventWriter) Write(text []byte) (int, error) {
 type service struct {
 	process Process
 	modules []module.Module
-	code    int // what the program returned
+	code    int // the exit code
 }
 
-// Execute implements svc.Handler: it runs the program until it ends, passes on what
-// the manager asks for, and tells the manager how far it is.
-func (s *service) Execute(_ []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status) (specific bool, code uint32) {
-	patience := s.process.startDelay()
-	status <- svc.Status{State: svc.StartPending, WaitHint: uint32(patience.Milliseconds())}
+// Execute implements svc.Handler. It runs the program until it ends, forwards controls to it, and reports its status to
+// the manager.
+func (s *service) Execute(
+	_ []string, requests <-chan svc.ChangeRequest, status chan<- svc.Status,
+) (specific bool, code uint32) {
+	timeout := s.process.startDelay()
+	status <- svc.Status{State: svc.StartPending, WaitHint: uint32(timeout.Milliseconds())}
 	ctx, abandon := context.WithCancel(context.Background())
 	defer abandon()
-	signals, ready, ended := make(chan os.Signal, pendingSignals), make(chan struct{}), make(chan int, 1)
+	signals := make(chan os.Signal, pendingSignals)
+	ready := make(chan struct{})
+	ended := make(chan int, 1)
 	p := s.process
 	p.Signals = signals
 	p.Ready = func() { close(ready) }
 	go func() { ended <- Run(ctx, p, s.modules...) }()
-	starting, late := ready, time.After(patience)
+	starting, late := ready, time.After(timeout)
 	for {
 		select {
 		case <-starting:
 			starting, late = nil, nil
 			status <- svc.Status{State: svc.Running, Accepts: accepted}
 		case <-late:
-			fmt.Fprintf(p.Stderr, "%s: not ready within %s; %s allows for more\n", name, patience, delayVariable)
+			fmt.Fprintf(p.Stderr, "%s: not ready within %s; %s allows for more\n", name, timeout, delayVariable)
 			abandon()
 		case s.code = <-ended:
-			if starting != nil { // nobody could have asked for it
+			if starting != nil { // no stop can have been requested yet
 				s.code = exitFailed
 			}
 			return s.code != exitOK, uint32(s.code)
 		case r := <-requests:
-			answer(r, signals, status)
+			forwardControl(r, signals, status)
 		}
 	}
 }
 
-// answer passes a request of the manager on to the server.
-func answer(r svc.ChangeRequest, signals chan<- os.Signal, status chan<- svc.Status) {
+// forwardControl passes a request of the manager to the server.
+func forwardControl(r svc.ChangeRequest, signals chan<- os.Signal, status chan<- svc.Status) {
 	switch r.Cmd {
 	case svc.Interrogate:
 		status <- r.CurrentStatus
@@ -151,10 +154,10 @@ func answer(r svc.ChangeRequest, signals chan<- os.Signal, status chan<- svc.Sta
 	}
 }
 
-// startDelay is how long a start may take.
+// startDelay returns the startup timeout.
 func (p Process) startDelay() time.Duration {
 	if delay, err := time.ParseDuration(p.variable(delayVariable)); err == nil && delay > 0 {
 		return delay
 	}
-	return usualStart
+	return defaultStartDelay
 }

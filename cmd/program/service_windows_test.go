@@ -108,7 +108,7 @@ func TestServiceThatCannotStart(t *testing.T) {
 }
 
 func TestStartDelay(t *testing.T) {
-	for text, want := range map[string]time.Duration{"": usualStart, "90s": 90 * time.Second, "soon": usualStart, "-1s": usualStart} {
+	for text, want := range map[string]time.Duration{"": defaultStartDelay, "90s": 90 * time.Second, "soon": defaultStartDelay, "-1s": defaultStartDelay} {
 		p := Process{Environment: func(string) (string, bool) { return text, true }}
 		if got := p.startDelay(); got != want {
 			t.Errorf("%s=%q: %s, want %s", delayVariable, text, got, want)

@@ -10,14 +10,13 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Of the usage text: the column where descriptions begin, and where lines end.
+// The column at which descriptions begin in the usage text, and its width.
 const (
 	usageColumn = 38
 	usageWidth  = 110
 )
 
-// printUsage answers --help: every flag with its description, by group. The text
-// is made from the flags themselves.
+// printUsage prints the output of --help: every flag with its description, by group.
 func printUsage(w io.Writer, modules node.Modules) {
 	printFlags(w, name, config.Flags(), modules)
 	fmt.Fprint(w, `
@@ -90,7 +89,8 @@ func optionOf(f *config.Flag) *option.Option {
 		if table == nil {
 			return nil
 		}
-		if o = table.Lookup(part); o == nil {
+		o = table.Lookup(part)
+		if o == nil {
 			return nil
 		}
 		table = o.Table
@@ -98,7 +98,7 @@ func optionOf(f *config.Flag) *option.Option {
 	return o
 }
 
-// isCompiledIn reports whether the program has what a flag is about.
+// isCompiledIn reports whether the program has the feature that a flag configures.
 func isCompiledIn(f *config.Flag, modules node.Modules) bool {
 	block, _, _ := strings.Cut(f.Option, ".")
 	o := config.Table().Lookup(block)

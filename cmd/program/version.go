@@ -12,8 +12,8 @@ import (
 
 const name = buildinfo.Name
 
-// printVersion answers -v: our own version, then that of nats-server whose
-// behaviour we have. Called as nats-server, the line begins as that program's does, because scripts parse it.
+// printVersion prints the output of -v: the version of Trellis, then the compatible version of nats-server. Called as
+// nats-server, the line begins as that program's does, because scripts parse it.
 func printVersion(w io.Writer, program string, b buildinfo.Build) {
 	if strings.TrimSuffix(filepath.Base(program), ".exe") == "nats-server" {
 		fmt.Fprintf(w, "nats-server: v%s - ", broker.NATSVersion)

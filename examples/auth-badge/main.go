@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// drivers are what this program is built with.
+// drivers lists the drivers that are compiled in.
 var drivers = daemon.Drivers{Auth: []auth.Driver{badge.Driver{}, userpass.Driver{}}}
 
 func main() { daemon.Main(drivers) }

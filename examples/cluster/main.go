@@ -44,9 +44,13 @@ func run(out io.Writer, freePorts bool, stop <-chan struct{}) error {
 	var servers []*server.Server
 	seed := ""
 	for i, name := range []string{"a", "b", "c"} {
-		clients, monitoring, routes := 4222+i, 8222+i, 6222+i
+		clients := 4222 + i
+		monitoring := 8222 + i
+		routes := 6222 + i
 		if freePorts {
-			clients, monitoring, routes = -1, -1, -1
+			clients = -1
+			monitoring = -1
+			routes = -1
 		}
 		s, err := server.New(server.Options{
 			Config: fmt.Sprintf(configuration, name, clients, monitoring, routes, seed), Logger: log,
@@ -59,7 +63,8 @@ func run(out io.Writer, freePorts bool, stop <-chan struct{}) error {
 			return err
 		}
 		if i == 0 {
-			if seed, err = routeURL(s); err != nil {
+			seed, err = routeURL(s)
+			if err != nil {
 				return err
 			}
 		}

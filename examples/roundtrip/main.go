@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// patience is how long one step may take.
-const patience = 10 * time.Second
+// timeout limits each step.
+const timeout = 10 * time.Second
 
 func main() {
 	url := flag.String("url", "", "URL of a running broker; without it, one is started")
@@ -37,7 +37,7 @@ func run(url string, out io.Writer) error {
 		defer b.Shutdown()
 		url = b.URL()
 	}
-	nc, err := nats.Connect(url, nats.Timeout(patience))
+	nc, err := nats.Connect(url, nats.Timeout(timeout))
 	if err != nil {
 		return fmt.Errorf("connecting to %s: %w", url, err)
 	}
@@ -49,7 +49,7 @@ func run(url string, out io.Writer) error {
 	return request(nc, out)
 }
 
-// publish sends a message to everybody who listens.
+// publish subscribes, publishes a message and prints it when it arrives.
 func publish(nc *nats.Conn, out io.Writer) error {
 	sub, err := nc.SubscribeSync("greetings.*")
 	if err != nil {
@@ -58,7 +58,7 @@ func publish(nc *nats.Conn, out io.Writer) error {
 	if err := nc.Publish("greetings.world", []byte("hello")); err != nil {
 		return err
 	}
-	msg, err := sub.NextMsg(patience)
+	msg, err := sub.NextMsg(timeout)
 	if err != nil {
 		return fmt.Errorf("waiting for the message: %w", err)
 	}
@@ -66,7 +66,7 @@ func publish(nc *nats.Conn, out io.Writer) error {
 	return sub.Unsubscribe()
 }
 
-// request asks a service, one of a group that shares the work, and prints the answer.
+// request sends a request to a service in a queue group, and prints the reply.
 func request(nc *nats.Conn, out io.Writer) error {
 	service, err := nc.QueueSubscribe("shout", "workers", func(msg *nats.Msg) {
 		if err := msg.Respond(append(msg.Data, '!')); err != nil {
@@ -76,7 +76,7 @@ func request(nc *nats.Conn, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	reply, err := nc.Request("shout", []byte("hello"), patience)
+	reply, err := nc.Request("shout", []byte("hello"), timeout)
 	if err != nil {
 		return fmt.Errorf("waiting for the answer: %w", err)
 	}

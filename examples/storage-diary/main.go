@@ -24,7 +24,7 @@ func main() {
 	}
 }
 
-// notes is the log that the notes are in.
+// notes is the id of the log.
 var notes = storage.LogID{15: 1}
 
 func run(ctx context.Context, out io.Writer, path string, texts []string) error {
@@ -40,10 +40,12 @@ func closed(ctx context.Context, store storage.Store) error {
 	return err
 }
 
-// open hands the driver its settings as the broker does after it has read them.
+// open parses the settings and opens the driver, as the broker would.
 func open(ctx context.Context, path string) (storage.Store, storage.Opening, error) {
 	var report option.Report
-	block := &option.Value{Kind: option.Map, Fields: []option.Field{{Key: "file", Value: &option.Value{Kind: option.String, Text: path}}}}
+	block := &option.Value{
+		Kind: option.Map, Fields: []option.Field{{Key: "file", Value: &option.Value{Kind: option.String, Text: path}}},
+	}
 	settings := diary.Driver{}.Describe().Options.Read(option.NewNode("storage", option.Position{}, block, &report))
 	if err := report.Err(); err != nil {
 		return nil, storage.Opening{}, err
@@ -51,7 +53,7 @@ func open(ctx context.Context, path string) (storage.Store, storage.Opening, err
 	return diary.Driver{}.Open(ctx, settings, nil)
 }
 
-// add appends notes, all or none of them, and creates the log first if there is none.
+// add appends notes atomically, and creates the log first if there is none.
 func add(ctx context.Context, store storage.Store, opening storage.Opening, texts []string) error {
 	if len(texts) == 0 {
 		return nil

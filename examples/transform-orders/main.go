@@ -6,7 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// drivers are what this program is built with. Nobody has to show credentials.
+// drivers lists the drivers that are compiled in. There is no authenticator, so clients need no credentials.
 var drivers = daemon.Drivers{Transform: []transform.Driver{orders.JSON{}, orders.Tenant{}}}
 
 func main() { daemon.Main(drivers) }

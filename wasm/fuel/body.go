@@ -1,16 +1,17 @@
 package fuel
 
-// A point is a place in a function body where the pass splices something in, before the instruction at that offset.
+// A point is an offset in a function body at which the pass inserts or replaces code.
 type point struct {
 	at   int
 	kind pointKind
-	// cost is what the segment that begins here costs.
+	// cost is the cost of the segment that begins here.
 	cost int64
-	// until is, for a loop, the offset of its end when the counter can stay in a local up to there, else 0; for what is replaced, where it ends.
+	// until is the end of the replaced instructions. For a loop it is the loop's end if the counter can stay in a local
+	// until then, and otherwise 0.
 	until int
-	// rate is what the operand on top of the stack costs.
+	// rate is the cost per unit of the operand on top of the stack.
 	rate rate
-	// number is the label that comes here, that of where a table leads for 0 in local, or how many zeros are stored.
+	// number is the new label, the label of a br_table for the value 0 in local, or the number of zero bytes to store.
 	number, local uint32
 }
 
@@ -18,29 +19,29 @@ type pointKind uint8
 
 const (
 	pointCharge    pointKind = iota // a segment begins
-	pointCheck                      // a segment begins that may run again and again
+	pointCheck                      // a segment begins that may run repeatedly
 	pointLoop                       // a loop begins: the counter may move into a local
-	pointOperand                    // an instruction follows that pays by its operand
-	pointLabel                      // a label follows, in whose place another comes
-	pointTable                      // a branch by a table follows
-	pointZeros                      // constants and a memory.fill follow, in whose place stores come
-	pointReference                  // a ref.func follows, in whose place a global is read
+	pointOperand                    // the next instruction is charged by its operand
+	pointLabel                      // the next label is replaced
+	pointTable                      // a br_table follows
+	pointZeros                      // constants and a memory.fill are replaced by stores
+	pointReference                  // a ref.func is replaced by a global.get
 )
 
-// A frame is a block, loop, if or the function itself while its inside is read.
+// A frame is an open block, loop or if, or the function itself.
 type frame struct {
 	opcode byte
-	live   bool       // it was entered by code that can run
+	live   bool       // entered by reachable code
 	branch bool       // a branch leads to its label
 	calls  bool       // there is a call inside
 	loop   int        // for a loop, its pointLoop; the point of its first segment is the next
-	table  *jumpTable // that is in front of its inside, or nil
+	table  *jumpTable // the table at its start, or nil
 }
 
-// unreachable is the segment while code is read that cannot run.
+// unreachable is the value of body.segment in dead code.
 const unreachable = -1
 
-// A body is a function body while it is read.
+// A body holds the state of reading a function body.
 type body struct {
 	*reader
 	module  *module
@@ -52,9 +53,9 @@ type body struct {
 	calls   bool
 
 	pattern pattern     // of the last instructions
-	local   uint32      // that was named last
+	local   uint32      // the last local index read
 	numbers [2]constant // the last two
-	zeros   bool        // some are stored
+	zeros   bool        // a memory.fill was replaced by stores
 }
 
 // scan reads the instructions of a body and finds the points.
@@ -68,7 +69,11 @@ func (b *body) scan(entry int64) {
 
 func (b *body) begin(entry int64) {
 	b.frames = append(b.frames[:0], frame{opcode: opBlock, live: true})
-	b.points, b.operand, b.calls, b.pattern, b.zeros = b.points[:0], false, false, patternNone, false
+	b.points = b.points[:0]
+	b.operand = false
+	b.calls = false
+	b.pattern = patternNone
+	b.zeros = false
 	b.open(pointCheck)
 	b.points[0].cost = entry
 }
@@ -154,7 +159,7 @@ func (b *body) refuse(start int, op byte) {
 	b.fail(ErrUnsupported, start, "opcode %#x", op)
 }
 
-// extended reads an instruction behind opMisc.
+// extended reads an instruction with the prefix opMisc.
 func (b *body) extended(start int, before pattern) {
 	op := b.u32()
 	if op > 0xff || extended[op].immediate == unknown {
@@ -171,8 +176,8 @@ func (b *body) extended(start int, before pattern) {
 	b.immediate(extended[op].immediate)
 }
 
-// vector reads an instruction behind opVector. Its number must be written in the fewest bytes: runtimes are known that
-// look at one byte only.
+// vector reads an instruction with the prefix opVector. Its number must have the shortest encoding, because some
+// runtimes read only one byte.
 func (b *body) vector(start int) {
 	position := b.at
 	op := b.u32()
@@ -187,7 +192,7 @@ func (b *body) vector(start int) {
 	b.immediate(vectors[op].immediate)
 }
 
-// payOperand has the instruction at start pay for the operand on top of the stack.
+// payOperand charges the instruction at start for the operand on top of the stack.
 func (b *body) payOperand(start int, rate rate) {
 	if b.segment != unreachable {
 		b.points = append(b.points, point{at: start, kind: pointOperand, rate: rate})
@@ -195,7 +200,7 @@ func (b *body) payOperand(start int, rate rate) {
 	}
 }
 
-// enter reads the type of a block, loop or if and goes inside.
+// enter reads the type of a block, loop or if, and pushes its frame.
 func (b *body) enter(op byte, start int) {
 	b.immediate(takesBlockType)
 	if len(b.frames) == maxNesting {
@@ -212,7 +217,7 @@ func (b *body) enter(op byte, start int) {
 	b.frames = append(b.frames, inside)
 }
 
-// otherwise goes from the one branch of an if to the other.
+// otherwise reads an else.
 func (b *body) otherwise(start int) {
 	f := &b.frames[len(b.frames)-1]
 	if f.opcode != opIf {
@@ -225,7 +230,7 @@ func (b *body) otherwise(start int) {
 	}
 }
 
-// leave goes out of the innermost frame. Code behind a loop runs only after the last segment in it, and so belongs to that one.
+// leave pops the innermost frame. Code after a loop runs only after the loop's last segment, and so belongs to it.
 func (b *body) leave(start int) {
 	last := len(b.frames) - 1
 	f := b.frames[last]
@@ -249,7 +254,7 @@ func (b *body) leave(start int) {
 	}
 }
 
-// target notes a branch to the frame so many frames out.
+// target records a branch to the frame at the given depth.
 func (b *body) target(start int, depth uint32) {
 	if uint64(depth) >= uint64(len(b.frames)) {
 		b.fail(ErrMalformed, start, "a branch out of %d blocks, of %d", depth, len(b.frames))

@@ -25,7 +25,8 @@ func (m *module) readCode(r *reader) []byte {
 		content := r.part(r.u32())
 		b.reader = &content
 		w.function(&b, m.parameters[m.functions[r.function]])
-		if r.err = content.err; r.err != nil {
+		r.err = content.err
+		if r.err != nil {
 			return nil
 		}
 		section = appendU32(section, uint32(len(w.out)))
@@ -44,9 +45,9 @@ type writer struct {
 	out     []byte
 	counter uint32 // the global
 	cache   uint32 // the local, an i64, that holds the counter where cached is set
-	operand uint32 // the local, an i32, that keeps an operand
+	operand uint32 // the local, an i32, that saves an operand
 	zero    uint32 // the local, a vector, that is never set
-	// refill is the function that is called when the counter is below zero; without a slice nothing is.
+	// refill is the function to call when the counter is below zero. It is used only if sliced is set.
 	refill uint32
 	sliced bool
 }
@@ -58,7 +59,10 @@ func (w *writer) function(b *body, parameters uint32) {
 	b.locals = parameters + declared
 	b.scan(costEntry + costLocal*int64(declared))
 
-	w.counter, w.cache, w.operand, w.zero = b.module.globals, b.locals, b.locals+1, b.locals+2
+	w.counter = b.module.globals
+	w.cache = b.locals
+	w.operand = b.locals + 1
+	w.zero = b.locals + 2
 	w.refill, w.sliced = uint32(len(b.module.functions)), b.module.slice > 0
 	w.out = w.out[:0]
 	if b.operand {
@@ -79,7 +83,7 @@ func (w *writer) function(b *body, parameters uint32) {
 	w.splice(b)
 }
 
-// readLocals returns how many groups of locals there are, where they begin, and how many locals that is.
+// readLocals returns the number of groups of locals, their offset, and the number of locals.
 func readLocals(r *reader) (groups uint32, from int, declared uint32) {
 	groups = uint32(r.count())
 	from = r.at
@@ -96,8 +100,8 @@ func readLocals(r *reader) (groups uint32, from int, declared uint32) {
 	return groups, from, declared
 }
 
-// splice copies the instructions and puts what belongs there in at each point. In a function without calls, and in a loop without
-// calls, the counter is read from a local; it is always written through to the global, so that the host finds it right after any trap.
+// splice copies the instructions and inserts the code for each point. In a function or loop without calls, the counter
+// is read from a local. It is always written through to the global, so that the host sees the right value after a trap.
 func (w *writer) splice(b *body) {
 	from := b.points[0].at
 	cachedUntil := 0
@@ -185,7 +189,7 @@ func (w *writer) trapIfNegative() {
 	w.out = append(w.out, opI64Const, 0, opI64LtS, opIf, typeNothing)
 	if w.sliced {
 		w.out = appendU32(append(w.out, opCall), w.refill)
-		w.load(false) // the local may hold it, too
+		w.load(false) // refresh the cached copy
 		w.local(opLocalSet, w.cache)
 	} else {
 		w.out = append(w.out, opUnreachable)
@@ -204,8 +208,8 @@ func (w *writer) price(r rate) {
 		}
 		w.out = append(appendS64(append(w.out, opI64Const), by), op)
 	}
-	if r.most != 0 {
+	if r.limit != 0 {
 		w.local(opLocalGet, w.operand)
-		w.out = append(appendS64(append(w.out, opI32Const), int64(r.most)), opI32LeU, opI64ExtendU, opI64Mul)
+		w.out = append(appendS64(append(w.out, opI32Const), int64(r.limit)), opI32LeU, opI64ExtendU, opI64Mul)
 	}
 }

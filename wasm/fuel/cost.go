@@ -1,6 +1,7 @@
 package fuel
 
-// Version is the number of the table of costs. It rises when any guest becomes dearer, so that budgets can be told to be of an older table.
+// Version is the version of the cost table. It increases when any guest's cost rises, so that outdated budgets can be
+// recognized.
 const Version = 1
 
 // Costs in units; the table is in the package comment.
@@ -15,7 +16,7 @@ const (
 	costGrow         = 128
 )
 
-// plainCosts are the costs of instructions of one byte that are not 1. The call of an import is told apart where it is decoded.
+// plainCosts are the costs of one-byte instructions that differ from 1. The decoder adds the cost of calling an import.
 var plainCosts = map[int]uint8{
 	opBlock: 0, opLoop: 0, opElse: 0, opEnd: 0, opNop: 0,
 	opCall: costCall, opCallIndirect: costCallIndirect,
@@ -25,7 +26,7 @@ var plainCosts = map[int]uint8{
 	0x91: costDivision, 0x95: costDivision, 0x9f: costDivision, 0xa3: costDivision, // f32 and f64, sqrt and div
 }
 
-// extendedCosts are the constant parts of the costs behind opMisc that are not 1.
+// extendedCosts are the fixed costs of opMisc instructions that differ from 1.
 var extendedCosts = map[int]uint8{
 	miscMemoryInit: costBulk, miscMemoryCopy: costBulk, miscMemoryFill: costBulk,
 	miscTableInit: costBulk, miscTableCopy: costBulk, miscTableFill: costBulk,
@@ -35,18 +36,18 @@ var extendedCosts = map[int]uint8{
 // vectorCosts are the costs of SIMD instructions that are not 1: square roots and divisions.
 var vectorCosts = map[int]uint8{0xe3: costDivision, 0xe7: costDivision, 0xef: costDivision, 0xf3: costDivision}
 
-// A rate says what the work of an instruction costs that grows with the operand on top of the stack.
+// A rate is the cost of an instruction whose work grows with the operand on top of the stack.
 type rate struct {
 	// shift is a power of two: the operand is divided by it if negative, else multiplied.
 	shift int
-	// most, if set, is the largest operand that can succeed. What is above costs the constant part only.
-	most int32
+	// limit, if set, is the largest operand that can succeed. A larger one costs only the fixed part.
+	limit int32
 }
 
 // growRate is that of memory.grow: 1,024 units for each page of 64 KiB, of which an address space has 65,536.
-var growRate = rate{shift: 10, most: 1 << 16}
+var growRate = rate{shift: 10, limit: 1 << 16}
 
-// bulkRates are the rates of instructions behind opMisc.
+// bulkRates are the rates of opMisc instructions.
 var bulkRates = map[uint32]rate{
 	miscMemoryInit: {shift: -4}, miscMemoryCopy: {shift: -4}, miscMemoryFill: {shift: -4},
 	miscTableInit: {}, miscTableCopy: {}, miscTableFill: {}, miscTableGrow: {},

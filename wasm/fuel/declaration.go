@@ -9,7 +9,7 @@ const (
 	kindTag
 )
 
-// readTypes returns the section with the type of the function that refills the counter appended, if there is to be one.
+// readTypes returns the section with the type of the refill function appended, if there is one.
 func (m *module) readTypes(r *reader) []byte {
 	defined := m.declarations(r, "types")
 	from := r.at
@@ -32,11 +32,11 @@ func (m *module) readTypes(r *reader) []byte {
 	if m.slice == 0 {
 		return nil
 	}
-	return append(appendRow(nil, defined, 1, r.module[from:r.at]), typeFunction, 0, 0)
+	return append(appendVector(nil, defined, 1, r.module[from:r.at]), typeFunction, 0, 0)
 }
 
-// appendRow appends a row of so many things, to which others are going to be added.
-func appendRow(b []byte, defined, added int, row []byte) []byte {
+// appendVector appends a vector of defined entries, whose length includes those that the caller will add.
+func appendVector(b []byte, defined, added int, row []byte) []byte {
 	return append(appendU32(b, uint32(defined+added)), row...)
 }
 
@@ -78,8 +78,8 @@ func (m *module) readImports(r *reader) {
 	}
 }
 
-// readFunctions returns the section with the function that refills the counter appended, if there is to be one. It comes last, so that
-// no other changes its index.
+// readFunctions returns the section with the refill function appended, if there is one. It comes last, so that no index
+// changes.
 func (m *module) readFunctions(r *reader) []byte {
 	defined := m.declarations(r, "functions")
 	from := r.at
@@ -89,7 +89,7 @@ func (m *module) readFunctions(r *reader) []byte {
 	if m.slice == 0 {
 		return nil
 	}
-	return appendU32(appendRow(nil, defined, 1, r.module[from:r.at]), uint32(len(m.parameters)))
+	return appendU32(appendVector(nil, defined, 1, r.module[from:r.at]), uint32(len(m.parameters)))
 }
 
 func (m *module) addFunction(r *reader) {
@@ -101,8 +101,8 @@ func (m *module) addFunction(r *reader) {
 	m.functions = append(m.functions, t)
 }
 
-// readTables returns the section with a largest size for each table, an equal share of what all may have: the runtime's cap on memory
-// does not count them.
+// readTables returns the section with a maximum size for each table: an equal share of maxTable. The runtime's memory
+// limit does not count tables.
 func (m *module) readTables(r *reader) []byte {
 	count := r.count()
 	if count > maxTables {
@@ -116,20 +116,20 @@ func (m *module) readTables(r *reader) []byte {
 	return out
 }
 
-// readTable returns the type of a table that does not grow beyond so many elements.
-func (m *module) readTable(r *reader, most uint32) []byte {
+// readTable returns the type of a table, with its maximum size capped at limit.
+func (m *module) readTable(r *reader, limit uint32) []byte {
 	from := r.at
 	readReferenceType(r)
 	start := r.at
 	smallest, largest := readLimits(r, "table")
-	if smallest > most {
-		r.fail(ErrLimit, start, "a table of %d elements, more than %d", smallest, most)
+	if smallest > limit {
+		r.fail(ErrLimit, start, "a table of %d elements, more than %d", smallest, limit)
 	}
 	if r.err != nil {
 		return nil
 	}
 	m.estimate.addToInstance(int64(smallest) * bytesPerTableSlot)
-	return appendU32(appendU32([]byte{r.module[from], 1}, smallest), min(largest, most))
+	return appendU32(appendU32([]byte{r.module[from], 1}, smallest), min(largest, limit))
 }
 
 func (m *module) readMemory(r *reader) {
@@ -140,7 +140,7 @@ func (m *module) readMemory(r *reader) {
 	m.memory = true
 }
 
-// readLimits returns the least size and the largest.
+// readLimits returns the minimum and maximum size.
 func readLimits(r *reader, of string) (smallest, largest uint32) {
 	start := r.at
 	flags := r.byte()
@@ -176,9 +176,10 @@ func (m *module) readGlobals(r *reader) []byte {
 	return m.appendCounters(nil, defined, r.module[from:r.at])
 }
 
-// appendCounters appends a row of globals, with the counter and its reserve behind them. Whichever the host fills has the initial value.
+// appendCounters appends a vector of globals, followed by the counter and its reserve. The one that the host fills gets
+// the initial value.
 func (m *module) appendCounters(b []byte, defined int, row []byte) []byte {
-	b = appendRow(b, defined, int(m.counters())+len(m.references.functions), row)
+	b = appendVector(b, defined, int(m.counters())+len(m.references.functions), row)
 	if m.slice != 0 {
 		b = appendCounter(b, 0)
 	}
@@ -221,12 +222,12 @@ func (m *module) readExports(r *reader) []byte {
 	return m.appendExports(nil, exports, r.module[from:r.at])
 }
 
-// appendExports appends a row of exports, with those of the counters behind them.
+// appendExports appends a vector of exports, followed by those of the counters.
 func (m *module) appendExports(b []byte, defined int, row []byte) []byte {
 	if m.slice == 0 {
-		return appendExport(appendRow(b, defined, 1, row), Global, m.globals)
+		return appendExport(appendVector(b, defined, 1, row), Global, m.globals)
 	}
-	return appendExport(appendExport(appendRow(b, defined, 2, row), Global, m.globals), Reserve, m.globals+1)
+	return appendExport(appendExport(appendVector(b, defined, 2, row), Global, m.globals), Reserve, m.globals+1)
 }
 
 func appendExport(b []byte, name string, global uint32) []byte {
@@ -234,16 +235,16 @@ func appendExport(b []byte, name string, global uint32) []byte {
 	return appendU32(append(b, kindGlobal), global)
 }
 
-// checkGlobal fails for an index that the module does not have. The first of them will be the counter's, and what names it before the
-// pass must not get hold of it by the pass.
+// checkGlobal fails for an index that the module does not define. The first such index will be the counter's, and the
+// guest must not be able to access it.
 func (m *module) checkGlobal(r *reader, offset int, index uint32) {
 	if index >= m.globals {
 		r.fail(ErrMalformed, offset, "there is no global %d", index)
 	}
 }
 
-// readElements reads the element segments. The bits of a segment's flags: 1 not active, 2 with a table (or, not active: only declared),
-// 4 with expressions instead of functions' indices.
+// readElements reads the element segments. The bits of a segment's flags: 1 not active, 2 with a table (or, not active:
+// only declared), 4 with expressions instead of functions' indices.
 func (m *module) readElements(r *reader) {
 	for range m.declarations(r, "element segments") {
 		start := r.at
@@ -258,9 +259,10 @@ func (m *module) readElements(r *reader) {
 			}
 			m.readConstant(r)
 		}
+		start = r.at
 		if flags&3 != 0 && flags&4 != 0 {
 			readReferenceType(r)
-		} else if start = r.at; flags&3 != 0 && r.byte() != 0 {
+		} else if flags&3 != 0 && r.byte() != 0 {
 			r.fail(ErrUnsupported, start, "elements that are not functions")
 		}
 		elements := m.entries(r, "elements")

@@ -1,21 +1,16 @@
-// Package fuel adds a fuel counter to WebAssembly modules, so that a guest which
-// loops or recurses without end is stopped by a trap after work that the host has
-// chosen, at the same instruction on every machine.
+// Package fuel adds a fuel counter to WebAssembly modules. A guest that loops or recurses endlessly traps after an
+// amount of work that the host chooses, at the same instruction on every machine.
 //
-// [Meter] rewrites a module once, when it is loaded. It appends one mutable i64
-// global, exports it under the name [Global], and splices a few instructions into
-// every function: what a straight-line segment costs is subtracted when the
-// segment is entered, and wherever execution may repeat (function entries and the
-// heads of loops that are jumped back to) a counter below zero traps with
-// unreachable. Instructions whose work grows with an operand (bulk memory and
-// table operations, memory.grow) pay for it, and are checked, before they run.
-// Nothing that exists changes its index and no import is added; custom sections
-// stay, except those that hold positions in the code (DWARF, source maps).
+// [Meter] rewrites a module once, when it is loaded. It appends one mutable i64 global, exports it as [Global], and
+// inserts a few instructions into every function. The cost of a straight-line segment is subtracted on entry. Wherever
+// execution may repeat (function entries and the heads of loops with a back edge), a counter below zero traps with
+// unreachable. Instructions whose work grows with an operand (bulk memory and table operations, memory.grow) are
+// charged and checked before they run. No index changes and no import is added. Custom sections are kept, except those
+// that hold code offsets (DWARF, source maps).
 //
-// Guests in Go get shorter ways as well: where one block of a function jumps to another
-// through a table, the pass has it jump there directly if it can. What is left
-// out on the way costs nothing. And where a few zeros are written by memory.fill,
-// stores do that, for the same price. A ref.func becomes the read of a global that is appended for it.
+// The pass also optimizes guests written in Go. A jump between blocks through a br_table becomes a direct branch where
+// possible, and the skipped instructions cost no fuel. A memory.fill of a few zeros becomes stores, at the same cost. A
+// ref.func becomes a read of a global that is appended for it.
 //
 // # What the host does
 //
@@ -35,11 +30,10 @@
 //   - Compiled code cannot be preempted, so a budget is also the longest pause that
 //     the guest can force upon the garbage collector.
 //
-// # What work costs
+// # Costs
 //
-// One unit is about the work of one simple instruction. The table is a contract:
-// budgets are written down in configurations, so a change of it that makes any
-// guest dearer raises [Version].
+// One unit is about the work of one simple instruction. The table is a contract, because configurations contain
+// budgets: a change that raises any guest's cost raises [Version].
 //
 //	instruction                                      units
 //	block, loop, else, end, nop                      0
@@ -58,19 +52,16 @@
 // A request for more pages than an address space has cannot succeed and costs
 // only the constant. Work that is charged is rounded down.
 //
-// # What is understood
+// # Supported features
 //
-// WebAssembly 2.0: multiple values, reference types, bulk memory, sign extension,
-// saturating conversions, SIMD, mutable globals. Everything else is refused with
-// an [Error] that names the function and the offset: tail calls, exceptions,
-// threads and shared memory, relaxed SIMD, 64-bit memory, several memories, typed
-// references, extended constant expressions. What the decoder does not know it
-// could not meter.
+// WebAssembly 2.0: multiple values, reference types, bulk memory, sign extension, saturating conversions, SIMD, mutable
+// globals. Everything else is refused with an [Error] that names the function and the offset: tail calls, exceptions,
+// threads and shared memory, relaxed SIMD, 64-bit memory, several memories, typed references, extended constant
+// expressions. An unknown instruction could not be metered.
 //
 // Indices are validated first, since a reference to the future counter would otherwise become valid. Overlong SIMD
 // opcodes are refused, because wazero decodes them differently. The tests run the WebAssembly 1.0 and 2.0 specification
 // suites on metered modules.
 //
-// The package imports the standard library only and knows no runtime. Its caller
-// is the WASM runtime (the package above).
+// The package imports only the standard library, and does not depend on a runtime. Package wasm calls it.
 package fuel

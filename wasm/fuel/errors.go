@@ -5,17 +5,17 @@ import (
 	"fmt"
 )
 
-// The kinds of refusal; errors.Is finds them behind an [Error].
+// The kinds of [Error], for errors.Is.
 var (
-	// ErrMalformed says that the bytes are not a well-formed module.
+	// ErrMalformed means that the bytes are not a well-formed module.
 	ErrMalformed = errors.New("malformed module")
-	// ErrUnsupported says that the module uses what the pass does not know, and therefore could not meter.
+	// ErrUnsupported means that the module uses a feature that the pass cannot meter.
 	ErrUnsupported = errors.New("unsupported feature")
-	// ErrLimit says that the module is larger in some respect than any honest guest.
+	// ErrLimit means that the module exceeds a limit that no real guest reaches.
 	ErrLimit = errors.New("limit exceeded")
-	// ErrCost says that compiling the module would take more memory than [Estimate] was given.
+	// ErrCost means that compiling the module would take more memory than [Estimate] was given.
 	ErrCost = errors.New("too much memory")
-	// ErrReserved says that the module exports the name [Global] itself. One that was metered before does.
+	// ErrReserved means that the module already exports the name [Global], as a metered module does.
 	ErrReserved = errors.New("reserved name")
 )
 
@@ -30,7 +30,7 @@ type Error struct {
 	Function int
 	// Offset is the position in the module's bytes.
 	Offset int
-	// Reason is what was found there.
+	// Reason describes what was found there.
 	Reason string
 }
 

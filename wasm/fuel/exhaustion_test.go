@@ -61,11 +61,11 @@ func TestRunawaysStop(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), "unreachable") {
 				t.Errorf("%s, %s: %v", name, engine, err)
 			}
-			most := int64(budget + stretch)
+			limit := int64(budget + stretch)
 			if strings.HasPrefix(name, "memory") || strings.HasPrefix(name, "a table") { // one operation is charged whole, and does not run
-				most += 4 << 20
+				limit += 4 << 20
 			}
-			if used <= budget || used > most {
+			if used <= budget || used > limit {
 				t.Errorf("%s, %s: %d used of %d", name, engine, used, budget)
 			}
 		}

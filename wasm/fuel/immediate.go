@@ -19,7 +19,8 @@ func (b *body) immediate(kind immediate) {
 		b.u32()
 		b.u32()
 	case takesLocal:
-		if b.local = b.u32(); b.local >= b.locals { // the first of them will be one of the pass
+		b.local = b.u32()
+		if b.local >= b.locals { // the next index belongs to a local of the pass
 			b.fail(ErrMalformed, start, "there is no local %d", b.local)
 		}
 	case takesGlobal:
@@ -83,7 +84,7 @@ func (b *body) address() {
 	b.u32()
 }
 
-// memory reads the index of the only memory there is.
+// memory reads a memory index, which must be 0.
 func (b *body) memory() {
 	start := b.at
 	if n := b.byte(); n != 0 {

@@ -1,30 +1,30 @@
 package fuel
 
-// A goroutine may have to go on in the middle of a function, which WebAssembly has no instruction for. So Go's compiler makes each
-// function a loop around all of its blocks, that begins with a table of them:
+// A goroutine may resume in the middle of a function, for which WebAssembly has no instruction. So Go's compiler wraps
+// the blocks of each function in a loop that begins with a jump table:
 //
 //	loop block block block ...
 //	local.get 0; br_table ...                    enters the block whose number the local holds
 //	end ...; end ...; end ...                    the blocks
 //	i32.const 7; local.set 0; br (to the loop)   in one of them: goes on with block 7
 //
-// A processor can hardly foresee where a table leads, which makes it the dearest part of short functions. So the pass has a block
-// that goes on with a later one branch to that directly; and before the table it puts a branch for 0, where functions are
-// entered but for those goroutines. What a guest does stays the same.
+// Processors predict such a table poorly, which makes it the most expensive part of a short function. So the pass turns
+// a jump to a later block into a direct branch. It also adds a branch for 0, the normal entry of a function, before the
+// table. The guest's behaviour does not change.
 
-// A pattern is how far the last instructions were those of such a function.
+// A pattern is the state of matching the last instructions against that shape.
 type pattern uint8
 
 const (
 	patternNone    pattern = iota
-	patternBlocks          // a loop, and nothing but blocks behind it
+	patternBlocks          // a loop followed only by blocks
 	patternChoice          // then local.get
 	patternNumber          // i32.const
 	patternNumbers         // several in a row
 	patternJump            // then local.set
 )
 
-// follow returns the pattern that the instruction at start makes of the one before.
+// follow returns the pattern after the instruction at start.
 func (b *body) follow(before pattern, op byte, start int) pattern {
 	switch {
 	case b.err != nil:
@@ -42,10 +42,11 @@ func (b *body) follow(before pattern, op byte, start int) pattern {
 	return patternNone
 }
 
-// A jumpTable is the table that a loop begins with. It belongs to the loop's frame and to those of the blocks before the table.
+// A jumpTable is the br_table at the start of a loop. The loop's frame and those of the blocks around the table share
+// it.
 type jumpTable struct {
-	local  uint32 // whose value chooses
-	frames []int  // that it leads out of or, for a loop, back to: by value, the last one for all larger values
+	local  uint32 // holds the index
+	frames []int  // the target for each index; the last is the default
 }
 
 // branchByTable reads the labels of the br_table at start.
@@ -67,11 +68,13 @@ func (b *body) branchByTable(start int, before pattern) {
 	}
 	b.frames[loop].table = table
 	if b.segment != unreachable {
-		b.points = append(b.points, point{at: start, kind: pointTable, local: b.local, number: uint32(innermost - table.frames[0])})
+		b.points = append(b.points, point{
+			at: start, kind: pointTable, local: b.local, number: uint32(innermost - table.frames[0]),
+		})
 	}
 }
 
-// branch reads the label of a br, and finds a better one if there is.
+// branch reads the label of a br, and replaces it with a direct one if possible.
 func (b *body) branch(before pattern) {
 	start := b.at
 	label := b.u32()
@@ -82,8 +85,8 @@ func (b *body) branch(before pattern) {
 	b.target(start, label)
 }
 
-// direct returns the label of the block where a table leads that is reached by a branch to label, after the last i32.const was put into the
-// last local. It reports false when no table is reached, and when it leads elsewhere than out of one of its blocks around here.
+// direct resolves a branch to label through its jump table, given that the last i32.const was stored in the last local.
+// It reports false if label has no table, or if the table's target is not one of its blocks that enclose this point.
 func (b *body) direct(label uint32) (direct uint32, found bool) {
 	innermost := len(b.frames) - 1
 	if uint64(label) > uint64(innermost) {

@@ -10,11 +10,11 @@ import (
 const (
 	// Global is the counter.
 	Global = "trellis:fuel"
-	// Reserve is what the counter is filled up from, in modules metered by [Slice].
+	// Reserve refills the counter in modules metered by [Slice].
 	Reserve = "trellis:reserve"
 )
 
-// Limits on what a guest may hold, at most as in browsers where those have them.
+// Limits on a module. None exceeds the corresponding limit of browsers.
 const (
 	maxModule  = 64 << 20
 	maxLocals  = 50_000
@@ -40,15 +40,16 @@ const (
 	sectionDataCount
 )
 
-// places are the places of sections in a module, by their numbers. That of the data count came later than its neighbours.
+// places gives the order of sections by id. The data count section was added later, so its id is out of order.
 var places = [...]int{
-	sectionType: 1, sectionImport: 2, sectionFunction: 3, sectionTable: 4, sectionMemory: 5, sectionGlobal: 6, sectionExport: 7,
-	sectionStart: 8, sectionElement: 9, sectionDataCount: 10, sectionCode: 11, sectionData: 12,
+	sectionType: 1, sectionImport: 2, sectionFunction: 3, sectionTable: 4, sectionMemory: 5, sectionGlobal: 6,
+	sectionExport: 7,
+	sectionStart:  8, sectionElement: 9, sectionDataCount: 10, sectionCode: 11, sectionData: 12,
 }
 
 var preamble = []byte("\x00asm\x01\x00\x00\x00")
 
-// A module is what the pass knows of the module that it rewrites.
+// A module holds the state of rewriting a module.
 type module struct {
 	parameters []uint32 // how many parameters each type has
 	results    []uint32 // how many results each type has
@@ -66,14 +67,16 @@ type module struct {
 	estimate   *estimate       // nil unless the pass only estimates, and writes no code
 }
 
-// Meter returns the module with a fuel counter added to it, whose value at instantiation is initial: the budget of the start function
-// and of initialisers. The same bytes and initial value always give the same result. The source is not changed and not kept. Every error is
-// an *[Error]. Memory and time are bounded by a multiple of the size of the module. Safe for concurrent use.
+// Meter returns the module with a fuel counter added to it, whose value at instantiation is initial: the budget of the
+// start function and of initialisers. The same bytes and initial value always give the same result. The source is not
+// changed and not kept. Every error is an *[Error]. Memory and time are bounded by a multiple of the size of the
+// module. Safe for concurrent use.
 func Meter(source []byte, initial int64) ([]byte, error) { return meter(source, initial, 0) }
 
-// Slice is [Meter] for guests that may work long. Their budget lies in the global [Reserve], with initial in it at the beginning, and the counter gets a slice of that at a
-// time. In between the guest is somewhere the garbage collector need not wait for it, so that the slice, and not the budget, is the longest
-// pause that it can force upon others. What is left is the sum of both globals. It costs up to half more than Meter in the tightest loops.
+// Slice is like [Meter], for guests that may run long. Their budget is in the global [Reserve], which starts at
+// initial, and the counter gets one slice of it at a time. Between slices the guest leaves compiled code, so the
+// longest pause that it can force on the garbage collector is one slice. The remaining fuel is the sum of both globals.
+// In the tightest loops it is up to 50 % slower than Meter.
 func Slice(source []byte, initial, slice int64) ([]byte, error) {
 	return meter(source, initial, max(slice, 1))
 }
@@ -107,7 +110,8 @@ func (m *module) rewrite(source []byte) ([]byte, error) {
 	}
 	m.fillIn(len(places))
 	if r.err == nil && m.bodies != len(m.functions)-m.imported {
-		r.fail(ErrMalformed, r.end, "%d functions are declared and %d have a body", len(m.functions)-m.imported, m.bodies)
+		r.fail(ErrMalformed, r.end, "%d functions are declared and %d have a body",
+			len(m.functions)-m.imported, m.bodies)
 	}
 	if r.err != nil {
 		return nil, r.err
@@ -115,7 +119,7 @@ func (m *module) rewrite(source []byte) ([]byte, error) {
 	return m.out, nil
 }
 
-// section reads one section and writes what becomes of it.
+// section reads one section and writes its rewritten form.
 func (m *module) section(r *reader) {
 	start := r.at
 	id := r.byte()
@@ -174,7 +178,7 @@ func (m *module) write(id byte, content []byte) {
 	m.out = append(m.out, content...)
 }
 
-// holdsPositions reports whether a custom section of that name tells where things are in the code. After the pass they are elsewhere.
+// holdsPositions reports whether a custom section holds code offsets, which the pass invalidates.
 func holdsPositions(name string) bool {
 	return strings.HasPrefix(name, ".debug_") || strings.HasPrefix(name, "metadata.code.") ||
 		name == "sourceMappingURL" || name == "external_debug_info"

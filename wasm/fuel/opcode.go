@@ -44,7 +44,7 @@ const (
 	opVector       = 0xfd
 )
 
-// The instructions behind opMisc that the pass handles; those before are the saturating conversions.
+// The opMisc instructions that the pass handles. Lower numbers are the saturating conversions.
 const (
 	miscMemoryInit = 8
 	miscDataDrop   = 9
@@ -91,7 +91,7 @@ const (
 	takesGlobal
 	takesSelectTypes
 	takesAddress
-	takesMemory // of the only memory there is: a zero byte
+	takesMemory // a memory index, which must be a zero byte
 	takesTwoMemories
 	takesIndexAndMemory
 	takesNumber32
@@ -106,7 +106,7 @@ const (
 	takesVector
 )
 
-// An instruction is a row of a table of opcodes. The zero value is one that does not exist.
+// An instruction is an entry of an opcode table. The zero value is an undefined opcode.
 type instruction struct {
 	immediate immediate
 	cost      uint8
@@ -118,7 +118,7 @@ type span struct {
 	immediate   immediate
 }
 
-// table lays runs out and puts costs other than 1 in their places.
+// table builds an opcode table from spans, with a default cost of 1.
 func table(spans []span, costs map[int]uint8) *[256]instruction {
 	var rows [256]instruction
 	for _, s := range spans {
@@ -162,7 +162,7 @@ var plain = table([]span{
 	{opVector, opVector, takesVector},
 }, plainCosts)
 
-// extended are the instructions behind opMisc.
+// extended are the instructions with the prefix opMisc.
 var extended = table([]span{
 	{0, 7, takesNothing}, // saturating conversions
 	{miscMemoryInit, miscMemoryInit, takesIndexAndMemory},
@@ -175,7 +175,7 @@ var extended = table([]span{
 	{miscTableGrow, miscTableFill, takesIndex},
 }, extendedCosts)
 
-// vectors are the instructions behind opVector. The gaps belong to no instruction; relaxed SIMD begins at 256.
+// vectors are the instructions with the prefix opVector. The gaps are undefined; relaxed SIMD begins at 256.
 var vectors = table([]span{
 	{0, 11, takesAddress},
 	{vectorConst, 13, takesSixteenBytes}, // v128.const, i8x16.shuffle
@@ -199,12 +199,13 @@ var vectors = table([]span{
 	{239, 255, takesNothing},
 }, vectorCosts)
 
-// foreign names the features whose opcodes are met in modules of today, for the text of a refusal.
+// foreign names the unsupported features of common opcodes, for error messages.
 var foreign = map[byte]string{
 	0x06: "exceptions", 0x07: "exceptions", 0x08: "exceptions", 0x09: "exceptions", 0x0a: "exceptions",
 	0x18: "exceptions", 0x19: "exceptions", 0x1f: "exceptions",
 	0x12: "tail calls", 0x13: "tail calls",
 	0x14: "typed function references", 0x15: "typed function references",
-	0xd3: "garbage-collected types", 0xd4: "typed function references", 0xd5: "typed function references", 0xd6: "typed function references",
+	0xd3: "garbage-collected types", 0xd4: "typed function references", 0xd5: "typed function references",
+	0xd6: "typed function references",
 	0xfb: "garbage-collected types", 0xfe: "threads",
 }

@@ -5,11 +5,11 @@ import (
 	"unicode/utf8"
 )
 
-// A reader decodes a stretch of a module. The first fault ends it: from then on every read returns zero, more is false, and err says
-// what was wrong, so that callers look once, where a wrong value would do harm.
+// A reader decodes a range of a module. Its first error is sticky: every later read returns zero and more returns
+// false, so callers check err only where a wrong value would do harm.
 type reader struct {
 	module   []byte
-	at, end  int // the position, and where the stretch ends
+	at, end  int // the position, and the end of the range
 	function int // the function whose body is read, or NoFunction
 	err      *Error
 }
@@ -64,7 +64,7 @@ func (r *reader) u32() uint32 {
 	return 0
 }
 
-// signed reads a signed LEB128 number of at most the given bits, which are no multiple of 7.
+// signed reads a signed LEB128 number of at most the given bits, which must not be a multiple of 7.
 func (r *reader) signed(bits int) int64 {
 	start := r.at
 	var value int64
@@ -74,7 +74,7 @@ func (r *reader) signed(bits int) int64 {
 		if b >= 0x80 {
 			continue
 		}
-		if used := bits - shift; used < 7 { // the last byte there can be: what does not fit must repeat the sign
+		if used := bits - shift; used < 7 { // the last possible byte: its unused bits must repeat the sign
 			if rest := int8(b<<1) >> used; rest != 0 && rest != -1 {
 				break
 			}
@@ -109,7 +109,7 @@ func (r *reader) name() string {
 	return string(text)
 }
 
-// part cuts off the next n bytes as a reader of their own.
+// part consumes the next n bytes and returns a reader for them.
 func (r *reader) part(n uint32) reader {
 	content := r.bytes(n)
 	return reader{module: r.module, at: r.at - len(content), end: r.at, function: r.function, err: r.err}
@@ -122,7 +122,7 @@ func (r *reader) finish(what string) {
 	}
 }
 
-// appendU32 writes an unsigned LEB128 number of as few bytes as it takes.
+// appendU32 appends the shortest unsigned LEB128 encoding of n.
 func appendU32(to []byte, n uint32) []byte {
 	for ; n >= 0x80; n >>= 7 {
 		to = append(to, byte(n)|0x80)
@@ -130,7 +130,7 @@ func appendU32(to []byte, n uint32) []byte {
 	return append(to, byte(n))
 }
 
-// appendS64 writes a signed LEB128 number of as few bytes as it takes.
+// appendS64 appends the shortest signed LEB128 encoding of n.
 func appendS64(to []byte, n int64) []byte {
 	for {
 		b := byte(n & 0x7f)

@@ -1,16 +1,16 @@
 package fuel
 
-// refill is the body of the function that fills the counter up to a slice, from the reserve, when it is below zero. If the reserve is too
-// small for that, the guest traps with the counter below zero. Then memory grows by nothing, which runtimes do outside of compiled code:
-// there a collector, or whoever else has to stop all goroutines, can do so.
+// refill returns the body of the function that tops the counter up to a slice from the reserve. If the reserve is too
+// small, the guest traps with the counter below zero. Otherwise the function grows memory by zero pages. Runtimes do
+// that outside compiled code, where the garbage collector can stop the goroutine.
 func (m *module) refill() []byte {
 	counter, reserve := m.globals, m.globals+1
-	const taken = 0 // the only local: what the counter gets
+	const taken = 0 // the only local: the amount to transfer
 	get := func(b []byte, global uint32) []byte { return appendU32(append(b, opGlobalGet), global) }
 	set := func(b []byte, global uint32) []byte { return appendU32(append(b, opGlobalSet), global) }
 
 	b := []byte{1, 1, typeI64}
-	// What is missing to a whole slice, or all that there is.
+	// Take what a whole slice lacks, or the whole reserve if that is less.
 	b = get(appendS64(append(b, opI64Const), m.slice), counter)
 	b = get(append(b, opI64Sub, opLocalTee, taken), reserve)
 	b = get(append(b, opI64GtS, opIf, typeNothing), reserve)

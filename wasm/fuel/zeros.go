@@ -1,9 +1,10 @@
 package fuel
 
-// Go's compiler clears every variable of more than a few words by a memory.fill, of which a function can have several. Runtimes work
-// on each for longer than on the rest of a short function. So a few stores take the place of such an instruction, which cost as much fuel.
+// Go's compiler clears every variable of more than a few words with memory.fill, often several times in a function. One
+// such call can take a runtime longer than the rest of a short function. So the pass replaces it with a few stores, at
+// the same cost in fuel.
 
-// maxZeros is up to how many bytes are cleared by stores.
+// maxZeros is the most bytes that are cleared by stores.
 const maxZeros = 512
 
 // A constant is an i32.const.
@@ -12,8 +13,8 @@ type constant struct {
 	at    int
 }
 
-// storeZeros has stores take the place of the memory.fill that is read, and of the constants before it. It reports false if what that writes is not a
-// small known number of zeros.
+// storeZeros replaces the current memory.fill, and the constants before it, with stores. It reports false unless the
+// instruction writes a small, constant number of zeros.
 func (b *body) storeZeros(before pattern) bool {
 	value, size := b.numbers[0], b.numbers[1].value
 	if before != patternNumbers || value.value != 0 || size == 0 || size > maxZeros || size%8 != 0 {
@@ -28,7 +29,8 @@ func (b *body) storeZeros(before pattern) bool {
 	return true
 }
 
-// storeZeros clears memory at the address on the stack, from the end: if that is there, so is the rest, and nothing was written if not.
+// storeZeros clears memory at the address on the stack. It starts at the end, so an access out of bounds traps before
+// anything is written.
 func (w *writer) storeZeros(size uint32) {
 	w.local(opLocalSet, w.operand)
 	if size%16 != 0 {

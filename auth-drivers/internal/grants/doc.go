@@ -1,3 +1,2 @@
-// Package grants puts what user JWTs grant in the terms of the contract of
-// authentication, for the drivers that let users in by JWT.
+// Package grants converts the permissions and restrictions of user JWTs to the types of sdk/auth.
 package grants

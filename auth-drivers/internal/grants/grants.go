@@ -14,15 +14,15 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// knownTypes are the connection types that a server can tell apart.
+// knownTypes are the connection types that the server supports.
 var knownTypes = []auth.ConnectionType{
 	auth.Standard, auth.WebSocket, auth.Leafnode, auth.LeafnodeWS, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,
 }
 
-// ErrTypes: connection types are named, and none of them is known.
+// ErrTypes means that the claims restrict connection types, but list only unknown ones.
 var ErrTypes = errors.New("none of the allowed connection types is known")
 
-// Terms are the permissions and restrictions of claims.
+// Terms converts the permissions and restrictions of claims.
 func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 	terms := &auth.Terms{Permissions: Permissions(granted.Permissions)}
 	r := &terms.Restrictions
@@ -55,7 +55,8 @@ func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 	}
 	if granted.Locale != "" {
 		var err error
-		if r.Location, err = time.LoadLocation(granted.Locale); err != nil {
+		r.Location, err = time.LoadLocation(granted.Locale)
+		if err != nil {
 			return nil, fmt.Errorf("time zone: %w", err)
 		}
 	}
@@ -79,30 +80,30 @@ func parseTimeOfDay(text string) (auth.TimeOfDay, error) {
 	return auth.ParseTimeOfDay(text)
 }
 
-// Permissions puts the permissions of claims in the terms of the contract; nil when
-// they say nothing.
+// Permissions converts the permissions of claims. It returns nil if they are empty.
 func Permissions(p jwt.Permissions) *auth.Permissions {
 	if p.Pub.Empty() && p.Sub.Empty() && p.Resp == nil {
 		return nil
 	}
-	made := &auth.Permissions{
+	converted := &auth.Permissions{
 		Publish: auth.Subjects{
-			Allow: entries(p.Pub.Allow, auth.ValidatePublish),
-			Deny:  entries(withoutQueues(p.Pub.Deny), auth.ValidatePublish),
+			Allow: validEntries(p.Pub.Allow, auth.ValidatePublish),
+			Deny:  validEntries(withoutQueues(p.Pub.Deny), auth.ValidatePublish),
 		},
 		Subscribe: auth.Subjects{
-			Allow: entries(p.Sub.Allow, auth.ValidateSubscribe), Deny: entries(p.Sub.Deny, auth.ValidateSubscribe),
+			Allow: validEntries(p.Sub.Allow, auth.ValidateSubscribe),
+			Deny:  validEntries(p.Sub.Deny, auth.ValidateSubscribe),
 		},
 	}
 	if p.Resp != nil {
-		made.Responses = &auth.Responses{Max: p.Resp.MaxMsgs, Expires: p.Resp.Expires}
+		converted.Responses = &auth.Responses{Max: p.Resp.MaxMsgs, Expires: p.Resp.Expires}
 	}
-	return made
+	return converted
 }
 
-// entries is a list without what valid claims may hold and is no subject, such as a.>.b.
-// An empty list is none; one of which nothing is left is still a list.
-func entries(list []string, validate func(string) error) []string {
+// validEntries drops entries that pass the validation of claims but are invalid subjects, such as a.>.b. It returns nil
+// for an empty list, and an empty non-nil list if every entry is dropped.
+func validEntries(list []string, validate func(string) error) []string {
 	if len(list) == 0 {
 		return nil
 	}
@@ -121,7 +122,7 @@ func withoutQueues(list []string) []string {
 	return list
 }
 
-// Unix is a time of claims, in which 0 is none.
+// Unix converts a time in claims. It returns the zero time for 0.
 func Unix(seconds int64) time.Time {
 	if seconds == 0 {
 		return time.Time{}
@@ -129,7 +130,7 @@ func Unix(seconds int64) time.Time {
 	return time.Unix(seconds, 0)
 }
 
-// Earlier returns the earlier one of two times, of which zero means never.
+// Earlier returns the earlier of two times. The zero time means never.
 func Earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

@@ -15,19 +15,20 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Place is where a user is let in, and with what.
+// Place is the account that a user is bound to, and the user's permissions there.
 type Place struct {
 	Account string
-	Granted *jwt.UserPermissionLimits // its networks and limits do not count
-	// Proof is that of the identity.
+	Granted *jwt.UserPermissionLimits // its source networks and limits are ignored
+	// Proof is copied to the identity.
 	Proof string
 }
 
-// Decide asks about the attempt and gives the verdict. The service's user goes where
-// place says, or nowhere when that returns an error: a *[Refusal], or what kept it from
-// finding out. A refusal is logged and told to the account of the service, and so is,
-// without a reason, that there was no answer. Decide waits as long as ctx allows.
-func (s *Service) Decide(ctx context.Context, h host.Host, attempt *auth.Attempt, place func(*jwt.UserClaims) (*Place, error)) (auth.Verdict, error) {
+// Decide calls the service and returns the verdict. place chooses the account of the issued user, or returns a
+// *[Refusal] or the error that prevented the choice. A refusal is logged and reported to the service's account. A
+// missing response is reported too, without a reason. Decide waits until ctx ends.
+func (s *Service) Decide(
+	ctx context.Context, h host.Host, attempt *auth.Attempt, place func(*jwt.UserClaims) (*Place, error),
+) (auth.Verdict, error) {
 	key, err := userKey(attempt.Before)
 	if err != nil {
 		return auth.Verdict{}, err
@@ -38,7 +39,11 @@ func (s *Service) Decide(ctx context.Context, h host.Host, attempt *auth.Attempt
 	case errors.As(err, &refusal):
 		h.Log().Warn(refusal.Text)
 		return auth.Verdict{
-			Outcome: auth.Reject, Reason: refusal.Reason, Detail: refusal.Text, Account: s.Account, Missing: refusal.Missing,
+			Outcome: auth.Reject,
+			Reason:  refusal.Reason,
+			Detail:  refusal.Text,
+			Account: s.Account,
+			Missing: refusal.Missing,
 		}, nil
 	case err != nil:
 		return auth.Verdict{Account: s.Account}, err
@@ -46,8 +51,10 @@ func (s *Service) Decide(ctx context.Context, h host.Host, attempt *auth.Attempt
 	return verdict, nil
 }
 
-func (s *Service) decide(ctx context.Context, h host.Host, attempt *auth.Attempt, key string, place func(*jwt.UserClaims) (*Place, error)) (auth.Verdict, error) {
-	user, err := s.ask(ctx, h, attempt, key)
+func (s *Service) decide(
+	ctx context.Context, h host.Host, attempt *auth.Attempt, key string, place func(*jwt.UserClaims) (*Place, error),
+) (auth.Verdict, error) {
+	user, err := s.call(ctx, h, attempt, key)
 	if err != nil {
 		return auth.Verdict{}, err
 	}
@@ -58,8 +65,8 @@ func (s *Service) decide(ctx context.Context, h host.Host, attempt *auth.Attempt
 	return s.admit(user, to, attempt, h.Now())
 }
 
-// userKey is the public key that the service's user is to have: a new one, of which
-// nobody has the private half, or that of the user that a live connection is.
+// userKey returns the public key that the issued user must have: that of the live connection's user, or else a new one
+// whose private key is discarded.
 func userKey(before *auth.Identity) (string, error) {
 	if before != nil && nkeys.IsValidPublicUserKey(before.Key) {
 		return before.Key, nil
@@ -71,18 +78,18 @@ func userKey(before *auth.Identity) (string, error) {
 	return pair.PublicKey()
 }
 
-// admit is the verdict on a user of the service that has its place. The error is a
-// *Refusal.
+// admit returns the verdict for an issued user whose account is known. The error is a *Refusal.
 func (s *Service) admit(user *jwt.UserClaims, to *Place, attempt *auth.Attempt, now time.Time) (auth.Verdict, error) {
 	terms, err := grants.Terms(to.Granted)
 	switch {
 	case errors.Is(err, grants.ErrTypes):
-		return auth.Verdict{}, Refuse(auth.ConnectionTypeNotAllowed, "Authorized user on account %q using invalid connection type", s.Account)
+		return auth.Verdict{}, Refuse(auth.ConnectionTypeNotAllowed,
+			"Authorized user on account %q using invalid connection type", s.Account)
 	case err != nil:
 		return auth.Verdict{}, refuse("Error validating user JWT: %v", err)
 	}
 	terms.Account = to.Account
-	terms.Restrictions.Sources = nil // those of an issued user do not count
+	terms.Restrictions.Sources = nil // ignored for an issued user
 	id := identity(user, attempt)
 	id.Proof = to.Proof
 	verdict := terms.Admit(attempt, now, id)
@@ -93,16 +100,17 @@ func (s *Service) admit(user *jwt.UserClaims, to *Place, attempt *auth.Attempt, 
 	case verdict.Reason == auth.ProxyRequired:
 		return auth.Verdict{}, Refuse(auth.ProxyRequired, ProxyRequired)
 	case verdict.Reason == auth.OutsideHours:
-		return auth.Verdict{}, Refuse(auth.OutsideHours, "Authorized user on account %q outside of valid connect times", s.Account)
+		return auth.Verdict{}, Refuse(auth.OutsideHours, "Authorized user on account %q outside of valid connect times",
+			s.Account)
 	}
-	return auth.Verdict{}, Refuse(verdict.Reason, "Authorized user on account %q not allowed to use connection type", s.Account)
+	return auth.Verdict{}, Refuse(verdict.Reason, "Authorized user on account %q not allowed to use connection type",
+		s.Account)
 }
 
-// ProxyRequired is what is said when no proxy vouches for a connection that needs one.
+// ProxyRequired is the refusal text for a connection that must use a trusted proxy and does not.
 const ProxyRequired = "Proxy connection required"
 
-// identity is who the connection is from now on: whom the service names, or whoever it
-// said to be itself.
+// identity returns the connection's identity: the name that the service assigned, or else the one that the client sent.
 func identity(user *jwt.UserClaims, attempt *auth.Attempt) auth.Identity {
 	id := auth.Identity{
 		User: user.Name, Renamed: user.Name != "", Key: user.Subject, Issuer: user.Issuer, Delegated: true,

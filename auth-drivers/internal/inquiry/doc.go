@@ -1,7 +1,6 @@
-// Package inquiry asks a service about a connection: it puts what the connection showed
-// in a request that the server signs, sends it to the service over the broker, sealed
-// where the service has a curve key, and checks the answer (accounts, auth callout).
+// Package inquiry is the client side of the auth callout protocol. It puts a connection's credentials in a request
+// signed by the server, sends it over the broker, encrypted if the service has a curve key, and validates the response
+// (accounts, auth callout).
 //
-// Whom the service is asked about, and where the users that it names may be let in, is
-// for the drivers that ask.
+// The calling drivers decide which connections are delegated, and which accounts the issued users may be bound to.
 package inquiry

@@ -16,14 +16,16 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// audience is who requests are for.
+// audience is the aud claim of requests.
 const audience = "nats-authorization-request"
 
-// requestVersion is that of the form of requests.
+// requestVersion is the version of the request format.
 const requestVersion = 2
 
-// claims tell the service what the connection showed. They hold until ctx ends.
-func (s *Service) claims(ctx context.Context, server host.Server, a *auth.Attempt, user string) *jwt.AuthorizationRequestClaims {
+// claims returns the claims of a request. They expire at the deadline of ctx.
+func (s *Service) claims(
+	ctx context.Context, server host.Server, a *auth.Attempt, user string,
+) *jwt.AuthorizationRequestClaims {
 	c := jwt.NewAuthorizationRequestClaims(s.Key)
 	c.Audience = audience
 	if deadline, ok := ctx.Deadline(); ok {
@@ -34,27 +36,27 @@ func (s *Service) claims(ctx context.Context, server host.Server, a *auth.Attemp
 		Cluster: server.Cluster, Tags: server.Tags, XKey: server.XKey,
 	}
 	c.UserNkey = user
-	c.ClientInformation = client(a)
+	c.ClientInformation = clientInfo(a)
 	c.ConnectOptions = jwt.ConnectOptions{
 		JWT: a.JWT, Nkey: a.NKey, SignedNonce: a.Signature, Token: a.Token, Username: a.User, Password: a.Password,
 		Name: a.Name, Lang: a.Lang, Version: a.Version, Protocol: a.Protocol,
 	}
 	if a.TLS != nil {
-		c.TLS = secured(a.TLS)
+		c.TLS = clientTLS(a.TLS)
 	}
 	c.AuthorizationRequest.Version = requestVersion
 	return c
 }
 
-// client is what the server knows of the connection.
-func client(a *auth.Attempt) jwt.ClientInformation {
+// clientInfo describes the connection.
+func clientInfo(a *auth.Attempt) jwt.ClientInformation {
 	i := jwt.ClientInformation{ID: a.ID, Name: a.Name, Kind: "Client", Type: "nats"}
-	var showing jwt.UserClaims // none
+	var presented jwt.UserClaims // stays zero if the client sent no valid JWT
 	if claims, err := jwt.DecodeUserClaims(a.JWT); err == nil {
-		showing = *claims
+		presented = *claims
 		i.NameTag, i.Tags = claims.Name, claims.Tags
 	}
-	i.User = cmp.Or(a.NKey, a.User, showing.Subject)
+	i.User = cmp.Or(a.NKey, a.User, presented.Subject)
 	if i.User == "" && a.Token != "" {
 		i.User = option.Redacted
 	}
@@ -65,7 +67,9 @@ func client(a *auth.Attempt) jwt.ClientInformation {
 	case auth.Leafnode, auth.LeafnodeWS:
 		i.Kind = "Leafnode"
 	case auth.MQTT, auth.MQTTWS:
-		i.Type, i.MQTT, i.Name = "mqtt", a.Name, ""
+		i.Type = "mqtt"
+		i.MQTT = a.Name
+		i.Name = ""
 	case auth.WebSocket:
 		i.Type = "websocket"
 	case auth.Module:
@@ -77,19 +81,19 @@ func client(a *auth.Attempt) jwt.ClientInformation {
 	return i
 }
 
-// secured is what the TLS handshake established.
-func secured(state *auth.TLSState) *jwt.ClientTLS {
+// clientTLS describes the connection's TLS state.
+func clientTLS(state *auth.TLSState) *jwt.ClientTLS {
 	c := &jwt.ClientTLS{
 		Version: strings.TrimPrefix(tls.VersionName(state.Version), "TLS "),
 		Cipher:  tls.CipherSuiteName(state.Cipher),
 	}
 	if chain := state.PeerCertificates; len(chain) > 0 {
-		c.VerifiedChains = []jwt.StringList{encoded(chain)}
+		c.VerifiedChains = []jwt.StringList{encodeChain(chain)}
 	}
 	return c
 }
 
-func encoded(chain []*x509.Certificate) jwt.StringList {
+func encodeChain(chain []*x509.Certificate) jwt.StringList {
 	var blocks jwt.StringList
 	for _, certificate := range chain {
 		blocks = append(blocks, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})))

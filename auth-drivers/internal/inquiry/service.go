@@ -15,28 +15,27 @@ import (
 // Subject is where requests are published.
 const Subject = "$SYS.REQ.USER.AUTH"
 
-// keyHeader names the server's public curve key in a sealed request.
+// keyHeader carries the server's public curve key in an encrypted request.
 const keyHeader = "Nats-Server-Xkey"
 
-// Service is who is asked.
+// Service describes an auth callout service.
 type Service struct {
-	Account string // in which it listens
-	Key     string // public account key that requests are made out to
-	XKey    string // its public curve key; empty: requests are not sealed
-	// Trusts returns why answers signed by issuer, in the name of account if that is not
-	// empty, do not count; nil when they do. Answers that were sealed are not asked about.
+	Account string // where it subscribes
+	Key     string // public account key; the subject claim of requests
+	XKey    string // public curve key; if empty, requests are not encrypted
+	// Trusts returns an error unless issuer may sign responses, on behalf of account if that is not empty. It is not
+	// called for encrypted responses.
 	Trusts func(issuer, account string) error
 }
 
-// ErrSigner: the key that signed an answer is nobody's that may.
+// ErrSigner means that a response was signed by an untrusted key.
 var ErrSigner = errors.New("auth callout signing key is unknown")
 
-// Refusal is why a service did not let a connection in, or why its answer does not
-// count.
+// Refusal is the reason why a service rejected a connection, or why its response is invalid.
 type Refusal struct {
 	Reason auth.Reason
 	Text   string
-	// Missing is the account whose document decides and is not there.
+	// Missing names the account whose JWT is needed and was not found.
 	Missing string
 }
 
@@ -50,20 +49,19 @@ func Refuse(reason auth.Reason, format string, args ...any) *Refusal {
 
 func refuse(format string, args ...any) *Refusal { return Refuse(auth.BadCredentials, format, args...) }
 
-// ask asks about the attempt and returns the claims of the user that the service makes
-// of it, whose public key is to be user. They are found genuine and valid, but for who
-// issued them. The error is a *Refusal, or what kept the service from answering. It
-// waits as long as ctx allows.
-func (s *Service) ask(ctx context.Context, h host.Host, attempt *auth.Attempt, user string) (*jwt.UserClaims, error) {
+// call sends the request and returns the claims of the issued user, whose public key must be user. It verifies their
+// signature and validity, but not their issuer. The error is a *Refusal, or the reason why there was no response. It
+// waits until ctx ends.
+func (s *Service) call(ctx context.Context, h host.Host, attempt *auth.Attempt, user string) (*jwt.UserClaims, error) {
 	server, err := h.Server()
 	if err != nil {
 		return nil, err
 	}
-	question, err := s.question(ctx, h, server, attempt, user)
+	request, err := s.newRequest(ctx, h, server, attempt, user)
 	if err != nil {
 		return nil, err
 	}
-	body, err := h.Ask(ctx, *question)
+	body, err := h.Ask(ctx, *request)
 	switch {
 	case errors.Is(err, host.ErrNoAccount):
 		return nil, refuse("No valid account %q for auth callout request: %v", s.Account, host.ErrNoAccount)
@@ -79,8 +77,10 @@ func (s *Service) ask(ctx context.Context, h host.Host, attempt *auth.Attempt, u
 	return s.user(response, server.ID, user)
 }
 
-// question is the request, sealed if need be.
-func (s *Service) question(ctx context.Context, h host.Host, server host.Server, attempt *auth.Attempt, user string) (*host.Request, error) {
+// newRequest returns the signed request, encrypted if the service has a curve key.
+func (s *Service) newRequest(
+	ctx context.Context, h host.Host, server host.Server, attempt *auth.Attempt, user string,
+) (*host.Request, error) {
 	if s.XKey == "" {
 		server.XKey = ""
 	}
@@ -92,23 +92,24 @@ func (s *Service) question(ctx context.Context, h host.Host, server host.Server,
 	if s.XKey == "" {
 		return q, nil
 	}
-	if q.Body, err = h.Seal(q.Body, s.XKey); err != nil {
+	q.Body, err = h.Seal(q.Body, s.XKey)
+	if err != nil {
 		return nil, fmt.Errorf("request to the service: %w", err)
 	}
 	q.Header = map[string]string{keyHeader: server.XKey}
 	return q, nil
 }
 
-// tokenPrefix is what every JWT begins with.
+// tokenPrefix is the start of every JWT.
 const tokenPrefix = "eyJ"
 
-// response is an answer that can be read.
+// response is a decoded response.
 type response struct {
 	*jwt.AuthorizationResponseClaims
 	sealed bool
 }
 
-// open reads an answer. Whoever gets sealed requests may answer in the open.
+// open decodes a response. The response to an encrypted request may be unencrypted.
 func (s *Service) open(h host.Host, body string) (r response, err error) {
 	if s.XKey != "" && !strings.HasPrefix(body, tokenPrefix) {
 		unsealed, err := h.Unseal([]byte(body), s.XKey)
@@ -117,7 +118,8 @@ func (s *Service) open(h host.Host, body string) (r response, err error) {
 		}
 		r.sealed, body = true, string(unsealed)
 	}
-	if r.AuthorizationResponseClaims, err = jwt.DecodeAuthorizationResponseClaims(body); err != nil {
+	r.AuthorizationResponseClaims, err = jwt.DecodeAuthorizationResponseClaims(body)
+	if err != nil {
 		return r, refuse("%s", capitalised(err))
 	}
 	issues := jwt.CreateValidationResults()
@@ -128,7 +130,7 @@ func (s *Service) open(h host.Host, body string) (r response, err error) {
 	return r, nil
 }
 
-// user returns the claims that the response holds.
+// user validates a response and returns its user claims.
 func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) {
 	switch {
 	case r.Subject != key:
@@ -159,7 +161,7 @@ func (s *Service) user(r response, server, key string) (*jwt.UserClaims, error) 
 	return user, nil
 }
 
-// capitalised is the text of an error, as it stands in the log.
+// capitalised returns the text of an error as it is logged.
 func capitalised(err error) string {
 	text := err.Error()
 	return strings.ToUpper(text[:1]) + text[1:]

@@ -1,4 +1,3 @@
-// Package roster is a list of named users with passwords, as the settings of
-// userpass and tlsmap hold it: one knows its users by name and password, the
-// other by certificate, and both obey the same rows.
+// Package roster is the option "users" that the drivers userpass and tlsmap share: named users with passwords and
+// permissions. userpass finds them by name, and tlsmap by certificate.
 package roster

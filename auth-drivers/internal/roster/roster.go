@@ -16,12 +16,11 @@ type User struct {
 	proof    string // of the password
 }
 
-// Admit is the verdict on an attempt to be this user, made with credentials that
-// are right or not. What the terms say comes before, so that the reason in the
-// log does not depend on a password that could not have helped.
-func (u *User) Admit(attempt *auth.Attempt, now time.Time, right bool) auth.Verdict {
+// Admit returns the verdict for an attempt to log in as this user. Restrictions are checked first, so that the logged
+// reason does not depend on a password that could not have helped.
+func (u *User) Admit(attempt *auth.Attempt, now time.Time, authenticated bool) auth.Verdict {
 	verdict := u.Terms.Admit(attempt, now, auth.Identity{User: u.Name, Key: u.Name, Proof: u.proof})
-	if verdict.Outcome == auth.Accept && !right {
+	if verdict.Outcome == auth.Accept && !authenticated {
 		return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: "wrong password"}
 	}
 	return verdict
@@ -33,7 +32,7 @@ var (
 	passwordOption = option.Text("password").Alias("pass").Secret().
 			Doc("Password, in plain text or as a bcrypt hash.")
 
-	// Option is the row "users".
+	// Option is the option "users".
 	Option = option.Blocks("users", option.NewTable(append(auth.TermsRows(), nameOption, passwordOption)...)).
 		Required().
 		Doc("Users with their passwords and permissions.").

@@ -42,17 +42,17 @@ func TestMistakes(t *testing.T) {
 func TestAdmit(t *testing.T) {
 	u := &User{Name: "a", Terms: auth.Terms{Restrictions: auth.Restrictions{ConnectionTypes: []auth.ConnectionType{auth.MQTT}}}}
 	for _, test := range []struct {
-		by      auth.ConnectionType
-		right   bool
-		outcome auth.Outcome
-		reason  auth.Reason
+		by            auth.ConnectionType
+		authenticated bool
+		outcome       auth.Outcome
+		reason        auth.Reason
 	}{
 		{auth.MQTT, true, auth.Accept, 0},
 		{auth.MQTT, false, auth.Reject, auth.BadCredentials},
 		{auth.Standard, true, auth.Reject, auth.ConnectionTypeNotAllowed},
 		{auth.Standard, false, auth.Reject, auth.ConnectionTypeNotAllowed},
 	} {
-		verdict := u.Admit(&auth.Attempt{Type: test.by}, time.Now(), test.right)
+		verdict := u.Admit(&auth.Attempt{Type: test.by}, time.Now(), test.authenticated)
 		if verdict.Outcome != test.outcome || verdict.Reason != test.reason || (verdict.Identity != nil) != (test.outcome == auth.Accept) {
 			t.Errorf("%+v: %+v", test, verdict)
 		}

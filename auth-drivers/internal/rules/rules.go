@@ -37,7 +37,8 @@ func Option[C any](condition *option.Of[C], function string) *option.Of[List[C]]
 				item.Errorf("account %q: placeholders are allowed only in permissions", rule.terms.Account)
 			}
 			var err error
-			if rule.template, err = parseTemplate(rule.terms.Permissions, function); err != nil {
+			rule.template, err = parseTemplate(rule.terms.Permissions, function)
+			if err != nil {
 				item.Errorf("%v", err)
 			}
 			list = append(list, rule)
@@ -67,7 +68,8 @@ func (l List[C]) Admit(attempt *auth.Attempt, now time.Time, user User[C]) auth.
 	terms := l[at].terms
 	if t := l[at].template; t != nil {
 		var err error
-		if terms.Permissions, err = t.expand(id.User, user.Values); err != nil {
+		terms.Permissions, err = t.expand(id.User, user.Values)
+		if err != nil {
 			return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("rule %d, user %q: %v", at+1, id.User, err)}
 		}
 	}

@@ -50,7 +50,8 @@ func parseTemplate(p *auth.Permissions, function string) (*template, error) {
 			}
 			t.lists[i] = append(t.lists[i], parsed)
 			for _, s := range parsed {
-				if found = found || s.placeholder; s.name != "" {
+				found = found || s.placeholder
+				if s.name != "" {
 					t.names = append(t.names, s.name)
 				}
 			}
@@ -118,7 +119,8 @@ func (p pattern) expand(user string, values func(name string) []string, limit in
 	for _, s := range p {
 		choices := []string{s.text}
 		if s.placeholder {
-			if choices = []string{user}; s.name != "" {
+			choices = []string{user}
+			if s.name != "" {
 				choices = values(s.name)
 			}
 			if len(choices) == 0 || slices.Contains(choices, "") {

@@ -1,7 +1,5 @@
-// Package secret compares what a client shows with what the configuration
-// stores: in plain text or as a bcrypt hash.
+// Package secret compares a client's password or token with the configured one, which is plain text or a bcrypt hash.
 //
-// The drivers that take passwords or tokens share it. It lies beside them and
-// not in sdk/auth, because bcrypt is not part of the standard library, and sdk
-// must not make every author of an authenticator depend on it.
+// It is not in sdk/auth because bcrypt is outside the standard library, and the SDK must not add that dependency to
+// every authenticator.
 package secret

@@ -13,12 +13,11 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// bcryptForm is how a stored hash is told from plain text. All four letters name
-// the same function today; they mark implementations of the past.
+// bcryptForm distinguishes a hash from plain text. The four letters mark historical implementations of the same
+// function.
 var bcryptForm = regexp.MustCompile(`^\$2[abxy]\$\d{2}\$.*`)
 
-// Secret is a stored password or token. The zero Secret is the empty one: only
-// the empty text matches it.
+// Secret is a stored password or token. The zero Secret matches only the empty string.
 type Secret struct {
 	text   string
 	hashed bool
@@ -26,7 +25,7 @@ type Secret struct {
 	digest [sha256.Size]byte // of the text
 }
 
-// padded is the start of a text, with zeros behind a shorter one.
+// padded is the start of a string, padded with zeros.
 type padded [64]byte
 
 func pad(text string) (p padded) {
@@ -34,30 +33,33 @@ func pad(text string) (p padded) {
 	return p
 }
 
-// Of makes a Secret of its stored form.
+// Of returns the Secret for its stored form.
 func Of(stored string) Secret {
-	return Secret{text: stored, hashed: bcryptForm.MatchString(stored), start: pad(stored), digest: sha256.Sum256([]byte(stored))}
+	return Secret{
+		text: stored, hashed: bcryptForm.MatchString(stored), start: pad(stored), digest: sha256.Sum256([]byte(stored)),
+	}
 }
 
-// Matches reports whether given is the secret. How long it takes tells nothing
-// about plain text, and for a hash depends on the hash's cost alone.
+// Matches reports whether given is the secret. Its running time reveals nothing about a plain-text secret, and only the
+// cost of a hash.
 func (s Secret) Matches(given string) bool {
 	if s.hashed {
 		return bcrypt.CompareHashAndPassword([]byte(s.text), []byte(given)) == nil
 	}
-	if s.text == "" { // which anybody finds out who tries it
+	if s.text == "" { // no need to hide this: one attempt reveals it
 		return given == ""
 	}
-	// What is compared has the same length whatever the secret's, so that this is hidden, too. Digests cost more, and are for long texts.
+	// The comparison has a fixed length, which hides the secret's length. Digests are slower, so only long inputs use
+	// them.
 	if len(given) <= len(s.start) {
-		shown := pad(given)
-		return s.start.equal(&shown) && len(given) == len(s.text)
+		input := pad(given)
+		return s.start.equal(&input) && len(given) == len(s.text)
 	}
 	got := sha256.Sum256([]byte(given))
 	return subtle.ConstantTimeCompare(s.digest[:], got[:]) == 1
 }
 
-// equal compares eight bytes at once, all of them in any case.
+// equal compares in constant time, eight bytes at once.
 func (p *padded) equal(other *padded) bool {
 	var different uint64
 	for i := 0; i < len(p); i += 8 {
@@ -66,8 +68,7 @@ func (p *padded) equal(other *padded) bool {
 	return different == 0
 }
 
-// Proof names the secret without telling it; empty for plain text, which costs
-// nothing to compare again.
+// Proof identifies a hashed secret without revealing it. It is empty for plain text, which is cheap to compare again.
 func (s Secret) Proof() string {
 	if !s.hashed {
 		return ""
@@ -75,8 +76,8 @@ func (s Secret) Proof() string {
 	return hex.EncodeToString(s.digest[:])
 }
 
-// Proven reports whether an attempt shows again what has been found to match this
-// secret before, so that there is no need for Matches.
+// Proven reports whether the attempt re-checks credentials that have already matched this secret, so that Matches can
+// be skipped.
 func (s Secret) Proven(attempt *auth.Attempt) bool {
 	return s.hashed && attempt.Before != nil && attempt.Before.Proof == s.Proof()
 }
@@ -99,5 +100,5 @@ func (s Secret) Cost() int {
 	return cost
 }
 
-// Format prints a stand-in, whatever the verb.
+// Format prints "[REDACTED]" for every verb.
 func (s Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, "[REDACTED]") }

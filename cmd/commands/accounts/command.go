@@ -16,29 +16,44 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 )
 
-// variable names the configuration file, when no flag does.
-const variable = "NATS_ACCOUNT_SERVER_CONFIG"
+// configVariable is the environment variable that names the configuration file if no flag does.
+const configVariable = "NATS_ACCOUNT_SERVER_CONFIG"
 
 // Command returns the command account-server.
 func Command() *cli.Command {
 	return &cli.Command{
 		Name:  "account-server",
 		Usage: "serve account JWTs to brokers that have a URL resolver",
-		Description: `Serves account JWTs over HTTP from a directory or an nsc operator folder, and publishes changes to brokers over NATS. Flags override the file.
+		Description: `Serves account JWTs over HTTP from a directory or an nsc operator folder, and publishes ` +
+			`changes to brokers over NATS. Flags override the file.
 
    trellis account-server -nsc ~/.local/share/nats/nsc/stores/OPERATOR
    trellis account-server -dir jwts -operator operator.jwt -nats nats://localhost:4222 -creds sys.creds
 
 SIGHUP reloads the configuration and the JWTs.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Sources: cli.EnvVars(variable), Usage: "configuration `FILE`"},
+			&cli.StringFlag{
+				Name:      "c",
+				Aliases:   []string{"config"},
+				TakesFile: true,
+				Sources:   cli.EnvVars(configVariable),
+				Usage:     "configuration `FILE`",
+			},
 			&cli.StringFlag{Name: "nsc", TakesFile: true, Usage: "serve the operator's folder `DIR` of nsc, read-only"},
 			&cli.StringFlag{Name: "dir", TakesFile: true, Usage: "serve, and store in, the directory `DIR`"},
 			&cli.BoolFlag{Name: "ro", Usage: "do not accept new JWTs"},
-			&cli.StringFlag{Name: "operator", TakesFile: true, Usage: "`FILE` with the operator's JWT; JWTs signed by its keys are accepted"},
+			&cli.StringFlag{
+				Name:      "operator",
+				TakesFile: true,
+				Usage:     "`FILE` with the operator's JWT; JWTs signed by its keys are accepted",
+			},
 			&cli.StringFlag{Name: "hp", Usage: "listen on `HOST:PORT` (default: localhost:9090)"},
 			&cli.StringFlag{Name: "nats", Usage: "comma-separated broker `URL` list to notify of changes"},
-			&cli.StringFlag{Name: "creds", TakesFile: true, Usage: "`FILE` with the credentials of a user of the brokers' system account"},
+			&cli.StringFlag{
+				Name:      "creds",
+				TakesFile: true,
+				Usage:     "`FILE` with the credentials of a user of the brokers' system account",
+			},
 			&cli.StringFlag{Name: "primary", Usage: "`URL` of an account server to replicate from at start"},
 			&cli.BoolFlag{Name: "D", Usage: "log debugging lines"},
 			&cli.BoolFlag{Name: "V", Usage: "log every request"},
@@ -65,13 +80,13 @@ func run(ctx context.Context, cmd *cli.Command) error {
 		_, err = fmt.Fprintln(cmd.Root().Writer, o)
 		return err
 	}
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, syscall.SIGHUP)
-	defer signal.Stop(again)
-	return accountserver.Run(ctx, load, again, cmd.Root().ErrWriter)
+	reload := make(chan os.Signal, 1)
+	signal.Notify(reload, syscall.SIGHUP)
+	defer signal.Stop(reload)
+	return accountserver.Run(ctx, load, reload, cmd.Root().ErrWriter)
 }
 
-// options reads the file and puts the flags over it.
+// options reads the file and applies the flags to it.
 func options(cmd *cli.Command) (*accountserver.Options, error) {
 	o := accountserver.Default()
 	if file := cmd.String("c"); file != "" {
@@ -104,11 +119,11 @@ func options(cmd *cli.Command) (*accountserver.Options, error) {
 	o.Store.ReadOnly = o.Store.ReadOnly || cmd.Bool("ro")
 	o.Logging.Debug = o.Logging.Debug || cmd.Bool("D") || cmd.Bool("DV")
 	o.Logging.Trace = o.Logging.Trace || cmd.Bool("V") || cmd.Bool("DV")
-	return o, address(o.HTTP, cmd.String("hp"))
+	return o, setAddress(o.HTTP, cmd.String("hp"))
 }
 
-// address reads the flag -hp.
-func address(h *accountserver.HTTP, text string) error {
+// setAddress applies the flag -hp.
+func setAddress(h *accountserver.HTTP, text string) error {
 	if text == "" {
 		return nil
 	}

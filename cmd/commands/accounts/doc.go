@@ -1,3 +1,3 @@
-// Package accounts is the command account-server: it makes the options of
-// cmd/accountserver from flags and a file, and runs it until a signal ends it.
+// Package accounts is the command account-server. It runs cmd/accountserver with options from flags and a file, until a
+// signal stops it.
 package accounts

@@ -25,7 +25,9 @@ func Command() *cli.Command {
 
    trellis bench pub load.test -clients 4 -msgs 1M -size 128
    trellis bench pub load.test -subscribers 2 -csv result.csv`,
-				sizeFlag(), &cli.IntFlag{Name: "subscribers", Usage: "add `N` subscriber connections, each receiving all messages"}),
+				sizeFlag(), &cli.IntFlag{
+					Name: "subscribers", Usage: "add `N` subscriber connections, each receiving all messages",
+				}),
 			kind("sub", "receive what others publish", sub,
 				`Each client waits for -msgs messages; the time counts from its first one.
 
@@ -41,11 +43,17 @@ func Command() *cli.Command {
 	}
 }
 
-func kind(name, about string, roles func(cmd *cli.Command, l load) []role, description string, flags ...cli.Flag) *cli.Command {
+func kind(
+	name, about string, roles func(cmd *cli.Command, l load) []role, description string, flags ...cli.Flag,
+) *cli.Command {
 	flags = append([]cli.Flag{
 		&cli.StringFlag{Name: "msgs", Value: "100k", Usage: "total `NUMBER` of messages (for sub: per client)"},
 		&cli.IntFlag{Name: "clients", Value: 1, Usage: "use `N` connections"},
-		&cli.StringFlag{Name: "csv", TakesFile: true, Usage: "write the result to `FILE` as well; - is standard output, without the table"},
+		&cli.StringFlag{
+			Name:      "csv",
+			TakesFile: true,
+			Usage:     "write the result to `FILE` as well; - is standard output, without the table",
+		},
 		&cli.BoolFlag{Name: "no-progress", Usage: "hide the progress bar, which is shown only on a terminal"},
 	}, flags...)
 	return &cli.Command{
@@ -59,7 +67,7 @@ func sizeFlag() cli.Flag {
 	return &cli.StringFlag{Name: "size", Value: "128", Usage: "`BYTES` of a message; 1k is 1000, 1kb is 1024"}
 }
 
-// load is what a run is asked to do.
+// load holds the parameters of a run.
 type load struct {
 	subject string
 	msgs    int
@@ -90,8 +98,7 @@ func loadOf(cmd *cli.Command) (load, error) {
 	return l, nil
 }
 
-// measure does the run and prints its result, also that of one that was
-// interrupted.
+// measure performs the run and prints its result, even if it was interrupted.
 func measure(ctx context.Context, cmd *cli.Command, roles func(cmd *cli.Command, l load) []role) error {
 	l, err := loadOf(cmd)
 	if err != nil {

@@ -9,13 +9,14 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// number reads a count with the suffixes that configuration files have: 10k, 1MB.
+// number parses a count with the suffixes of configuration files, such as 10k or 1MB.
 func number(flag, text string, least int) (int, error) {
 	digits := strings.TrimRight(text, "kmgtpeibKMGTPEIB")
 	factor := int64(1)
 	if suffix := text[len(digits):]; suffix != "" {
 		known := false
-		if factor, known = option.Multiplier(suffix); !known {
+		factor, known = option.Multiplier(suffix)
+		if !known {
 			return 0, usage.Errorf("-%s: %q is not a number such as 500, 10k or 64kb", flag, text)
 		}
 	}

@@ -13,8 +13,7 @@ import (
 // refresh is how often the bar is drawn.
 const refresh = 100 * time.Millisecond
 
-// progress is a bar on a terminal. Counting is safe from any goroutine; without a
-// terminal it is all that happens.
+// progress draws a progress bar on a terminal. Without a terminal it only counts. add is safe for concurrent use.
 type progress struct {
 	out   io.Writer // nil: no bar
 	want  int64
@@ -32,7 +31,7 @@ func newProgress(out io.Writer, wanted bool) *progress {
 	return p
 }
 
-// expect adds to the messages that are 100 percent. It is called before start.
+// expect adds to the total number of messages. It is called before start.
 func (p *progress) expect(messages int) { p.want += int64(messages) }
 
 func (p *progress) add(messages int) { p.done.Add(int64(messages)) }
@@ -63,7 +62,7 @@ func (p *progress) stop() {
 	p.drawn.Wait()
 }
 
-// text is the bar after some time.
+// text renders the bar for the elapsed time.
 func (p *progress) text(passed time.Duration) string {
 	done := p.done.Load()
 	part := float64(done) / float64(max(p.want, 1))

@@ -64,7 +64,7 @@ func clientName(s sample) string {
 	return strconv.Itoa(s.client)
 }
 
-// rounded shows a duration with the digits that matter.
+// rounded formats a duration with a precision that suits its size.
 func rounded(d time.Duration) string {
 	switch {
 	case d >= time.Second:
@@ -87,7 +87,7 @@ var csvHeading = []string{
 // that were not measured are empty.
 func writeCSV(w io.Writer, samples []sample) error {
 	c := csv.NewWriter(w)
-	// Errors stay in c until the end.
+	// c.Error reports any error of Write.
 	_ = c.Write(csvHeading)
 	for _, s := range slices.Concat(samples, totals(samples)) {
 		_ = c.Write(record(s))

@@ -11,24 +11,22 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// quiet is how long a subscriber waits for the next message before it takes the
-// rest for lost.
-const quiet = 5 * time.Second
+// idleTimeout is how long a subscriber waits for the next message before it considers the rest lost.
+const idleTimeout = 5 * time.Second
 
-// batch is how many messages are counted at a time, so that counting costs
-// nothing.
+// batch is the number of messages per update of the counters, which keeps counting cheap.
 const batch = 256
 
-// stampSize is the length of the time at the start of a message.
+// stampSize is the length of the timestamp at the start of a message.
 const stampSize = 8
 
-// pub makes publishers and, when asked for, subscribers that measure how long
-// messages take.
+// pub returns publishers and, if requested, subscribers that measure latency.
 func pub(cmd *cli.Command, l load) []role {
 	began := time.Now()
-	publishers := role{name: "pub", clients: l.clients, messages: l.msgs, begin: func(nc *nats.Conn, share int) (work, error) {
-		return publishing(nc, l, share, began), nil
-	}}
+	publishers := role{name: "pub", clients: l.clients, messages: l.msgs,
+		begin: func(nc *nats.Conn, share int) (work, error) {
+			return publishing(nc, l, share, began), nil
+		}}
 	receivers := cmd.Int("subscribers")
 	if receivers < 1 {
 		return []role{publishers}
@@ -36,8 +34,7 @@ func pub(cmd *cli.Command, l load) []role {
 	return []role{subscribers(l, receivers, began), publishers}
 }
 
-// sub makes subscribers. Who publishes has another clock, so latencies are not
-// measured.
+// sub returns subscribers. The publisher has another clock, so latencies are not measured.
 func sub(_ *cli.Command, l load) []role {
 	return []role{subscribers(l, l.clients, time.Time{})}
 }
@@ -65,25 +62,26 @@ func publishing(nc *nats.Conn, l load, share int, began time.Time) work {
 	}
 }
 
-// subscribers each receive all messages; began is the zero Time when the messages
-// hold no stamps of this process.
+// subscribers returns a role whose clients each receive all messages. began is zero if the messages carry no timestamps
+// of this process.
 func subscribers(l load, clients int, began time.Time) role {
-	return role{name: "sub", clients: clients, messages: l.msgs * clients, begin: func(nc *nats.Conn, share int) (work, error) {
-		s, err := nc.SubscribeSync(l.subject)
-		if err != nil {
-			return nil, fmt.Errorf("subscribing to %q: %w", l.subject, err)
-		}
-		if err := s.SetPendingLimits(-1, -1); err != nil {
-			return nil, err
-		}
-		return func(ctx context.Context, m *meter) error { return receive(ctx, s, share, began, m) }, nil
-	}}
+	return role{name: "sub", clients: clients, messages: l.msgs * clients,
+		begin: func(nc *nats.Conn, share int) (work, error) {
+			s, err := nc.SubscribeSync(l.subject)
+			if err != nil {
+				return nil, fmt.Errorf("subscribing to %q: %w", l.subject, err)
+			}
+			if err := s.SetPendingLimits(-1, -1); err != nil {
+				return nil, err
+			}
+			return func(ctx context.Context, m *meter) error { return receive(ctx, s, share, began, m) }, nil
+		}}
 }
 
 func receive(ctx context.Context, s *nats.Subscription, share int, began time.Time, m *meter) error {
 	first, err := s.NextMsgWithContext(ctx)
 	if err != nil {
-		return ended(ctx, err)
+		return unlessCanceled(ctx, err)
 	}
 	m.sample.began = time.Now()
 	for msg, got := first, 1; ; got++ {
@@ -94,25 +92,28 @@ func receive(ctx context.Context, s *nats.Subscription, share int, began time.Ti
 		if got == share || ctx.Err() != nil {
 			return nil
 		}
-		if msg, err = s.NextMsg(quiet); err != nil {
-			return ended(ctx, fmt.Errorf("received %d of %d messages, then none for %v: %w", got, share, quiet, err))
+		msg, err = s.NextMsg(idleTimeout)
+		if err != nil {
+			return unlessCanceled(ctx,
+				fmt.Errorf("received %d of %d messages, then none for %v: %w", got, share, idleTimeout, err))
 		}
 	}
 }
 
-// ended drops an error that is only the end of the run.
-func ended(ctx context.Context, err error) error {
+// unlessCanceled returns err, or nil if the run has ended.
+func unlessCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// request makes requesters and those who answer them.
+// request returns requesters and responders.
 func request(cmd *cli.Command, l load) []role {
-	requesters := role{name: "request", clients: l.clients, messages: l.msgs, begin: func(nc *nats.Conn, share int) (work, error) {
-		return requesting(nc, l, share, cmd.Duration("timeout")), nil
-	}}
+	requesters := role{name: "request", clients: l.clients, messages: l.msgs,
+		begin: func(nc *nats.Conn, share int) (work, error) {
+			return requesting(nc, l, share, cmd.Duration("timeout")), nil
+		}}
 	if cmd.Int("responders") < 1 {
 		return []role{requesters}
 	}
@@ -124,7 +125,7 @@ func requesting(nc *nats.Conn, l load, share int, timeout time.Duration) work {
 		for range share {
 			began := time.Now()
 			if _, err := nc.Request(l.subject, l.body, timeout); err != nil {
-				return ended(ctx, fmt.Errorf("request on %q: %w", l.subject, err))
+				return unlessCanceled(ctx, fmt.Errorf("request on %q: %w", l.subject, err))
 			}
 			m.latency(time.Since(began))
 			m.count(1, len(l.body))
@@ -136,12 +137,12 @@ func requesting(nc *nats.Conn, l load, share int, timeout time.Duration) work {
 	}
 }
 
-// responders send back what they are sent, until the run ends.
+// responders returns a role that echoes requests until the run ends.
 func responders(l load, clients int) role {
 	return role{clients: clients, begin: func(nc *nats.Conn, _ int) (work, error) {
 		const group = "trellis-bench"
 		_, err := nc.QueueSubscribe(l.subject, group, func(m *nats.Msg) {
-			_ = m.Respond(m.Data) // the requester notices
+			_ = m.Respond(m.Data) // a failure shows as the requester's timeout
 		})
 		if err != nil {
 			return nil, fmt.Errorf("subscribing to %q: %w", l.subject, err)

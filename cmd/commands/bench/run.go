@@ -13,21 +13,21 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 )
 
-// role is what a number of clients do alike.
+// role is a group of clients that do the same work.
 type role struct {
 	name    string // of the samples; empty for a role that is not measured
 	clients int
-	// messages that all clients of the role count together.
+	// messages is the total for all clients of the role.
 	messages int
-	// begin makes one client ready and returns what it does when all are; share is
-	// its part of the messages.
+	// begin prepares one client and returns its work, which starts when all are ready. share is its part of the
+	// messages.
 	begin func(nc *nats.Conn, share int) (work, error)
 }
 
-// work is done by one client. It counts into m and ends early with ctx.
+// work is the job of one client. It records into m, and stops early if ctx ends.
 type work func(ctx context.Context, m *meter) error
 
-// meter counts what one client does. Only that client uses it.
+// meter records the results of one client. Only that client uses it.
 type meter struct {
 	sample sample
 	bar    *progress
@@ -39,25 +39,25 @@ func (m *meter) count(messages, bytes int) {
 	m.bar.add(messages)
 }
 
-// latency notes how long a message took.
+// latency records the latency of a message.
 func (m *meter) latency(d time.Duration) {
 	if m.sample.latencies == nil {
 		m.sample.latencies = newHistogram()
 	}
-	d = min(max(d, 0), slowest)
+	d = min(max(d, 0), maxLatency)
 	_ = m.sample.latencies.RecordValue(int64(d)) // d is in the range
 }
 
-// slowest is the longest latency that is told from others.
-const slowest = time.Minute
+// maxLatency is the histogram's upper bound. Longer latencies are clamped to it.
+const maxLatency = time.Minute
 
 func newHistogram() *hdrhistogram.Histogram {
 	const digits = 3
-	return hdrhistogram.New(1, int64(slowest), digits)
+	return hdrhistogram.New(1, int64(maxLatency), digits)
 }
 
-// perform runs all clients of all roles at the same time and returns a sample of
-// each that is measured. The first that fails ends the others.
+// perform runs the clients of all roles concurrently, and returns a sample for each measured one. The first failure
+// cancels the others.
 func perform(ctx context.Context, dialer *connect.Dialer, roles []role, bar *progress) ([]sample, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -79,7 +79,7 @@ func perform(ctx context.Context, dialer *connect.Dialer, roles []role, bar *pro
 			bar.expect(r.messages)
 		}
 	}
-	// Only who is measured is waited for: who answers does it until told to stop.
+	// Wait only for the measured clients. Responders run until they are canceled.
 	var measured, answering sync.WaitGroup
 	for _, c := range clients {
 		group := &measured
@@ -108,7 +108,7 @@ func perform(ctx context.Context, dialer *connect.Dialer, roles []role, bar *pro
 	return samples, err
 }
 
-// errFinished ends those who answer.
+// errFinished stops the responders.
 var errFinished = errors.New("finished")
 
 // client is one connection with its work.
@@ -118,7 +118,9 @@ type client struct {
 	meter *meter
 }
 
-func newClient(dialer *connect.Dialer, r role, number int, bar *progress, fail context.CancelCauseFunc) (*client, error) {
+func newClient(
+	dialer *connect.Dialer, r role, number int, bar *progress, fail context.CancelCauseFunc,
+) (*client, error) {
 	nc, err := dialer.Dial("trellis bench",
 		nats.NoReconnect(),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { fail(err) }),

@@ -6,7 +6,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// sample is what one client, or all clients of a role, did.
+// sample holds the results of one client, or of all clients of a role.
 type sample struct {
 	role     string
 	client   int // from 1; 0 for all
@@ -24,10 +24,10 @@ func (s sample) took() time.Duration { return s.ended.Sub(s.began) }
 func (s sample) messageRate() float64 { return float64(s.messages) / s.seconds() }
 func (s sample) byteRate() float64    { return float64(s.bytes) / s.seconds() }
 
-// seconds is never 0, so that rates are numbers.
+// seconds is never 0, so that rates are finite.
 func (s sample) seconds() float64 { return max(s.took(), time.Nanosecond).Seconds() }
 
-// percentiles are those that are reported, in percent.
+// percentiles lists the reported percentiles.
 var percentiles = []float64{50, 90, 99, 99.9, 100}
 
 // latency returns a percentile.
@@ -35,8 +35,8 @@ func (s sample) latency(percent float64) time.Duration {
 	return time.Duration(s.latencies.ValueAtQuantile(percent))
 }
 
-// totals returns one sample for each role, in the order in which the roles appear:
-// from the begin of its first client to the end of its last.
+// totals returns one sample for each role, in order of appearance. It lasts from the start of the role's first client
+// to the end of its last.
 func totals(samples []sample) []sample {
 	var all []sample
 	for _, s := range samples {

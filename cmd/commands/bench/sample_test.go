@@ -31,7 +31,7 @@ func TestTotals(t *testing.T) {
 	if sub.client != 0 || sub.messages != 300 || sub.bytes != 3000 || sub.took() != 2*time.Second || sub.messageRate() != 150 {
 		t.Errorf("got %+v", sub)
 	}
-	if n := sub.latencies.TotalCount(); n != 202 || sub.latency(100) < slowest*99/100 {
+	if n := sub.latencies.TotalCount(); n != 202 || sub.latency(100) < maxLatency*99/100 {
 		t.Errorf("%d latencies up to %v", n, sub.latency(100))
 	}
 	if all[1].latencies != nil || all[1].messageRate() <= 0 {

@@ -26,7 +26,8 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "check",
 		Usage:     "report all errors and warnings in a configuration file",
 		ArgsUsage: "FILE",
-		Description: `Prints errors and warnings to standard output with file, line and column, and exits with 0 only if there are none. It runs the checks of "trellis -t -c FILE" and those of a server start.
+		Description: `Prints errors and warnings to standard output with file, line and column, and exits with 0 ` +
+			`only if there are none. It runs the checks of "trellis -t -c FILE" and those of a server start.
 
    trellis config check server.conf`,
 		Flags: []cli.Flag{fileFlag()},
@@ -44,7 +45,7 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// errInvalid: what is wrong was printed.
+// errInvalid is returned after the problems have been printed.
 var errInvalid = errors.New("the configuration is not valid")
 
 func check(out io.Writer, file string, modules node.Modules, registry *host.Registry) error {
@@ -53,7 +54,7 @@ func check(out io.Writer, file string, modules node.Modules, registry *host.Regi
 		return err
 	}
 	if len(report.Errors) == 0 {
-		report.Errors = append(report.Errors, refusals(o, modules, registry)...)
+		report.Errors = append(report.Errors, startupErrors(o, modules, registry)...)
 	}
 	for _, group := range []struct {
 		kind       string
@@ -71,9 +72,8 @@ func check(out io.Writer, file string, modules node.Modules, registry *host.Regi
 	return err
 }
 
-// refusals are the reasons for which a server would not start with options that
-// are well written.
-func refusals(o *config.Options, modules node.Modules, registry *host.Registry) []option.Complaint {
+// startupErrors returns the reasons why a server would not start with options that parse without errors.
+func startupErrors(o *config.Options, modules node.Modules, registry *host.Registry) []option.Complaint {
 	var all []option.Complaint
 	if err := o.Validate(); err != nil {
 		all = append(all, option.Complaint{Text: err.Error()})
@@ -108,8 +108,7 @@ func inFileOrder(complaints []option.Complaint) []option.Complaint {
 	return complaints
 }
 
-// complaint is a line as editors and other tools know it: the position, the kind,
-// the text.
+// complaint formats a problem as "position: kind: text", which editors can parse.
 func complaint(c option.Complaint, kind string) string {
 	if c.Pos.IsZero() {
 		return kind + ": " + c.Text

@@ -7,8 +7,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 )
 
-// Command returns the command config. Settings of the drivers that are compiled in
-// are known to it.
+// Command returns the command config. It knows the settings of the given drivers.
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "config",
@@ -22,7 +21,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// fileOf returns the one file that a command is about.
+// fileOf returns the configuration file that the command line names.
 func fileOf(cmd *cli.Command) (string, error) {
 	if name := cmd.String("c"); name != "" && !cmd.Args().Present() {
 		return name, nil
@@ -34,5 +33,10 @@ func fileOf(cmd *cli.Command) (string, error) {
 }
 
 func fileFlag() cli.Flag {
-	return &cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Usage: "configuration `FILE`; the flag name may be omitted"}
+	return &cli.StringFlag{
+		Name:      "c",
+		Aliases:   []string{"config"},
+		TakesFile: true,
+		Usage:     "configuration `FILE`; the flag name may be omitted",
+	}
 }

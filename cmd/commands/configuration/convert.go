@@ -27,13 +27,19 @@ func convertCommand() *cli.Command {
 		Name:      "convert",
 		Usage:     "write a configuration file in the other syntax",
 		ArgsUsage: "FILE",
-		Description: `A file in the NATS configuration language becomes TOML, a TOML file (its name ends in .toml) the NATS language. Comments, variables and includes are kept; the result is read again and compared with the original before anything is written.
+		Description: `A file in the NATS configuration language becomes TOML, a TOML file (its name ends in .toml) ` +
+			`the NATS language. Comments, variables and includes are kept; the result is read again and compared ` +
+			`with the original before anything is written.
 
    trellis config convert server.conf > server.toml
    trellis config convert server.conf -o server.toml    writes included files as well`,
 		Flags: []cli.Flag{
 			fileFlag(),
-			&cli.StringFlag{Name: "o", TakesFile: true, Usage: "write to `FILE`, and included files to its directory; files that exist are not overwritten"},
+			&cli.StringFlag{
+				Name:      "o",
+				TakesFile: true,
+				Usage:     "write to `FILE`, and included files to its directory; files that exist are not overwritten",
+			},
 		},
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			file, err := fileOf(cmd)
@@ -45,8 +51,9 @@ func convertCommand() *cli.Command {
 	}
 }
 
-// ErrOtherMeaning: the result would not mean what the original means.
-var ErrOtherMeaning = errors.New("conversion would change the meaning, which depends on the order of variables or includes")
+// ErrOtherMeaning means that the converted file would not be equivalent to the original.
+var ErrOtherMeaning = errors.New(
+	"conversion would change the meaning, which depends on the order of variables or includes")
 
 // convert writes a file, or prints it when target is empty.
 func convert(out, errs io.Writer, file, target string) error {
@@ -75,10 +82,10 @@ type converter struct {
 	main    string
 	toTOML  bool              // else from TOML
 	results map[string][]byte // by new path
-	open    []string          // files that are being converted, each included by the one before
+	open    []string          // the stack of files being converted
 }
 
-// renamed is what a file is called in the other syntax.
+// renamed returns the name of a file in the other syntax.
 func (c *converter) renamed(path string) string {
 	if c.toTOML {
 		return strings.TrimSuffix(path, ".conf") + ".toml"
@@ -86,8 +93,7 @@ func (c *converter) renamed(path string) string {
 	return strings.TrimSuffix(path, ".toml") + ".conf"
 }
 
-// document reads a file as it is written, in the syntax of the main one, and sees
-// to what it includes.
+// document parses a file in the main file's syntax, without resolving variables, and handles its includes.
 func (c *converter) document(path string) (*syntax.Document, error) {
 	if slices.Contains(c.open, path) {
 		return nil, fmt.Errorf("%s: %w", path, syntax.ErrIncludeCycle)
@@ -127,8 +133,8 @@ func (c *converter) file(path string) error {
 	return err
 }
 
-// includes converts the files that a document includes at its top. What blocks
-// include is put in the place, since TOML includes files at the top only.
+// includes converts the files that a document includes at the top level. Files included inside blocks are inlined,
+// since TOML has only top-level includes.
 func (c *converter) includes(d *syntax.Document, m *option.Value, path string) error {
 	for _, field := range slices.Clone(m.Fields) {
 		name, included := syntax.IncludeOf(field)
@@ -156,8 +162,8 @@ func (c *converter) includes(d *syntax.Document, m *option.Value, path string) e
 	return nil
 }
 
-// compare reads the original and the result and tells whether they mean the same,
-// whatever the environment holds.
+// compare parses the original and the result, and returns an error unless they are equivalent. Unset environment
+// variables get placeholder values.
 func (c *converter) compare() error {
 	environment := func(name string) (string, bool) {
 		if value, found := os.LookupEnv(name); found {
@@ -190,8 +196,7 @@ func (c *converter) compare() error {
 	return nil
 }
 
-// write writes all results: the main one to target, the others to where they were,
-// seen from it.
+// write writes the main result to target, and the included files to the same relative paths as before.
 func (c *converter) write(target string) error {
 	for _, name := range slices.Sorted(maps.Keys(c.results)) {
 		path := target
@@ -209,7 +214,7 @@ func (c *converter) write(target string) error {
 	return nil
 }
 
-// create writes a new file, for its owner only: it may hold passwords.
+// create writes a new file that only its owner can read, because it may hold passwords.
 func create(path string, text []byte) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

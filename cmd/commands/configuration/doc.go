@@ -1,8 +1,7 @@
-// Package configuration holds the commands about configuration files: check tells
-// what is wrong with one, show what a server would run with and where each value
-// comes from, convert writes one in the other syntax, docs explains options.
+// Package configuration holds the commands for configuration files. check reports errors, show prints the effective
+// options and their sources, convert translates to the other syntax, and docs explains options.
 //
-// Everything is taken from the option table of core/config; no secret is printed.
+// All of them use the option table of core/config, and none prints a secret.
 //
 // The command convert works on the source text, to keep comments, variables and includes. TOML forces an order that can
 // change what a reference means, so the result is parsed again and compared by digest.

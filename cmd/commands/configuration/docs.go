@@ -22,7 +22,8 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "docs",
 		Usage:     "explain one option, or all",
 		ArgsUsage: "[OPTION]",
-		Description: `OPTION is an option name, with or without its enclosing blocks; store and storage driver settings count too. Without OPTION the whole reference is printed as Markdown.
+		Description: `OPTION is an option name, with or without its enclosing blocks; store and storage driver ` +
+			`settings count too. Without OPTION the whole reference is printed as Markdown.
 
    trellis config docs max_payload
    trellis config docs storage.NAME.dsn
@@ -33,13 +34,13 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 			case 0:
 				return config.WriteReference(out, chapters(drivers))
 			case 1:
-				return explain(out, every(drivers), cmd.Args().First())
+				return explain(out, allOptions(drivers), cmd.Args().First())
 			}
 			return usage.Errorf("only one option can be explained at a time")
 		},
 		ShellComplete: func(_ context.Context, cmd *cli.Command) {
 			var paths []string
-			for _, p := range every(drivers) {
+			for _, p := range allOptions(drivers) {
 				paths = append(paths, p.path)
 			}
 			slices.Sort(paths)
@@ -48,14 +49,16 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// chapters are about the settings of stores, those that all have and those of each driver, and
-// about what can stand beside a plugin's artefact.
+// chapters returns the reference chapters for the common settings of stores, for each storage driver, and for each
+// plugin runtime.
 func chapters(drivers daemon.Drivers) []config.Chapter {
 	const inStore = "storage.NAME"
 	all := []config.Chapter{{Part: "Stores", Path: inStore, Table: store.HostTable(), Fixed: true}}
 	for _, driver := range drivers.Storage {
 		d := driver.Describe()
-		all = append(all, config.Chapter{Part: "Stores", Path: inStore, Of: "driver " + d.Name, Table: d.Options, Fixed: true})
+		all = append(all, config.Chapter{
+			Part: "Stores", Path: inStore, Of: "driver " + d.Name, Table: d.Options, Fixed: true,
+		})
 	}
 	for _, runtime := range drivers.Runtimes {
 		all = append(all, config.Chapter{Part: "Plugins", Path: "plugin." + runtime.Name(), Table: runtime.Options()})
@@ -63,30 +66,30 @@ func chapters(drivers daemon.Drivers) []config.Chapter {
 	return all
 }
 
-// every returns all options that there are.
-func every(drivers daemon.Drivers) []place {
-	all := placed(place{}, config.Table(), nil)
+// allOptions returns every option, including those of drivers and runtimes.
+func allOptions(drivers daemon.Drivers) []optionPath {
+	all := flatten(optionPath{}, config.Table(), nil)
 	for _, c := range chapters(drivers) {
-		all = append(all, placed(place{path: c.Path + ".", of: c.Of, fixed: c.Fixed}, c.Table, nil)...)
+		all = append(all, flatten(optionPath{path: c.Path + ".", of: c.Of, fixed: c.Fixed}, c.Table, nil)...)
 	}
 	return all
 }
 
-// place is an option where it stands.
-type place struct {
-	path   string // with the blocks around it
-	of     string // the driver that knows it; empty: all do
-	fixed  bool   // a reload refuses changes of what is around it
+// optionPath is an option with its position in the configuration.
+type optionPath struct {
+	path   string // including the enclosing blocks
+	of     string // the driver that has the option; empty for all
+	fixed  bool   // the enclosing block cannot be reloaded
 	option *option.Option
 }
 
-// placed returns the options of a table and of the tables in it, in their order. The block
-// around them ends with a dot. Blocks that contain themselves end at the second time.
-func placed(block place, table *option.Table, around []*option.Table) []place {
-	var all []place
+// flatten returns the options of a table and its nested tables, in order. The path of block ends with a dot. A
+// recursive block is expanded only once.
+func flatten(block optionPath, table *option.Table, around []*option.Table) []optionPath {
+	var all []optionPath
 	around = append(around, table)
 	for _, o := range table.Options() {
-		if o.Doc == "" { // only there to be refused with a text of its own
+		if o.Doc == "" { // exists only to be refused with a specific error
 			continue
 		}
 		p := block
@@ -94,18 +97,18 @@ func placed(block place, table *option.Table, around []*option.Table) []place {
 		all = append(all, p)
 		if o.Table != nil && !slices.Contains(around, o.Table) {
 			p.path += "."
-			all = append(all, placed(p, o.Table, around)...)
+			all = append(all, flatten(p, o.Table, around)...)
 		}
 	}
 	return all
 }
 
-// explain prints what is known about the options of a name.
-func explain(out io.Writer, every []place, name string) error {
-	found := named(every, name)
+// explain prints the documentation of the options with a name.
+func explain(out io.Writer, all []optionPath, name string) error {
+	found := named(all, name)
 	if len(found) == 0 {
 		err := fmt.Sprintf("there is no option %q", name)
-		if near := nearest(every, name); near != "" {
+		if near := nearest(all, name); near != "" {
 			err += fmt.Sprintf("; did you mean %q?", near)
 		}
 		return fmt.Errorf("%s", err)
@@ -120,14 +123,14 @@ func explain(out io.Writer, every []place, name string) error {
 }
 
 // named returns the options with that path, or else those with that name anywhere.
-func named(every []place, name string) []place {
-	var exact, anywhere []place
+func named(all []optionPath, name string) []optionPath {
+	var exact, anywhere []optionPath
 	name = strings.ToLower(name)
 	block, last := "", name
 	if i := strings.LastIndexByte(name, '.'); i >= 0 {
 		block, last = name[:i+1], name[i+1:]
 	}
-	for _, p := range every {
+	for _, p := range all {
 		if !slices.Contains(p.option.Names(), last) {
 			continue
 		}
@@ -145,16 +148,16 @@ func named(every []place, name string) []place {
 	return anywhere
 }
 
-// nearest returns the name that is most like one that does not exist.
-func nearest(every []place, name string) string {
+// nearest returns the option path that is most similar to an unknown name.
+func nearest(all []optionPath, name string) string {
 	var candidates []*cli.Command
-	for _, p := range every {
+	for _, p := range all {
 		candidates = append(candidates, &cli.Command{Name: p.path})
 	}
 	return cli.SuggestCommand(candidates, name)
 }
 
-func (p place) explain(out io.Writer) {
+func (p optionPath) explain(out io.Writer) {
 	o := p.option
 	fmt.Fprintf(out, "%s\n    %s\n", p.path, o.Doc)
 	row := func(heading, text string) {
@@ -198,7 +201,7 @@ func defaultText(o *option.Option) string {
 	return o.Show(o.Default)
 }
 
-func (p place) reloadText() string {
+func (p optionPath) reloadText() string {
 	switch o := p.option; {
 	case o.Reload.Always:
 		return "yes"

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// setting is one value of the configuration that a server would run with.
+// setting is one value of the effective configuration.
 type setting struct {
 	path  string
 	value string // without secrets
@@ -23,8 +23,7 @@ const (
 	fromFlags   = "command line"
 )
 
-// lister lists the settings of blocks as they are written, with the defaults of
-// what is not.
+// lister lists the settings of blocks, with the defaults of omitted options.
 type lister struct {
 	drivers  *host.Registry
 	settings []setting
@@ -43,7 +42,7 @@ func (l *lister) block(path string, table *option.Table, v *option.Value) {
 			continue
 		}
 		written[o] = true
-		if o.Name == "listen" { // which says both
+		if o.Name == "listen" { // sets both
 			written[table.Lookup("host")], written[table.Lookup("port")] = true, true
 		}
 		if o.Name == "config" && o.Table == nil && table.Lookup("driver") != nil {
@@ -69,17 +68,18 @@ func (l *lister) value(path string, o *option.Option, v *option.Value, pos optio
 	case v.Kind == option.Map && o.Table != nil && isMapOfNames(o):
 		for _, field := range v.Fields {
 			if !field.Referenced {
-				l.value(path+"."+field.Key, within(o), field.Value, field.Pos)
+				l.value(path+"."+field.Key, elementOf(o), field.Value, field.Pos)
 			}
 		}
 	case v.Kind == option.Map && o.Table != nil:
 		l.block(path, o.Table, v)
 	case v.Kind == option.List && o.Table != nil && len(v.List) > 0:
 		for i, element := range v.List {
-			l.value(path+"["+strconv.Itoa(i)+"]", within(o), element, element.Pos)
+			l.value(path+"["+strconv.Itoa(i)+"]", elementOf(o), element, element.Pos)
 		}
 	default:
-		l.add(path, shown(v, o.Table == nil && (o.Type == option.TypeBlock || o.Type == option.TypeBlocks)), pos.String())
+		l.add(path, formatValue(v, o.Table == nil && (o.Type == option.TypeBlock || o.Type == option.TypeBlocks)),
+			pos.String())
 	}
 }
 
@@ -92,7 +92,7 @@ func (l *lister) driver(path string, authenticator *option.Value, field option.F
 			return
 		}
 	}
-	l.add(path, shown(field.Value, true), field.Pos.String())
+	l.add(path, formatValue(field.Value, true), field.Pos.String())
 }
 
 // stores lists the storage block: its roles, and the settings of each store.
@@ -107,7 +107,7 @@ func (l *lister) stores(path string, block *option.Value) {
 			l.block(inside, store.HostTable(), &option.Value{Fields: ours})
 			l.block(inside, driver.Describe().Options, &option.Value{Fields: theirs})
 		default:
-			l.add(inside, shown(field.Value, true), field.Pos.String())
+			l.add(inside, formatValue(field.Value, true), field.Pos.String())
 		}
 	}
 }
@@ -122,12 +122,11 @@ func driverOf(block *option.Value) string {
 	return ""
 }
 
-// isMapOfNames reports whether the keys of a map are names that the user chose, as
-// those of accounts are.
+// isMapOfNames reports whether the keys of a map are user-defined names, such as account names.
 func isMapOfNames(o *option.Option) bool { return strings.HasPrefix(string(o.Type), "map of") }
 
-// within describes an element of a list or of a map of names.
-func within(o *option.Option) *option.Option {
+// elementOf returns the option for an element of a list or of a map of names.
+func elementOf(o *option.Option) *option.Option {
 	return &option.Option{Name: o.Name, Type: option.TypeBlock, Table: o.Table}
 }
 
@@ -143,11 +142,11 @@ func redactURLs(text string) string {
 	return userInfo.ReplaceAllString(text, "//"+option.Redacted+"@")
 }
 
-// shown renders a value as it is written. Of a value that no table describes only
-// the keys are, since what is secret is not known.
-func shown(v *option.Value, undescribed bool) string {
+// formatValue renders a value as written. If no table describes it, only its keys are shown, because any value may be a
+// secret.
+func formatValue(v *option.Value, undescribed bool) string {
 	if undescribed && (v.Kind == option.Map || v.Kind == option.List) {
-		v = blanked(v)
+		v = redacted(v)
 	}
 	text := v.Text
 	if v.Kind != option.String {
@@ -156,15 +155,15 @@ func shown(v *option.Value, undescribed bool) string {
 	return redactURLs(text)
 }
 
-// blanked returns a copy of a value without its texts and numbers.
-func blanked(v *option.Value) *option.Value {
+// redacted returns a copy of a value with its strings and numbers redacted.
+func redacted(v *option.Value) *option.Value {
 	c := *v
 	c.List, c.Fields = nil, nil
 	for _, element := range v.List {
-		c.List = append(c.List, blanked(element))
+		c.List = append(c.List, redacted(element))
 	}
 	for _, field := range v.Fields {
-		field.Value = blanked(field.Value)
+		field.Value = redacted(field.Value)
 		c.Fields = append(c.Fields, field)
 	}
 	if c.Kind == option.String || c.Kind == option.Int || c.Kind == option.Float || c.Variable != nil {

@@ -24,11 +24,12 @@ func showCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "show",
 		Usage:     "show the effective configuration and the source of each value",
 		ArgsUsage: "[FILE] [FLAGS OF THE SERVER]",
-		Description: `Prints each option with its value and its source: a file position, a flag or the default. Secrets are redacted; variables and includes are resolved.
+		Description: `Prints each option with its value and its source: a file position, a flag or the default. ` +
+			`Secrets are redacted; variables and includes are resolved.
 
    trellis config show server.conf
    trellis config show -c server.conf -p 4333 -D`,
-		SkipFlagParsing: true, // they are the daemon's
+		SkipFlagParsing: true, // the flags are the daemon's
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			args := cmd.Args().Slice()
 			if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
@@ -51,7 +52,7 @@ func show(out io.Writer, line *config.CommandLine, drivers daemon.Drivers) error
 	if err != nil {
 		return err
 	}
-	e := effective{tree: &option.Value{Kind: option.Map}, filed: config.Default(), options: config.Default()}
+	e := effective{tree: &option.Value{Kind: option.Map}, fromFile: config.Default(), options: config.Default()}
 	if line.Config != "" {
 		if err := e.load(line.Config); err != nil {
 			return err
@@ -67,14 +68,14 @@ func show(out io.Writer, line *config.CommandLine, drivers daemon.Drivers) error
 	return t.Flush()
 }
 
-// effective is what a server would run with.
+// effective is the configuration that a server would run with.
 type effective struct {
-	tree    *option.Value   // of the file, empty without one
-	filed   *config.Options // as the file has them
-	options *config.Options // with the flags on top
+	tree     *option.Value   // of the file, empty without one
+	fromFile *config.Options // from the file alone
+	options  *config.Options // with the flags applied
 }
 
-// load reads the file twice, as flags change the options that they are applied to.
+// load reads the options twice, because applying flags modifies them.
 func (e *effective) load(file string) error {
 	tree, err := config.Parse(file, os.LookupEnv)
 	if err != nil {
@@ -82,19 +83,20 @@ func (e *effective) load(file string) error {
 	}
 	var report *option.Report
 	e.tree = tree
-	e.filed, report = config.Read(file, tree)
+	e.fromFile, report = config.Read(file, tree)
 	e.options, _ = config.Read(file, tree)
 	return report.Err()
 }
 
-// settings lists all that has a value, in the order of the option table.
+// settings lists the options that have a value, in the order of the option table.
 func (e *effective) settings(l lister) []setting {
-	flags := config.Diff(e.filed, e.options)
+	flags := config.Diff(e.fromFile, e.options)
 	implied := e.implied()
 	e.options.Each(func(o *option.Option, value any) {
 		field := lookUp(e.tree, o)
 		flagged := slices.ContainsFunc(flags, func(d option.Difference) bool { return d.Path == o.Name })
-		structured := field != nil && (o.Table != nil || field.Value.Kind == option.Map || field.Value.Kind == option.List)
+		structured := field != nil &&
+			(o.Table != nil || field.Value.Kind == option.Map || field.Value.Kind == option.List)
 		switch from, known := implied[o.Name]; {
 		case o.Doc == "":
 		case structured && !flagged:
@@ -113,7 +115,7 @@ func (e *effective) settings(l lister) []setting {
 	return overridden(l.settings, flags)
 }
 
-// overridden returns the settings with what flags change inside of blocks.
+// overridden applies the flags that change options inside blocks.
 func overridden(settings []setting, flags []option.Difference) []setting {
 	for _, d := range flags {
 		if !strings.Contains(d.Path, ".") {
@@ -130,16 +132,15 @@ func overridden(settings []setting, flags []option.Difference) []setting {
 	return settings
 }
 
-// implied tells which field of the file gave an option its value that is not
-// written itself, as listen gives host and port theirs: without the field the
-// value is another one.
+// implied returns the position of the field that indirectly sets each option, as listen sets host and port. It finds
+// them by reading the file without each field in turn.
 func (e *effective) implied() map[string]option.Position {
 	from := make(map[string]option.Position)
 	for i, field := range e.tree.Fields {
 		without := *e.tree
 		without.Fields = slices.Delete(slices.Clone(e.tree.Fields), i, i+1)
 		other, _ := config.Read(field.Pos.File, &without)
-		for _, d := range config.Diff(other, e.filed) {
+		for _, d := range config.Diff(other, e.fromFile) {
 			if _, known := from[d.Path]; !known {
 				from[d.Path] = field.Pos
 			}
@@ -158,12 +159,12 @@ func lookUp(tree *option.Value, o *option.Option) *option.Field {
 	return nil
 }
 
-// text renders a value as the options have it.
+// text renders a parsed option value, without the secrets in URLs.
 func text(o *option.Option, value any) string {
 	return redactURLs(o.Show(value))
 }
 
-// isEmpty reports whether a value says nothing: no text, no list, no block.
+// isEmpty reports whether a value is an empty string, list or block.
 func isEmpty(value any) bool {
 	v := reflect.ValueOf(value)
 	switch v.Kind() {

@@ -15,12 +15,14 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// ServerFlags say how a running server is reached.
+// ServerFlags returns the flags that select a running server.
 func ServerFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{Name: "socket", Sources: cli.EnvVars("TRELLIS_ADMIN_SOCKET"), TakesFile: true,
 			Usage: "admin `SOCKET` of a server on this machine"},
-		&cli.StringFlag{Name: "c", TakesFile: true, Usage: "configuration `FILE` of the server, which names its admin socket"},
+		&cli.StringFlag{
+			Name: "c", TakesFile: true, Usage: "configuration `FILE` of the server, which names its admin socket",
+		},
 	}, Flags()...)
 }
 
@@ -30,7 +32,7 @@ const ServerHelp = `The command connects to the server's admin_socket, or else a
 // askTimeout is how long a server may take to answer.
 const askTimeout = time.Minute
 
-// Ask has a running server do something and reads what it answers into data.
+// Ask sends a request to a running server and decodes the response into data.
 func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) error {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -48,10 +50,10 @@ func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) 
 	return askSystem(ctx, cmd, verb, body, data)
 }
 
-// errNoSocket says why a configuration does not help.
+// errNoSocket means that the configuration file names no admin socket.
 var errNoSocket = errors.New("the configuration has no admin_socket")
 
-// adminSocket is the path of the socket that the flags name, empty when they name none.
+// adminSocket returns the path of the socket that the flags name, or "".
 func adminSocket(cmd *cli.Command) (string, error) {
 	file := cmd.String("c")
 	if socket := cmd.String("socket"); socket != "" || file == "" {
@@ -70,7 +72,7 @@ func adminSocket(cmd *cli.Command) (string, error) {
 	return o.Files.AdminSocket, nil
 }
 
-// askSocket asks over the admin socket.
+// askSocket sends a request over the admin socket.
 func askSocket(ctx context.Context, socket, verb string, body []byte, data any) error {
 	response, err := Admin(ctx, socket, verb, body)
 	if err != nil {
@@ -93,7 +95,7 @@ func askSocket(ctx context.Context, socket, verb string, body []byte, data any) 
 	return read(answer.Data, data)
 }
 
-// askSystem asks the server that the flags name, as a client in its system account.
+// askSystem sends a request as a client in the server's system account.
 func askSystem(ctx context.Context, cmd *cli.Command, verb string, body []byte, data any) error {
 	dialer, err := NewDialer(ctx, cmd)
 	if err != nil {

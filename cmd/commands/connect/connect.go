@@ -18,25 +18,25 @@ import (
 	"github.com/trellismq/trellis/internal/clientfiles"
 )
 
-// patience is how long a server may take to answer a connection attempt.
-const patience = 5 * time.Second
+// connectTimeout limits a connection attempt.
+const connectTimeout = 5 * time.Second
 
-// errHalfCertificate: one of a certificate and its key is missing.
+// errHalfCertificate means that only one of a certificate and its key was given.
 var errHalfCertificate = usage.Errorf("-tlscert and -tlskey must be used together")
 
-// Dialer makes connections as the flags of one command say.
+// Dialer connects with the flags of one command.
 type Dialer struct {
 	servers string
 	options []nats.Option
 }
 
-// NewDialer reads the flags. A password that is missing is asked for, on a terminal.
+// NewDialer reads the flags. On a terminal, it prompts for a missing password.
 func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
-	d := &Dialer{servers: cmd.String("server"), options: []nats.Option{nats.Timeout(patience)}}
+	d := &Dialer{servers: cmd.String("server"), options: []nats.Option{nats.Timeout(connectTimeout)}}
 	if network := hostnet.From(ctx); !hostnet.IsSystem(network) {
 		d.options = append(d.options, nats.SetCustomDialer(hostnet.Dialer{Network: network}), nats.SkipHostLookup())
 	}
-	for _, read := range []func(context.Context, *cli.Command) ([]nats.Option, error){identity, security} {
+	for _, read := range []func(context.Context, *cli.Command) ([]nats.Option, error){credentialOptions, tlsOptions} {
 		options, err := read(ctx, cmd)
 		if err != nil {
 			return nil, err
@@ -46,7 +46,7 @@ func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 	return d, nil
 }
 
-// Dial connects; name tells connections apart in the server's monitoring.
+// Dial connects. name identifies the connection in the server's monitoring.
 func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(d.servers, append(append([]nats.Option{nats.Name(name)}, d.options...), options...)...)
 	if err != nil {
@@ -55,9 +55,9 @@ func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
 	return nc, nil
 }
 
-// Error says that no connection was made.
+// Error is a failure to connect.
 type Error struct {
-	Servers string // without what may be secret
+	Servers string // URLs without credentials
 	Err     error
 }
 
@@ -90,8 +90,8 @@ func hosts(servers string) string {
 	return strings.Join(list, ",")
 }
 
-// identity returns who the client says it is.
-func identity(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
+// credentialOptions returns the options that authenticate the client.
+func credentialOptions(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
 	var options []nats.Option
 	if file := cmd.String("creds"); file != "" {
 		options = append(options, clientfiles.Credentials(file))
@@ -110,7 +110,8 @@ func identity(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
 		password := cmd.String("password")
 		if secrets := terminal.NewSecrets(cmd.Root().Reader, cmd.Root().ErrWriter); password == "" && secrets.Typed() {
 			var err error
-			if password, err = secrets.Read(ctx, fmt.Sprintf("Password of %s: ", user)); err != nil {
+			password, err = secrets.Read(ctx, fmt.Sprintf("Password of %s: ", user))
+			if err != nil {
 				return nil, fmt.Errorf("reading the password: %w", err)
 			}
 		}
@@ -119,15 +120,15 @@ func identity(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {
 	return options, nil
 }
 
-// security returns how the connection is encrypted.
-func security(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
+// tlsOptions returns the options for TLS.
+func tlsOptions(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
 	var options []nats.Option
 	certificate, key := cmd.String("tlscert"), cmd.String("tlskey")
 	if (certificate == "") != (key == "") {
 		return nil, errHalfCertificate
 	}
 	if cmd.Bool("insecure") {
-		// The first of the options, as it sets the configuration that others add to.
+		// This option comes first, because it replaces the configuration that the others modify.
 		options = append(options, nats.Secure(&tls.Config{InsecureSkipVerify: true}))
 	}
 	options = append(options, clientfiles.TLS(certificate, key, cmd.String("tlscacert")))

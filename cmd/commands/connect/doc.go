@@ -1,5 +1,3 @@
-// Package connect is how commands that are clients reach a server: the flags that
-// say where it is and who is asking, and the connection made from them with
-// nats.go. Secrets can come from files, from the environment or from a prompt, and
-// never appear in an error.
+// Package connect holds the flags with which client commands select a server and log in, and connects with nats.go.
+// Secrets can come from files, from the environment or from a prompt, and never appear in an error.
 package connect

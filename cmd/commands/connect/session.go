@@ -100,7 +100,7 @@ func (s *Session) Ask(ctx context.Context, verb string, request, data any) error
 }
 
 // request sends the request in every role at once, because a client cannot tell which account is the system account,
-// and a subscriber to all subjects keeps the server from saying that nobody responds.
+// and a subscriber to all subjects suppresses the "no responders" status.
 func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.Msg, error) {
 	type attempt struct {
 		role role

@@ -1,4 +1,3 @@
-// Package message holds the commands that send and receive messages: pub, sub and
-// request. What a command reads from standard input and prints to standard output
-// are messages; everything else it says goes to standard error.
+// Package message holds the commands pub, sub and request. Standard input and standard output carry only messages; all
+// other output goes to standard error.
 package message

@@ -10,10 +10,14 @@ import (
 )
 
 func headerFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "header", Aliases: []string{"H"}, Usage: "`HEADER` of the message, as \"Name: value\"; can be given several times"}
+	return &cli.StringSliceFlag{
+		Name:    "header",
+		Aliases: []string{"H"},
+		Usage:   "`HEADER` of the message, as \"Name: value\"; can be given several times",
+	}
 }
 
-// headers reads what -H gives, nil when it is not given.
+// headers parses the values of -H. It returns nil if there are none.
 func headers(lines []string) (nats.Header, error) {
 	if len(lines) == 0 {
 		return nil, nil

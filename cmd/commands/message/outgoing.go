@@ -11,17 +11,16 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 )
 
-// outgoing is what a command is to send, and the connection to send it on.
+// outgoing holds the messages that a command sends, and its connection.
 type outgoing struct {
 	nc      *nats.Conn
 	subject string
 	header  nats.Header
-	// bodies are the payloads of the messages, each as often as it is to be sent.
+	// bodies yields the payloads, each repeated -count times.
 	bodies iter.Seq2[[]byte, error]
 }
 
-// prepare reads what the command is to send, and connects under a name. The caller
-// closes the connection.
+// prepare reads the messages to send, and connects with the given client name. The caller closes the connection.
 func prepare(ctx context.Context, cmd *cli.Command, name string) (*outgoing, error) {
 	h, err := headers(cmd.StringSlice("header"))
 	if err != nil {
@@ -59,7 +58,7 @@ func repeated(bodies iter.Seq2[[]byte, error], times int) iter.Seq2[[]byte, erro
 	}
 }
 
-// publish sends a message with an optional subject for answers.
+// publish sends a message with an optional reply subject.
 func (o *outgoing) publish(body []byte, reply string) error {
 	m := &nats.Msg{Subject: o.subject, Reply: reply, Header: o.header, Data: body}
 	if err := o.nc.PublishMsg(m); err != nil {

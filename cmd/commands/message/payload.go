@@ -27,8 +27,7 @@ func payloadFlags() []cli.Flag {
 	}
 }
 
-// payloads returns the messages to send: the arguments behind the subject, or else
-// standard input, as a whole or line by line.
+// payloads returns the messages to send: the argument after the subject, or else standard input, whole or line by line.
 func payloads(cmd *cli.Command) (subject string, each iter.Seq2[[]byte, error], err error) {
 	args := cmd.Args().Slice()
 	in := cmd.Root().Reader
@@ -59,7 +58,7 @@ func single(body []byte) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) { yield(body, nil) }
 }
 
-// lines yields the lines of a text without their ends, as they arrive.
+// lines yields lines as they arrive, without their line endings.
 func lines(in io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		for r := bufio.NewReader(in); ; {

@@ -13,12 +13,12 @@ import (
 // printer writes received messages.
 type printer struct {
 	out io.Writer
-	// raw: nothing but the payload and a newline.
+	// raw prints only the payload and a newline.
 	raw     bool
 	printed int
 }
 
-// print writes a message; remark is put behind the line that introduces it.
+// print writes a message. remark is appended to its heading.
 func (p *printer) print(m *nats.Msg, remark string) error {
 	p.printed++
 	if p.raw {

@@ -13,8 +13,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// confirmation is how long the server may take to take in what was published.
-const confirmation = 10 * time.Second
+// flushTimeout is how long the server may take to acknowledge a flush.
+const flushTimeout = 10 * time.Second
 
 // Pub returns the command pub.
 func Pub() *cli.Command {
@@ -22,7 +22,8 @@ func Pub() *cli.Command {
 		Name:      "pub",
 		Usage:     "publish messages",
 		ArgsUsage: "SUBJECT [MESSAGE]",
-		Description: `Without MESSAGE, standard input is published. The command exits when the server has received everything, and fails if it refused a message.
+		Description: `Without MESSAGE, standard input is published. The command exits when the server has received ` +
+			`everything, and fails if it refused a message.
 
    trellis pub orders.new '{"id": 7}' -H "Trace: 1f"
    tail -f app.log | trellis pub logs.app -lines`,
@@ -46,7 +47,7 @@ func pub(ctx context.Context, cmd *cli.Command) error {
 			return err
 		}
 		if sent > 0 && !wait.Sleep(ctx, cmd.Duration("sleep")) {
-			return confirmed(out.nc)
+			return flush(out.nc)
 		}
 		if err := out.publish(body, cmd.String("reply")); err != nil {
 			return err
@@ -54,23 +55,23 @@ func pub(ctx context.Context, cmd *cli.Command) error {
 		sent++
 		size += len(body)
 	}
-	if err := confirmed(out.nc); err != nil {
+	if err := flush(out.nc); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(cmd.Root().ErrWriter, "Published %s, %d bytes, to %q\n", terminal.Counted(sent, "message"), size, out.subject)
+	_, err = fmt.Fprintf(cmd.Root().ErrWriter, "Published %s, %d bytes, to %q\n",
+		terminal.Counted(sent, "message"), size, out.subject)
 	return err
 }
 
-// confirmed waits until the server has taken in what was sent. What it refused, it
-// said before.
-func confirmed(nc *nats.Conn) error {
-	if err := nc.FlushTimeout(confirmation); err != nil {
+// flush waits until the server has processed everything sent, and returns the last error that it reported.
+func flush(nc *nats.Conn) error {
+	if err := nc.FlushTimeout(flushTimeout); err != nil {
 		return err
 	}
 	return nc.LastError()
 }
 
-// silent keeps nats.go from printing errors itself: commands return them.
+// silent stops nats.go from printing errors, because commands return them.
 func silent(o *nats.Options) error {
 	o.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {}
 	return nil

@@ -25,7 +25,11 @@ func Request() *cli.Command {
    trellis request fleet.ping '' -replies 0 -timeout 1s`,
 		Flags: append(append(payloadFlags(),
 			&cli.DurationFlag{Name: "timeout", Value: 2 * time.Second, Usage: "wait this `TIME` for replies"},
-			&cli.IntFlag{Name: "replies", Value: 1, Usage: "wait for `N` replies to each request; 0 collects all within -timeout"},
+			&cli.IntFlag{
+				Name:  "replies",
+				Value: 1,
+				Usage: "wait for `N` replies to each request; 0 collects all within -timeout",
+			},
 			&cli.BoolFlag{Name: "raw", Usage: "print only the payloads, one per line"},
 		), connect.Flags()...),
 		Action: request,
@@ -38,7 +42,7 @@ func request(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer out.nc.Close()
-	a := asker{
+	a := requester{
 		outgoing: out, replies: cmd.Int("replies"), timeout: cmd.Duration("timeout"),
 		printer: printer{out: cmd.Root().Writer, raw: cmd.Bool("raw")},
 	}
@@ -53,15 +57,15 @@ func request(ctx context.Context, cmd *cli.Command) error {
 	return nil
 }
 
-// asker sends requests, one after the other, and prints what is answered.
-type asker struct {
+// requester sends requests one at a time, and prints the replies.
+type requester struct {
 	*outgoing
-	replies int // 0: as many as come in time
+	replies int // 0: all that arrive before the timeout
 	timeout time.Duration
 	printer printer
 }
 
-func (a *asker) ask(ctx context.Context, body []byte) error {
+func (a *requester) ask(ctx context.Context, body []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	inbox := a.nc.NewInbox()
@@ -80,7 +84,7 @@ func (a *asker) ask(ctx context.Context, body []byte) error {
 		case errors.Is(err, context.DeadlineExceeded) && a.replies == 0 && got > 0:
 			return nil
 		case errors.Is(err, context.DeadlineExceeded):
-			return a.unanswered(got)
+			return a.missingReplies(got)
 		case errors.Is(err, nats.ErrNoResponders):
 			return fmt.Errorf("no subscribers on %q: %w", a.subject, err)
 		case err != nil:
@@ -94,9 +98,8 @@ func (a *asker) ask(ctx context.Context, body []byte) error {
 	return nil
 }
 
-// unanswered returns why answers are missing: the server may have refused the
-// request.
-func (a *asker) unanswered(got int) error {
+// missingReplies returns the error for missing replies. The server may have refused the request.
+func (a *requester) missingReplies(got int) error {
 	if err := a.nc.LastError(); err != nil {
 		return err
 	}

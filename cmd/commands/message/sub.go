@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 )
 
-// errClosed: the server ended the connection and cannot be reached again.
+// errClosed means that the connection is closed and will not reconnect.
 var errClosed = errors.New("the connection was closed")
 
 // Sub returns the command sub.
@@ -22,7 +22,8 @@ func Sub() *cli.Command {
 		Name:      "sub",
 		Usage:     "subscribe and print messages",
 		ArgsUsage: "SUBJECT...",
-		Description: `Prints messages until it is interrupted, -count is reached or -timeout expires. It fails if fewer than -count arrived.
+		Description: `Prints messages until it is interrupted, -count is reached or -timeout expires. It fails if ` +
+			`fewer than -count arrived.
 
    trellis sub 'orders.>'
    trellis sub logs.app -raw -count 10 > ten.log`,
@@ -82,7 +83,7 @@ func newReceiver(cmd *cli.Command) *receiver {
 	}
 }
 
-// options make the connection tell the receiver what happens to it.
+// options returns the handlers that report connection events to the receiver.
 func (r *receiver) options() []nats.Option {
 	fail := func(err error) {
 		select {
@@ -127,16 +128,16 @@ func (r *receiver) subscribe(ctx context.Context, nc *nats.Conn, subjects []stri
 		if err != nil {
 			return fmt.Errorf("subscribing to %q: %w", subject, err)
 		}
-		if r.wanted > 0 && len(subjects) == 1 { // so that no message of a queue group is taken in vain
+		if r.wanted > 0 && len(subjects) == 1 { // or a queue group would lose the extra messages
 			if err := s.AutoUnsubscribe(r.wanted); err != nil {
 				return err
 			}
 		}
 	}
-	return confirmed(nc)
+	return flush(nc)
 }
 
-// receive prints until the messages wanted came, ctx ends or the connection fails.
+// receive prints messages until enough have arrived, ctx ends or the connection fails.
 func (r *receiver) receive(ctx context.Context) error {
 	for r.wanted == 0 || r.printer.printed < r.wanted {
 		select {

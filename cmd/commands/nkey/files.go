@@ -22,7 +22,7 @@ func (f files) read(name string) ([]byte, error) {
 	return os.ReadFile(name)
 }
 
-// text is read for a text file: it limits the size and decodes the contents.
+// text is like read, but limits the size and decodes the contents as text.
 func (f files) text(name string) ([]byte, error) {
 	if name != "-" {
 		return textfile.Read(name)
@@ -45,7 +45,8 @@ func (f files) key(name string) ([]byte, error) {
 	}
 	defer wipe(content)
 	for line := range bytes.Lines(content) {
-		if line = bytes.TrimSpace(line); nkeys.IsValidEncoding(line) {
+		line = bytes.TrimSpace(line)
+		if nkeys.IsValidEncoding(line) {
 			return bytes.Clone(line), nil
 		}
 	}

@@ -15,27 +15,36 @@ import (
 
 const defaultAttempts = 10_000_000
 
-// errNothingToDo: no flag says what to do.
+// errNothingToDo means that no flag selects an operation.
 var errNothingToDo = usage.Errorf("one of -gen, -sign, -verify and -inkey with -pubout is needed")
 
-// errEntropyUnused: -e was given without -gen.
+// errEntropyUnused means that -e was given without -gen.
 var errEntropyUnused = usage.Errorf("-e is used only together with -gen")
 
 // Command returns the command nkey.
 func Command() *cli.Command {
 	return &cli.Command{
-		Name:      "nkey",
-		Usage:     "make nkeys, sign and verify with them",
-		UsageText: "trellis nkey -gen user [-pubout]\ntrellis nkey -inkey SEED -pubout\ntrellis nkey -sign FILE -inkey SEED\ntrellis nkey -verify FILE -sigfile SIGNATURE [-inkey SEED | -pubin PUBLIC]",
-		Description: `An nkey is an Ed25519 key (a curve key: X25519). Its seed, which begins with S, is the secret; the public key stands in configurations.
+		Name:  "nkey",
+		Usage: "make nkeys, sign and verify with them",
+		UsageText: "trellis nkey -gen user [-pubout]\ntrellis nkey -inkey SEED -pubout\ntrellis nkey -sign FILE " +
+			"-inkey SEED\ntrellis nkey -verify FILE -sigfile SIGNATURE [-inkey SEED | -pubin PUBLIC]",
+		Description: `An nkey is an Ed25519 key (a curve key: X25519). Its seed, which begins with S, is the ` +
+			`secret; the public key stands in configurations.
 A file that is called - is standard input.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "gen", Usage: "make a key of this `TYPE`: user, account, server, cluster, operator, curve (or x25519)"},
+			&cli.StringFlag{
+				Name:  "gen",
+				Usage: "make a key of this `TYPE`: user, account, server, cluster, operator, curve (or x25519)",
+			},
 			&cli.BoolFlag{Name: "pubout", Usage: "print the public key: of the key made, or of the one in -inkey"},
 			&cli.StringFlag{Name: "inkey", TakesFile: true, Usage: "`FILE` with a seed"},
 			&cli.StringFlag{Name: "pubin", TakesFile: true, Usage: "`FILE` with a public key"},
 			&cli.StringFlag{Name: "sign", TakesFile: true, Usage: "sign `FILE` with the seed in -inkey"},
-			&cli.StringFlag{Name: "verify", TakesFile: true, Usage: "verify `FILE` with the key in -inkey or -pubin and the signature in -sigfile"},
+			&cli.StringFlag{
+				Name:      "verify",
+				TakesFile: true,
+				Usage:     "verify `FILE` with the key in -inkey or -pubin and the signature in -sigfile",
+			},
 			&cli.StringFlag{Name: "sigfile", TakesFile: true, Usage: "`FILE` with a signature"},
 			&cli.StringFlag{Name: "e", TakesFile: true, Usage: "`FILE` that randomness is read from, for -gen"},
 			&cli.StringFlag{Name: "pre", Usage: "search for a public key with `LETTERS` after its first character"},
@@ -67,14 +76,13 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	return errNothingToDo
 }
 
-// key is a key with its secret part; curve keys cannot sign and are no
-// nkeys.KeyPair for this program.
+// key is a private key. Unlike nkeys.KeyPair it has no Sign, which curve keys do not support.
 type key interface {
 	Seed() ([]byte, error)
 	PublicKey() (string, error)
 }
 
-// types are the kinds of keys that can be made.
+// types lists the key types of -gen.
 var types = map[string]nkeys.PrefixByte{
 	"user":     nkeys.PrefixByteUser,
 	"account":  nkeys.PrefixByteAccount,
@@ -88,7 +96,8 @@ var types = map[string]nkeys.PrefixByte{
 func generate(ctx context.Context, cmd *cli.Command, out io.Writer) error {
 	kind, known := types[cmd.String("gen")]
 	if !known {
-		return usage.Errorf("unknown key type %q, want user, account, server, cluster, operator or curve", cmd.String("gen"))
+		return usage.Errorf("unknown key type %q, want user, account, server, cluster, operator or curve",
+			cmd.String("gen"))
 	}
 	entropy := rand.Reader
 	if name := cmd.String("e"); name != "" {

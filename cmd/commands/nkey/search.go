@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// search makes keys until the public one continues with the letters behind the
-// letter of its type; without letters the first will do.
+// search generates keys until the public key has letters after its type prefix. Without letters it returns the first
+// key.
 func search(ctx context.Context, kind nkeys.PrefixByte, entropy io.Reader, letters string, attempts int) (key, error) {
 	letters = strings.ToUpper(letters)
 	if strings.Trim(letters, alphabet) != "" {

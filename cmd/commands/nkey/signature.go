@@ -38,7 +38,7 @@ func sign(out io.Writer, f files, name, seed string) error {
 	return err
 }
 
-// verify tells whether a signature is that of a file.
+// verify checks the signature of a file and prints the result.
 func verify(out io.Writer, f files, name, signatureFile, seed, public string) error {
 	switch {
 	case seed == "" && public == "":

@@ -17,12 +17,12 @@ import (
 
 const (
 	defaultCost = 11
-	// generated is the length of a random password: more than 128 bits.
-	generated = 22
-	alphabet  = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789!@#%^&*()"
-	// weak is the length below which a password is warned about.
-	weak = 10
-	// maxLength is how many bytes of a password bcrypt looks at.
+	// generatedLength is the length of a random password: more than 128 bits.
+	generatedLength = 22
+	alphabet        = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789!@#%^&*()"
+	// weakLength is the length below which a password gets a warning.
+	weakLength = 10
+	// maxLength is the most bytes of a password that bcrypt uses.
 	maxLength = 72
 )
 
@@ -36,14 +36,20 @@ func Command() *cli.Command {
 	return &cli.Command{
 		Name:  "passwd",
 		Usage: "make a password and its bcrypt hash",
-		Description: `Without flags a random password is made. The hash takes the place of the password in a configuration file:
+		Description: `Without flags a random password is made. The hash takes the place of the password in a ` +
+			`configuration file:
 
    authorization { user: alice, password: "$2a$11$..." }
 
 With -p the password is asked for, twice and without showing it. When the input is no terminal, it is the first line.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "p", Usage: "hash a password that is typed in, or read from standard input"},
-			&cli.IntFlag{Name: "c", Value: defaultCost, Usage: fmt.Sprintf("bcrypt `COST`, %d to %d; each step doubles the time of a check", bcrypt.MinCost, bcrypt.MaxCost)},
+			&cli.IntFlag{
+				Name:  "c",
+				Value: defaultCost,
+				Usage: fmt.Sprintf("bcrypt `COST`, %d to %d; each step doubles the time of a check",
+					bcrypt.MinCost, bcrypt.MaxCost),
+			},
 		},
 		Action: run,
 	}
@@ -58,7 +64,7 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	var password string
 	var err error
 	if cmd.Bool("p") {
-		password, err = ask(ctx, terminal.NewSecrets(cmd.Root().Reader, out))
+		password, err = prompt(ctx, terminal.NewSecrets(cmd.Root().Reader, out))
 	} else {
 		password, err = random()
 	}
@@ -68,8 +74,8 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	if len(password) > maxLength {
 		return errTooLong
 	}
-	if len(password) < weak {
-		fmt.Fprintf(errs, "warning: a password of less than %d characters is easily guessed\n", weak)
+	if len(password) < weakLength {
+		fmt.Fprintf(errs, "warning: a password of less than %d characters is easily guessed\n", weakLength)
 	}
 	hash, err := bcrypt.GenerateFromPassword([]byte(password), cost)
 	if err != nil {
@@ -82,8 +88,8 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	return nil
 }
 
-// ask reads a password twice. What is no terminal may hold it only once.
-func ask(ctx context.Context, secrets *terminal.Secrets) (string, error) {
+// prompt reads a password twice. Input that is not a terminal may supply it only once.
+func prompt(ctx context.Context, secrets *terminal.Secrets) (string, error) {
 	password, err := secrets.Read(ctx, "Enter Password: ")
 	if err != nil {
 		return "", fmt.Errorf("reading the password: %w", err)
@@ -100,10 +106,9 @@ func ask(ctx context.Context, secrets *terminal.Secrets) (string, error) {
 	return password, nil
 }
 
-// random makes a password of characters that can stand between quotes as they are,
-// in a shell and in a configuration file.
+// random generates a password that needs no escaping inside quotes, in a shell or a configuration file.
 func random() (string, error) {
-	password := make([]byte, generated)
+	password := make([]byte, generatedLength)
 	for i := range password {
 		n, err := rand.Int(rand.Reader, big.NewInt(int64(len(alphabet))))
 		if err != nil {

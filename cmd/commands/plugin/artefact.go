@@ -18,22 +18,21 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// The keys of the runtimes that make drivers of files.
+// The names of the runtimes that load plugin files.
 const (
 	wasmRuntime    = "wasm"
 	processRuntime = "process"
 	scriptRuntime  = "script"
 )
 
-// held is an artefact with the runtime that it is for.
-type held struct {
+// pluginFile is an artefact and the runtime that loads it.
+type pluginFile struct {
 	*artefact.Artefact
 	runtime host.Runtime
 }
 
-// hold finds the runtime for a file: its name tells which. settings are those of the runtime,
-// as JSON; nil for none.
-func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger) (*held, error) {
+// openPluginFile selects the runtime for a file by its name. settings are the runtime's, as JSON, or nil.
+func openPluginFile(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger) (*pluginFile, error) {
 	key := runtimeOf(path)
 	for _, runtime := range drivers.Runtimes {
 		if runtime.Name() != key {
@@ -47,8 +46,10 @@ func hold(drivers daemon.Drivers, path string, settings []byte, log *slog.Logger
 		if err != nil {
 			return nil, err
 		}
-		a := &artefact.Artefact{Name: filepath.Base(path), Location: absolute, Settings: read, Log: log, Cache: daemon.CacheDir()}
-		return &held{a, runtime}, nil
+		a := &artefact.Artefact{
+			Name: filepath.Base(path), Location: absolute, Settings: read, Log: log, Cache: daemon.CacheDir(),
+		}
+		return &pluginFile{a, runtime}, nil
 	}
 	return nil, usage.Errorf("%s: this program has no runtime %q", path, key)
 }
@@ -79,7 +80,8 @@ func runtimeSettings(runtime host.Runtime, text []byte) (*option.Settings, error
 	tree := &option.Value{Kind: option.Map}
 	if len(text) > 0 {
 		var err error
-		if tree, err = option.ParseJSON(runtime.Name(), text); err != nil {
+		tree, err = option.ParseJSON(runtime.Name(), text)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -88,8 +90,8 @@ func runtimeSettings(runtime host.Runtime, text []byte) (*option.Settings, error
 	return settings, report.Err()
 }
 
-// load makes a plugin of the artefact.
-func (h *held) load(ctx context.Context) (*artefact.Plugin, error) {
+// load loads the artefact in its runtime.
+func (h *pluginFile) load(ctx context.Context) (*artefact.Plugin, error) {
 	p, err := h.runtime.Load(ctx, h.Artefact)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", h.Name, err)
@@ -97,8 +99,8 @@ func (h *held) load(ctx context.Context) (*artefact.Plugin, error) {
 	return p, nil
 }
 
-// manifest is what the artefact says of itself, if need be by running.
-func (h *held) manifest(ctx context.Context) (artefact.Manifest, error) {
+// manifest returns the artefact's manifest, and runs the plugin if it has no stored one.
+func (h *pluginFile) manifest(ctx context.Context) (artefact.Manifest, error) {
 	m, err := h.runtime.Inspect(h.Artefact)
 	if !errors.Is(err, artefact.ErrNoManifest) {
 		return m, err

@@ -22,7 +22,8 @@ func buildCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "build",
 		Usage:     "build a plugin and write its manifest",
 		ArgsUsage: "[FOLDER]",
-		Description: `FOLDER is a project with a plugin.json, as created by "trellis plugin new". The default is the current folder.
+		Description: `FOLDER is a project with a plugin.json, as created by "trellis plugin new". The default is ` +
+			`the current folder.
 
    trellis plugin build geo`,
 		Action: func(ctx context.Context, cmd *cli.Command) error {
@@ -35,7 +36,7 @@ func buildCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// chosenProject is the one in the folder that is named, or else in the current one.
+// chosenProject opens the project in the named folder, or else in the current one.
 func chosenProject(cmd *cli.Command) (*project, error) {
 	switch cmd.Args().Len() {
 	case 0:
@@ -46,7 +47,7 @@ func chosenProject(cmd *cli.Command) (*project, error) {
 	return nil, usage.Errorf("one project at a time")
 }
 
-// build builds the artefact and gives it its manifest.
+// build builds the artefact and writes its manifest.
 func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors io.Writer) error {
 	if err := p.refreshVendor(ctx, errors); err != nil {
 		return err
@@ -56,7 +57,7 @@ func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors
 			return fmt.Errorf("%s: %w", p.Build[0], err)
 		}
 	}
-	h, err := hold(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(errors, nil)))
+	h, err := openPluginFile(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(errors, nil)))
 	if err != nil {
 		return err
 	}
@@ -71,8 +72,8 @@ func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors
 	return nil
 }
 
-// describe writes the manifest of an artefact into it or beside it, unless a module has one.
-func (h *held) describe(ctx context.Context) error {
+// describe writes the manifest into a WASM module that has none, or beside a program.
+func (h *pluginFile) describe(ctx context.Context) error {
 	if h.runtime.Name() == processRuntime {
 		return h.describeProgram(ctx)
 	}
@@ -87,15 +88,16 @@ func (h *held) describe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if module, err = wasm.WithManifest(module, p.Manifest); err != nil {
+	module, err = wasm.WithManifest(module, p.Manifest)
+	if err != nil {
 		return err
 	}
 	return os.WriteFile(h.Location, module, 0o644)
 }
 
-// describeProgram writes the manifest beside a program. One that is there already may be of
-// an earlier build.
-func (h *held) describeProgram(ctx context.Context) error {
+// describeProgram writes the manifest beside a program. It replaces an existing one, which may be from an earlier
+// build.
+func (h *pluginFile) describeProgram(ctx context.Context) error {
 	path := artefact.ManifestFile(h.Location)
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err

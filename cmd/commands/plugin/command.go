@@ -7,14 +7,15 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon"
 )
 
-// Command returns the command and those below it.
+// Command returns the command plugin and its subcommands.
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "plugin",
 		Usage: "create, build, test, inspect, deploy, serve and reload plugins",
 		Commands: append([]*cli.Command{
 			newCommand(), buildCommand(drivers), testCommand(drivers), inspectCommand(drivers), verifyCommand(drivers),
-			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(), serveCommand(drivers),
+			listCommand(drivers), explainCommand(), statusCommand(), reloadCommand(), quarantineCommand(),
+			serveCommand(drivers),
 			logsCommand(), tapCommand(),
 		}, deployment.Commands(drivers)...),
 	}

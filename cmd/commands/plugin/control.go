@@ -19,7 +19,9 @@ func reloadCommand() *cli.Command {
 		Name:      "reload",
 		Usage:     "reload a plugin of a running server from its file",
 		ArgsUsage: "NAME",
-		Description: `Starts the new plugin beside the old one and switches over when it is ready; clients stay connected. If it fails to start, the old one stays. NAME is as in "trellis plugin status"; the contract prefix is optional. ` + connect.ServerHelp + `
+		Description: `Starts the new plugin beside the old one and switches over when it is ready; clients stay ` +
+			`connected. If it fails to start, the old one stays. NAME is as in "trellis plugin status"; the ` +
+			`contract prefix is optional. ` + connect.ServerHelp + `
 
    trellis plugin reload -c server.conf redact`,
 		Flags: append([]cli.Flag{
@@ -65,7 +67,8 @@ func quarantineCommand() *cli.Command {
 		Name:      "quarantine",
 		Usage:     "show the last messages on which a transform failed",
 		ArgsUsage: "NAME",
-		Description: `Each is a line of JSON with the reason, the oldest first; header and payload are in base64. ` + connect.ServerHelp + `
+		Description: `Each is a line of JSON with the reason, the oldest first; header and payload are in base64. ` +
+			connect.ServerHelp + `
 
    trellis plugin quarantine -c server.conf redact`,
 		Flags: connect.ServerFlags(),

@@ -1,2 +1,2 @@
-// Package plugin is the commands about plugins.
+// Package plugin holds the subcommands of "trellis plugin".
 package plugin

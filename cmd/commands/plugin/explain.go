@@ -34,7 +34,11 @@ Costs are averages since the server started.
    trellis plugin explain orders.new --account SHOP --user admin`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "account", Usage: "`NAME` of the message's account; default: the global account"},
-			&cli.StringFlag{Name: "kind", Usage: "`KIND` of the publishing or subscribing connection, as in allowed_connection_types; default: STANDARD"},
+			&cli.StringFlag{
+				Name: "kind",
+				Usage: "`KIND` of the publishing or subscribing connection, as in allowed_connection_types; " +
+					"default: STANDARD",
+			},
 			&cli.StringFlag{Name: "monitor", Usage: "`URL` of the monitoring port to query"},
 			&cli.BoolFlag{Name: "json", Usage: "print the raw response"},
 		}, connect.ServerFlags()...),
@@ -42,7 +46,9 @@ Costs are averages since the server started.
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf("exactly one subject is required")
 			}
-			o := monitor.TransformzOptions{Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind"))}
+			o := monitor.TransformzOptions{
+				Subject: cmd.Args().First(), Account: cmd.String("account"), Kind: strings.ToUpper(cmd.String("kind")),
+			}
 			ask := askServer
 			if cmd.String("monitor") != "" {
 				ask = askByHTTP
@@ -55,22 +61,22 @@ Costs are averages since the server started.
 				_, err := fmt.Fprintf(cmd.Root().Writer, "%s\n", document)
 				return err
 			}
-			var met struct {
+			var applicable struct {
 				Transforms []monitor.TransformInfo `json:"transforms"`
 			}
-			if err := json.Unmarshal(document, &met); err != nil {
+			if err := json.Unmarshal(document, &applicable); err != nil {
 				return fmt.Errorf("invalid response: %w", err)
 			}
-			return explain(cmd.Root().Writer, o.Subject, met.Transforms)
+			return explain(cmd.Root().Writer, o.Subject, applicable.Transforms)
 		},
 	}
 }
 
-// answerTime is how long a server may take to answer.
-const answerTime = 5 * time.Second
+// responseTimeout is how long a server may take to respond.
+const responseTimeout = 5 * time.Second
 
 func askByHTTP(ctx context.Context, cmd *cli.Command, o monitor.TransformzOptions) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	page := strings.TrimSuffix(cmd.String("monitor"), "/") + "/transformz?" +
 		url.Values{"subject": {o.Subject}, "account": {o.Account}, "kind": {o.Kind}}.Encode()
@@ -117,7 +123,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	if err != nil {
 		return nil, err
 	}
-	m, err := nc.Request("$SYS.REQ.SERVER.PING.TRANSFORMZ", question, answerTime)
+	m, err := nc.Request("$SYS.REQ.SERVER.PING.TRANSFORMZ", question, responseTimeout)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
 		return nil, errors.New("no response: connect as a user of the system account, or use -c or --monitor")
 	}
@@ -139,21 +145,21 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	return answer.Data, nil
 }
 
-// explain tells of transforms in the order in which a message meets them.
-func explain(out io.Writer, subject string, met []monitor.TransformInfo) error {
-	if len(met) == 0 {
+// explain prints transforms in the order in which they apply to a message.
+func explain(out io.Writer, subject string, applicable []monitor.TransformInfo) error {
+	if len(applicable) == 0 {
 		_, err := fmt.Fprintf(out, "no transform applies to %s\n", subject)
 		return err
 	}
 	rows := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(rows, "ON\tTRANSFORM\tDRIVER\tSEES\tANSWERS\tCOST")
-	for _, t := range met {
+	for _, t := range applicable {
 		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\n", t.On, t.Name, t.Driver, t.Subject, answers(&t), cost(&t))
 	}
 	return rows.Flush()
 }
 
-// answers tells what a transform makes of the message, as far as that is known.
+// answers describes a transform's result for the subject, as far as it is known.
 func answers(t *monitor.TransformInfo) string {
 	switch {
 	case len(t.Becomes) > 0:

@@ -17,8 +17,8 @@ import (
 const (
 	// pollInterval is the pause between two requests for log lines or samples.
 	pollInterval = 250 * time.Millisecond
-	// followPatience is how long a command that follows a plugin tries to reach a server again.
-	followPatience = 30 * time.Second
+	// followTimeout is how long a command that follows a plugin retries an unreachable server.
+	followTimeout = 30 * time.Second
 )
 
 // errEnough ends follow without an error.
@@ -49,7 +49,7 @@ func follow(
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && time.Since(answered) > followPatience:
+		case err != nil && time.Since(answered) > followTimeout:
 			return err
 		case err != nil:
 			warnings = []string{err.Error()}

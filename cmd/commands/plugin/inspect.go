@@ -32,7 +32,7 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 				return usage.Errorf("a program or module is required")
 			}
 			out := cmd.Root().Writer
-			h, err := hold(drivers, cmd.Args().First(), nil, slog.New(slog.DiscardHandler))
+			h, err := openPluginFile(drivers, cmd.Args().First(), nil, slog.New(slog.DiscardHandler))
 			if err != nil {
 				return err
 			}
@@ -61,12 +61,12 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 				return nil
 			}
 			describe(out, &m)
-			return h.tellGrants(ctx, out)
+			return h.printGrants(ctx, out)
 		},
 	}
 }
 
-func (h *held) kind() string {
+func (h *pluginFile) kind() string {
 	switch h.runtime.Name() {
 	case wasmRuntime:
 		return "WASM module"
@@ -76,7 +76,7 @@ func (h *held) kind() string {
 	return "program"
 }
 
-// describe tells what the drivers of a plugin say of themselves.
+// describe prints the descriptions of a plugin's drivers.
 func describe(out io.Writer, m *artefact.Manifest) {
 	if d := m.Auth; d != nil {
 		heading(out, "auth", d.Name, d.Summary)
@@ -84,7 +84,8 @@ func describe(out io.Writer, m *artefact.Manifest) {
 	}
 	if d := m.Transform; d != nil {
 		heading(out, "transform", d.Name, d.Summary)
-		fmt.Fprintf(out, "  on %s; reads %s; writes %s; depends on %s\n", d.Hooks, orNothing(d.Reads.String()), orNothing(d.Writes.String()), d.Dependence)
+		fmt.Fprintf(out, "  on %s; reads %s; writes %s; depends on %s\n",
+			d.Hooks, orNothing(d.Reads.String()), orNothing(d.Writes.String()), d.Dependence)
 		settings(out, d.Options)
 	}
 	if d := m.Storage; d != nil {
@@ -120,11 +121,11 @@ func settings(out io.Writer, table *option.Table) {
 		}
 		fmt.Fprintf(rows, "    %s\t%s\t%s\n", o.Name, kind, o.Doc)
 	}
-	_ = rows.Flush() // out tells of its errors itself
+	_ = rows.Flush() // a write error cannot be reported
 }
 
-// tellGrants tells what the plugin may do without any grant in a configuration.
-func (h *held) tellGrants(ctx context.Context, out io.Writer) error {
+// printGrants prints what the plugin may do without any grant in a configuration.
+func (h *pluginFile) printGrants(ctx context.Context, out io.Writer) error {
 	if h.runtime.Name() == processRuntime {
 		fmt.Fprintln(out, "\nruns with the privileges of the broker's user: a process is not sandboxed")
 		return nil

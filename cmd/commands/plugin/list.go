@@ -25,7 +25,12 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
    trellis plugin list
    trellis plugin list -c server.conf
    trellis plugin list --socket admin.sock`,
-		Flags: []cli.Flag{configFlag(), &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of a running server whose plugins to list"}},
+		Flags: []cli.Flag{
+			configFlag(),
+			&cli.StringFlag{
+				Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of a running server whose plugins to list",
+			},
+		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.String("socket") != "" {
 				return showStatus(ctx, cmd)
@@ -51,7 +56,7 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// listens reports whether a server is behind a socket.
+// listens reports whether a server accepts connections on a socket.
 func listens(ctx context.Context, socket string) bool {
 	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
 	return err == nil && conn.Close() == nil
@@ -85,7 +90,7 @@ func listCompiledIn(rows *tabwriter.Writer, drivers daemon.Drivers) {
 	}
 }
 
-// listConfigured lists the drivers of a configuration, found valid without running any.
+// listConfigured validates and lists the drivers of a configuration, without running any.
 func listConfigured(rows *tabwriter.Writer, drivers daemon.Drivers, o *config.Options) error {
 	registry, err := host.NewRegistry(drivers)
 	if err != nil {
@@ -96,10 +101,10 @@ func listConfigured(rows *tabwriter.Writer, drivers daemon.Drivers, o *config.Op
 		return err
 	}
 	for _, a := range o.Auth {
-		fmt.Fprintf(rows, "auth\t\t%s\n", where(&a.Place))
+		fmt.Fprintf(rows, "auth\t\t%s\n", placeText(&a.Place))
 	}
 	for _, t := range o.Transforms {
-		fmt.Fprintf(rows, "transform\t%s\t%s\n", t.Name, where(&t.Place))
+		fmt.Fprintf(rows, "transform\t%s\t%s\n", t.Name, placeText(&t.Place))
 	}
 	for _, s := range plan.Stores {
 		fmt.Fprintf(rows, "storage\t%s\tdriver %s\n", s.Name, s.Driver.Describe().Name)
@@ -107,8 +112,8 @@ func listConfigured(rows *tabwriter.Writer, drivers daemon.Drivers, o *config.Op
 	return nil
 }
 
-// where tells where a driver lives.
-func where(p *config.Place) string {
+// placeText describes where a driver comes from: a runtime and location, or a compiled-in name.
+func placeText(p *config.Place) string {
 	if runtime, location := p.Artefact(); runtime != "" {
 		return runtime + " " + location
 	}

@@ -24,7 +24,9 @@ It builds offline once the language's toolchain is installed; only Python fetche
    trellis plugin new transform --lang c geo
    cd geo && trellis plugin build && trellis plugin test && trellis -c geo.conf`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "lang", Value: "go", Usage: "`LANGUAGE`: " + strings.Join(scaffold.Languages(), ", ")},
+			&cli.StringFlag{
+				Name: "lang", Value: "go", Usage: "`LANGUAGE`: " + strings.Join(scaffold.Languages(), ", "),
+			},
 		},
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 2 {
@@ -35,7 +37,9 @@ It builds offline once the language's toolchain is installed; only Python fetche
 			if err != nil {
 				return err
 			}
-			p := scaffold.Project{Name: filepath.Base(absolute), Contract: cmd.Args().First(), Language: cmd.String("lang")}
+			p := scaffold.Project{
+				Name: filepath.Base(absolute), Contract: cmd.Args().First(), Language: cmd.String("lang"),
+			}
 			if err := p.Write(folder); err != nil {
 				return err
 			}

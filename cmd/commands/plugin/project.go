@@ -18,16 +18,16 @@ import (
 // projectFile is the file that makes a folder a project.
 const projectFile = "plugin.json"
 
-// project is how a plugin is built from its sources.
+// project describes how a plugin is built.
 type project struct {
 	folder string
 
-	// Artefact is the file that comes of it, relative to the folder.
+	// Artefact is the output file, relative to the folder.
 	Artefact string `json:"artefact"`
-	// Build is the command that makes it, run in the folder, with Env in its environment. A script needs none.
+	// Build is the build command. It runs in the folder, with Env added to its environment. A script needs none.
 	Build []string          `json:"build"`
 	Env   map[string]string `json:"env,omitempty"`
-	// Cases is the file of cases that it has to pass.
+	// Cases is the file of test cases.
 	Cases string `json:"cases"`
 }
 
@@ -51,13 +51,15 @@ func openProject(folder string) (*project, error) {
 	return p, nil
 }
 
-// artefact is the path of what comes of the project.
+// artefact returns the path of the output file.
 func (p *project) artefact() string { return filepath.Join(p.folder, filepath.FromSlash(p.Artefact)) }
 
 // command prepares a program to run in the project's folder and environment, with all its output going to output.
 func (p *project) command(ctx context.Context, output io.Writer, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, args[0], args[1:]...)
-	command.Dir, command.Stdout, command.Stderr = p.folder, output, output
+	command.Dir = p.folder
+	command.Stdout = output
+	command.Stderr = output
 	command.Env = command.Environ()
 	for name, value := range p.Env {
 		command.Env = append(command.Env, name+"="+value)

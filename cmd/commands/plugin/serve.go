@@ -25,7 +25,7 @@ Run directly, it prints the manifest or serves remote brokers:
 
    trellis plugin serve auth/userpass manifest
    trellis plugin serve auth/userpass listen -address 0.0.0.0:4280 -cert p.pem -key p-key.pem -ca brokers.pem`,
-		SkipFlagParsing: true, // they are the plugin's
+		SkipFlagParsing: true, // the flags are the plugin's
 		Action: func(_ context.Context, cmd *cli.Command) error {
 			args := cmd.Args().Slice()
 			if len(args) == 0 {
@@ -53,24 +53,28 @@ func choose(drivers daemon.Drivers, which string) (plugin.Drivers, error) {
 	switch contract {
 	case "auth":
 		for _, driver := range drivers.Auth {
-			if known = append(known, driver.Describe().Name); driver.Describe().Name == name {
+			known = append(known, driver.Describe().Name)
+			if driver.Describe().Name == name {
 				return plugin.Drivers{Auth: driver}, nil
 			}
 		}
 	case "transform":
 		for _, driver := range drivers.Transform {
-			if known = append(known, driver.Describe().Name); driver.Describe().Name == name {
+			known = append(known, driver.Describe().Name)
+			if driver.Describe().Name == name {
 				return plugin.Drivers{Transform: driver}, nil
 			}
 		}
 	case "storage":
 		for _, driver := range drivers.Storage {
-			if known = append(known, driver.Describe().Name); driver.Describe().Name == name {
+			known = append(known, driver.Describe().Name)
+			if driver.Describe().Name == name {
 				return plugin.Drivers{Storage: driver}, nil
 			}
 		}
 	default:
 		return plugin.Drivers{}, usage.Errorf("unknown contract %q, want auth, transform or storage", contract)
 	}
-	return plugin.Drivers{}, fmt.Errorf("there is no driver %s/%s, this program has: %s", contract, name, strings.Join(known, ", "))
+	return plugin.Drivers{}, fmt.Errorf("there is no driver %s/%s, this program has: %s",
+		contract, name, strings.Join(known, ", "))
 }

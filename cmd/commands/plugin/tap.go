@@ -48,7 +48,7 @@ type tapPrinter struct {
 	cmd      *cli.Command
 	servers  []string // those that are tapped
 	printed  int
-	withheld bool // the user has been told
+	withheld bool // the warning has been printed
 }
 
 func (p *tapPrinter) show(reports []observe.Report) error {

@@ -26,7 +26,8 @@ func testCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "test",
 		Usage:     "run the conformance test of its contract on a plugin",
 		ArgsUsage: "[FOLDER]",
-		Description: `Runs the conformance suite of the contract and the cases of the project on the last build. FOLDER is a project, as for "trellis plugin build".
+		Description: `Runs the conformance suite of the contract and the cases of the project on the last build. ` +
+			`FOLDER is a project, as for "trellis plugin build".
 With --plugin and --cases any plugin can be tested:
 
    trellis plugin test geo
@@ -49,7 +50,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err := replay.checkUnused(cmd); err != nil {
 				return err
 			}
-			artefact, cases, err := tested(cmd)
+			artefact, cases, err := testTarget(cmd)
 			if err != nil {
 				return err
 			}
@@ -57,7 +58,8 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err != nil {
 				return err
 			}
-			h, err := hold(drivers, artefact, suite.Runtime, slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
+			h, err := openPluginFile(drivers, artefact, suite.Runtime,
+				slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
 			if err != nil {
 				return err
 			}
@@ -69,7 +71,8 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 				return err
 			}
 			return runTest(cmd, filepath.Base(artefact), func(t *testing.T) {
-				if suite.Run(t, p); !t.Failed() {
+				suite.Run(t, p)
+				if !t.Failed() {
 					fmt.Fprintf(cmd.Root().Writer, "%s conforms to its contract\n", artefact)
 				}
 			})
@@ -77,14 +80,14 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 	}
 }
 
-// isAttempt reports whether a test case is one of an authenticator.
+// isAttempt reports whether a test case is for an authenticator.
 func isAttempt(testCase json.RawMessage) bool {
 	var c struct{ Attempt, Outcome json.RawMessage }
 	return json.Unmarshal(testCase, &c) == nil && (c.Attempt != nil || c.Outcome != nil)
 }
 
-// tested returns the plugin that is to be tested, and its cases.
-func tested(cmd *cli.Command) (artefact, cases string, err error) {
+// testTarget returns the plugin to test and its file of cases.
+func testTarget(cmd *cli.Command) (artefact, cases string, err error) {
 	artefact, cases = cmd.String("plugin"), cmd.String("cases")
 	if (artefact == "") != (cases == "") || artefact != "" && cmd.Args().Len() > 0 {
 		return "", "", usage.Errorf("give --plugin and --cases, or a project")
@@ -99,7 +102,7 @@ func tested(cmd *cli.Command) (artefact, cases string, err error) {
 	return p.artefact(), filepath.Join(p.folder, filepath.FromSlash(p.Cases)), nil
 }
 
-// runTest runs a test as "go test" does, and ends the process when it did.
+// runTest runs a test as "go test" does, and then exits the process.
 func runTest(cmd *cli.Command, name string, test func(*testing.T)) error {
 	testing.Init()
 	arguments := []string{fmt.Sprintf("-test.v=%t", cmd.Bool("verbose"))}

@@ -17,7 +17,8 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "verify",
 		Usage:     "check that this broker can load a plugin",
 		ArgsUsage: "FILE...",
-		Description: `Loads each program or module as the broker would, which briefly runs a program. --sum compares the checksum, which the option sha256 can pin in the configuration.
+		Description: `Loads each program or module as the broker would, which briefly runs a program. --sum ` +
+			`compares the checksum, which the option sha256 can pin in the configuration.
 
    trellis plugin verify geo.wasm --sum sha256:61b8...`,
 		Flags: []cli.Flag{&cli.StringFlag{Name: "sum", Usage: "`CHECKSUM` that the file must have"}},
@@ -27,12 +28,13 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 				return usage.Errorf("a program or module is required, and exactly one with --sum")
 			}
 			for _, file := range files {
-				h, err := hold(drivers, file, nil, slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
+				h, err := openPluginFile(drivers, file, nil, slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
 				if err != nil {
 					return err
 				}
 				if text := cmd.String("sum"); text != "" {
-					if h.Sum, err = artefact.ParseSum(text); err != nil {
+					h.Sum, err = artefact.ParseSum(text)
+					if err != nil {
 						return err
 					}
 				}

@@ -23,14 +23,16 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "backup",
 		Usage: "back up a store to a file",
-		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its name only when complete. A running server is backed up through its admin_socket, consistently and without stopping.
+		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
+			`name only when complete. A running server is backed up through its admin_socket, consistently and ` +
+			`without stopping.
 
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
 			&cli.StringFlag{Name: "out", Required: true, TakesFile: true, Usage: "`FILE` to write; it must not exist"},
 		},
-		Action: orOnline(action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: orOnline(action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			opened, err := s.source(ctx, cmd.String("store"))
 			if err != nil {
 				return err
@@ -38,11 +40,11 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 			session, _ := opened.Session()
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
-			return whole(cmd.String("out"), func(file io.Writer) error {
+			return writeAtomically(cmd.String("out"), func(file io.Writer) error {
 				report, err := transfer.Backup(ctx, session, nil, file, progress.show)
 				if err == nil {
 					progress.end()
-					tell(cmd, "backed up", report)
+					printReport(cmd, "backed up", report)
 				}
 				return err
 			})
@@ -54,7 +56,8 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "restore",
 		Usage: "restore a backup into a store",
-		Description: `The whole backup is verified before anything is written. The restored data is then read back and compared.
+		Description: `The whole backup is verified before anything is written. The restored data is then read back ` +
+			`and compared.
 
    trellis store restore -c server.conf --store main --from main.backup`,
 		Flags: []cli.Flag{
@@ -62,7 +65,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "backup `FILE`"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
 				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
 				if errors.Is(err, transfer.ErrExists) {
@@ -75,15 +78,17 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 				if err := to.store.EndIncarnation(ctx); err != nil {
 					return err
 				}
-				tell(cmd, "restored", report)
-				return s.placed(to.store, report)
+				printReport(cmd, "restored", report)
+				return s.recordLocations(to.store, report)
 			})
 		}),
 	}
 }
 
-// load has a file written into the store that the command names.
-func (s *shelf) load(ctx context.Context, cmd *cli.Command, name string, write func(io.ReadSeeker, target, *bar) error) error {
+// load opens a file and the store that the command names, and calls write with both.
+func (s *storeSet) load(
+	ctx context.Context, cmd *cli.Command, name string, write func(io.ReadSeeker, target, *bar) error,
+) error {
 	file, err := os.Open(name)
 	if err != nil {
 		return err
@@ -107,11 +112,11 @@ type target struct {
 	store *store.Store
 }
 
-func (s *shelf) target(ctx context.Context, name string) (target, error) {
+func (s *storeSet) target(ctx context.Context, name string) (target, error) {
 	if err := s.plan.Settled(); err != nil {
 		return target{}, err
 	}
-	opened, _, err := s.openStore(ctx, name, true) // what is written may be what is missing
+	opened, _, err := s.openStore(ctx, name, true) // the write may restore the missing logs
 	if err != nil {
 		return target{}, err
 	}
@@ -119,7 +124,7 @@ func (s *shelf) target(ctx context.Context, name string) (target, error) {
 }
 
 func newTarget(opened *store.Store) (target, error) {
-	if err := keeps(opened); err != nil {
+	if err := checkPersistent(opened); err != nil {
 		return target{}, err
 	}
 	session, opening := opened.Session()
@@ -129,8 +134,8 @@ func newTarget(opened *store.Store) (target, error) {
 	return target{transfer.Target{Store: session, Opening: opening}, opened}, nil
 }
 
-// placed notes where logs lie now.
-func (s *shelf) placed(in *store.Store, report *transfer.Report) error {
+// recordLocations records in the catalogue which store now holds the logs.
+func (s *storeSet) recordLocations(in *store.Store, report *transfer.Report) error {
 	for _, l := range report.Logs {
 		if err := daemon.Shelves(s).Place(l.ID, in.Name(), l.Label); err != nil {
 			return err
@@ -139,18 +144,19 @@ func (s *shelf) placed(in *store.Store, report *transfer.Report) error {
 	return nil
 }
 
-// tell prints what was done, with the digests.
-func tell(cmd *cli.Command, done string, r *transfer.Report) {
+// printReport prints the transferred logs with their digests, and a summary.
+func printReport(cmd *cli.Command, done string, r *transfer.Report) {
 	out := cmd.Root().Writer
 	for _, l := range r.Logs {
 		fmt.Fprintf(out, "%v  %s  sha256:%v  %s\n", l.ID, terminal.Counted(l.Records, "record"), l.Digest, l.Label)
 	}
-	fmt.Fprintf(out, "%s %s, %s, %s, %s\n", done, terminal.Counted(len(r.Logs), "log"), terminal.Counted(r.Records, "record"),
+	fmt.Fprintf(out, "%s %s, %s, %s, %s\n",
+		done, terminal.Counted(len(r.Logs), "log"), terminal.Counted(r.Records, "record"),
 		size(r.Bytes), terminal.Counted(r.Documents, "document"))
 }
 
-// whole writes a file that is there under its name only when all of it is, durably.
-func whole(name string, write func(io.Writer) error) (err error) {
+// writeAtomically creates a file that gets its name only when it is complete and synced.
+func writeAtomically(name string, write func(io.Writer) error) (err error) {
 	if _, err := os.Lstat(name); err == nil {
 		return usage.Errorf("%s exists already", name)
 	}
@@ -169,12 +175,14 @@ func whole(name string, write func(io.Writer) error) (err error) {
 	return err
 }
 
-// logOf finds the log that a flag names, by its identity, or by its label or another name if only one has that.
-func logOf(ctx context.Context, in *store.Store, name string, alsoCalled func(storage.LogID) bool) (*storage.LogInfo, error) {
+// logOf finds a log by its id, or by a label or other name that is unique.
+func logOf(
+	ctx context.Context, in *store.Store, name string, hasAlias func(storage.LogID) bool,
+) (*storage.LogInfo, error) {
 	var found []storage.LogInfo
 	session, _ := in.Session()
 	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		if l.ID.String() == name || l.Label == name || alsoCalled(l.ID) {
+		if l.ID.String() == name || l.Label == name || hasAlias(l.ID) {
 			found = append(found, *l)
 		}
 		return nil

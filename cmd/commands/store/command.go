@@ -44,15 +44,21 @@ func Command(drivers daemon.Drivers) *cli.Command {
 }
 
 func configFlag() cli.Flag {
-	return &cli.StringFlag{Name: "c", Aliases: []string{"config"}, TakesFile: true, Required: true, Usage: "configuration `FILE` with the storage block"}
+	return &cli.StringFlag{
+		Name:      "c",
+		Aliases:   []string{"config"},
+		TakesFile: true,
+		Required:  true,
+		Usage:     "configuration `FILE` with the storage block",
+	}
 }
 
 func storeFlag() cli.Flag {
 	return &cli.StringFlag{Name: "store", Usage: "`NAME` of the store; the default one when not set"}
 }
 
-// shelf is a configuration and the stores of it that are open.
-type shelf struct {
+// storeSet is a configuration and its open stores.
+type storeSet struct {
 	options   *config.Options
 	plan      *store.Plan
 	catalogue *store.Catalogue
@@ -60,13 +66,13 @@ type shelf struct {
 	log       *slog.Logger
 }
 
-// action opens what a configuration says, does something, and closes everything.
-func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Command, s *shelf) error) cli.ActionFunc {
+// action returns an action that opens the configuration, calls do, and closes all stores.
+func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Command, s *storeSet) error) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) (err error) {
 		if cmd.Args().Present() {
 			return usage.Errorf("unexpected argument %q", cmd.Args().First())
 		}
-		s, err := openShelf(cmd.String("c"), cmd.String("store_dir"), drivers, cmd.Root().ErrWriter)
+		s, err := openStoreSet(cmd.String("c"), cmd.String("store_dir"), drivers, cmd.Root().ErrWriter)
 		if err != nil {
 			return err
 		}
@@ -75,8 +81,8 @@ func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Comman
 	}
 }
 
-// openShelf reads a configuration. storeDir, if not empty, replaces its store directory, as the server's flag does.
-func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writer) (*shelf, error) {
+// openStoreSet reads a configuration. storeDir, if not empty, replaces its store directory, as the server's flag does.
+func openStoreSet(file, storeDir string, drivers daemon.Drivers, complaints io.Writer) (*storeSet, error) {
 	registry, err := host.NewRegistry(drivers)
 	if err != nil {
 		return nil, err
@@ -92,7 +98,8 @@ func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writ
 		return nil, err
 	}
 	if storeDir != "" {
-		if o.StoreDir = storeDir; o.JetStream != nil {
+		o.StoreDir = storeDir
+		if o.JetStream != nil {
 			o.JetStream.StoreDir = ""
 		}
 	}
@@ -122,12 +129,12 @@ func openShelf(file, storeDir string, drivers daemon.Drivers, complaints io.Writ
 	} else if err != nil {
 		return nil, err
 	}
-	return &shelf{options: o, plan: plan.WithImplicit(catalogue), catalogue: catalogue, log: log}, nil
+	return &storeSet{options: o, plan: plan.WithImplicit(catalogue), catalogue: catalogue, log: log}, nil
 }
 
-// store opens a store by its name, the default one without. It fails if the store lacks logs of the catalogue.
-// A command that names a store sees its old copy, if it has one.
-func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
+// store opens the named store, or the default one for "". It fails if the store lacks logs of the catalogue. A command
+// that names a store sees its old copy, if it has one.
+func (s *storeSet) store(ctx context.Context, name string) (*store.Store, error) {
 	opened, _, err := s.openStore(ctx, name, false)
 	if err == nil {
 		opened.RevealOldCopy()
@@ -135,8 +142,8 @@ func (s *shelf) store(ctx context.Context, name string) (*store.Store, error) {
 	return opened, err
 }
 
-// openStore is store for a command that may accept missing logs, which it then gets back.
-func (s *shelf) openStore(ctx context.Context, name string, accept bool) (*store.Store, []storage.LogID, error) {
+// openStore is like store. With accept, it returns the missing logs instead of failing.
+func (s *storeSet) openStore(ctx context.Context, name string, accept bool) (*store.Store, []storage.LogID, error) {
 	if name == "" {
 		name = s.plan.Of(store.Default)
 	}
@@ -159,7 +166,7 @@ func (s *shelf) openStore(ctx context.Context, name string, accept bool) (*store
 }
 
 // source opens a store that is to be copied from.
-func (s *shelf) source(ctx context.Context, name string) (*store.Store, error) {
+func (s *storeSet) source(ctx context.Context, name string) (*store.Store, error) {
 	if err := s.plan.Settled(); err != nil {
 		return nil, err
 	}
@@ -170,7 +177,7 @@ func (s *shelf) source(ctx context.Context, name string) (*store.Store, error) {
 	return opened, opened.Finished(ctx)
 }
 
-func (s *shelf) close(ctx context.Context) error {
+func (s *storeSet) close(ctx context.Context) error {
 	var errs []error
 	for _, opened := range s.open {
 		_, err := opened.Close(ctx)

@@ -1,4 +1,3 @@
-// Package store has the commands about stores of messages: what is in them, whether it is
-// intact, and how it gets from one place to another. They open the stores that a configuration names
-// themselves, so the server must not run meanwhile; only a backup can be asked of one that does.
+// Package store holds the commands that inspect, verify, repair and transfer stores. Most open the configured stores
+// directly, so the server must be stopped. Only backup, declare-lost and move work with a running server.
 package store

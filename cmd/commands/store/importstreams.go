@@ -22,7 +22,7 @@ type streamImport struct {
 }
 
 // importStreams imports the backup of a stream or of an account.
-func (s *shelf) importStreams(ctx context.Context, cmd *cli.Command) error {
+func (s *storeSet) importStreams(ctx context.Context, cmd *cli.Command) error {
 	backups, err := readStreamBackups(cmd.String("from"))
 	if err != nil {
 		return err
@@ -32,10 +32,11 @@ func (s *shelf) importStreams(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	im := &streamImport{cmd: cmd}
-	stores, account := lasting{daemon.Shelves(s), s}, cmd.String("account")
+	stores, account := persistentOnly{daemon.Shelves(s), s}, cmd.String("account")
 	err = s.streams(ctx, account, stores, to.store.Name(), func(a *jetstream.UnservedAccount) (err error) {
 		im.account = a
-		if backups, err = im.choose(backups); err != nil {
+		backups, err = im.choose(backups)
+		if err != nil {
 			return err
 		}
 		return im.importAll(ctx, backups)
@@ -44,7 +45,7 @@ func (s *shelf) importStreams(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	for _, b := range backups {
-		tellStream(cmd, "imported", b.request)
+		printStream(cmd, "imported", b.request)
 	}
 	for _, note := range im.notes {
 		fmt.Fprintln(cmd.Root().ErrWriter, note)
@@ -99,7 +100,8 @@ func (im *streamImport) importOne(ctx context.Context, b streamBackup, progress 
 		return err
 	}
 	defer file.Close()
-	if b.request.State, err = im.account.Import(ctx, b.request, file, progress.stream); err != nil {
+	b.request.State, err = im.account.Import(ctx, b.request, file, progress.stream)
+	if err != nil {
 		return fmt.Errorf("%s: %w", b.archive, err)
 	}
 	return nil

@@ -21,7 +21,9 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "inspect",
 		Usage: "show the contents of the configured stores",
-		Description: `Shows each store's driver, durability class and encryption, and its logs with any damage or truncation. It also reports stores that cannot be opened, and unconfigured stores that hold logs. The exit code is 0 only if every store could be opened.
+		Description: `Shows each store's driver, durability class and encryption, and its logs with any damage or ` +
+			`truncation. It also reports stores that cannot be opened, and unconfigured stores that hold logs. The ` +
+			`exit code is 0 only if every store could be opened.
 
    trellis store inspect -c server.conf
    trellis store inspect -c server.conf --store main --json`,
@@ -30,7 +32,7 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "store", Usage: "`NAME` of the store to inspect; default: all"},
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON document"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			found, err := s.inspect(ctx, cmd.String("store"))
 			if len(found) == 0 && err != nil {
 				return err
@@ -52,7 +54,7 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// contents is what inspect tells of a store.
+// contents is the output of inspect for one store.
 type contents struct {
 	Name      string           `json:"name"`
 	Driver    string           `json:"driver,omitempty"`
@@ -77,15 +79,15 @@ type logContents struct {
 	Damage []storage.Range `json:"damage,omitempty"`
 }
 
-// inspect looks into one store or all. An error comes with what could be found out.
-func (s *shelf) inspect(ctx context.Context, only string) ([]contents, error) {
+// inspect examines one store or all. It returns partial results along with an error.
+func (s *storeSet) inspect(ctx context.Context, only string) ([]contents, error) {
 	var all []contents
 	var failed []string
 	for _, p := range s.plan.Stores {
 		if only != "" && p.Name != only {
 			continue
 		}
-		c, err := s.look(ctx, p.Name)
+		c, err := s.inspectStore(ctx, p.Name)
 		if err != nil {
 			c.Offline = err.Error()
 			failed = append(failed, p.Name)
@@ -116,15 +118,17 @@ func (s *shelf) inspect(ctx context.Context, only string) ([]contents, error) {
 	return all, nil
 }
 
-// look opens a store.
-func (s *shelf) look(ctx context.Context, name string) (contents, error) {
+// inspectStore opens a store and lists its contents.
+func (s *storeSet) inspectStore(ctx context.Context, name string) (contents, error) {
 	c := contents{Name: name}
 	opened, err := s.store(ctx, name)
 	if err != nil {
 		return c, err
 	}
 	session, opening := opened.Session()
-	c.Survives, c.Sealed, c.Damage = opening.Class.String(), opened.Sealed(), opening.Damage
+	c.Survives = opening.Class.String()
+	c.Sealed = opened.Sealed()
+	c.Damage = opening.Damage
 	err = storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
 		c.Logs = append(c.Logs, logContents{l.ID.String(), l.Label, l.First, l.Last, l.Count, l.Bytes, l.Cut, l.Damage})
 		return nil
@@ -138,7 +142,7 @@ func (s *shelf) look(ctx context.Context, name string) (contents, error) {
 	return c, err
 }
 
-// print tells it to a person.
+// print writes the contents as text.
 func (c *contents) print(out io.Writer) {
 	fmt.Fprintf(out, "store %s", c.Name)
 	if c.Driver != "" {
@@ -155,7 +159,8 @@ func (c *contents) print(out io.Writer) {
 		}
 		return
 	}
-	fmt.Fprintf(out, "  survives: %s   sealed: %v   documents: %d   logs: %d\n", c.Survives, c.Sealed, c.Documents, len(c.Logs))
+	fmt.Fprintf(out, "  survives: %s   sealed: %v   documents: %d   logs: %d\n",
+		c.Survives, c.Sealed, c.Documents, len(c.Logs))
 	for i := range c.Damage {
 		fmt.Fprintf(out, "  DAMAGED: %v\n", &storage.DamageError{Damage: c.Damage[i]})
 	}
@@ -167,10 +172,11 @@ func (c *contents) print(out io.Writer) {
 	for _, l := range c.Logs {
 		fmt.Fprintf(table, "  %s\t%d\t%d\t%d\t%s\t  %s\t\n", l.ID, l.First, l.Last, l.Count, size(l.Bytes), l.Label)
 	}
-	_ = table.Flush() // a report that cannot be printed cannot be told of either
+	_ = table.Flush() // a write error cannot be reported
 	for _, l := range c.Logs {
 		if l.Cut != nil {
-			fmt.Fprintf(out, "  CUT: log %s after %d, %d bytes; acknowledged records may be among them: %v\n", l.ID, l.Cut.After, l.Cut.Bytes, l.Cut.Acknowledged)
+			fmt.Fprintf(out, "  CUT: log %s after %d, %d bytes; acknowledged records may be among them: %v\n",
+				l.ID, l.Cut.After, l.Cut.Bytes, l.Cut.Acknowledged)
 		}
 		for _, r := range l.Damage {
 			fmt.Fprintf(out, "  DAMAGED: log %s from %d to %d\n", l.ID, r.First, r.Last)

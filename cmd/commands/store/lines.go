@@ -19,7 +19,9 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "export",
 		Usage: "export a stream as an archive, or a log as JSON lines",
-		Description: `A stream, or the log of its messages without --lines, becomes a folder for "nats stream restore", with its consumers. Any other log becomes JSON lines: a description, then each record with sequence, time (RFC 3339 with nanoseconds), subject, and base64 header and payload.
+		Description: `A stream, or the log of its messages without --lines, becomes a folder for "nats stream ` +
+			`restore", with its consumers. Any other log becomes JSON lines: a description, then each record with ` +
+			`sequence, time (RFC 3339 with nanoseconds), subject, and base64 header and payload.
 
    trellis store export -c server.conf --stream ORDERS --out orders
    trellis store export -c server.conf --log ORDERS --lines > orders.jsonl`,
@@ -29,9 +31,13 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "stream", Usage: "`NAME` of the stream to write"},
 			&cli.StringFlag{Name: "log", Usage: "`LOG` to write: its id, its label or the name of its stream"},
 			&cli.BoolFlag{Name: "lines", Usage: "write lines of JSON even if the log is a stream"},
-			&cli.StringFlag{Name: "out", TakesFile: true, Usage: "`FILE` to write; standard output when not set. For a stream, the folder to make"},
+			&cli.StringFlag{
+				Name:      "out",
+				TakesFile: true,
+				Usage:     "`FILE` to write; standard output when not set. For a stream, the folder to make",
+			},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			if (cmd.String("stream") == "") == (cmd.String("log") == "") {
 				return usage.Errorf("give either --stream or --log")
 			}
@@ -47,7 +53,7 @@ func exportCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 // exportLog writes the archive of the stream whose messages a log holds, or else lines.
-func (s *shelf) exportLog(ctx context.Context, cmd *cli.Command) error {
+func (s *storeSet) exportLog(ctx context.Context, cmd *cli.Command) error {
 	opened, err := s.source(ctx, cmd.String("store"))
 	if err != nil {
 		return err
@@ -68,7 +74,8 @@ func (s *shelf) exportLog(ctx context.Context, cmd *cli.Command) error {
 		return exportLines(ctx, cmd, session, l)
 	}
 	if where, ok := s.catalogue.Where(l.ID); ok && where != opened.Name() {
-		return fmt.Errorf("stream %q is served from store %q: give that as --store, or use --lines for this copy", name.Stream, where)
+		return fmt.Errorf("stream %q is served from store %q: give that as --store, or use --lines for this copy",
+			name.Stream, where)
 	}
 	return s.exportStream(ctx, cmd, name.Account, name.Stream)
 }
@@ -78,7 +85,7 @@ func exportLines(ctx context.Context, cmd *cli.Command, from storage.Reader, l *
 	defer progress.end()
 	export := func(to io.Writer) error { return transfer.Export(ctx, from, l, to, progress.show) }
 	if name := cmd.String("out"); name != "" {
-		return whole(name, export)
+		return writeAtomically(name, export)
 	}
 	return export(cmd.Root().Writer)
 }
@@ -105,7 +112,7 @@ Without --from, it is the one that the streaming block names.
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "`FILE` or folder to read"},
 			&cli.BoolFlag{Name: "skip-existing", Usage: "skip streams that exist, as after an interrupted import"},
 		}, streamingFlags()...),
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			if source, err := s.streamingSource(ctx, cmd); err != nil {
 				return err
 			} else if source != nil {
@@ -121,8 +128,8 @@ Without --from, it is the one that the streaming block names.
 					return err
 				}
 				progress.end()
-				tell(cmd, "imported", report)
-				return s.placed(to.store, report)
+				printReport(cmd, "imported", report)
+				return s.recordLocations(to.store, report)
 			})
 		}),
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func migrateCommand(drivers daemon.Drivers) *cli.Command {
-	migrate := action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+	migrate := action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 		switch from, to := cmd.String("from"), cmd.String("to"); {
 		case from == to:
 			return usage.Errorf("a store cannot be copied to itself")
@@ -54,7 +54,7 @@ The source keeps an old copy, which is not served, until it is written again. If
 }
 
 // copy migrates between two configured stores, and leaves an old copy in the source.
-func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName string) error {
+func (s *storeSet) copy(ctx context.Context, cmd *cli.Command, fromName, toName string) error {
 	from, err := s.source(ctx, fromName)
 	if err != nil {
 		return err
@@ -76,7 +76,7 @@ func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName str
 	if err != nil {
 		return err
 	}
-	if err := s.placed(to.store, report); err != nil {
+	if err := s.recordLocations(to.store, report); err != nil {
 		return err
 	}
 	for _, id := range s.catalogue.In(fromName) { // listed, but never created or already dropped
@@ -84,12 +84,12 @@ func (s *shelf) copy(ctx context.Context, cmd *cli.Command, fromName, toName str
 			return err
 		}
 	}
-	tell(cmd, "copied", report)
+	printReport(cmd, "copied", report)
 	return nil
 }
 
 // move migrates from or to the implicit store, and empties the source.
-func (s *shelf) move(ctx context.Context, cmd *cli.Command, from, to string) error {
+func (s *storeSet) move(ctx context.Context, cmd *cli.Command, from, to string) error {
 	var report *transfer.Report
 	err := s.plan.Move(ctx, s.log, s.catalogue, from, to, func(source storage.Reader, opened *store.Store) error {
 		target, err := newTarget(opened)
@@ -104,13 +104,13 @@ func (s *shelf) move(ctx context.Context, cmd *cli.Command, from, to string) err
 	case report == nil:
 		fmt.Fprintln(cmd.Root().Writer, "finished the interrupted migration")
 	default:
-		tell(cmd, "moved", report)
+		printReport(cmd, "moved", report)
 	}
 	return nil
 }
 
 // transfer copies a store's contents and compares both sides, with a progress bar.
-func (s *shelf) transfer(
+func (s *storeSet) transfer(
 	ctx context.Context, cmd *cli.Command, from storage.Reader, to target,
 ) (*transfer.Report, error) {
 	progress := newBar(cmd.Root().ErrWriter)

@@ -79,11 +79,11 @@ func moveStore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return tellVerdict(display.out, selection.From, result)
+	return printVerdict(display.out, selection.From, result)
 }
 
-// tellVerdict says whether a store can be removed, and returns the error with the exit code for that.
-func tellVerdict(out io.Writer, name string, result storemove.Result) error {
+// printVerdict prints whether a store can be removed, and returns the error with the matching exit code.
+func printVerdict(out io.Writer, name string, result storemove.Result) error {
 	for _, failure := range result.Failures {
 		fmt.Fprintln(out, "failed:", failure)
 	}

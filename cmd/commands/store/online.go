@@ -20,7 +20,7 @@ import (
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
-// servedError: another process has the stores. If that is a server, this is what its configuration says.
+// servedError means that another process has locked the stores. It holds the configuration that an online backup needs.
 type servedError struct {
 	error
 	socket, defaultStore string
@@ -35,7 +35,7 @@ func listening(socket string) bool {
 	return err == nil
 }
 
-// orOnline asks the server for the backup if it has the stores.
+// orOnline falls back to an online backup if a server has locked the stores.
 func orOnline(offline cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		var served *servedError
@@ -46,12 +46,13 @@ func orOnline(offline cli.ActionFunc) cli.ActionFunc {
 			return fmt.Errorf("%w: a running server can be backed up if it has an admin_socket", served)
 		}
 		var report *transfer.Report
-		err := whole(cmd.String("out"), func(file io.Writer) (err error) {
-			report, err = fetchBackup(ctx, served.socket, cmp.Or(cmd.String("store"), served.defaultStore), file, newBar(cmd.Root().ErrWriter))
+		err := writeAtomically(cmd.String("out"), func(file io.Writer) (err error) {
+			report, err = fetchBackup(ctx, served.socket, cmp.Or(cmd.String("store"), served.defaultStore), file,
+				newBar(cmd.Root().ErrWriter))
 			return err
 		})
 		if err == nil {
-			tell(cmd, "backed up", report)
+			printReport(cmd, "backed up", report)
 		}
 		return err
 	}
@@ -60,7 +61,7 @@ func orOnline(offline cli.ActionFunc) cli.ActionFunc {
 // maxReason bounds the text of a refusal, in bytes.
 const maxReason = 1024
 
-// fetchBackup writes the backup that a server gives, and verifies it on the way.
+// fetchBackup downloads a backup from a server, and verifies it while writing.
 func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progress *bar) (*transfer.Report, error) {
 	defer progress.end()
 	response, err := connect.Admin(ctx, socket, daemon.BackupVerb+"?store="+url.QueryEscape(name), nil)
@@ -74,7 +75,7 @@ func fetchBackup(ctx context.Context, socket, name string, to io.Writer, progres
 	}
 	records, _ := strconv.ParseUint(response.Header.Get(daemon.BackupRecords), 10, 64) // only the bar needs it
 
-	file := bufio.NewWriter(to) // it remembers a write that failed, whatever the reader makes of that
+	file := bufio.NewWriter(to) // keeps a write error, even if the reader drops it
 	report, err := transfer.Inspect(io.TeeReader(response.Body, file), func(p transfer.Progress) {
 		p.Of = records
 		progress.show(p)

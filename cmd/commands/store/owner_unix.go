@@ -20,7 +20,8 @@ func checkOwner(dir string) error {
 	// The server writes the catalogue, so it shows the server's user even in a directory of another.
 	info, err := os.Stat(filepath.Join(dir, "trellis.catalogue"))
 	if err != nil {
-		if info, err = os.Stat(dir); err != nil {
+		info, err = os.Stat(dir)
+		if err != nil {
 			return nil // opening the store creates the directory, or reports why it cannot
 		}
 	}

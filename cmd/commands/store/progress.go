@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
-// bar shows how far a transfer has come, if somebody looks at a terminal.
+// bar shows the progress of a transfer on a terminal.
 type bar struct {
 	out   io.Writer
 	shown bool
@@ -55,5 +55,5 @@ func (b *bar) end() {
 	}
 }
 
-// size is a number of bytes for people.
+// size formats a number of bytes.
 func size(n uint64) string { return bytesize.Format(n) }

@@ -18,7 +18,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// errUnconfirmed: what would be done was printed.
+// errUnconfirmed is returned after printing a plan that --yes has not confirmed.
 var errUnconfirmed = errors.New("nothing was changed: use --yes to apply")
 
 var errMissingWithBackup = errors.New("whole logs are missing: restore them with `trellis store restore`, " +
@@ -28,7 +28,9 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "repair",
 		Usage: "restore damaged records from a backup, and discard the rest",
-		Description: `Finds damage as verify does, and restores damaged records and documents from the backup. It removes those that the backup lacks, accepts truncated log ends, and drops missing logs from the catalogue. Without --yes it only prints the plan.
+		Description: `Finds damage as verify does, and restores damaged records and documents from the backup. It ` +
+			`removes those that the backup lacks, accepts truncated log ends, and drops missing logs from the ` +
+			`catalogue. Without --yes it only prints the plan.
 
    trellis store repair -c server.conf --store main --from main.backup --yes`,
 		Flags: []cli.Flag{
@@ -36,7 +38,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE` to take damaged records from"},
 			&cli.BoolFlag{Name: "yes", Usage: "do it"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			opened, missing, err := s.openStore(ctx, cmd.String("store"), cmd.Bool("yes"))
 			if _, lacks := errors.AsType[*store.MissingError](err); lacks {
 				return fmt.Errorf("%w; --yes discards the missing logs", err)
@@ -56,7 +58,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 					return err
 				}
 			}
-			if err := s.giveUp(cmd.Root().Writer, missing); err != nil {
+			if err := s.forgetMissing(cmd.Root().Writer, missing); err != nil {
 				return err
 			}
 			found, err := examine(ctx, opened, newBar(cmd.Root().ErrWriter))
@@ -83,7 +85,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 			if err == nil {
 				err = opened.EndIncarnation(ctx)
 			}
-			if err == nil && r.incurable {
+			if err == nil && r.unrepairable {
 				return errDamaged
 			}
 			return err
@@ -92,7 +94,7 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 }
 
 // reinstate makes an old copy current again, if the store with the newer data has left the configuration.
-func (s *shelf) reinstate(ctx context.Context, cmd *cli.Command, old *store.Store) error {
+func (s *storeSet) reinstate(ctx context.Context, cmd *cli.Command, old *store.Store) error {
 	configured := func(name string) bool {
 		return slices.ContainsFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
 	}
@@ -118,8 +120,8 @@ func (s *shelf) reinstate(ctx context.Context, cmd *cli.Command, old *store.Stor
 	return old.ReinstateOldCopy(ctx, s.catalogue)
 }
 
-// giveUp takes logs that their store lacks out of the catalogue.
-func (s *shelf) giveUp(out io.Writer, missing []storage.LogID) error {
+// forgetMissing removes logs that their store lacks from the catalogue.
+func (s *storeSet) forgetMissing(out io.Writer, missing []storage.LogID) error {
 	for _, id := range missing {
 		if err := s.catalogue.Forget(id); err != nil {
 			return err
@@ -129,15 +131,15 @@ func (s *shelf) giveUp(out io.Writer, missing []storage.LogID) error {
 	return nil
 }
 
-// repair is what is to be done about findings.
+// repair is a plan to repair the findings.
 type repair struct {
-	store     *store.Store
-	found     *findings
-	out       io.Writer
-	spare     map[storage.LogID][]storage.Record // from the backup, of damaged ranges
-	documents map[string]*storage.Document       // likewise, by their stored keys
-	incurable bool                               // some damage stays
-	ops       []storage.Op
+	store        *store.Store
+	found        *findings
+	out          io.Writer
+	spare        map[storage.LogID][]storage.Record // the backup's records for damaged ranges
+	documents    map[string]*storage.Document       // the backup's documents, by stored key
+	unrepairable bool                               // some damage cannot be repaired
+	ops          []storage.Op
 }
 
 // search looks for damaged records and documents in a backup.
@@ -164,7 +166,7 @@ func (r *repair) search(name string) error {
 	return errors.Join(err, file.Close())
 }
 
-// plan says what is done, operation by operation.
+// plan collects the operations and prints each.
 func (r *repair) plan() {
 	for _, d := range r.found.damage {
 		switch {
@@ -173,7 +175,7 @@ func (r *repair) plan() {
 		case d.Range != storage.Range{}:
 			r.records(&d)
 		default:
-			r.incurable = true
+			r.unrepairable = true
 			fmt.Fprintf(r.out, "cannot repair %s: %s\n", d.Where, d.Why)
 		}
 	}
@@ -183,7 +185,7 @@ func (r *repair) plan() {
 	}
 }
 
-// document puts a document back, or gives it up.
+// document restores a document from the backup, or else deletes it.
 func (r *repair) document(stored []byte) {
 	if spare := r.documents[string(stored)]; spare != nil {
 		fmt.Fprintf(r.out, "document %q is restored from the backup\n", spare.Key)
@@ -194,7 +196,7 @@ func (r *repair) document(stored []byte) {
 	r.ops = append(r.ops, r.store.Deletion(stored))
 }
 
-// records repairs a range, and gives up what the backup does not have.
+// records restores a range from the backup, and removes the records that the backup lacks.
 func (r *repair) records(d *storage.Damage) {
 	var put []storage.Record
 	for _, record := range r.spare[d.Log] {
@@ -203,7 +205,8 @@ func (r *repair) records(d *storage.Damage) {
 		}
 	}
 	if len(put) > 0 {
-		fmt.Fprintf(r.out, "log %v gets %s from %d to %d out of the backup\n", d.Log, terminal.Counted(len(put), "record"), put[0].Seq, put[len(put)-1].Seq)
+		fmt.Fprintf(r.out, "log %v gets %s from %d to %d out of the backup\n",
+			d.Log, terminal.Counted(len(put), "record"), put[0].Seq, put[len(put)-1].Seq)
 		r.ops = append(r.ops, storage.Op{Kind: storage.Repair, Log: d.Log, Records: put})
 	}
 	var lost []storage.Range

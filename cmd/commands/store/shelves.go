@@ -10,7 +10,7 @@ import (
 )
 
 // Store implements daemon.OpenStores.
-func (s *shelf) Store(name string) *store.Store {
+func (s *storeSet) Store(name string) *store.Store {
 	for _, opened := range s.open {
 		if opened.Name() == name {
 			return opened
@@ -20,10 +20,10 @@ func (s *shelf) Store(name string) *store.Store {
 }
 
 // Locked implements daemon.OpenStores. A command that lacks a key fails.
-func (*shelf) Locked(string) bool { return false }
+func (*storeSet) Locked(string) bool { return false }
 
 // Statuses implements daemon.OpenStores.
-func (s *shelf) Statuses() (all []store.Status) {
+func (s *storeSet) Statuses() (all []store.Status) {
 	for _, opened := range s.open {
 		all = append(all, opened.Status())
 	}
@@ -31,10 +31,10 @@ func (s *shelf) Statuses() (all []store.Status) {
 }
 
 // Catalogue implements daemon.OpenStores.
-func (s *shelf) Catalogue() *store.Catalogue { return s.catalogue }
+func (s *storeSet) Catalogue() *store.Catalogue { return s.catalogue }
 
 // openRest opens the stores that are not open yet. None may be unfinished.
-func (s *shelf) openRest(ctx context.Context) error {
+func (s *storeSet) openRest(ctx context.Context) error {
 	if err := s.plan.Settled(); err != nil {
 		return err
 	}
@@ -50,51 +50,51 @@ func (s *shelf) openRest(ctx context.Context) error {
 	return nil
 }
 
-// lasting are stores that take no stream which would be gone with the command.
-type lasting struct {
+// persistentOnly refuses new streams in volatile stores, which would lose them when the command ends.
+type persistentOnly struct {
 	engine.Stores
-	shelf *shelf
+	storeSet *storeSet
 }
 
 // Place implements engine.Stores.
-func (l lasting) Place(id storage.LogID, name, label string) error {
-	if opened := l.shelf.Store(name); opened != nil {
-		if err := keeps(opened); err != nil {
+func (l persistentOnly) Place(id storage.LogID, name, label string) error {
+	if opened := l.storeSet.Store(name); opened != nil {
+		if err := checkPersistent(opened); err != nil {
 			return err
 		}
 	}
 	return l.Stores.Place(id, name, label)
 }
 
-// keeps fails for a store that forgets.
-func keeps(s *store.Store) error {
+// checkPersistent returns an error for a volatile store.
+func checkPersistent(s *store.Store) error {
 	if s.Description().Capabilities&storage.Persistent == 0 {
 		return fmt.Errorf("store %q is volatile and keeps nothing after this command", s.Name())
 	}
 	return nil
 }
 
-// untouched are stores that stay as they are. What an engine tidies up when it opens and closes is dropped, and left to the server.
-type untouched struct{ engine.Stores }
+// readOnlyStores discards all writes. The clean-up that an engine does on opening and closing is left to the server.
+type readOnlyStores struct{ engine.Stores }
 
 // Open implements engine.Stores.
-func (u untouched) Open(ctx context.Context, name string) (engine.Session, error) {
+func (u readOnlyStores) Open(ctx context.Context, name string) (engine.Session, error) {
 	session, err := u.Stores.Open(ctx, name)
-	session.Store = dropping{session.Store}
+	session.Store = discardingStore{session.Store}
 	return session, err
 }
 
 // Place implements engine.Stores.
-func (untouched) Place(storage.LogID, string, string) error { return nil }
+func (readOnlyStores) Place(storage.LogID, string, string) error { return nil }
 
 // Forget implements engine.Stores.
-func (untouched) Forget(storage.LogID) error { return nil }
+func (readOnlyStores) Forget(storage.LogID) error { return nil }
 
-// dropping is a store that is only read.
-type dropping struct{ storage.Store }
+// discardingStore is a store that discards writes.
+type discardingStore struct{ storage.Store }
 
 // Submit implements storage.Store.
-func (dropping) Submit(_ *storage.Batch, done func(error)) error {
+func (discardingStore) Submit(_ *storage.Batch, done func(error)) error {
 	done(nil)
 	return nil
 }

@@ -74,10 +74,12 @@ func readStreamBackups(dir string) ([]streamBackup, error) {
 	backups := make([]streamBackup, len(folders))
 	for i, folder := range folders {
 		backups[i].dir = folder
-		if backups[i].request, err = readAbout(filepath.Join(folder, aboutFile)); err != nil {
+		backups[i].request, err = readAbout(filepath.Join(folder, aboutFile))
+		if err != nil {
 			return nil, err
 		}
-		if backups[i].archive, err = findArchive(folder); err != nil {
+		backups[i].archive, err = findArchive(folder)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -28,7 +28,7 @@ func streamingFlags() []cli.Flag {
 }
 
 // streamingSource returns the store of nats-streaming-server that the flags name, or nil if they name something else.
-func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (stan.Source, error) {
+func (s *storeSet) streamingSource(ctx context.Context, cmd *cli.Command) (stan.Source, error) {
 	from := cmd.String("from")
 	if driver := cmd.String("sql-driver"); driver != "" {
 		return stan.Database(driver, from)
@@ -55,7 +55,7 @@ func (s *shelf) streamingSource(ctx context.Context, cmd *cli.Command) (stan.Sou
 }
 
 // importStreaming imports a store of nats-streaming-server into the store with the streaming role.
-func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from stan.Source) (err error) {
+func (s *storeSet) importStreaming(ctx context.Context, cmd *cli.Command, from stan.Source) (err error) {
 	c, name := s.options.Streaming, s.plan.Of(store.Streaming)
 	switch {
 	case c == nil:
@@ -70,7 +70,7 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from stan
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
-	if err := keeps(s.Store(name)); err != nil {
+	if err := checkPersistent(s.Store(name)); err != nil {
 		return err
 	}
 	e, err := engine.Open(ctx, engine.Options{Stores: daemon.Shelves(s), Log: s.log})
@@ -81,7 +81,9 @@ func (s *shelf) importStreaming(ctx context.Context, cmd *cli.Command, from stan
 	progress := newBar(cmd.Root().ErrWriter)
 	defer progress.end()
 	o := stan.ConfiguredOptions(c)
-	o.Log, o.MessagesOnly, o.KeepUndecryptable = s.log, cmd.Bool("messages-only"), cmd.Bool("keep-undecryptable")
+	o.Log = s.log
+	o.MessagesOnly = cmd.Bool("messages-only")
+	o.KeepUndecryptable = cmd.Bool("keep-undecryptable")
 	o.RaftLog, o.Progress = cmd.String("raft-log"), progress.channel
 	summary, err := stan.Import(ctx, from, stan.ConfiguredTarget(c, s.plan, e), o)
 	progress.end()

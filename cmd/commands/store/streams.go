@@ -25,18 +25,20 @@ func accountFlag() cli.Flag {
 	return &cli.StringFlag{Name: "account", Value: config.DefaultAccount, Usage: "`ACCOUNT` that the stream belongs to"}
 }
 
-// streams does something with those of the account, in whichever store they lie.
-func (s *shelf) streams(ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error) error {
+// streams opens all stores and calls do with the account's streams.
+func (s *storeSet) streams(
+	ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error,
+) error {
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
-	_, readOnly := in.(untouched)
+	_, readOnly := in.(readOnlyStores)
 	options := engine.Options{Stores: in, Log: s.log, ReplicasAsStreams: readOnly}
 	return daemon.AtRest(ctx, s.options, options, account, target, do)
 }
 
-// exportStream makes the folder of a stream. If that fails nothing is left of it.
-func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, name string) error {
+// exportStream writes a stream to a new folder, and removes the folder after a failure.
+func (s *storeSet) exportStream(ctx context.Context, cmd *cli.Command, account, name string) error {
 	dir := cmd.String("out")
 	if dir == "" {
 		return usage.Errorf("stream %q needs a folder as --out; --log with --lines writes its messages as text", name)
@@ -45,8 +47,8 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 		return err
 	}
 	var about *api.RestoreRequest
-	err := s.streams(ctx, account, untouched{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
-		return whole(filepath.Join(dir, archiveFile), func(to io.Writer) (err error) {
+	err := s.streams(ctx, account, readOnlyStores{daemon.Shelves(s)}, "", func(r *jetstream.UnservedAccount) error {
+		return writeAtomically(filepath.Join(dir, archiveFile), func(to io.Writer) (err error) {
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
 			about, err = r.Export(ctx, name, to, progress.stream)
@@ -54,7 +56,8 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 		})
 	})
 	if err == nil {
-		err = whole(filepath.Join(dir, aboutFile), func(to io.Writer) error { return json.NewEncoder(to).Encode(about) })
+		err = writeAtomically(filepath.Join(dir, aboutFile),
+			func(to io.Writer) error { return json.NewEncoder(to).Encode(about) })
 	}
 	if err == nil {
 		err = fsync.Dir(filepath.Dir(filepath.Clean(dir)))
@@ -62,11 +65,11 @@ func (s *shelf) exportStream(ctx context.Context, cmd *cli.Command, account, nam
 	if err != nil {
 		return errors.Join(fmt.Errorf("stream %q: %w", name, err), os.RemoveAll(dir))
 	}
-	tellStream(cmd, "exported", about)
+	printStream(cmd, "exported", about)
 	return nil
 }
 
-func tellStream(cmd *cli.Command, done string, about *api.RestoreRequest) {
+func printStream(cmd *cli.Command, done string, about *api.RestoreRequest) {
 	fmt.Fprintf(cmd.Root().Writer, "%s stream %s: %s, %s\n", done, about.Config.Name,
 		terminal.Counted(about.State.Messages, "message"), terminal.Counted(about.State.Consumers, "consumer"))
 }

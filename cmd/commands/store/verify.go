@@ -16,7 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// errDamaged: what is damaged was printed.
+// errDamaged is returned after the damage has been printed.
 var errDamaged = errors.New("the store is damaged")
 
 func verifyCommand(drivers daemon.Drivers) *cli.Command {
@@ -27,7 +27,7 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 
    trellis store verify -c server.conf --store main`,
 		Flags: []cli.Flag{configFlag(), storeFlag()},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *shelf) error {
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			opened, err := s.store(ctx, cmd.String("store"))
 			if err != nil {
 				return err
@@ -45,7 +45,7 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// findings is what an examination found.
+// findings is the result of examining a store.
 type findings struct {
 	logs, records, documents, bytes uint64
 	damage                          []storage.Damage
@@ -59,13 +59,15 @@ func (f *findings) print(out io.Writer) {
 		fmt.Fprintf(out, "%v\n", &storage.DamageError{Damage: f.damage[i]})
 	}
 	for _, l := range f.cuts {
-		fmt.Fprintf(out, "log %v was cut off after %d (%d bytes); acknowledged records may be lost\n", l.ID, l.Cut.After, l.Cut.Bytes)
+		fmt.Fprintf(out, "log %v was cut off after %d (%d bytes); acknowledged records may be lost\n",
+			l.ID, l.Cut.After, l.Cut.Bytes)
 	}
-	fmt.Fprintf(out, "%s, %s, %s, %s: %d damaged, %d cut off\n", terminal.Counted(f.logs, "log"), terminal.Counted(f.records, "record"),
+	fmt.Fprintf(out, "%s, %s, %s, %s: %d damaged, %d cut off\n",
+		terminal.Counted(f.logs, "log"), terminal.Counted(f.records, "record"),
 		size(f.bytes), terminal.Counted(f.documents, "document"), len(f.damage), len(f.cuts))
 }
 
-// add notes damage once.
+// add records damage unless it is already covered.
 func (f *findings) add(d storage.Damage) {
 	for _, known := range f.damage {
 		sameLog := known.Log == d.Log && known.Range.First <= d.Range.First && d.Range.Last <= known.Range.Last
@@ -76,7 +78,7 @@ func (f *findings) add(d storage.Damage) {
 	f.damage = append(f.damage, d)
 }
 
-// examine reads everything: what readers are served, and what the driver verifies.
+// examine reads all records and documents, and runs the driver's own check.
 func examine(ctx context.Context, s *store.Store, progress *bar) (*findings, error) {
 	defer progress.end()
 	session, opening := s.Session()
@@ -86,7 +88,7 @@ func examine(ctx context.Context, s *store.Store, progress *bar) (*findings, err
 	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
 		logs = append(logs, *l)
 		at.Of += l.Count
-		if l.Cut != nil && l.Cut.Acknowledged { // else it is what a killed server leaves of a batch that never was
+		if l.Cut != nil && l.Cut.Acknowledged { // an unacknowledged cut is only a torn write after a crash
 			f.cuts = append(f.cuts, *l)
 		}
 		for _, r := range l.Damage {
@@ -106,25 +108,29 @@ func examine(ctx context.Context, s *store.Store, progress *bar) (*findings, err
 			return nil, err
 		}
 	}
-	if f.documents, err = s.CheckDocuments(ctx, f.add); err != nil {
+	f.documents, err = s.CheckDocuments(ctx, f.add)
+	if err != nil {
 		return nil, err
 	}
 	return f, f.slices(ctx, session)
 }
 
-// log reads a log around what is damaged.
-func (f *findings) log(ctx context.Context, s storage.Reader, l *storage.LogInfo, at *transfer.Progress, progress *bar) error {
+// log reads a log, and skips damaged ranges.
+func (f *findings) log(
+	ctx context.Context, s storage.Reader, l *storage.LogInfo, at *transfer.Progress, progress *bar,
+) error {
 	for next := l.First; next <= l.Last; {
-		err := storage.EachRecord(ctx, s, l.ID, storage.Range{First: next, Last: l.Last}, func(records []storage.Record) error {
-			f.records += uint64(len(records))
-			for i := range records {
-				f.bytes += uint64(records[i].Size())
-			}
-			next = records[len(records)-1].Seq + 1
-			at.Records, at.Log = f.records, l.Label
-			progress.show(*at)
-			return nil
-		})
+		err := storage.EachRecord(ctx, s, l.ID, storage.Range{First: next, Last: l.Last},
+			func(records []storage.Record) error {
+				f.records += uint64(len(records))
+				for i := range records {
+					f.bytes += uint64(records[i].Size())
+				}
+				next = records[len(records)-1].Seq + 1
+				at.Records, at.Log = f.records, l.Label
+				progress.show(*at)
+				return nil
+			})
 		var damage *storage.DamageError
 		switch {
 		case err == nil:
@@ -138,7 +144,7 @@ func (f *findings) log(ctx context.Context, s storage.Reader, l *storage.LogInfo
 	return nil
 }
 
-// slices has the driver verify what no reader asks for.
+// slices runs the driver's check, which covers data that no read reaches.
 func (f *findings) slices(ctx context.Context, s storage.Store) error {
 	const budget = 64 << 20
 	for cursor := []byte(nil); ; {
@@ -149,7 +155,8 @@ func (f *findings) slices(ctx context.Context, s storage.Store) error {
 		for _, d := range slice.Damage {
 			f.add(d)
 		}
-		if cursor = slice.Cursor; cursor == nil {
+		cursor = slice.Cursor
+		if cursor == nil {
 			return nil
 		}
 	}

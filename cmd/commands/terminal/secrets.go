@@ -11,15 +11,15 @@ import (
 	"golang.org/x/term"
 )
 
-// ErrInterrupted: the user did not answer but pressed Ctrl-C or Ctrl-D.
+// ErrInterrupted means that the user pressed Ctrl-C or Ctrl-D at a prompt.
 var ErrInterrupted = errors.New("interrupted")
 
-// Secrets asks for secrets. From a terminal they are read after a prompt and
-// without being shown; from anything else a line each, without prompt.
+// Secrets reads secrets. On a terminal it prompts and turns echo off. From other input it reads one line each, without
+// a prompt.
 type Secrets struct {
 	fd    int
-	typed *term.Terminal // nil when the input is no terminal
-	lines *bufio.Reader  // nil when it is one
+	typed *term.Terminal // nil when the input is not a terminal
+	lines *bufio.Reader  // nil when the input is a terminal
 }
 
 // NewSecrets returns a reader of secrets; the prompts go to prompts.
@@ -37,11 +37,11 @@ func NewSecrets(in io.Reader, prompts io.Writer) *Secrets {
 // Typed reports whether the secrets come from a terminal.
 func (s *Secrets) Typed() bool { return s.typed != nil }
 
-// Read returns the next secret, without the end of its line. The error is io.EOF
-// when there is none, and from a terminal [ErrInterrupted] or that of ctx.
+// Read returns the next secret, without its line ending. The error is io.EOF at the end of the input. On a terminal it
+// may be [ErrInterrupted] or that of ctx.
 func (s *Secrets) Read(ctx context.Context, prompt string) (string, error) {
 	if s.Typed() {
-		return s.unseen(ctx, prompt)
+		return s.readWithoutEcho(ctx, prompt)
 	}
 	line, err := s.lines.ReadString('\n')
 	if errors.Is(err, io.EOF) && line != "" {
@@ -50,9 +50,9 @@ func (s *Secrets) Read(ctx context.Context, prompt string) (string, error) {
 	return strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n"), err // a file may begin with a BOM
 }
 
-// unseen reads a line that the terminal does not show, from before the prompt on:
-// some type as soon as they see it. The terminal is left as it was.
-func (s *Secrets) unseen(ctx context.Context, prompt string) (secret string, err error) {
+// readWithoutEcho reads a line and then restores the terminal. It turns echo off before the prompt, because input may
+// follow at once.
+func (s *Secrets) readWithoutEcho(ctx context.Context, prompt string) (secret string, err error) {
 	before, err := term.MakeRaw(s.fd)
 	if err != nil {
 		return "", err

@@ -17,14 +17,13 @@ func Is(stream any) bool {
 // barWidth is the number of columns inside a bar.
 const barWidth = 40
 
-// Bar draws how much of something is done, from 0 to 1, with the percentage behind it.
+// Bar returns a progress bar for a fraction from 0 to 1, followed by the percentage.
 func Bar(part float64) string {
 	filled := min(max(int(part*barWidth), 0), barWidth)
 	return fmt.Sprintf("[%s%s] %3.0f%%", strings.Repeat("=", filled), strings.Repeat(" ", barWidth-filled), 100*part)
 }
 
-// Size returns the columns and lines of the terminal that out is; ok is false when
-// it is none.
+// Size returns the columns and lines of out. ok is false if out is not a terminal.
 func Size(out any) (columns, lines int, ok bool) {
 	f, isFile := out.(*os.File)
 	if !isFile {

@@ -28,21 +28,33 @@ func Command() *cli.Command {
 
 Keys: o sorts, n limits, s shows subscriptions, d looks up names, b shows plain bytes, ? helps, q quits.`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "s", Value: "localhost", Usage: "`HOST` of the server, or the whole URL of its monitoring"},
+			&cli.StringFlag{
+				Name: "s", Value: "localhost", Usage: "`HOST` of the server, or the whole URL of its monitoring",
+			},
 			&cli.IntFlag{Name: "m", Value: 8222, Usage: "monitoring `PORT`"},
 			&cli.IntFlag{Name: "ms", HideDefault: true, Usage: "monitoring `PORT` for HTTPS, instead of -m"},
 			&cli.IntFlag{Name: "n", Value: 1024, Usage: "ask for at most `N` connections"},
 			&cli.IntFlag{Name: "d", Value: 1, Usage: "refresh every `SECONDS`"},
-			&cli.StringFlag{Name: "sort", Value: "cid", Usage: "sort connections by `FIELD`: " + strings.Join(sorts, ", ")},
+			&cli.StringFlag{
+				Name: "sort", Value: "cid", Usage: "sort connections by `FIELD`: " + strings.Join(sorts, ", "),
+			},
 			&cli.IntFlag{Name: "r", HideDefault: true, Usage: "exit after `N` refreshes"},
-			&cli.StringFlag{Name: "o", TakesFile: true, Usage: "write one snapshot to `FILE` and exit; - is standard output"},
+			&cli.StringFlag{
+				Name: "o", TakesFile: true, Usage: "write one snapshot to `FILE` and exit; - is standard output",
+			},
 			&cli.StringFlag{Name: "l", Usage: "put `DELIMITER` between the values of -o instead of aligning them"},
 			&cli.BoolFlag{Name: "b", Usage: "show plain bytes and counts instead of K, M, G and T"},
-			&cli.BoolFlag{Name: "u", Aliases: []string{"display-subscriptions-column"}, Usage: "show subscriptions from the start"},
+			&cli.BoolFlag{
+				Name:    "u",
+				Aliases: []string{"display-subscriptions-column"},
+				Usage:   "show subscriptions from the start",
+			},
 			&cli.BoolFlag{Name: "lookup", Usage: "look up the names of hosts"},
 			&cli.StringFlag{Name: "cert", TakesFile: true, Usage: "PEM `FILE` of a client certificate, for -ms"},
 			&cli.StringFlag{Name: "key", TakesFile: true, Usage: "PEM `FILE` of its private key"},
-			&cli.StringFlag{Name: "cacert", TakesFile: true, Usage: "PEM `FILE` of the CAs for the server's certificate"},
+			&cli.StringFlag{
+				Name: "cacert", TakesFile: true, Usage: "PEM `FILE` of the CAs for the server's certificate",
+			},
 			&cli.BoolFlag{Name: "k", Usage: "do not verify the server's certificate"},
 			&cli.BoolFlag{Name: "version", Aliases: []string{"v"}, Hidden: true, Usage: "show the version"},
 		},
@@ -50,9 +62,10 @@ Keys: o sorts, n limits, s shows subscriptions, d looks up names, b shows plain 
 	}
 }
 
-// sorts are the orders that the server has for open connections.
+// sorts lists the server's sort orders for open connections.
 var sorts = []string{
-	"cid", "start", "subs", "pending", "msgs_to", "msgs_from", "bytes_to", "bytes_from", "last", "idle", "uptime", "rtt",
+	"cid", "start", "subs", "pending", "msgs_to", "msgs_from", "bytes_to", "bytes_from", "last", "idle", "uptime",
+	"rtt",
 }
 
 func run(ctx context.Context, cmd *cli.Command) error {
@@ -81,7 +94,7 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	return stream(ctx, out, s, p, interval, cmd.Int("r"))
 }
 
-// panelOf returns what the flags choose to show.
+// panelOf returns the initial panel for the flags.
 func panelOf(cmd *cli.Command) (*panel, error) {
 	p := &panel{
 		query: query{sort: cmd.String("sort"), limit: cmd.Int("n"), subscriptions: cmd.Bool("u")},
@@ -116,7 +129,7 @@ func snapshotFile(ctx context.Context, name string, s *source, p *panel, delimit
 	return os.WriteFile(name, []byte(text.String()), 0o644)
 }
 
-// stream prints one snapshot after the other, for what is no terminal.
+// stream prints successive snapshots, for output that is not a terminal.
 func stream(ctx context.Context, out io.Writer, s *source, p *panel, interval time.Duration, times int) error {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()

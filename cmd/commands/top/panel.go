@@ -7,13 +7,12 @@ import (
 	"strings"
 )
 
-// panel is what the keys change: what is asked of the server, how it is shown, and
-// what the user is being asked.
+// panel is the state that keys change: the query, the view and the current prompt.
 type panel struct {
 	query  query
 	view   view
 	mode   mode
-	input  string // typed so far in answer to a question
+	input  string // typed so far at a prompt
 	notice string // shown until the next key
 }
 
@@ -26,16 +25,16 @@ const (
 	askingLimit
 )
 
-// effect is what a key asks of the screen.
+// effect is what the screen must do after a key.
 type effect uint8
 
 const (
 	redraw effect = iota
-	reload        // other data is wanted from the server
+	reload        // the query has changed
 	quit
 )
 
-// Keys that are no characters.
+// Control keys.
 const (
 	keyInterrupt = 3
 	keyBackspace = 8
@@ -45,7 +44,7 @@ const (
 	keyDelete    = 127
 )
 
-// press takes a key.
+// press handles a key.
 func (p *panel) press(key byte) effect {
 	p.notice = ""
 	if key == keyInterrupt {
@@ -78,7 +77,7 @@ func (p *panel) press(key byte) effect {
 	return redraw
 }
 
-// answer takes a key while a question is asked.
+// answer handles a key at a prompt.
 func (p *panel) answer(key byte) effect {
 	switch {
 	case key == keyEnter || key == keyNewline:
@@ -117,8 +116,7 @@ func (p *panel) limitTo(text string) effect {
 	return reload
 }
 
-// line is what is shown between the server and its connections: a question, a
-// notice, or nothing.
+// line returns the status line above the connections: a prompt, a notice, or "".
 func (p *panel) line() string {
 	switch p.mode {
 	case askingSort:

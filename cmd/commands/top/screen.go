@@ -12,9 +12,9 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 )
 
-// Control sequences that every terminal of today understands.
+// ANSI control sequences.
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l" // a screen of its own, without cursor
+	enterScreen = "\x1b[?1049h\x1b[?25l" // alternate screen, hidden cursor
 	leaveScreen = "\x1b[?25h\x1b[?1049l"
 	toTop       = "\x1b[H"
 	clearLine   = "\x1b[K"
@@ -26,14 +26,15 @@ type screen struct {
 	out   io.Writer
 	panel *panel
 	shown *snapshot
-	// failure is why there is nothing newer than shown.
+	// failure is the error of the latest poll.
 	failure error
 }
 
-// watch shows a server until a key, ctx or the number of refreshes ends it; times
-// is 0 for no end. A server that cannot be reached at the start is an error, later
-// it is told and tried again.
-func watch(ctx context.Context, in *os.File, out io.Writer, s *source, p *panel, interval time.Duration, times int) error {
+// watch shows a server until the user quits, ctx ends or it has refreshed the given number of times; 0 means no limit.
+// A failure of the first poll is returned. Later failures are shown and retried.
+func watch(
+	ctx context.Context, in *os.File, out io.Writer, s *source, p *panel, interval time.Duration, times int,
+) error {
 	first, err := s.poll(ctx, p.query)
 	if err != nil {
 		return err
@@ -76,8 +77,8 @@ func watch(ctx context.Context, in *os.File, out io.Writer, s *source, p *panel,
 	}
 }
 
-// keysOf sends what is typed, and closes the channel when there is no more. The
-// goroutine ends with the program.
+// keysOf returns a channel of typed bytes, which closes at the end of the input. Its goroutine runs until then, or
+// until the program exits.
 func keysOf(in io.Reader) <-chan byte {
 	keys := make(chan byte)
 	go func() {
@@ -97,7 +98,8 @@ func keysOf(in io.Reader) <-chan byte {
 
 func (s *screen) refresh(ctx context.Context, from *source) {
 	snap, err := from.poll(ctx, s.panel.query)
-	if s.failure = err; err == nil {
+	s.failure = err
+	if err == nil {
 		s.shown = snap
 	}
 }
@@ -125,14 +127,14 @@ func (s *screen) draw() {
 	io.WriteString(s.out, frame.String())
 }
 
-// text is everything there is to show.
+// text returns the screen's contents.
 func (s *screen) text() string {
 	p := s.panel
 	if p.mode == helping {
 		return help()
 	}
 	var text strings.Builder
-	// A strings.Builder takes everything.
+	// Writing to a strings.Builder cannot fail.
 	_ = p.view.write(&text, s.shown, p.query)
 	line := p.line()
 	if line == "" && s.failure != nil {

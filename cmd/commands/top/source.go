@@ -23,17 +23,17 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile/pemfile"
 )
 
-// patience is how long the server may take to answer.
-const patience = 5 * time.Second
+// requestTimeout is how long the server may take to respond.
+const requestTimeout = 5 * time.Second
 
-// query is what is asked of the server.
+// query holds the parameters of /connz.
 type query struct {
 	sort          string
 	limit         int
 	subscriptions bool
 }
 
-// server is what varz says of the server, as far as it is shown.
+// server holds the displayed fields of /varz.
 type server struct {
 	Name          string  `json:"server_name"`
 	Version       string  `json:"version"`
@@ -51,7 +51,7 @@ type server struct {
 	} `json:"cluster"`
 }
 
-// connections is what connz says.
+// connections is the response of /connz.
 type connections struct {
 	Number int          `json:"num_connections"`
 	Total  int          `json:"total"`
@@ -82,14 +82,14 @@ type snapshot struct {
 	server      server
 	connections connections
 	routes      routeList
-	// Per second since the snapshot before, 0 for the first.
+	// Rates per second since the previous snapshot; 0 for the first.
 	inMsgRate, inByteRate, outMsgRate, outByteRate float64
 }
 
 // source reads the monitoring of one server. It is used by one goroutine.
 type source struct {
 	base   string // URL without a slash at the end
-	shown  string // base without what may be secret
+	shown  string // base without credentials
 	client *http.Client
 	last   *snapshot
 }
@@ -104,13 +104,17 @@ func newSource(cmd *cli.Command) (*source, error) {
 		return nil, err
 	}
 	transport := &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment}
-	return &source{base: base, shown: userInfo.ReplaceAllString(base, "//"), client: &http.Client{Transport: transport, Timeout: patience}}, nil
+	return &source{
+		base:   base,
+		shown:  userInfo.ReplaceAllString(base, "//"),
+		client: &http.Client{Transport: transport, Timeout: requestTimeout},
+	}, nil
 }
 
 // userInfo is the part of a URL that may be secret.
 var userInfo = regexp.MustCompile(`//[^/]*@`)
 
-// baseURL returns where the endpoints are.
+// baseURL returns the base URL of the monitoring endpoints.
 func baseURL(host string, port, securePort int) (string, error) {
 	if strings.Contains(host, "://") {
 		if _, err := url.Parse(host); err != nil {

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// view says how a snapshot is shown.
+// view holds the display settings.
 type view struct {
 	raw       bool // plain numbers
 	lookup    bool // names of hosts instead of addresses
@@ -35,12 +35,13 @@ func (v *view) write(w io.Writer, s *snapshot, q query) error {
 	return out.flush()
 }
 
-// head prints what is about the server as a whole.
+// head prints the server's summary.
 func (v *view) head(out *cellWriter, s *snapshot) {
 	srv := &s.server
 	out.text("NATS server version", srv.Version, fmt.Sprintf("(uptime: %s)", srv.Uptime), srv.Name)
 	out.text("Server:")
-	out.text("  Load:", "CPU:", fmt.Sprintf(" %.1f%% ", srv.CPU), "Memory:", v.size(srv.Memory)+" ", "Slow Consumers:", strconv.FormatInt(srv.SlowConsumers, 10))
+	out.text("  Load:", "CPU:", fmt.Sprintf(" %.1f%% ", srv.CPU), "Memory:", v.size(srv.Memory)+" ", "Slow Consumers:",
+		strconv.FormatInt(srv.SlowConsumers, 10))
 	out.text("  In:  ", "Msgs:", v.size(srv.InMsgs)+" ", "Bytes:", v.size(srv.InBytes)+" ",
 		"Msgs/Sec:", fmt.Sprintf("%.1f ", s.inMsgRate), "Bytes/Sec:", v.size(int64(s.inByteRate)))
 	out.text("  Out: ", "Msgs:", v.size(srv.OutMsgs)+" ", "Bytes:", v.size(srv.OutBytes)+" ",
@@ -48,7 +49,8 @@ func (v *view) head(out *cellWriter, s *snapshot) {
 }
 
 var columns = []string{
-	"HOST", "CID", "NAME", "SUBS", "PENDING", "MSGS_TO", "MSGS_FROM", "BYTES_TO", "BYTES_FROM", "LANG", "VERSION", "UPTIME", "LAST ACTIVITY",
+	"HOST", "CID", "NAME", "SUBS", "PENDING", "MSGS_TO", "MSGS_FROM", "BYTES_TO", "BYTES_FROM", "LANG", "VERSION",
+	"UPTIME", "LAST ACTIVITY",
 }
 
 // list prints the connections.
@@ -65,9 +67,10 @@ func (v *view) list(out *cellWriter, s *snapshot, q query) {
 	out.row(heading)
 	for _, c := range s.connections.List {
 		row := []string{
-			v.host(c), strconv.FormatUint(c.CID, 10), printable(c.Name), strconv.Itoa(c.Subscriptions), v.size(c.Pending),
+			v.host(c), strconv.FormatUint(c.CID, 10), printable(c.Name), strconv.Itoa(c.Subscriptions),
+			v.size(c.Pending),
 			v.size(c.OutMsgs), v.size(c.InMsgs), v.size(c.OutBytes), v.size(c.InBytes),
-			printable(c.Language), printable(c.Version), c.Uptime, moment(c.LastActivity),
+			printable(c.Language), printable(c.Version), c.Uptime, formatTime(c.LastActivity),
 		}
 		if q.subscriptions {
 			row = append(row, printable(strings.Join(c.SubscriptionList, ", ")))
@@ -76,7 +79,7 @@ func (v *view) list(out *cellWriter, s *snapshot, q query) {
 	}
 }
 
-// host names the other end of a connection.
+// host returns the client's host and port.
 func (v *view) host(c connection) string {
 	host := c.IP
 	if v.lookup {
@@ -92,8 +95,8 @@ func (v *view) host(c connection) string {
 
 // lookUp returns the name of an address, or the address.
 func lookUp(address string) string {
-	const patience = 500 * time.Millisecond
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	const timeout = 500 * time.Millisecond
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	names, err := net.DefaultResolver.LookupAddr(ctx, address)
 	if err != nil || len(names) == 0 {
@@ -111,21 +114,22 @@ func (v *view) size(n int64) string {
 	f := float64(n)
 	suffix := ""
 	for _, suffix = range []string{"K", "M", "G", "T"} {
-		if f /= step; f < step {
+		f /= step
+		if f < step {
 			break
 		}
 	}
 	return fmt.Sprintf("%.1f%s", f, suffix)
 }
 
-func moment(t time.Time) string {
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.Local().Format("2006-01-02 15:04:05")
 }
 
-// printable keeps clients, who choose their names, from writing to the terminal.
+// printable replaces control characters, so that a client's name cannot control the terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if !strconv.IsPrint(r) {

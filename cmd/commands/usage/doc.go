@@ -1,3 +1,2 @@
-// Package usage tells a command line that makes no sense from a command that
-// failed: the first ends the program with exit code 2 and a pointer to the help.
+// Package usage marks errors in the command line. They end the program with exit code 2 and a pointer to the help.
 package usage

@@ -2,7 +2,7 @@ package usage
 
 import "fmt"
 
-// Error says what is wrong with a command line.
+// Error is an error in the command line.
 type Error struct{ Text string }
 
 // Errorf makes an [Error].

@@ -9,26 +9,25 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// destination is where lines go. It belongs to the writer.
+// destination is an output of the log. Only the writer uses it.
 type destination interface {
-	// add takes an entry, to be written by the next flush: as a line of the form,
-	// or in a way of the destination's own. It must not keep the entry's text.
-	add(e entry, f form)
-	// flush writes what was added. After an error it keeps what was not written
-	// and goes on there when called again.
+	// add buffers an entry for the next flush, formatted by f or in the destination's own format. It must not retain
+	// the entry's text.
+	add(e entry, f formatter)
+	// flush writes the buffered entries. After an error it keeps the unwritten ones for the next call.
 	flush() error
-	// reopen opens anew what may have been moved away. The old one stays in use
-	// after an error; errNoFile says that there is nothing to be moved.
+	// reopen reopens a file that may have been renamed. After an error the old file stays in use. Other destinations
+	// return errNoFile.
 	reopen() error
-	// close gives up what was not written.
+	// close discards unwritten entries.
 	close() error
 }
 
-// errNoFile: a log that is no file cannot be opened again.
+// errNoFile means that the destination is not a file, and cannot be reopened.
 var errNoFile = errors.New("not a file")
 
-// place says which destination is meant. Only what matters to it is set.
-type place struct {
+// target identifies a destination. Only the fields of its kind are set.
+type target struct {
 	file      string
 	sizeLimit int64
 	maxFiles  int64
@@ -36,19 +35,19 @@ type place struct {
 	local     bool
 }
 
-// placeOf is the first of the configured destinations that applies.
-func placeOf(o *config.Logging) place {
+// targetOf returns the first configured destination.
+func targetOf(o *config.Logging) target {
 	switch {
 	case o.File != "":
-		return place{file: o.File, sizeLimit: o.SizeLimit, maxFiles: o.MaxFiles}
+		return target{file: o.File, sizeLimit: o.SizeLimit, maxFiles: o.MaxFiles}
 	case o.RemoteSyslog != "":
-		return place{remote: o.RemoteSyslog}
+		return target{remote: o.RemoteSyslog}
 	}
-	return place{local: o.Syslog}
+	return target{local: o.Syslog}
 }
 
 // open opens the destination. Nothing is written to it yet.
-func (at place) open(p Process) (destination, error) {
+func (at target) open(p Process) (destination, error) {
 	switch {
 	case at.file != "":
 		return openFile(at.file, at.sizeLimit, int(at.maxFiles))
@@ -60,10 +59,10 @@ func (at place) open(p Process) (destination, error) {
 	return &stream{out: p.Stderr}, nil
 }
 
-// coloured reports whether lines of the place are read on a terminal.
-func (at place) coloured(p Process) bool { return at == place{} && isTerminal(p.Stderr) }
+// coloured reports whether the target is a terminal.
+func (at target) coloured(p Process) bool { return at == target{} && isTerminal(p.Stderr) }
 
-// isTerminal reports whether what is written to w may be coloured.
+// isTerminal reports whether w is a character device.
 func isTerminal(w io.Writer) bool {
 	file, ok := w.(*os.File)
 	if !ok {

@@ -1,18 +1,13 @@
 // Package logging writes the log of the process.
 //
-// A [Log] takes lines from every goroutine of the broker and hands them to one
-// writer, which owns the destination: standard error, a file that rotates and can
-// be opened again, a syslog near or far, the event log on Windows. Callers do not
-// wait for a disk or a peer, except that lines an operator looks for (all but
-// debugging and trace lines) are given a moment to arrive, so that they are there
-// when the process dies. A destination that fails is tried again until it takes
-// what it was given; meanwhile lines wait in a bounded queue, and the broker goes
-// on.
+// A [Log] queues lines from all goroutines for one writer, which owns the destination: standard error, a rotating file,
+// a local or remote syslog, or the Windows event log. Callers do not block on a disk or a peer. They wait only briefly
+// for lines above debug level, so that those survive a crash. A failing destination is retried while lines wait in a
+// bounded queue, and the broker keeps running.
 //
-// The package owns the form of lines (nats-server's, or JSON), levels, the
-// destinations and the limit on repeated lines (configuration, logging).
-// cmd/daemon opens the log and gives it to the broker, to the drivers' host and to
-// the reload, whose owner of the logging options it is.
+// The package owns the line formats (nats-server's and JSON), levels, destinations and the suppression of repeated
+// lines (configuration, logging). cmd/program opens the log and passes it to the broker and the drivers' host. On a
+// reload, the log is the owner of the logging options.
 //
 // Changes of the destination travel through the queue, so a reload or SIGUSR1 loses nothing. A deleted file is
 // recreated, and a renamed one is used until SIGUSR1; the link count tells them apart. The syslog client is our own:

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// eventID is that of all events; they differ in their text.
+	// eventID is the ID of all events.
 	eventID = 1
 	// maxEvent bounds the text of an event, in characters; the system takes 31839.
 	maxEvent = 30000
@@ -33,7 +33,7 @@ func openSystemLog(p Process) (destination, error) {
 	return &eventLog{log: log}, nil
 }
 
-func (l *eventLog) add(e entry, _ form) {
+func (l *eventLog) add(e entry, _ formatter) {
 	text := fmt.Sprintf("[%s]: %s", levels[e.level].name, e.escapedText(maxEvent))
 	l.pending = append(l.pending, event{e.level, text})
 }

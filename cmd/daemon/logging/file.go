@@ -10,25 +10,24 @@ import (
 	"time"
 )
 
-// Of a log file that is created.
+// fileMode is the mode of a new log file.
 const fileMode fs.FileMode = 0o640
 
-// file writes lines to a file, and begins a new one when it has become large
-// (logging, rotation and reopen).
+// file writes lines to a file, and rotates it at a size limit (logging, rotation and reopen).
 type file struct {
 	path  string
 	limit int64 // bytes above which the file is rotated; 0: never
 	keep  int   // files, the current one included; 0: all
 	now   func() time.Time
 
-	out     *os.File // nil while it cannot be opened
-	size    int64
-	next    int64 // size above which the next rotation is tried
-	large   bool  // it was above the limit when it was opened first
-	fresh   bool  // created by us, and nothing was written to it yet
-	pending []byte
-	own     int  // bytes at the beginning of pending that never make a file large
-	form    form // of the lines that are added here
+	out       *os.File // nil while it cannot be opened
+	size      int64
+	next      int64 // size above which the next rotation is tried
+	large     bool  // was already above the limit when first opened
+	fresh     bool  // created by this process, and still empty
+	pending   []byte
+	own       int       // leading bytes of pending that never trigger a rotation
+	formatter formatter // for the log's own lines
 }
 
 func openFile(path string, limit int64, keep int) (*file, error) {
@@ -36,7 +35,7 @@ func openFile(path string, limit int64, keep int) (*file, error) {
 	if err := f.open(); err != nil {
 		return nil, err
 	}
-	f.large = f.isLarge()
+	f.large = f.overLimit()
 	return f, nil
 }
 
@@ -56,29 +55,31 @@ func (f *file) open() error {
 		out.Close()
 		return fmt.Errorf("error opening file: %w", err)
 	}
-	f.out, f.size, f.fresh = out, info.Size(), fresh
+	f.out = out
+	f.size = info.Size()
+	f.fresh = fresh
 	if !info.Mode().IsRegular() {
 		f.limit = 0 // a device or a pipe must not be renamed
 	}
 	return nil
 }
 
-func (f *file) add(e entry, lines form) {
-	f.form = lines
+func (f *file) add(e entry, lines formatter) {
+	f.formatter = lines
 	f.pending = lines.appendLine(f.pending, e)
 }
 
-// insert puts a line of the log's own before those that wait. Such lines do not
-// rotate the file, or a limit below their length would do so for ever.
-func (f *file) insert(of level, format string, args ...any) {
-	e := entry{level: of, at: f.now(), text: fmt.Appendf(nil, format, args...)}
-	line := f.form.appendLine(nil, e)
+// insert puts one of the log's own lines before the pending ones. Such lines never trigger a rotation, or a limit below
+// their length would rotate forever.
+func (f *file) insert(severity level, format string, args ...any) {
+	e := entry{level: severity, at: f.now(), text: fmt.Appendf(nil, format, args...)}
+	line := f.formatter.appendLine(nil, e)
 	f.pending = slices.Concat(line, f.pending)
 	f.own += len(line)
 }
 
 func (f *file) flush() error {
-	if err := f.present(); err != nil {
+	if err := f.ensureExists(); err != nil {
 		return err
 	}
 	if f.large {
@@ -91,7 +92,7 @@ func (f *file) flush() error {
 				return err
 			}
 		}
-		n, err := f.out.Write(f.pending[:f.untilLarge()])
+		n, err := f.out.Write(f.pending[:f.bytesBeforeRotation()])
 		f.size += int64(n)
 		f.fresh = f.fresh && n == 0
 		ours := n <= f.own
@@ -100,18 +101,16 @@ func (f *file) flush() error {
 		if err != nil {
 			return err
 		}
-		if !ours && f.isLarge() {
+		if !ours && f.overLimit() {
 			f.rotate()
 		}
 	}
 	return nil
 }
 
-// present makes sure that there is a file at the path that lines can be found in:
-// one that was deleted still takes lines, but nobody can read them. One that was
-// renamed is written to until it is opened again. A file that others have made
-// smaller is as small as it is.
-func (f *file) present() error {
+// ensureExists recreates the file if it was deleted, since writes to it would succeed but be unreadable. A renamed file
+// stays in use until reopen. It also updates the size, in case another program truncated the file.
+func (f *file) ensureExists() error {
 	if f.out == nil {
 		return f.open()
 	}
@@ -123,7 +122,7 @@ func (f *file) present() error {
 		f.size = info.Size()
 		return nil
 	}
-	// Nothing can be saved of a file that was deleted.
+	// An error in closing a deleted file does not matter.
 	_ = f.out.Close()
 	f.out = nil
 	if err := f.open(); err != nil {
@@ -135,12 +134,12 @@ func (f *file) present() error {
 	return nil
 }
 
-// isLarge reports whether the file is to be rotated.
-func (f *file) isLarge() bool { return f.limit > 0 && f.size > f.next }
+// overLimit reports whether the file is due for rotation.
+func (f *file) overLimit() bool { return f.limit > 0 && f.size > f.next }
 
-// untilLarge is how many of the pending bytes go into the file: all, or those up
-// to the end of the line with which it becomes large.
-func (f *file) untilLarge() int {
+// bytesBeforeRotation returns how many pending bytes go into the current file: all, or up to the end of the line that
+// exceeds the limit.
+func (f *file) bytesBeforeRotation() int {
 	room := max(f.next-f.size, int64(f.own))
 	if f.limit <= 0 || room >= int64(len(f.pending)) {
 		return len(f.pending)
@@ -151,8 +150,7 @@ func (f *file) untilLarge() int {
 	return len(f.pending)
 }
 
-// reopen closes the file and opens the path again: after someone has renamed the
-// file, this is a new one.
+// reopen opens the path again and closes the old file, which may have been renamed.
 func (f *file) reopen() error {
 	before := f.out
 	if err := f.open(); err != nil {
@@ -162,12 +160,12 @@ func (f *file) reopen() error {
 	if before == nil {
 		return nil
 	}
-	// Every line that it took is in it.
+	// All writes to it have completed.
 	_ = before.Close()
 	return nil
 }
 
-// close closes the file, and removes it if it was made for nothing.
+// close closes the file, and removes it if it is new and empty.
 func (f *file) close() error {
 	if f.out == nil {
 		return nil

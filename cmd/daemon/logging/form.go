@@ -10,21 +10,21 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// form makes lines of entries. It is used by one goroutine at a time.
-type form interface {
+// formatter formats entries as lines. It is used by one goroutine at a time.
+type formatter interface {
 	// appendLine appends the line of an entry to buf, line end included.
 	appendLine(buf []byte, e entry) []byte
 }
 
-// formOf is the form that the options ask for.
-func formOf(o *config.Logging, p Process, colours bool) form {
+// formatterOf returns the configured formatter.
+func formatterOf(o *config.Logging, p Process, colours bool) formatter {
 	if o.Format == config.LogJSON {
 		return newStructured(p.PID, o.Time, o.TimeUTC)
 	}
 	return plain{pid: p.PID, time: o.Time, utc: o.TimeUTC, colours: colours}
 }
 
-// plain is the form of lines that users of nats-server know.
+// plain is the line format of nats-server.
 type plain struct {
 	pid       int
 	time, utc bool
@@ -36,17 +36,16 @@ func (f plain) appendLine(buf []byte, e entry) []byte {
 	if f.time {
 		buf = AppendTime(buf, e.at, f.utc)
 	}
-	of := &levels[e.level]
+	style := &levels[e.level]
 	if f.colours {
-		buf = fmt.Appendf(buf, "[\x1b[%sm%s\x1b[0m] ", of.colour, of.name)
+		buf = fmt.Appendf(buf, "[\x1b[%sm%s\x1b[0m] ", style.colour, style.name)
 	} else {
-		buf = append(append(append(buf, '['), of.name...), "] "...)
+		buf = append(append(append(buf, '['), style.name...), "] "...)
 	}
 	return append(appendEscaped(buf, e.text), '\n')
 }
 
-// AppendTime appends date and time as they stand before log lines, with a blank
-// after them: local time, or UTC.
+// AppendTime appends the timestamp of a log line and a space, in local time or UTC.
 func AppendTime(buf []byte, t time.Time, utc bool) []byte {
 	if utc {
 		t = t.UTC()
@@ -70,7 +69,7 @@ func newStructured(pid int, time, utc bool) *structured {
 	return f
 }
 
-// nameLevel gives the levels that log/slog does not know their names.
+// nameLevel names the levels that log/slog does not define.
 func nameLevel(_ []string, a slog.Attr) slog.Attr {
 	value, ok := a.Value.Any().(slog.Level)
 	if !ok || a.Key != slog.LevelKey {
@@ -93,7 +92,7 @@ func (f *structured) appendLine(buf []byte, e entry) []byte {
 		at = at.UTC()
 	}
 	f.out.Reset()
-	// A buffer takes everything.
+	// Writing to a buffer cannot fail.
 	_ = f.handler.Handle(context.Background(), slog.NewRecord(at, levels[e.level].slog, string(e.text), 0))
 	// JSON encoding leaves DEL, C1 and bidirectional controls raw. Escaping them does not change the decoded text.
 	return append(appendEscaped(buf, bytes.TrimSuffix(f.out.Bytes(), []byte{'\n'})), '\n')

@@ -17,7 +17,7 @@ func TestForms(t *testing.T) {
 		name     string
 		options  config.Logging
 		coloured bool
-		of       level
+		severity level
 		text     string
 		want     string
 	}{
@@ -40,8 +40,8 @@ func TestForms(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			lines := formOf(&test.options, process(nil), test.coloured)
-			got := string(lines.appendLine([]byte("before "), entry{test.of, moment, []byte(test.text)}))
+			lines := formatterOf(&test.options, process(nil), test.coloured)
+			got := string(lines.appendLine([]byte("before "), entry{test.severity, moment, []byte(test.text)}))
 			if got != "before "+test.want {
 				t.Errorf("got %q, want %q", got, test.want)
 			}

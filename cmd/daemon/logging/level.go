@@ -2,10 +2,10 @@ package logging
 
 import "log/slog"
 
-// level is one of the kinds of log lines.
+// level is the severity of a log line.
 type level uint8
 
-// By how much they matter.
+// The levels, in increasing severity.
 const (
 	levelTrace level = iota
 	levelDebug
@@ -15,7 +15,7 @@ const (
 	levelFatal
 )
 
-// levels says how each level is written (logging, line format and syslog).
+// levels holds each level's representation in each format (logging, line format and syslog).
 var levels = [...]struct {
 	name     string // between the brackets of a line
 	colour   string // SGR parameters on a terminal

@@ -213,7 +213,7 @@ func TestTerminal(t *testing.T) {
 		if !isTerminal(null) {
 			t.Error("a character device gets no colours")
 		}
-		if (place{file: "f"}).coloured(Process{Stderr: null}) {
+		if (target{file: "f"}).coloured(Process{Stderr: null}) {
 			t.Error("a file gets colours")
 		}
 	}

@@ -71,7 +71,7 @@ func newFaulty() *faulty {
 	return &faulty{Transcript: transcript.New(), tried: make(chan struct{})}
 }
 
-func (f *faulty) add(e entry, lines form) {
+func (f *faulty) add(e entry, lines formatter) {
 	f.pending.Write(lines.appendLine(nil, e))
 }
 

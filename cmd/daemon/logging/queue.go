@@ -6,18 +6,17 @@ import (
 )
 
 const (
-	// queueLimit bounds what waits to be written, in bytes.
+	// queueLimit bounds the queued lines, in bytes.
 	queueLimit = 8 << 20
-	// maxSpare is how large a batch may be that is used again.
+	// maxSpare is the capacity of the largest batch that is reused.
 	maxSpare = 1 << 20
-	// overhead is what an entry takes besides its text.
+	// overhead is the size of an entry without its text.
 	overhead = 64
-	// roomPatience is how long a caller waits for room for a line. Whoever waits
-	// in vain is the last one until something is written again.
-	roomPatience = 100 * time.Millisecond
-	// writePatience is how long the caller waits for a line to be written that
-	// people look for.
-	writePatience = 100 * time.Millisecond
+	// roomTimeout is how long a caller waits for room in the queue. After one timeout, no caller waits until a write
+	// succeeds.
+	roomTimeout = 100 * time.Millisecond
+	// defaultWriteTimeout is how long a caller waits for a line above debug level to be written.
+	defaultWriteTimeout = 100 * time.Millisecond
 )
 
 // entry is one line on its way to the destination.
@@ -27,24 +26,24 @@ type entry struct {
 	text  []byte // may hold any bytes; written only through appendEscaped
 }
 
-// batch is what was logged while the writer was busy.
+// batch holds the lines that were logged while the writer was busy.
 type batch struct {
-	// turn is what the writer does before it writes the entries; nil for nothing.
-	turn    func()
-	entries []entry // whose text lies in text
+	// task runs in the writer before the entries are written. It may be nil.
+	task    func()
+	entries []entry // their texts are stored in text
 	ends    []int   // of the entries' texts
 	text    []byte
-	lost    int           // lines for which there was no room, before the entries
+	lost    int           // lines dropped before these entries
 	written chan struct{} // closed when the writer is done with the batch
 }
 
 func newBatch() *batch { return &batch{written: make(chan struct{})} }
 
-func (b *batch) empty() bool { return b.turn == nil && len(b.entries) == 0 && b.lost == 0 }
+func (b *batch) empty() bool { return b.task == nil && len(b.entries) == 0 && b.lost == 0 }
 
-func (b *batch) add(of level, at time.Time, text []byte) {
+func (b *batch) add(severity level, at time.Time, text []byte) {
 	b.text = append(b.text, text...)
-	b.entries = append(b.entries, entry{level: of, at: at})
+	b.entries = append(b.entries, entry{level: severity, at: at})
 	b.ends = append(b.ends, len(b.text))
 }
 
@@ -58,11 +57,10 @@ func (b *batch) all(do func(entry)) {
 	}
 }
 
-// queue is what lies between the callers and the writer. Callers put lines; the
-// writer alone takes them, a batch at a time.
+// queue passes lines from callers to the writer, which takes one batch at a time.
 type queue struct {
-	filled chan struct{} // has an element when there may be something to take
-	urgent chan struct{} // has an element when there may be a turn to take, or the end
+	filled chan struct{} // signaled when there may be a batch
+	urgent chan struct{} // signaled when there may be a task, and on close
 	// writeTimeout is how long a caller waits for its line to be written. Tests raise it.
 	writeTimeout time.Duration
 
@@ -71,8 +69,8 @@ type queue struct {
 	size    int           // of the entries in batches
 	lost    int           // since the last batch was taken
 	taken   chan struct{} // closed when there is room again
-	spare   *batch        // to be used again
-	// stuck is set while the destination takes nothing. Nobody waits for it then.
+	spare   *batch        // for reuse
+	// stuck is set while the destination is blocked or failing. Callers do not wait then.
 	stuck  bool
 	closed bool
 }
@@ -83,27 +81,27 @@ func newQueue() *queue {
 		urgent:       make(chan struct{}, 1),
 		batches:      []*batch{newBatch()},
 		taken:        make(chan struct{}),
-		writeTimeout: writePatience,
+		writeTimeout: defaultWriteTimeout,
 	}
 }
 
-// put queues a line. It waits a little for room, and then loses the line; and it
-// waits a little until a line above debugging is written.
-func (q *queue) put(of level, at time.Time, text []byte) {
+// put queues a line, or drops it if there is still no room after a short wait. For a line above debug level, it also
+// waits briefly for the write.
+func (q *queue) put(severity level, at time.Time, text []byte) {
 	q.mu.Lock()
 	if q.closed {
 		q.mu.Unlock()
 		return
 	}
-	if of != levelFatal && !q.awaitRoom(len(text)+overhead) {
+	if severity != levelFatal && !q.awaitRoom(len(text)+overhead) {
 		q.lost++
 		q.mu.Unlock()
 		return
 	}
 	b := q.batches[len(q.batches)-1]
-	b.add(of, at, text)
+	b.add(severity, at, text)
 	q.size += len(text) + overhead
-	waits := of >= levelInfo && !q.stuck
+	waits := severity >= levelInfo && !q.stuck
 	first, written := len(b.entries) == 1, b.written
 	q.mu.Unlock()
 	if first {
@@ -121,7 +119,7 @@ func (q *queue) awaitRoom(n int) bool {
 	if fits() || q.stuck {
 		return fits()
 	}
-	timeout := time.NewTimer(roomPatience)
+	timeout := time.NewTimer(roomTimeout)
 	defer timeout.Stop()
 	for !fits() && !q.stuck {
 		taken := q.taken
@@ -137,7 +135,7 @@ func (q *queue) awaitRoom(n int) bool {
 	return fits()
 }
 
-// await waits a little until a batch is written.
+// await waits up to writeTimeout for a batch to be written.
 func (q *queue) await(written <-chan struct{}) {
 	timeout := time.NewTimer(q.writeTimeout)
 	defer timeout.Stop()
@@ -150,13 +148,12 @@ func (q *queue) await(written <-chan struct{}) {
 	}
 }
 
-// do has the writer run turn between the lines before and those after it, and
-// waits a little until it has. While the destination is stuck, the turn comes
-// before lines that wait.
-func (q *queue) do(turn func()) {
+// do runs task in the writer, in order with the lines, and waits briefly for it. While the destination is stuck, the
+// task runs ahead of queued lines.
+func (q *queue) do(task func()) {
 	q.mu.Lock()
 	b := newBatch()
-	b.turn = turn
+	b.task = task
 	written := b.written
 	q.batches = append(q.batches, b)
 	q.mu.Unlock()
@@ -165,7 +162,7 @@ func (q *queue) do(turn func()) {
 	q.await(written)
 }
 
-// close ends the queue: what is put afterwards is ignored.
+// close closes the queue. Later lines are ignored.
 func (q *queue) close() {
 	q.mu.Lock()
 	q.closed = true
@@ -200,27 +197,27 @@ func (q *queue) take() *batch {
 	return b
 }
 
-// takeTurn returns the oldest turn that waits, or nil. Its batch stays.
-func (q *queue) takeTurn() func() {
+// takeTask removes and returns the oldest queued task, or nil. Its batch stays queued.
+func (q *queue) takeTask() func() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, b := range q.batches {
-		if turn := b.turn; turn != nil {
-			b.turn = nil
-			return turn
+		if task := b.task; task != nil {
+			b.task = nil
+			return task
 		}
 	}
 	return nil
 }
 
-// setStuck says that the destination takes nothing, so that nobody waits for it.
+// setStuck marks the destination as stuck, so that callers do not wait for it.
 func (q *queue) setStuck() {
 	q.mu.Lock()
 	q.stuck = true
 	q.mu.Unlock()
 }
 
-// release gives a batch back that was written, or given up.
+// release frees a batch that was written or abandoned.
 func (q *queue) release(b *batch) {
 	close(b.written)
 	q.mu.Lock()

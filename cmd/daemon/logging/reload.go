@@ -6,17 +6,16 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// Prepare implements config.Owner: it opens another destination, if there is to
-// be another. No line is lost between the two: what was logged before the commit
-// goes to the old one, what is logged after it to the new one.
+// Prepare implements config.Owner. It opens the new destination if that has changed. No line is lost: lines before the
+// commit go to the old destination, and later ones to the new one.
 func (l *Log) Prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
-	at := placeOf(&next.Logging)
+	at := targetOf(&next.Logging)
 	c := &change{
-		log:     l,
-		verbose: verbosityOf(&next.Logging),
-		form:    formOf(&next.Logging, l.process, at.coloured(l.process)),
+		log:       l,
+		verbose:   verbosityOf(&next.Logging),
+		formatter: formatterOf(&next.Logging, l.process, at.coloured(l.process)),
 	}
-	if at == placeOf(&old.Logging) {
+	if at == targetOf(&old.Logging) {
 		return c, nil
 	}
 	var err error
@@ -27,12 +26,12 @@ func (l *Log) Prepare(_ context.Context, old, next *config.Options) (config.Chan
 	return c, nil
 }
 
-// change is a log ready to be written in another way.
+// change is a prepared change of the logging options.
 type change struct {
-	log     *Log
-	verbose *verbosity
-	form    form
-	to      destination // nil for the present one
+	log       *Log
+	verbose   *verbosity
+	formatter formatter
+	to        destination // nil if unchanged
 }
 
 // Commit implements config.Change.
@@ -40,7 +39,7 @@ func (c *change) Commit() {
 	c.log.verbose.Store(c.verbose)
 	w := c.log.writer
 	c.log.queue.do(func() {
-		w.form = c.form
+		w.formatter = c.formatter
 		if c.to != nil {
 			w.switchTo(c.to)
 		}

@@ -8,12 +8,11 @@ import (
 	"time"
 )
 
-// backupTime follows the name of a log file in that of a backup.
+// backupTime is the layout of the time in a backup's name.
 const backupTime = "2006.01.02.15.04.05.000000000"
 
-// rotate renames the file to a backup, begins a new one and removes backups that
-// are too many. What fails is logged in the file that is there then, and tried
-// again when that has grown as much once more.
+// rotate renames the file to a backup, starts a new one and removes surplus backups. A failure is logged, and retried
+// when the file has grown by the limit again.
 func (f *file) rotate() {
 	backup := f.backupName()
 	err, what := f.out.Close(), "close"
@@ -23,7 +22,8 @@ func (f *file) rotate() {
 	}
 	if err != nil {
 		f.next = f.size + f.limit
-		f.insert(levelError, "Unable to %s logfile for rotation (%v), will attempt next rotation at size %d", what, err, f.next)
+		f.insert(levelError, "Unable to %s logfile for rotation (%v), will attempt next rotation at size %d",
+			what, err, f.next)
 		return
 	}
 	f.next, f.size = f.limit, 0
@@ -31,7 +31,7 @@ func (f *file) rotate() {
 	f.insert(levelInfo, "Rotated log, backup saved as %q", backup)
 }
 
-// backupName is a name that no backup has.
+// backupName returns an unused name for a backup.
 func (f *file) backupName() string {
 	for at := f.now(); ; at = at.Add(1) {
 		name := f.path + "." + at.Format(backupTime)

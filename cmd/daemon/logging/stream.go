@@ -8,7 +8,7 @@ type stream struct {
 	pending []byte
 }
 
-func (s *stream) add(e entry, f form) { s.pending = f.appendLine(s.pending, e) }
+func (s *stream) add(e entry, f formatter) { s.pending = f.appendLine(s.pending, e) }
 
 func (s *stream) flush() error {
 	if len(s.pending) == 0 {

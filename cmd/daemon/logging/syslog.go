@@ -10,19 +10,17 @@ import (
 	"time"
 )
 
-// The facilities of syslog that are used: log lines from this machine come from a
-// daemon; those to a remote one are marked as nats-server marks them.
+// The syslog facilities: daemon for the local syslog, and kernel for a remote one, as in nats-server.
 const (
 	facilityKernel = 0 << 3
 	facilityDaemon = 3 << 3
 )
 
 const (
-	// syslogPort is where a syslog listens whose address names no port.
+	// syslogPort is the default port of a remote syslog.
 	syslogPort = "514"
-	// syslogPatience is how long a syslog may take to accept a connection, or a
-	// line.
-	syslogPatience = 2 * time.Second
+	// syslogTimeout limits connecting to a syslog, and writing one line.
+	syslogTimeout = 2 * time.Second
 	// maxMessage bounds the text of a message, which has to fit into a datagram.
 	maxMessage = 60 << 10
 )
@@ -31,7 +29,7 @@ const (
 type syslog struct {
 	dial     func() (net.Conn, error)
 	facility int
-	host     string // where the lines come from; empty on this machine
+	host     string // the local host name; empty for the local syslog
 	tag      string // name[pid]
 
 	conn    *link // nil while there is none
@@ -47,16 +45,16 @@ func dialRemoteSyslog(address string, p Process) (*syslog, error) {
 	}
 	s := &syslog{facility: facilityKernel, tag: tagOf(p)}
 	if networks[0] == "udp" || networks[0] == "tcp" {
-		s.host, _ = os.Hostname() // without a name the line says localhost
+		s.host, _ = os.Hostname() // falls back to localhost
 		if s.host == "" {
 			s.host = "localhost"
 		}
 	}
 	s.dial = func() (net.Conn, error) { return dialAny(networks, at) }
-	return s, s.connected()
+	return s, s.ensureConnected()
 }
 
-// tagOf is how syslogs call the process.
+// tagOf returns the syslog tag of the process.
 func tagOf(p Process) string { return fmt.Sprintf("%s[%d]", p.Name, p.PID) }
 
 // parseSyslog reads the address of a syslog: the networks to try, and the address
@@ -81,7 +79,7 @@ func parseSyslog(address string) (networks []string, at string, err error) {
 		port = syslogPort
 	}
 	at = net.JoinHostPort(u.Hostname(), port)
-	if _, _, err := net.SplitHostPort(at); err != nil { // such as a bracket alone, which is a host to url
+	if _, _, err := net.SplitHostPort(at); err != nil { // url.Parse accepts hosts such as a lone bracket
 		return nil, "", fmt.Errorf("error connecting to syslog: %w", err)
 	}
 	return networks, at, nil
@@ -92,7 +90,7 @@ func dialAny(networks []string, addresses ...string) (net.Conn, error) {
 	var failed error
 	for _, address := range addresses {
 		for _, network := range networks {
-			conn, err := net.DialTimeout(network, address, syslogPatience)
+			conn, err := net.DialTimeout(network, address, syslogTimeout)
 			if err == nil {
 				return conn, nil
 			}
@@ -105,11 +103,11 @@ func dialAny(networks []string, addresses ...string) (net.Conn, error) {
 // link is a connection to a syslog.
 type link struct {
 	net.Conn
-	gone atomic.Bool // the other side has closed it
+	gone atomic.Bool // closed by the peer
 }
 
-// connected makes sure that there is a connection.
-func (s *syslog) connected() error {
+// ensureConnected dials unless the connection is open.
+func (s *syslog) ensureConnected() error {
 	if s.conn != nil && !s.conn.gone.Load() {
 		return nil
 	}
@@ -121,8 +119,7 @@ func (s *syslog) connected() error {
 	s.conn = &link{Conn: conn}
 	switch conn.LocalAddr().Network() {
 	case "tcp", "unix":
-		// The first line after the other side has closed would be taken and
-		// lost. A read tells in time.
+		// The first write after the peer has closed would succeed and be lost. A read detects the close earlier.
 		go s.conn.watch()
 	}
 	return nil
@@ -139,7 +136,7 @@ func (c *link) watch() {
 	}
 }
 
-// quoted shows an error in quotes, as users of nats-server know it.
+// quoted formats an error in quotes, as nats-server does.
 type quoted struct{ error }
 
 func (q quoted) Error() string { return fmt.Sprintf("%q", q.error.Error()) }
@@ -148,20 +145,22 @@ func (q quoted) Unwrap() error { return q.error }
 
 func (s *syslog) disconnect() {
 	if s.conn != nil {
-		// A syslog answers nothing; there is nothing to learn from its end.
+		// A syslog sends no acknowledgements, so this error says nothing about delivery.
 		_ = s.conn.Close()
 		s.conn = nil
 	}
 }
 
-func (s *syslog) add(e entry, _ form) {
+func (s *syslog) add(e entry, _ formatter) {
 	text := e.escapedText(maxMessage)
 	priority := s.facility | levels[e.level].severity
 	if s.host == "" {
-		s.pending = append(s.pending, fmt.Appendf(nil, "<%d>%s %s: %s\n", priority, e.at.Format(time.Stamp), s.tag, text))
+		s.pending = append(s.pending,
+			fmt.Appendf(nil, "<%d>%s %s: %s\n", priority, e.at.Format(time.Stamp), s.tag, text))
 		return
 	}
-	s.pending = append(s.pending, fmt.Appendf(nil, "<%d>%s %s %s: %s\n", priority, e.at.Format(time.RFC3339), s.host, s.tag, text))
+	s.pending = append(s.pending,
+		fmt.Appendf(nil, "<%d>%s %s %s: %s\n", priority, e.at.Format(time.RFC3339), s.host, s.tag, text))
 }
 
 func (s *syslog) flush() error {
@@ -174,15 +173,14 @@ func (s *syslog) flush() error {
 	return nil
 }
 
-// send sends one message, over a new connection if the old one does not take it.
-// A datagram is refused because nobody took the one before it; that is no reason
-// to keep this one.
+// send sends one message, and retries once on a new connection. On a datagram socket, a write error usually refers to
+// the previous message.
 func (s *syslog) send(message []byte) error {
 	for again := false; ; again = true {
-		if err := s.connected(); err != nil {
+		if err := s.ensureConnected(); err != nil {
 			return err
 		}
-		err := s.conn.SetWriteDeadline(time.Now().Add(syslogPatience))
+		err := s.conn.SetWriteDeadline(time.Now().Add(syslogTimeout))
 		if err == nil {
 			_, err = s.conn.Write(message)
 		}

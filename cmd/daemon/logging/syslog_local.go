@@ -6,8 +6,7 @@ import (
 	"net"
 )
 
-// syslogSockets are where the syslog of a machine listens, depending on the
-// system.
+// syslogSockets lists the paths of the local syslog on different systems.
 var syslogSockets = []string{"/dev/log", "/var/run/syslog", "/var/run/log"}
 
 // openSystemLog connects to the syslog of this machine.
@@ -16,5 +15,5 @@ func openSystemLog(p Process) (destination, error) { return dialLocalSyslog(p, s
 func dialLocalSyslog(p Process, sockets []string) (*syslog, error) {
 	s := &syslog{facility: facilityDaemon, tag: tagOf(p)}
 	s.dial = func() (net.Conn, error) { return dialAny([]string{"unixgram", "unix"}, sockets...) }
-	return s, s.connected()
+	return s, s.ensureConnected()
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// A destination that failed is tried again after retryMin, then after twice that,
-// up to retryMax.
+// A failed destination is retried with exponential backoff from retryMin to retryMax.
 const (
 	retryMin = 50 * time.Millisecond
 	retryMax = time.Second
@@ -22,10 +21,10 @@ type writer struct {
 	now    func() time.Time
 	ended  chan struct{} // closed when run returns
 
-	to      destination
-	form    form
-	current *batch // being written
-	failing bool   // the destination does not take what it was given
+	to        destination
+	formatter formatter
+	current   *batch // being written
+	failing   bool   // the last write failed
 }
 
 // run writes what is queued until the queue is closed and empty.
@@ -37,7 +36,7 @@ func (w *writer) run() {
 		case b != nil:
 			w.write(b)
 		case w.queue.isClosed():
-			// Every line was written that could be.
+			// The queue is drained, and an error cannot be logged.
 			_ = w.to.close()
 			return
 		default:
@@ -47,8 +46,8 @@ func (w *writer) run() {
 }
 
 func (w *writer) write(b *batch) {
-	if b.turn != nil {
-		b.turn()
+	if b.task != nil {
+		b.task()
 	}
 	if b.lost > 0 {
 		w.note(levelWarn, "Lost %d log lines: the log could not be written fast enough", b.lost)
@@ -56,25 +55,24 @@ func (w *writer) write(b *batch) {
 	b.all(w.add)
 	w.current = b
 	if err := w.to.flush(); err != nil {
-		w.persist(err)
+		w.retry(err)
 	}
 	w.current = nil
 	w.queue.release(b)
 }
 
-func (w *writer) add(e entry) { w.to.add(e, w.form) }
+func (w *writer) add(e entry) { w.to.add(e, w.formatter) }
 
 // note adds a line of the log's own.
-func (w *writer) note(of level, format string, args ...any) {
-	w.add(entry{level: of, at: w.now(), text: fmt.Appendf(nil, format, args...)})
+func (w *writer) note(severity level, format string, args ...any) {
+	w.add(entry{level: severity, at: w.now(), text: fmt.Appendf(nil, format, args...)})
 }
 
-// persist tries until the destination takes what it has, or there is another one,
-// or the log is closed. It says so once where people look when the log is silent,
-// and in the log when that is over.
-func (w *writer) persist(cause error) {
+// retry repeats the flush until it succeeds, the destination changes or the log is closed. It reports the failure once
+// on standard error, and the recovery in the log.
+func (w *writer) retry(cause error) {
 	if !w.failing {
-		w.complain(cause)
+		w.reportFailure(cause)
 	}
 	w.failing = true
 	since := w.now()
@@ -82,8 +80,8 @@ func (w *writer) persist(cause error) {
 	backoff := wait.Backoff{First: retryMin, Limit: retryMax}
 	for !w.queue.isClosed() {
 		w.pause(backoff.Next())
-		for turn := w.queue.takeTurn(); turn != nil; turn = w.queue.takeTurn() {
-			turn()
+		for task := w.queue.takeTask(); task != nil; task = w.queue.takeTask() {
+			task()
 		}
 		if w.to.flush() != nil {
 			continue
@@ -96,7 +94,7 @@ func (w *writer) persist(cause error) {
 	}
 }
 
-// pause waits, unless there is something that cannot wait.
+// pause sleeps for d, or until a task arrives or the queue closes.
 func (w *writer) pause(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -106,19 +104,19 @@ func (w *writer) pause(d time.Duration) {
 	}
 }
 
-// complain says on standard error that the log cannot be written.
-func (w *writer) complain(cause error) {
+// reportFailure prints on standard error that the log cannot be written.
+func (w *writer) reportFailure(cause error) {
 	if s, ok := w.to.(*stream); ok && s.out == w.stderr {
 		return
 	}
-	// There is nowhere left to say that this failed, too.
-	_, _ = fmt.Fprintf(w.stderr, "%scannot write the log: %v; trying again until it can be written\n", AppendTime(nil, w.now(), false), cause)
+	// A failure of this write cannot be reported.
+	_, _ = fmt.Fprintf(w.stderr, "%scannot write the log: %v; trying again until it can be written\n",
+		AppendTime(nil, w.now(), false), cause)
 }
 
-// switchTo goes over to another destination. A turn of the queue's.
+// switchTo changes the destination. It runs as a task of the queue.
 func (w *writer) switchTo(next destination) {
-	// What it could not write is written to the next one; there is nobody to
-	// tell of anything else.
+	// The current batch is written again to the next destination, so the error is ignored.
 	_ = w.to.close()
 	w.to = next
 	if w.current != nil {
@@ -126,7 +124,7 @@ func (w *writer) switchTo(next destination) {
 	}
 }
 
-// reopen opens the log file again. A turn of the queue's.
+// reopen reopens the log file. It runs as a task of the queue.
 func (w *writer) reopen() {
 	switch err := w.to.reopen(); err {
 	case nil:

@@ -22,7 +22,7 @@ var (
 	table   = option.NewTable(file, account)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "badge",
@@ -34,7 +34,7 @@ func (Driver) Describe() auth.Description {
 	}
 }
 
-// Open remembers which file to look into, and refuses one that cannot be read.
+// Open checks that the file can be read.
 func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (auth.Authenticator, error) {
 	d := &door{file: file.Get(settings), account: account.Get(settings)}
 	if _, _, err := d.number(""); err != nil {
@@ -44,13 +44,12 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (a
 }
 
 type door struct {
-	auth.NoAccounts // it knows badges, not accounts
+	auth.NoAccounts // the driver defines no accounts
 	auth.NoTick
 	file, account string
 }
 
-// Authenticate lets in who is listed and knows the number; who is not listed may
-// be known to another authenticator.
+// Authenticate accepts a listed user with the right number. An unlisted user is left to the next authenticator.
 func (d *door) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	number, listed, err := d.number(attempt.User)
 	switch {
@@ -67,7 +66,7 @@ func (d *door) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verd
 	}}, nil
 }
 
-// number looks a name up. The file is read each time, so that it may be edited.
+// number returns a user's badge number. It reads the file each time, so edits apply at once.
 func (d *door) number(name string) (number string, listed bool, err error) {
 	f, err := os.Open(d.file)
 	if err != nil {

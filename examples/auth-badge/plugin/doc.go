@@ -1,3 +1,2 @@
-// Command plugin is the driver of badges as a program that a broker runs as a process of its
-// own.
+// Command plugin runs the badge driver as a process plugin.
 package main

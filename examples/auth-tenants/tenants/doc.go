@@ -1,3 +1,3 @@
-// Package tenants is an example of an authenticator that resolves accounts: it knows tenants, and says what the account of each
-// is, with what they offer to each other. Nothing of that stands in the broker's own blocks.
+// Package tenants is an example authenticator that resolves accounts. It defines an account for each tenant, with
+// exports and imports, so the broker's configuration needs no accounts block.
 package tenants

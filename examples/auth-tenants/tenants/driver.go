@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Driver makes authenticators for the people of tenants, who log in as NAME@TENANT with the tenant's key.
+// Driver makes authenticators for the users of tenants, who log in as NAME@TENANT with the tenant's key.
 type Driver struct{}
 
 var (
@@ -20,11 +20,12 @@ var (
 	connections = option.Number("connections").Doc("Connections that it may have at a time; any number when not set.")
 	offers      = option.TextOrList("offers").Doc("Subjects of which other tenants may have the messages.")
 	takes       = option.TextOrList("takes").Doc("Tenants of which it has the messages that they offer.")
-	list        = option.Blocks("tenants", option.NewTable(name, key, connections, offers, takes)).Required().Doc("All tenants.")
-	table       = option.NewTable(list)
+	list        = option.Blocks("tenants", option.NewTable(name, key, connections, offers, takes)).Required().
+			Doc("All tenants.")
+	table = option.NewTable(list)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:         "tenants",
@@ -60,12 +61,12 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (a
 		}
 		all[a.Name] = tenant{a, key.Get(t)}
 	}
-	return &register{tenants: all}, nil
+	return &registry{tenants: all}, nil
 }
 
-// register does not change once it is opened.
-type register struct {
-	auth.NoAccounts // but for Resolve: there are no documents to be kept
+// registry is immutable once opened.
+type registry struct {
+	auth.NoAccounts // supplies the account methods other than Resolve
 	auth.NoTick
 	tenants map[string]tenant
 }
@@ -75,21 +76,23 @@ type tenant struct {
 	key     string
 }
 
-// Authenticate leaves who names no tenant to the next authenticator.
-func (r *register) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	_, of, named := strings.Cut(attempt.User, "@")
-	t, known := r.tenants[of]
+// Authenticate checks the tenant's key. A user name without a tenant is left to the next authenticator.
+func (r *registry) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	_, tenantName, named := strings.Cut(attempt.User, "@")
+	t, known := r.tenants[tenantName]
 	switch {
 	case !named:
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	case !known || subtle.ConstantTimeCompare([]byte(t.key), []byte(attempt.Password)) == 0:
 		return auth.Verdict{Outcome: auth.Reject, Detail: "no such tenant, or not its key"}, nil
 	}
-	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: attempt.User, Key: attempt.User, Account: of}}, nil
+	return auth.Verdict{
+		Outcome: auth.Accept, Identity: &auth.Identity{User: attempt.User, Key: attempt.User, Account: tenantName},
+	}, nil
 }
 
-// Resolve says what the account of a tenant is.
-func (r *register) Resolve(_ context.Context, account string) (*auth.Account, error) {
+// Resolve returns the account of a tenant.
+func (r *registry) Resolve(_ context.Context, account string) (*auth.Account, error) {
 	if t, known := r.tenants[account]; known {
 		return t.account, nil
 	}
@@ -97,4 +100,4 @@ func (r *register) Resolve(_ context.Context, account string) (*auth.Account, er
 }
 
 // Close has nothing to release.
-func (*register) Close(context.Context) error { return nil }
+func (*registry) Close(context.Context) error { return nil }

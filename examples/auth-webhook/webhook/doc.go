@@ -1,4 +1,3 @@
-// Package webhook is an example of an authenticator that has a web service decide: each attempt is a
-// POST of what the client showed, and the answer says who it is.
-// The built-in driver http has the same protocol.
+// Package webhook is an example authenticator that posts each client's credentials to a web service, which responds
+// with the user's identity. The built-in driver http has the same protocol.
 package webhook

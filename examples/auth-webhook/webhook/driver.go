@@ -25,19 +25,21 @@ var (
 	table   = option.NewTable(service, secret)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
 	return auth.Description{
 		Name:    "webhook",
 		Summary: "people whom a web service knows",
 		Reads:   []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote},
-		// All that is posted may decide what the service says.
-		CacheKey: []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsClient},
-		Options:  table,
+		// Every posted field can affect the verdict.
+		CacheKey: []auth.AttemptField{
+			auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsClient,
+		},
+		Options: table,
 	}
 }
 
-// Open refuses an address that is none. It does not ask the service, which may come later.
+// Open validates the URL. It does not contact the service, which may start later.
 func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (auth.Authenticator, error) {
 	to, err := url.Parse(service.Get(settings))
 	if err != nil {
@@ -57,35 +59,35 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (a
 }
 
 type hook struct {
-	auth.NoAccounts // it knows people, not accounts
+	auth.NoAccounts // the driver defines no accounts
 	auth.NoTick
 	url, secret string
 	client      *http.Client
 }
 
-// attempt is what is posted.
+// attempt is the body of a request.
 type attempt struct {
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
 	Token    string `json:"token,omitempty"`
-	Client   string `json:"client,omitempty"` // what it calls itself
+	Client   string `json:"client,omitempty"` // the client's name
 	Address  string `json:"address,omitempty"`
 }
 
-// decision is what a service answers with status 200.
+// decision is the body of a response with status 200.
 type decision struct {
-	User      string   `json:"user"`    // default: what the client called itself
+	User      string   `json:"user"`    // default: the user that the client sent
 	Account   string   `json:"account"` // default: the broker's default account
 	Publish   []string `json:"publish"` // allowed subjects; all if absent, none if empty
 	Subscribe []string `json:"subscribe"`
 	Expires   int64    `json:"expires"` // seconds since 1970; 0: never
 }
 
-// mostAnswer is how large an answer may be.
-const mostAnswer = 64 << 10
+// maxResponse is the size limit of a response, in bytes.
+const maxResponse = 64 << 10
 
-// Authenticate asks the service. 401 and 403 reject, 404 leaves the attempt to the next authenticator, and all other
-// statuses are failures: nobody gets in by them.
+// Authenticate calls the service. 401 and 403 reject, 404 leaves the attempt to the next authenticator, and any other
+// status except 200 is an error.
 func (h *hook) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
 	if a.User == "" && a.Token == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
@@ -115,11 +117,11 @@ func (h *hook) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict,
 }
 
 func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []byte, err error) {
-	shown := attempt{User: a.User, Password: a.Password, Token: a.Token, Client: a.Name}
+	posted := attempt{User: a.User, Password: a.Password, Token: a.Token, Client: a.Name}
 	if a.Remote.IsValid() {
-		shown.Address = a.Remote.Addr().String()
+		posted.Address = a.Remote.Addr().String()
 	}
-	body, err := json.Marshal(shown)
+	body, err := json.Marshal(posted)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -136,7 +138,7 @@ func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []
 		return 0, nil, err
 	}
 	defer response.Body.Close() //nolint:errcheck // it was only read
-	answer, err = io.ReadAll(io.LimitReader(response.Body, mostAnswer))
+	answer, err = io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	return response.StatusCode, answer, err
 }
 
@@ -164,7 +166,9 @@ func parseDecision(body []byte) (*decision, error) {
 func (d *decision) identity() *auth.Identity {
 	id := &auth.Identity{User: d.User, Key: d.User, Account: d.Account}
 	if d.Publish != nil || d.Subscribe != nil {
-		id.Permissions = &auth.Permissions{Publish: auth.Subjects{Allow: d.Publish}, Subscribe: auth.Subjects{Allow: d.Subscribe}}
+		id.Permissions = &auth.Permissions{
+			Publish: auth.Subjects{Allow: d.Publish}, Subscribe: auth.Subjects{Allow: d.Subscribe},
+		}
 	}
 	if d.Expires != 0 {
 		id.Expires = time.Unix(d.Expires, 0)
@@ -172,7 +176,7 @@ func (d *decision) identity() *auth.Identity {
 	return id
 }
 
-// Close lets go of the connections.
+// Close closes the idle connections.
 func (h *hook) Close(context.Context) error {
 	h.client.CloseIdleConnections()
 	return nil

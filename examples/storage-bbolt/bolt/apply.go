@@ -29,11 +29,11 @@ func (f *boltFile) Apply(ctx context.Context, batches []*storage.Batch) (int, er
 	case err == nil:
 		return applied, nil
 	case !errors.As(err, &refused):
-		return 0, meaning(err, f.path)
+		return 0, mapError(err, f.path)
 	case applied == 0:
 		return 0, refused
 	}
-	// A transaction is undone as a whole. Those in front of the refused one are applied again.
+	// The whole transaction was rolled back, so apply the batches before the refused one again.
 	if n, err := f.Apply(ctx, batches[:applied]); err != nil {
 		return n, err
 	}
@@ -54,7 +54,9 @@ func apply(tx *bbolt.Tx, state *storage.State, b *storage.Batch) error {
 		default:
 			err = onLog(tx, state, op)
 		}
-		for _, refusal := range []error{storage.ErrLogExists, storage.ErrNoLog, storage.ErrSequence, storage.ErrRevision} {
+		for _, refusal := range []error{
+			storage.ErrLogExists, storage.ErrNoLog, storage.ErrSequence, storage.ErrRevision,
+		} {
 			if errors.Is(err, refusal) {
 				return b.Refuse(i, err)
 			}
@@ -66,7 +68,7 @@ func apply(tx *bbolt.Tx, state *storage.State, b *storage.Batch) error {
 	return nil
 }
 
-// headKey is where the header of a log is, in its bucket, beside the bucket of its records.
+// A log's bucket holds its header under headKey, and its records in a nested bucket.
 var (
 	headKey       = []byte("head")
 	recordsBucket = []byte("records")
@@ -88,7 +90,7 @@ func create(tx *bbolt.Tx, state *storage.State, op *storage.Op) error {
 	return log.Put(headKey, (&logHeader{label: op.Label}).append(nil))
 }
 
-// onLog carries out an operation on a log that is there.
+// onLog applies an operation to an existing log.
 func onLog(tx *bbolt.Tx, state *storage.State, op *storage.Op) error {
 	log := tx.Bucket(logsBucket).Bucket(op.Log[:])
 	if log == nil {
@@ -102,7 +104,9 @@ func onLog(tx *bbolt.Tx, state *storage.State, op *storage.Op) error {
 	records := log.Bucket(recordsBucket)
 	switch op.Kind {
 	case storage.Drop:
-		state.Logs, state.Records, state.Bytes = state.Logs-1, state.Records-h.count, state.Bytes-h.bytes
+		state.Logs--
+		state.Records -= h.count
+		state.Bytes -= h.bytes
 		return tx.Bucket(logsBucket).DeleteBucket(op.Log[:])
 	case storage.Append:
 		err = h.add(records, op.Records)
@@ -122,7 +126,7 @@ func onLog(tx *bbolt.Tx, state *storage.State, op *storage.Op) error {
 		}
 	case storage.Repair:
 		err = h.repair(records, op.Records)
-	case storage.Accept: // this driver never finds the end of a log lost
+	case storage.Accept: // this driver never reports a truncated log
 	}
 	if err != nil {
 		return err
@@ -140,7 +144,9 @@ func (h *logHeader) add(records *bbolt.Bucket, added []storage.Record) error {
 		if err := records.Put(recordKey(r.Seq), appendRecord(nil, r)); err != nil {
 			return err
 		}
-		h.last, h.count, h.bytes = r.Seq, h.count+1, h.bytes+uint64(r.Size())
+		h.last = r.Seq
+		h.count++
+		h.bytes += uint64(r.Size())
 	}
 	return nil
 }
@@ -152,7 +158,7 @@ func (h *logHeader) remove(records *bbolt.Bucket, r storage.Range) error {
 		if seq > r.Last {
 			break
 		}
-		h.count, h.bytes = h.count-1, h.bytes-stored(v)
+		h.count, h.bytes = h.count-1, h.bytes-storedSize(v)
 		if err := c.Delete(); err != nil {
 			return err
 		}
@@ -161,7 +167,7 @@ func (h *logHeader) remove(records *bbolt.Bucket, r storage.Range) error {
 	return nil
 }
 
-// repair puts records in the place of damaged ones.
+// repair replaces damaged records.
 func (h *logHeader) repair(records *bbolt.Bucket, whole []storage.Record) error {
 	for i := range whole {
 		r, old := &whole[i], storage.Record{}
@@ -170,9 +176,9 @@ func (h *logHeader) repair(records *bbolt.Bucket, whole []storage.Record) error 
 		}
 		v := records.Get(recordKey(r.Seq))
 		if v == nil || readRecord(r.Seq, v, &old) == nil {
-			continue // it was removed, or is whole
+			continue // removed or intact
 		}
-		h.bytes = h.bytes - stored(v) + uint64(r.Size())
+		h.bytes = h.bytes - storedSize(v) + uint64(r.Size())
 		if err := records.Put(recordKey(r.Seq), appendRecord(nil, r)); err != nil {
 			return err
 		}

@@ -20,12 +20,16 @@ func damagedRecord(log storage.LogID, seq uint64, v []byte, why error) storage.D
 
 func damagedDocument(key, v []byte, why error) storage.Damage {
 	return storage.Damage{
-		Key: bytes.Clone(key), Where: fmt.Sprintf("document %q", key), Bytes: uint64(len(v)), Why: why.Error(), Acknowledged: true,
+		Key:          bytes.Clone(key),
+		Where:        fmt.Sprintf("document %q", key),
+		Bytes:        uint64(len(v)),
+		Why:          why.Error(),
+		Acknowledged: true,
 	}
 }
 
-// Check implements storage.Applier. Documents come first. A cursor is where the next slice
-// begins: a letter, and behind it a document's key or a log's identity and a sequence.
+// Check implements storage.Applier. It checks documents first, then logs. A cursor is a kind byte followed by a
+// document's key, or by a log's id and a sequence.
 func (f *boltFile) Check(_ context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	c := &check{budget: budget}
 	err := f.db.View(func(tx *bbolt.Tx) error {
@@ -45,19 +49,19 @@ func (f *boltFile) Check(_ context.Context, cursor []byte, budget int64) (storag
 	return c.found, err
 }
 
-// The letters that cursors begin with.
+// The kind bytes of cursors.
 const (
 	inDocuments = 'd'
 	inLogs      = 'l'
 )
 
-// check is a slice in progress.
+// check is the state of one call of Check.
 type check struct {
 	budget int64
 	found  storage.CheckSlice
 }
 
-// spent reports whether the slice ends, before what is at the cursor.
+// spent reports whether the budget is used up. If so, it sets the cursor to the given position.
 func (c *check) spent(kind byte, at ...[]byte) bool {
 	if c.found.Bytes < c.budget {
 		return false

@@ -1,7 +1,6 @@
-// Package bolt is a storage driver that keeps everything in one file, by
-// go.etcd.io/bbolt: a tree of pages that is changed by one transaction at a time.
+// Package bolt is an example storage driver that keeps a store in one file of go.etcd.io/bbolt, a B+ tree with a single
+// writer.
 //
-// Each call of Apply is one transaction, however many batches it has. The file has three
-// buckets: about the store, its documents, and its logs, each of which has a bucket for its
-// records within.
+// Each call of Apply is one transaction, however many batches it has. The file has three buckets: metadata, documents
+// and logs. Each log has a nested bucket for its records.
 package bolt

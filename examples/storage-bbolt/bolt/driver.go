@@ -37,14 +37,16 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// inFlight is how many bytes of batches wait at most.
+// inFlight limits the queued batches, in bytes.
 const inFlight = 16 << 20
 
-// lockTimeout is how long an opening waits for another process to let go of the file.
+// lockTimeout is how long Open waits for another process to unlock the file.
 const lockTimeout = 200 * time.Millisecond
 
 // Open implements storage.Driver.
-func (d Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) (storage.Store, storage.Opening, error) {
+func (d Driver) Open(
+	ctx context.Context, settings *option.Settings, _ host.Host,
+) (storage.Store, storage.Opening, error) {
 	f := &boltFile{path: file.Get(settings)}
 	var err error
 	f.db, err = bbolt.Open(f.path, 0o600, &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType})
@@ -53,7 +55,7 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host
 		f.db, err = bbolt.Open(f.path, 0o600, &bbolt.Options{Timeout: lockTimeout, ReadOnly: true})
 	}
 	if err != nil {
-		return nil, storage.Opening{}, meaning(err, f.path)
+		return nil, storage.Opening{}, mapError(err, f.path)
 	}
 	opening, err := f.Reopen(ctx)
 	if err != nil {
@@ -62,8 +64,8 @@ func (d Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host
 	return storage.NewSerial(f, opening, d.Describe().Limits, inFlight), opening, nil
 }
 
-// meaning says what an error of bbolt is to the broker.
-func meaning(err error, path string) error {
+// mapError converts an error of bbolt to the matching error of package storage.
+func mapError(err error, path string) error {
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return fmt.Errorf("%s: %w", path, storage.ErrLocked)

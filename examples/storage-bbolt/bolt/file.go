@@ -26,10 +26,10 @@ var (
 	logsBucket      = []byte("logs")
 )
 
-// stateKey is where the state of the store is, in the bucket about it.
+// stateKey is the key of the store's state in aboutBucket.
 var stateKey = []byte("state")
 
-// Reopen begins an epoch: that it did is in the file before the first batch.
+// Reopen starts a new epoch, and records it before the first batch.
 func (f *boltFile) Reopen(context.Context) (storage.Opening, error) {
 	opening := storage.Opening{Class: storage.SurvivesPower, Unwritable: f.unwritable}
 	if f.unwritable != nil {
@@ -52,12 +52,12 @@ func (f *boltFile) Reopen(context.Context) (storage.Opening, error) {
 		return putUint(about, epochKey, opening.Epoch)
 	})
 	if err != nil {
-		return storage.Opening{}, meaning(err, f.path)
+		return storage.Opening{}, mapError(err, f.path)
 	}
 	return opening, nil
 }
 
-// epochKey is where the last epoch that began is.
+// epochKey is the key of the latest epoch.
 var epochKey = []byte("epoch")
 
 func getUint(b *bbolt.Bucket, key []byte) uint64 {
@@ -71,7 +71,7 @@ func putUint(b *bbolt.Bucket, key []byte, n uint64) error {
 	return b.Put(key, binary.BigEndian.AppendUint64(nil, n))
 }
 
-// readState returns what the store holds, the zero State for a new one.
+// readState returns the store's state, which is zero for a new store.
 func readState(tx *bbolt.Tx) (s storage.State) {
 	about := tx.Bucket(aboutBucket)
 	if about == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What a page holds when the query does not say.
+// The default limits of a page.
 const (
 	pageRecords = 1024
 	pageBytes   = 1 << 20
@@ -90,13 +90,13 @@ func (p *page) listed(records *bbolt.Bucket) error {
 	return nil
 }
 
-// add adds a record. Where the page ends before it, the query goes on at next.
+// add adds a record to the page. If the page ends before it, the query resumes at next.
 func (p *page) add(seq uint64, v []byte, next uint64) (more bool, err error) {
 	var r storage.Record
 	damage := readRecord(seq, v, &r)
 	if n := len(p.frame.Records); n > 0 {
-		most, room := cmp.Or(p.query.MaxRecords, pageRecords), cmp.Or(p.query.MaxBytes, pageBytes)
-		if n >= most || p.bytes+r.Size() > room || damage != nil {
+		maxRecords, maxBytes := cmp.Or(p.query.MaxRecords, pageRecords), cmp.Or(p.query.MaxBytes, pageBytes)
+		if n >= maxRecords || p.bytes+r.Size() > maxBytes || damage != nil {
 			p.frame.More, p.frame.Next = true, next
 			return false, nil
 		}
@@ -122,7 +122,10 @@ func (f *boltFile) Logs(_ context.Context, from storage.LogID, n int) ([]storage
 				return fmt.Errorf("log %x: %w", key, err)
 			}
 			info := storage.LogInfo{ID: storage.LogID(key), Label: h.label}
-			info.First, info.Last, info.Count, info.Bytes = h.last+1, h.last, h.count, h.bytes
+			info.First = h.last + 1
+			info.Last = h.last
+			info.Count = h.count
+			info.Bytes = h.bytes
 			if first, _ := log.Bucket(recordsBucket).Cursor().First(); first != nil {
 				info.First = binary.BigEndian.Uint64(first)
 			}
@@ -138,7 +141,10 @@ func (f *boltFile) Documents(_ context.Context, from, to []byte, n int) ([]stora
 	var list []storage.Document
 	err := f.db.View(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(documentsBucket).Cursor()
-		for key, v := c.Seek(from); key != nil && len(list) < n && (to == nil || bytes.Compare(key, to) < 0); key, v = c.Next() {
+		for key, v := c.Seek(from); key != nil && len(list) < n; key, v = c.Next() {
+			if to != nil && bytes.Compare(key, to) >= 0 {
+				break
+			}
 			d, damage := readDocument(key, v)
 			if damage != nil {
 				return &storage.DamageError{Damage: damagedDocument(key, v, damage)}

@@ -11,10 +11,10 @@ import (
 // header, subject, header, payload.
 const recordHead = 8 + 4 + 4 + 4
 
-// errCutOff is what is wrong with something stored that is too short.
-var errCutOff = errors.New("it is cut off")
+// errTruncated means that a stored value is too short.
+var errTruncated = errors.New("it is cut off")
 
-// errSum is what is wrong with something stored that is not what was written.
+// errSum means that a stored value does not match its checksum.
 var errSum = errors.New("its checksum is wrong")
 
 func recordKey(seq uint64) []byte { return binary.BigEndian.AppendUint64(nil, seq) }
@@ -30,12 +30,12 @@ func appendRecord(b []byte, r *storage.Record) []byte {
 // readRecord reads a record, whose slices point into v, and checks it.
 func readRecord(seq uint64, v []byte, r *storage.Record) error {
 	if len(v) < recordHead {
-		return errCutOff
+		return errTruncated
 	}
 	subject, header := int(binary.BigEndian.Uint32(v[12:])), int(binary.BigEndian.Uint32(v[16:]))
 	rest := v[recordHead:]
 	if subject > len(rest) || header > len(rest)-subject {
-		return errCutOff
+		return errTruncated
 	}
 	*r = storage.Record{
 		Seq: seq, Time: int64(binary.BigEndian.Uint64(v)), Sum: binary.BigEndian.Uint32(v[8:]),
@@ -56,10 +56,10 @@ func appendDocument(b []byte, d *storage.Document) []byte {
 	return append(b, d.Value...)
 }
 
-// readDocument reads a document into memory of its own, and checks it.
+// readDocument copies a document out of v, and checks it.
 func readDocument(key, v []byte) (storage.Document, error) {
 	if len(v) < documentHead {
-		return storage.Document{}, errCutOff
+		return storage.Document{}, errTruncated
 	}
 	d := storage.Document{
 		Key: append([]byte(nil), key...), Revision: binary.BigEndian.Uint64(v), Sum: binary.BigEndian.Uint32(v[8:]),
@@ -71,8 +71,7 @@ func readDocument(key, v []byte) (storage.Document, error) {
 	return d, nil
 }
 
-// A log has, beside the bucket of its records, its last sequence, the number of its
-// records, their bytes, and its label.
+// A log's header is stored as: last sequence, number of records, their bytes, label.
 const logHead = 8 + 8 + 8
 
 type logHeader struct {
@@ -89,7 +88,7 @@ func (h *logHeader) append(b []byte) []byte {
 
 func readLogHeader(v []byte) (h logHeader, err error) {
 	if len(v) < logHead {
-		return h, errCutOff
+		return h, errTruncated
 	}
 	return logHeader{
 		last: binary.BigEndian.Uint64(v), count: binary.BigEndian.Uint64(v[8:]), bytes: binary.BigEndian.Uint64(v[16:]),
@@ -97,5 +96,5 @@ func readLogHeader(v []byte) (h logHeader, err error) {
 	}, nil
 }
 
-// stored is the size of a stored record as the contract counts it.
-func stored(v []byte) uint64 { return uint64(max(len(v)-recordHead, 0)) }
+// storedSize returns the size of a stored record as the contract counts it.
+func storedSize(v []byte) uint64 { return uint64(max(len(v)-recordHead, 0)) }

@@ -8,8 +8,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// contents is all that a store holds. It is never changed once readers have it: a batch
-// makes another one, which shares with it what stayed.
+// contents is a snapshot of a store. It is immutable once readers have it: a batch makes a copy that shares the
+// unchanged parts.
 type contents struct {
 	logs      map[storage.LogID]*log
 	documents map[string]storage.Document
@@ -21,7 +21,7 @@ func newContents() *contents {
 	return &contents{logs: make(map[storage.LogID]*log), documents: make(map[string]storage.Document)}
 }
 
-// apply returns the contents after a batch, or why it is refused.
+// apply returns the contents after a batch, or the reason for refusing it.
 func (c *contents) apply(b *storage.Batch) (*contents, error) {
 	next := &contents{maps.Clone(c.logs), maps.Clone(c.documents), c.epoch, c.state}
 	for i := range b.Ops {
@@ -43,26 +43,26 @@ func (c *contents) operate(op *storage.Op) error {
 		if before != nil {
 			return storage.ErrLogExists
 		}
-		c.exchange(op.Log, &log{label: op.Label})
+		c.setLog(op.Log, &log{label: op.Label})
 		return nil
 	}
 	if before == nil {
 		return storage.ErrNoLog
 	}
 	if op.Kind == storage.Drop {
-		c.exchange(op.Log, nil)
+		c.setLog(op.Log, nil)
 		return nil
 	}
 	after, err := before.operate(op)
 	if err != nil {
 		return err
 	}
-	c.exchange(op.Log, after)
+	c.setLog(op.Log, after)
 	return nil
 }
 
-// exchange puts a log in the place of another; nil is none.
-func (c *contents) exchange(id storage.LogID, after *log) {
+// setLog replaces a log and updates the totals. nil deletes it.
+func (c *contents) setLog(id storage.LogID, after *log) {
 	if before := c.logs[id]; before != nil {
 		c.state.Records -= uint64(len(before.records))
 		c.state.Bytes -= before.bytes
@@ -85,12 +85,12 @@ func (c *contents) document(op *storage.Op) error {
 		delete(c.documents, key)
 		return nil
 	}
-	c.documents[key] = copied(op.Document)
+	c.documents[key] = cloneDocument(op.Document)
 	return nil
 }
 
-// copied is a document that shares no bytes: those of a batch are lent, those of a list given.
-func copied(d storage.Document) storage.Document {
+// cloneDocument returns a deep copy. A batch's bytes are only borrowed, and the caller owns a listed document.
+func cloneDocument(d storage.Document) storage.Document {
 	d.Key, d.Value = slices.Clone(d.Key), slices.Clone(d.Value)
 	return d
 }

@@ -1,4 +1,3 @@
-// Package diary is a storage driver in few lines: every batch is a line at the end of
-// one file, and everything is in memory besides. It is for reading, and for stores that are small: the
-// file only grows, and opening reads all of it.
+// Package diary is a minimal example storage driver. It appends each batch as a line to one file, and keeps all data in
+// memory too. It suits only small stores: the file never shrinks, and opening reads all of it.
 package diary

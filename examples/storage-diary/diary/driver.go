@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Driver makes stores that are a file each.
+// Driver makes stores that consist of one file.
 type Driver struct{}
 
 var (
@@ -16,7 +16,7 @@ var (
 	table = option.NewTable(file)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "diary",
@@ -27,11 +27,13 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// inFlight is how many bytes may wait for the disk.
+// inFlight limits the queued batches, in bytes.
 const inFlight = 16 << 20
 
-// Open reads the diary, or begins one.
-func (d Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) (storage.Store, storage.Opening, error) {
+// Open reads the file, or creates it.
+func (d Driver) Open(
+	ctx context.Context, settings *option.Settings, _ host.Host,
+) (storage.Store, storage.Opening, error) {
 	w := &writer{path: file.Get(settings)}
 	opening, err := w.Reopen(ctx)
 	if err != nil {

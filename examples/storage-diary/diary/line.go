@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// entry is what a line holds: an epoch that began, or a batch.
+// entry is the content of a line: the start of an epoch, or a batch.
 type entry struct {
 	Epoch uint64         `json:",omitempty"`
 	Batch *storage.Batch `json:",omitempty"`
@@ -20,7 +20,7 @@ type entry struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// appendLine adds an entry to lines: eight digits of checksum, a blank, and JSON.
+// appendLine appends an entry to lines: eight digits of checksum, a space, and JSON.
 func appendLine(lines []byte, e entry) ([]byte, error) {
 	text, err := json.Marshal(e)
 	if err != nil {
@@ -42,8 +42,8 @@ func parseLine(line []byte) (entry, error) {
 
 func place(path string, offset int64) string { return fmt.Sprintf("%s, offset %d", path, offset) }
 
-// replay reads a diary and returns where its last whole line ends. What follows it is the beginning of a batch that
-// was never done; a line in the middle that is not as it was written is damage.
+// replay reads a diary and returns the end of its last complete line. Anything after that is a torn write. A complete
+// line with a wrong checksum is damage.
 func replay(path string) (*contents, int64, error) {
 	text, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -63,7 +63,11 @@ func replay(path string) (*contents, int64, error) {
 			c, err = c.apply(e.Batch)
 		}
 		if err != nil {
-			return nil, 0, &storage.DamageError{Damage: storage.Damage{Where: place(path, end), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true}}
+			return nil, 0, &storage.DamageError{
+				Damage: storage.Damage{
+					Where: place(path, end), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true,
+				},
+			}
 		}
 		c.epoch = max(c.epoch, e.Epoch)
 		end, rest = end+int64(len(line)+1), after

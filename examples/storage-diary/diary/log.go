@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// log is one log, never changed once readers have it.
+// log is one log. It is immutable once readers have it.
 type log struct {
 	label   string
 	last    uint64
@@ -25,7 +25,9 @@ func (l *log) operate(op *storage.Op) (*log, error) {
 			return nil, fmt.Errorf("%w: %d, the last is %d", storage.ErrSequence, first, l.last)
 		}
 		for _, r := range op.Records {
-			r.Subject, r.Header, r.Payload = slices.Clone(r.Subject), slices.Clone(r.Header), slices.Clone(r.Payload)
+			r.Subject = slices.Clone(r.Subject)
+			r.Header = slices.Clone(r.Header)
+			r.Payload = slices.Clone(r.Payload)
 			after.records = append(after.records, r)
 			after.bytes += uint64(r.Size())
 			after.last = r.Seq
@@ -40,7 +42,7 @@ func (l *log) operate(op *storage.Op) (*log, error) {
 	case storage.TruncateAfter:
 		after.cut(after.above(op.Seq), len(after.records))
 		after.last = min(after.last, op.Seq)
-	case storage.Repair: // what is damaged is not opened, so nothing here is
+	case storage.Repair: // a damaged diary does not open, so there is nothing to repair
 		if last := op.Records[len(op.Records)-1].Seq; last > l.last {
 			return nil, fmt.Errorf("%w: %d was never there", storage.ErrSequence, last)
 		}
@@ -48,13 +50,14 @@ func (l *log) operate(op *storage.Op) (*log, error) {
 	return &after, nil
 }
 
-// index is where the first record at seq or above is.
+// index returns the position of the first record at or above seq.
 func (l *log) index(seq uint64) int {
-	i, _ := slices.BinarySearchFunc(l.records, seq, func(r storage.Record, seq uint64) int { return cmp.Compare(r.Seq, seq) })
+	i, _ := slices.BinarySearchFunc(l.records, seq,
+		func(r storage.Record, seq uint64) int { return cmp.Compare(r.Seq, seq) })
 	return i
 }
 
-// above is where the first record above seq is.
+// above returns the position of the first record above seq.
 func (l *log) above(seq uint64) int {
 	if seq >= l.last {
 		return len(l.records)
@@ -62,7 +65,7 @@ func (l *log) above(seq uint64) int {
 	return l.index(seq + 1)
 }
 
-// cut takes out the records from i up to, but without, j. It copies the others: readers have the old row.
+// cut removes the records in [i, j). It copies the others, because readers may hold the old slice.
 func (l *log) cut(i, j int) {
 	for _, r := range l.records[i:max(i, j)] {
 		l.bytes -= uint64(r.Size())

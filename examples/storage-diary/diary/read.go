@@ -52,7 +52,7 @@ func (l *log) readListed(q *storage.Query, f *storage.Frame) {
 	}
 }
 
-// full tells whether a page has no room for one more record. The first one always has.
+// full reports whether a page has no room for another record. The first record always fits.
 func full(q *storage.Query, f *storage.Frame, r *storage.Record) bool {
 	size := r.Size()
 	for i := range f.Records {
@@ -81,7 +81,7 @@ func (w *writer) Documents(_ context.Context, from, to []byte, n int) ([]storage
 	var list []storage.Document
 	for _, key := range slices.Sorted(maps.Keys(documents)) {
 		if key >= string(from) && (to == nil || key < string(to)) && len(list) < n {
-			list = append(list, copied(documents[key]))
+			list = append(list, cloneDocument(documents[key]))
 		}
 	}
 	return list, nil

@@ -39,10 +39,13 @@ func (w *writer) Apply(_ context.Context, batches []*storage.Batch) (int, error)
 			refusal = err
 			break
 		}
-		if lines, err = appendLine(lines, entry{Batch: b}); err != nil {
+		lines, err = appendLine(lines, entry{Batch: b})
+		if err != nil {
 			return 0, err
 		}
-		draft, durable, applied = next, durable || b.Durability == storage.Durable, applied+1
+		draft = next
+		durable = durable || b.Durability == storage.Durable
+		applied++
 	}
 	if err := w.write(lines, durable); err != nil {
 		return 0, err
@@ -66,8 +69,8 @@ func (w *writer) write(lines []byte, durable bool) error {
 // Sync implements [storage.Applier].
 func (w *writer) Sync(context.Context) error { return w.file.Sync() }
 
-// Reopen reads the whole diary and begins an epoch. After a failure nobody knows what is in the file, so
-// that reading it is the way to find out, and readers keep what they have until then.
+// Reopen reads the whole diary and starts a new epoch. After a failed write, only reading the file shows what it holds.
+// Readers keep the old contents until then.
 func (w *writer) Reopen(context.Context) (storage.Opening, error) {
 	if err := w.release(); err != nil {
 		return storage.Opening{}, err
@@ -92,10 +95,11 @@ func (w *writer) open() (storage.Opening, error) {
 	if err != nil {
 		return storage.Opening{}, err
 	}
-	if w.file, err = os.OpenFile(w.path, os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+	w.file, err = os.OpenFile(w.path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
 		return storage.Opening{}, err
 	}
-	if err := errors.Join(w.file.Truncate(end), syncFolder(w.path)); err != nil { // a line that was not finished
+	if err := errors.Join(w.file.Truncate(end), syncFolder(w.path)); err != nil { // drops a torn write
 		return storage.Opening{}, err
 	}
 	w.end = end
@@ -112,7 +116,7 @@ func (w *writer) open() (storage.Opening, error) {
 	return storage.Opening{Epoch: found.epoch, Previous: previous, Class: storage.SurvivesPower}, nil
 }
 
-// syncFolder makes a new file's name durable. Windows does it by itself.
+// syncFolder makes a new file's name durable. Windows needs no call for that.
 func syncFolder(path string) error {
 	if runtime.GOOS == "windows" {
 		return nil
@@ -133,7 +137,7 @@ func (w *writer) Close(context.Context) (storage.State, error) {
 	return w.contents.Load().state, errors.Join(err, w.release())
 }
 
-// release lets go of file and lock.
+// release closes the file and releases the lock.
 func (w *writer) release() error {
 	var err error
 	if w.file != nil {
@@ -146,7 +150,7 @@ func (w *writer) release() error {
 	return err
 }
 
-// Check reads lines of the file again. The cursor is where the next one begins.
+// Check verifies the file's lines. The cursor is the offset of the next line.
 func (w *writer) Check(_ context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	var from int64
 	if cursor != nil {
@@ -165,7 +169,9 @@ func (w *writer) Check(_ context.Context, cursor []byte, budget int64) (storage.
 			return slice, nil
 		}
 		if _, err := parseLine(line); err != nil {
-			slice.Damage = append(slice.Damage, storage.Damage{Where: place(w.path, from), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true})
+			slice.Damage = append(slice.Damage, storage.Damage{
+				Where: place(w.path, from), Bytes: uint64(len(line)), Why: err.Error(), Acknowledged: true,
+			})
 		}
 		slice.Bytes += int64(len(line) + 1)
 		from, rest = from+int64(len(line)+1), after

@@ -1,4 +1,3 @@
-// Package orders is an example of two transforms: one gives subjects the name of a
-// tenant, which depends on the subject alone, the other looks at each message and
-// rejects those that are not JSON.
+// Package orders has two example transforms. Tenant prefixes subjects with a tenant's name, and depends only on the
+// subject. JSON inspects each message and rejects invalid JSON.
 package orders

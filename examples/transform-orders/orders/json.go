@@ -9,12 +9,12 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// JSON makes transformers that reject what is not JSON.
+// JSON makes transformers that reject payloads which are not valid JSON.
 type JSON struct{}
 
 var noOptions = option.NewTable()
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, hooks and options.
 func (JSON) Describe() transform.Description {
 	return transform.Description{
 		Name:    "json",
@@ -32,7 +32,7 @@ func (JSON) Open(context.Context, *option.Settings, host.Host) (transform.Transf
 
 type checker struct{}
 
-// Transform sees every message.
+// Transform is called for every message.
 func (checker) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	for _, m := range batch.Messages {
 		if json.Valid(m.Payload) {

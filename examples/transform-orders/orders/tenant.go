@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Tenant makes transformers that put the name of a tenant before subjects.
+// Tenant makes transformers that prefix subjects with a tenant's name.
 type Tenant struct{}
 
 var (
@@ -18,7 +18,7 @@ var (
 	tenantTable = option.NewTable(tenant)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, hooks and options.
 func (Tenant) Describe() transform.Description {
 	return transform.Description{
 		Name:       "tenant",
@@ -40,10 +40,10 @@ func (Tenant) Open(_ context.Context, settings *option.Settings, _ host.Host) (t
 	return prefix(name + "."), nil
 }
 
-// prefix is what subjects begin with.
+// prefix is a transformer that prepends itself to subjects.
 type prefix string
 
-// Transform is asked once for each subject.
+// Transform is called once for each subject; the broker caches the result.
 func (p prefix) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	for _, m := range batch.Messages {
 		subject := append(answer.Scratch(len(p)+len(m.Subject)), p...)

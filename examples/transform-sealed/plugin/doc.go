@@ -1,2 +1,2 @@
-// Command plugin is the driver that encrypts payloads as a program that a broker runs as a process of its own.
+// Command plugin runs the sealed driver as a process plugin.
 package main

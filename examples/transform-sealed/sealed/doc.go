@@ -1,3 +1,3 @@
-// Package sealed is an example of a transform that encrypts payloads: they are sealed when they are published and opened for
-// subscribers, so that streams, their backups and other servers hold what only the key's owner can read.
+// Package sealed is an example transform that encrypts payloads on publish and decrypts them on delivery, so that
+// streams, backups and other servers hold only ciphertext.
 package sealed

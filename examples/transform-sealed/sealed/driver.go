@@ -14,9 +14,9 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// Driver makes transformers that seal payloads on publish and open them on deliver.
+// Driver makes transformers that encrypt payloads on publish and decrypt them on delivery.
 type Driver struct {
-	nonces func([]byte) // fills them; nil: with random bytes
+	nonces func([]byte) // fills a nonce; nil means random bytes
 }
 
 var (
@@ -24,7 +24,7 @@ var (
 	table = option.NewTable(key)
 )
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, hooks and options.
 func (Driver) Describe() transform.Description {
 	return transform.Description{
 		Name:    "sealed",
@@ -36,15 +36,15 @@ func (Driver) Describe() transform.Description {
 	}
 }
 
-// Open refuses a key of another length.
+// Open validates the key.
 func (d Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (transform.Transformer, error) {
 	bytes, err := base64.StdEncoding.DecodeString(key.Get(settings))
 	if err != nil || len(bytes) != chacha20poly1305.KeySize {
 		return nil, errors.New("a key is 32 bytes in base64")
 	}
-	seal, err := chacha20poly1305.NewX(bytes) // with nonces so long that random ones never meet
+	seal, err := chacha20poly1305.NewX(bytes) // its nonces are long enough to choose at random
 	if d.nonces == nil {
-		d.nonces = func(b []byte) { rand.Read(b) } // which never fails
+		d.nonces = func(b []byte) { rand.Read(b) } // never fails
 	}
 	return sealer{seal, d.nonces}, err
 }
@@ -54,7 +54,7 @@ type sealer struct {
 	nonces func([]byte)
 }
 
-// Transform seals or opens each payload: the nonce comes first, the encrypted payload after it.
+// Transform encrypts or decrypts each payload. The nonce precedes the ciphertext.
 func (s sealer) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	for _, m := range batch.Messages {
 		if batch.Hook == transform.OnPublish {

@@ -18,19 +18,20 @@ import (
 
 // Command returns `trellis cluster`.
 func Command() *cli.Command {
-	return &cli.Command{Name: "cluster", Usage: "administer a JetStream or streaming cluster", Commands: []*cli.Command{{
-		Name:  "rescue",
-		Usage: "restart the groups that have lost their majority for good",
-		Description: "Finds the meta group and the streams that cannot elect a leader, and restarts each from " +
-			"the most recent replica that is online. What only the missing servers had is lost, even if they " +
-			"return. Make sure that they are stopped, not merely cut off. Without --yes it only prints the plan. " +
-			connect.ServerHelp + `
+	return &cli.Command{Name: "cluster", Usage: "administer a JetStream or streaming cluster",
+		Commands: []*cli.Command{{
+			Name:  "rescue",
+			Usage: "restart the groups that have lost their majority for good",
+			Description: "Finds the meta group and the streams that cannot elect a leader, and restarts each from " +
+				"the most recent replica that is online. What only the missing servers had is lost, even if they " +
+				"return. Make sure that they are stopped, not merely cut off. Without --yes it only prints the plan. " +
+				connect.ServerHelp + `
 
    trellis cluster rescue -c server.conf --yes`,
-		Flags: append(connect.ServerFlags(), &cli.BoolFlag{Name: "yes", Usage: "do it"},
-			&cli.BoolFlag{Name: "streaming", Usage: "rescue the NATS Streaming cluster instead of JetStream"}),
-		Action: rescue,
-	}}}
+			Flags: append(connect.ServerFlags(), &cli.BoolFlag{Name: "yes", Usage: "do it"},
+				&cli.BoolFlag{Name: "streaming", Usage: "rescue the NATS Streaming cluster instead of JetStream"}),
+			Action: rescue,
+		}}}
 }
 
 func rescue(ctx context.Context, cmd *cli.Command) error {

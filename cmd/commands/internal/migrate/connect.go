@@ -147,7 +147,7 @@ func dial(cmd *cli.Command, side string, pair int) (*nats.Conn, error) {
 	return conn, nil
 }
 
-// hosts returns a list of URLs without what may be secret.
+// hosts returns a list of URLs without credentials.
 func hosts(servers string) string {
 	var all []string
 	for server := range strings.SplitSeq(servers, ",") {

@@ -25,13 +25,14 @@ func (f files) addBuild(b *build) error {
 	return err
 }
 
-// Cases of the examples that projects begin with.
+// Test cases for the examples that new projects start from.
 const (
 	tenantCases = `{
   "settings": { "tenant": "acme" },
   "invalid": { "no tenant": {}, "two tokens": { "tenant": "a.b" } },
   "cases": [
-    { "name": "any", "message": { "subject": "orders.new", "payload": "{}" }, "becomes": [{ "subject": "ACME.orders.new", "payload": "{}" }] }
+    { "name": "any", "message": { "subject": "orders.new", "payload": "{}" },
+      "becomes": [{ "subject": "ACME.orders.new", "payload": "{}" }] }
   ]
 }
 `
@@ -39,7 +40,8 @@ const (
   "settings": { "phrase": "open sesame" },
   "invalid": { "no phrase": {}, "a short one": { "phrase": "sesame" } },
   "cases": [
-    { "name": "known", "attempt": { "user": "ann", "password": "open sesame" }, "outcome": "accept", "identity": { "user": "ann", "key": "ann" } },
+    { "name": "known", "attempt": { "user": "ann", "password": "open sesame" },
+      "outcome": "accept", "identity": { "user": "ann", "key": "ann" } },
     { "name": "unknown", "attempt": { "user": "ann", "password": "open barley" }, "outcome": "reject" },
     { "name": "no name", "attempt": {}, "outcome": "not mine" }
   ]
@@ -53,8 +55,7 @@ const (
 `
 )
 
-// contracts are the cases, and how the plugin stands in a configuration, by contract. PLACE
-// stands for the artefact.
+// contracts holds the test cases and the configuration for each contract. PLACE is replaced by the artefact.
 var contracts = map[string]struct{ cases, configuration string }{
 	"transform": {tenantCases, `# Prefixes subjects on orders.> with the name of a tenant.
 transforms: [
@@ -75,8 +76,8 @@ storage: {
 `},
 }
 
-// steered is the part of the configuration that lets commands reach the broker.
-const steered = `
+// adminSocketConfig is the part of the configuration that lets commands reach the broker.
+const adminSocketConfig = `
 # The socket for "trellis plugin status -c NAME.conf" and "trellis plugin reload -c NAME.conf".
 admin_socket: "NAME.sock"
 `
@@ -99,7 +100,7 @@ func (p *Project) addConfiguration(f files) error {
 		place = fmt.Sprintf("script: %q", b.Artefact)
 	}
 	text := cmp.Or(f[p.Name+".conf"], contracts[p.Contract].configuration)
-	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(text + steered)
+	f[p.Name+".conf"] = strings.NewReplacer("NAME", p.Name, "PLACE", place).Replace(text + adminSocketConfig)
 	return nil
 }
 

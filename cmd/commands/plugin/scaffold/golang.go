@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/examples"
 )
 
-// Drivers that are no examples by themselves.
+// Drivers that have no standalone example.
 var (
 	//go:embed templates/memory.go.txt
 	memoryDriver string
@@ -17,16 +17,16 @@ var (
 	phraseDriver string
 )
 
-// goSource is the driver that a project in Go begins with.
+// goSource is the driver that a Go project starts from.
 type goSource struct {
 	driver string   // its type
 	field  string   // of Drivers
-	text   string   // its source; empty when it is among the files
+	text   string   // its source; empty if it is in files
 	from   string   // a folder of the examples
-	files  []string // that are taken from there
+	files  []string // copied from that folder
 }
 
-// goSources are by contract.
+// goSources holds the driver for each contract.
 var goSources = map[string]goSource{
 	"transform": {driver: "Tenant", field: "Transform", from: "transform-orders/orders", files: []string{"tenant.go"}},
 	"auth":      {driver: "Driver", field: "Auth", text: phraseDriver},
@@ -36,7 +36,7 @@ var goSources = map[string]goSource{
 	},
 }
 
-// goProcess is a program that a broker runs.
+// goProcess returns a project for a process plugin.
 func goProcess(p *Project) (files, error) {
 	f, err := p.goDriver()
 	if err != nil {
@@ -60,7 +60,7 @@ func main() { plugin.Serve(plugin.Drivers{%s: driver.%s{}}) }
 	return f, f.addBuild(&build{Artefact: p.Name, Command: []string{"go", "build", "-trimpath", "-o", p.Name, "."}})
 }
 
-// goModule is a WASM module.
+// goModule returns a project for a WASM module.
 func goModule(p *Project) (files, error) {
 	f, err := p.goDriver()
 	if err != nil {
@@ -85,12 +85,13 @@ func main() {}
 	}
 	module := p.Name + ".wasm"
 	return f, f.addBuild(&build{
-		Artefact: module, Command: []string{"go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "."},
-		Env: map[string]string{"GOOS": "wasip1", "GOARCH": "wasm"},
+		Artefact: module,
+		Command:  []string{"go", "build", "-trimpath", "-buildmode=c-shared", "-ldflags=-s -w", "-o", module, "."},
+		Env:      map[string]string{"GOOS": "wasip1", "GOARCH": "wasm"},
 	})
 }
 
-// goDriver is the driver's package.
+// goDriver returns the files of the driver's package.
 func (p *Project) goDriver() (files, error) {
 	source, f := goSources[p.Contract], make(files)
 	for _, name := range source.files {
@@ -102,7 +103,8 @@ func (p *Project) goDriver() (files, error) {
 		if p.Contract == "transform" {
 			changes[`Name:( +)"tenant"`] = `Name:$1"NAME"`
 		}
-		if f["driver/"+name], err = p.named(string(text), changes); err != nil {
+		f["driver/"+name], err = p.named(string(text), changes)
+		if err != nil {
 			return nil, err
 		}
 	}

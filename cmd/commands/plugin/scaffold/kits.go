@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk"
 )
 
-// Authenticators in languages other than Go. Transforms are those of the examples.
+// Authenticators in languages other than Go. Transforms come from the examples.
 var (
 	//go:embed templates/phrase.c
 	phraseC string
@@ -17,13 +17,14 @@ var (
 	phraseRust string
 )
 
-// named is a source with the project's name in the place of NAME, after some changes.
+// named applies changes to a source, and replaces NAME by the project's name.
 func (p *Project) named(source string, changes map[string]string) (string, error) {
 	source, err := renamed(source, changes)
 	return strings.ReplaceAll(source, "NAME", p.Name), err
 }
 
-// guest reads the source of a guest: an authenticator of ours, or one of the examples, which are the transform tenant and the store shelf.
+// guest returns the source of a guest: an authenticator template, the example transform tenant, or the example store
+// shelf.
 func (p *Project) guest(transform, store, authenticator string) (string, error) {
 	example := transform
 	switch p.Contract {
@@ -36,7 +37,9 @@ func (p *Project) guest(transform, store, authenticator string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return p.named(string(text), map[string]string{`"name": "(tenant|shelf)",\s+"summary"`: `"name": "NAME", "summary"`})
+	return p.named(string(text), map[string]string{
+		`"name": "(tenant|shelf)",\s+"summary"`: `"name": "NAME", "summary"`,
+	})
 }
 
 func c(p *Project) (files, error) {
@@ -49,7 +52,8 @@ func c(p *Project) (files, error) {
 		return nil, err
 	}
 	return f, f.addBuild(&build{Artefact: p.Name + ".wasm", Command: []string{
-		"clang", "--target=wasm32", "-mbulk-memory", "-O2", "-nostdlib", "-Wall", "-Wextra", "-Ikit", "-Wl,--no-entry", "-Wl,--strip-debug",
+		"clang", "--target=wasm32", "-mbulk-memory", "-O2", "-nostdlib", "-Wall", "-Wextra", "-Ikit", "-Wl,--no-entry",
+		"-Wl,--strip-debug",
 		"-o", p.Name + ".wasm", p.Name + ".c",
 	}})
 }
@@ -64,7 +68,8 @@ func rust(p *Project) (files, error) {
 		return nil, err
 	}
 	manifest, err := p.named(string(crate), map[string]string{
-		`name = "tenant"`: `name = "NAME"`, `src/tenant.rs`: `src/lib.rs`, `path = "[./]*sdk/guest/rust"`: `path = "kit"`,
+		`name = "tenant"`: `name = "NAME"`, `src/tenant.rs`: `src/lib.rs`,
+		`path = "[./]*sdk/guest/rust"`: `path = "kit"`,
 	})
 	if err != nil {
 		return nil, err
@@ -80,7 +85,7 @@ func rust(p *Project) (files, error) {
 	})
 }
 
-// packageManifest tells npm how a module is made, and of what.
+// packageManifest is the package.json of an AssemblyScript project.
 const packageManifest = `{
   "name": "NAME",
   "private": true,
@@ -103,7 +108,8 @@ func assemblyScript(p *Project) (files, error) {
 	if err := f.copy(sdk.Sources, "guest/assemblyscript", "kit"); err != nil {
 		return nil, err
 	}
-	if f["package.json"], err = p.named(packageManifest, nil); err != nil {
+	f["package.json"], err = p.named(packageManifest, nil)
+	if err != nil {
 		return nil, err
 	}
 	return f, f.addBuild(&build{Artefact: p.Name + ".wasm", Command: []string{"npm", "run", "--silent", "build"}})

@@ -101,7 +101,7 @@ func (f files) addPackages(root string, packages []string) error {
 	return nil
 }
 
-// unpack adds the modules of others and returns the list of them, as it stands in modules.txt.
+// unpack adds the vendored third-party modules and returns their entries for modules.txt.
 func (f files) unpack() (list string, err error) {
 	decoder, err := zstd.NewReader(bytes.NewReader(vendored))
 	if err != nil {

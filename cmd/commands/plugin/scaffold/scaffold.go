@@ -14,7 +14,7 @@ import (
 	"sync"
 )
 
-// Project is what a new project is to be.
+// Project describes a new project.
 type Project struct {
 	// Name of the plugin and of its driver: lower-case letters, digits and dashes.
 	Name string
@@ -24,7 +24,7 @@ type Project struct {
 	Language string
 }
 
-// kits write what a project has in a language.
+// kits holds the function that generates a project in each language.
 var kits = map[string]func(*Project) (files, error){
 	"go":             goProcess,
 	"go-wasm":        goModule,
@@ -35,17 +35,17 @@ var kits = map[string]func(*Project) (files, error){
 	"typescript":     typeScript,
 }
 
-// Languages lists what projects can be written in.
+// Languages lists the supported languages.
 func Languages() []string { return slices.Sorted(maps.Keys(kits)) }
 
-// Contracts lists what projects can serve.
-func Contracts() []string { return slices.Sorted(maps.Keys(served)) }
+// Contracts lists the supported contracts.
+func Contracts() []string { return slices.Sorted(maps.Keys(languagesOf)) }
 
-// files are those of a project, by their paths in it, with slashes.
+// files maps slash-separated paths in a project to their contents.
 type files map[string]string
 
-// served lists the languages that have a kit for a contract.
-var served = map[string][]string{
+// languagesOf lists the languages that have a kit for each contract.
+var languagesOf = map[string][]string{
 	"auth":      {"c", "go", "go-wasm", "python", "rust", "typescript"},
 	"storage":   {"c", "go", "go-wasm"},
 	"transform": {"assemblyscript", "c", "go", "go-wasm", "python", "rust", "typescript"},
@@ -60,10 +60,11 @@ func (p *Project) Write(folder string) error {
 	switch kit := kits[p.Language]; {
 	case !validName().MatchString(p.Name):
 		return fmt.Errorf("%q is not a valid plugin name: want lower-case letters, digits and dashes", p.Name)
-	case served[p.Contract] == nil:
+	case languagesOf[p.Contract] == nil:
 		return fmt.Errorf("unknown contract %q, want one of: %s", p.Contract, strings.Join(Contracts(), ", "))
-	case kit == nil || !slices.Contains(served[p.Contract], p.Language):
-		return fmt.Errorf("there is no kit for %s in %q, only in %s", p.Contract, p.Language, strings.Join(served[p.Contract], ", "))
+	case kit == nil || !slices.Contains(languagesOf[p.Contract], p.Language):
+		return fmt.Errorf("there is no kit for %s in %q, only in %s",
+			p.Contract, p.Language, strings.Join(languagesOf[p.Contract], ", "))
 	}
 	if entries, err := os.ReadDir(folder); len(entries) > 0 {
 		return fmt.Errorf("%s is not empty", folder)
@@ -95,7 +96,7 @@ func (f files) write(folder string) error {
 	return nil
 }
 
-// copy adds what lies at from, a file or a folder, below to. Tests stay where they are.
+// copy adds the file or folder from under the path to, without tests.
 func (f files) copy(sources fs.FS, from, to string) error {
 	return fs.WalkDir(sources, from, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || strings.HasSuffix(name, "_test.go") || strings.Contains(name, "/testdata/") {
@@ -107,7 +108,7 @@ func (f files) copy(sources fs.FS, from, to string) error {
 	})
 }
 
-// renamed is a source in which something is named differently.
+// renamed replaces the matches of each regular expression in changes. One that matches nothing is an error.
 func renamed(source string, changes map[string]string) (string, error) {
 	for _, old := range slices.Sorted(maps.Keys(changes)) {
 		found := regexp.MustCompile(old)

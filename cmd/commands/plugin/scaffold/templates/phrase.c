@@ -1,4 +1,4 @@
-/* Lets in who knows a phrase, under any name. */
+/* Accepts any user name with the right passphrase. */
 #include "trellis.h"
 
 TRELLIS_MANIFEST({
@@ -24,7 +24,7 @@ void trellis_authenticate(trellis_bytes attempt, int64_t now) {
     (void)now;
     trellis_bytes user = trellis_field(attempt, TRELLIS_ATTEMPT_USER), said = trellis_field(attempt, TRELLIS_ATTEMPT_PASSWORD);
     if (user.size == 0)
-        return; /* whoever says no name is for the next authenticator */
+        return; /* no user name: left to the next authenticator */
     uint32_t different = said.size ^ length;
     for (uint32_t i = 0; i < length && i < said.size; i++)
         different |= said.at[i] ^ phrase[i];

@@ -26,7 +26,7 @@ impl Authenticate for Phrase {
     }
 }
 
-/// Compares in a time that does not tell where the first difference is.
+/// Compares in constant time.
 fn equal(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |different, (x, y)| different | (x ^ y)) == 0
 }

@@ -11,22 +11,23 @@ import (
 )
 
 var (
-	errForgets    = errors.New("the store is volatile, replacing its module would lose all data")
+	errVolatile   = errors.New("the store is volatile, replacing its module would lose all data")
 	errOtherStore = errors.New("the module is not a store of the same name, capabilities and limits")
-	errExchanged  = fmt.Errorf("%w: its module was replaced", storage.ErrStopped)
+	errSwapped    = fmt.Errorf("%w: its module was replaced", storage.ErrStopped)
 )
 
-// restart has the stores that are open go on in the module as it is now.
+// restart switches the open stores to the module's current file.
 func (d *storageDriver) restart(ctx context.Context, a *artefact.Artefact) error {
 	was := d.Describe()
 	if was.Capabilities&storage.Persistent == 0 {
-		return errForgets
+		return errVolatile
 	}
 	fresh, _, err := readPlugin(ctx, a)
 	if err != nil {
 		return err
 	}
-	if is := fresh.manifest.Storage; is == nil || is.Name != was.Name || is.Capabilities != was.Capabilities || is.Limits != was.Limits {
+	if is := fresh.manifest.Storage; is == nil || is.Name != was.Name || is.Capabilities != was.Capabilities ||
+		is.Limits != was.Limits {
 		return errOtherStore
 	}
 	fresh.figures = d.plugin.figures
@@ -35,16 +36,16 @@ func (d *storageDriver) restart(ctx context.Context, a *artefact.Artefact) error
 		if err != nil {
 			return err
 		}
-		if err := open.(*applier).exchange(p); err != nil {
+		if err := open.(*applier).swapProgram(p); err != nil {
 			return errors.Join(err, p.close(ctx))
 		}
 	}
 	return nil
 }
 
-// exchange closes the store and has a program open it, which from then on is the applier's to close. If that finds anything else than
-// there was, the old one opens it again.
-func (a *applier) exchange(fresh *program) error {
+// swapProgram closes the store and reopens it with another program, which the applier then owns. If the new program
+// finds a different state, the old one reopens the store.
+func (a *applier) swapProgram(fresh *program) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err := a.askLocked(&frame.Question{Call: frame.Sync}, new(frame.Reply), func() {}); err != nil {
@@ -57,10 +58,10 @@ func (a *applier) exchange(fresh *program) error {
 	old := a.program
 	a.program = fresh
 	if err = a.resume(); err == nil {
-		err = continues(a.untold, final)
+		err = checkContinuity(a.unreported, final)
 	}
 	if err != nil {
-		_, _ = a.shut() // what is wrong with it is known
+		_, _ = a.shut() // err already describes the failure
 		a.program = old
 		return errors.Join(err, a.resume())
 	}
@@ -68,27 +69,27 @@ func (a *applier) exchange(fresh *program) error {
 	return nil
 }
 
-// continues returns why a store that was opened cannot take the place of one that ended in a state.
-func continues(o *storage.Opening, final storage.State) error {
+// checkContinuity returns an error unless a reopened store is writable and has the final state of the closed one.
+func checkContinuity(o *storage.Opening, final storage.State) error {
 	if o.Previous != final {
 		return fmt.Errorf("the new module found a different store state: %+v, expected %+v", o.Previous, final)
 	}
 	return o.Unwritable
 }
 
-// resume opens the store in an epoch of which Reopen is to tell. The caller holds mu.
+// resume opens the store in a new epoch, which the next Reopen reports. The caller holds mu.
 func (a *applier) resume() error {
 	opening, err := a.begin()
 	if err == nil {
-		a.untold = &opening
+		a.unreported = &opening
 	}
 	return err
 }
 
-// own closes the program of the exchange before, and keeps another. The caller holds mu.
+// own takes ownership of a program, and closes that of the previous swap. The caller holds mu.
 func (a *applier) own(p *program) {
 	if a.owned != nil {
-		a.owned.close(context.Background()) // its instance is closed, and nothing else could fail
+		a.owned.close(context.Background()) // cannot fail once its instance is closed
 	}
 	a.owned = p
 }

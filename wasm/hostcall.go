@@ -12,29 +12,30 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
-// appeal is how a guest asks the broker for what every driver can ask of sdk/host. What of that is granted is for the host to say. It returns how long the answer
-// is, which the guest then fetches.
-func appeal(i *instance, stack []uint64) {
+// hostCall implements the import "host", through which a guest calls sdk/host. The host enforces the grants. It returns
+// the length of the response, which the guest then fetches.
+func hostCall(i *instance, stack []uint64) {
 	var a frame.Appeal
 	var r frame.Ruling
-	if r.Failure = frame.ReadAppeal(i.piece(stack[0], stack[1]), &a); r.Failure == nil {
-		r.Failure = i.rule(&a, &r)
+	r.Failure = frame.ReadAppeal(i.memoryAt(stack[0], stack[1]), &a)
+	if r.Failure == nil {
+		r.Failure = i.serveHostCall(&a, &r)
 	}
 	if r.Failure != nil && !errors.Is(r.Failure, host.ErrNotGranted) && !isBadHash(r.Failure) {
 		i.serviceFailed = true
 	}
-	i.ruling = frame.AppendRuling(i.ruling[:0], a.Call, &r)
-	stack[0] = uint64(len(i.ruling))
+	i.hostResponse = frame.AppendRuling(i.hostResponse[:0], a.Call, &r)
+	stack[0] = uint64(len(i.hostResponse))
 }
 
-// fetch copies the last answer to an appeal into memory of the guest.
+// fetch copies the response of the last host call into the guest's memory.
 func fetch(i *instance, stack []uint64) {
-	copy(i.piece(stack[0], uint64(len(i.ruling))), i.ruling)
-	i.ruling = i.ruling[:0]
+	copy(i.memoryAt(stack[0], uint64(len(i.hostResponse))), i.hostResponse)
+	i.hostResponse = i.hostResponse[:0]
 }
 
-func (i *instance) rule(a *frame.Appeal, r *frame.Ruling) (err error) {
-	h := i.seat.host
+func (i *instance) serveHostCall(a *frame.Appeal, r *frame.Ruling) (err error) {
+	h := i.hostState.host
 	switch a.Call {
 	case frame.Announce:
 		if i.program.script != nil {
@@ -69,7 +70,7 @@ func (i *instance) rule(a *frame.Appeal, r *frame.Ruling) (err error) {
 // compute does the cryptography of an authenticator. No fuel pays for it, so a transform, which a tenant may own, is
 // refused.
 func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
-	if i.seat.contract != frame.Auth {
+	if i.hostState.contract != frame.Auth {
 		return fmt.Errorf("%w: only an authenticator can call %s", host.ErrNotGranted, a.Call)
 	}
 	switch a.Call {
@@ -86,7 +87,7 @@ func (i *instance) compute(a *frame.Appeal, r *frame.Ruling) (err error) {
 	return err
 }
 
-// isBadHash reports whether a verification has failed for a reason that does not pass.
+// isBadHash reports whether a verification has failed permanently, because of the hash.
 func isBadHash(err error) bool {
 	return errors.Is(err, password.ErrUnknown) || errors.Is(err, password.ErrTooCostly)
 }

@@ -21,21 +21,21 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/frame"
 )
 
-// How much a guest may write to the log.
+// The limits of a guest's log output.
 const (
 	linesPerSecond = 100
 	maxLine        = 4 << 10
 )
 
-// seat is the broker as all instances of an open guest see it together.
-type seat struct {
+// hostState is the host-side state that all instances of an open guest share.
+type hostState struct {
 	host   host.Host
 	grants grants
-	files  reach // nil when none are granted
-	shadow bool  // the guest is in a shadow run, and what it counts is discarded
+	files  fileSystem // nil when none are granted
+	shadow bool       // the guest is in a shadow run, and what it counts is discarded
 	// contract is that of the driver. It is zero while the guest only describes itself.
 	contract frame.Contract
-	// secrets removes the secret settings from what the guest says. It is nil before the guest has any.
+	// secrets redacts the secret settings in the guest's output. It is nil until the guest has settings.
 	secrets *strings.Replacer
 
 	payer      budget.Payer
@@ -46,48 +46,50 @@ type seat struct {
 	mu     sync.Mutex // guards all below
 	state  map[string][]byte
 	size   int64     // of state
-	second time.Time // when the lines below began to be counted
+	second time.Time // the start of the current rate limit window
 	lines  int
 }
 
 // shadowHost is the host of a transform, which knows whether that is in a shadow run.
 type shadowHost interface{ Shadow() bool }
 
-func newSeat(h host.Host, g grants) (*seat, error) {
-	s := &seat{host: h, grants: g, state: make(map[string][]byte)}
+func newHostState(h host.Host, g grants) (*hostState, error) {
+	s := &hostState{host: h, grants: g, state: make(map[string][]byte)}
 	if run, ok := h.(shadowHost); ok {
 		s.shadow = run.Shadow()
 	}
 	var err error
 	if g.files.folder != "" {
-		if s.files, err = os.OpenRoot(g.files.folder); err != nil {
+		s.files, err = os.OpenRoot(g.files.folder)
+		if err != nil {
 			return nil, fmt.Errorf("granted folder: %w", err)
 		}
 	} else if g.files.given() {
-		if s.files, err = newSingles(g.files.singles); err != nil {
+		s.files, err = newSingles(g.files.singles)
+		if err != nil {
 			return nil, fmt.Errorf("granted file: %w", err)
 		}
 	}
 	return s, nil
 }
 
-func (s *seat) close() error {
+func (s *hostState) close() error {
 	if s.files == nil {
 		return nil
 	}
 	return s.files.Close()
 }
 
-// redact removes the secret settings from a text of the guest's.
-func (s *seat) redact(text string) string {
+// redact removes the secret settings from a guest's text.
+func (s *hostState) redact(text string) string {
 	if s.secrets == nil {
 		return text
 	}
 	return s.secrets.Replace(text)
 }
 
-// log writes a line of the guest's, unless there were too many.
-func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
+// log logs a line from the guest, subject to the rate limit.
+func (s *hostState) log(level slog.Level, line []byte, attributes ...any) {
 	now := time.Now()
 	s.mu.Lock()
 	if now.Sub(s.second) > time.Second {
@@ -105,8 +107,8 @@ func (s *seat) log(level slog.Level, line []byte, attributes ...any) {
 	}
 }
 
-// provide gives a runtime the functions that a module imports. They were found to be granted. With granted files, guests also get the runtime's
-// own functions for files.
+// provide adds the host functions that a module imports to a runtime. Their grants are already checked. With granted
+// files, guests also get wazero's own file functions.
 func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported []api.FunctionDefinition) error {
 	own, err := g.runtimeWASI(ctx, runtime)
 	if err != nil {
@@ -120,12 +122,13 @@ func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported [
 			modules[module] = runtime.NewHostModuleBuilder(module)
 		}
 		run := known.run
-		if module == moduleWASI && own[name] != nil && aboutFiles(name) {
+		if module == moduleWASI && own[name] != nil && isFileFunction(name) {
 			f = own[name] // a guest that imports it with other parameters does not start
 			call := f.GoFunction().(api.GoModuleFunction)
 			run = func(i *instance, stack []uint64) { call.Call(i.ctx, i.module, stack) }
 		}
-		modules[module].NewFunctionBuilder().WithGoModuleFunction(hosted(run), f.ParamTypes(), f.ResultTypes()).Export(name)
+		modules[module].NewFunctionBuilder().
+			WithGoModuleFunction(hosted(run), f.ParamTypes(), f.ResultTypes()).Export(name)
 	}
 	for _, b := range modules {
 		if _, err := b.Instantiate(ctx); err != nil {
@@ -135,7 +138,7 @@ func (g *grants) provide(ctx context.Context, runtime wazero.Runtime, imported [
 	return nil
 }
 
-// runtimeWASI is the runtime's own functions of WASI by name; none without granted files.
+// runtimeWASI returns wazero's own WASI functions by name, or nil without granted files.
 func (g *grants) runtimeWASI(ctx context.Context, runtime wazero.Runtime) (map[string]api.FunctionDefinition, error) {
 	if !g.files.given() {
 		return nil, nil
@@ -147,11 +150,11 @@ func (g *grants) runtimeWASI(ctx context.Context, runtime wazero.Runtime) (map[s
 	return compiled.ExportedFunctions(), compiled.Close(ctx)
 }
 
-// hosted makes a function of the host out of one of ours, that is over when the time of the call is.
+// hosted wraps a host function for wazero, and enforces the call's timeout.
 func hosted(run func(i *instance, stack []uint64)) api.GoModuleFunc {
 	return func(ctx context.Context, module api.Module, stack []uint64) {
 		i := ctx.Value(instanceKey{}).(*instance)
-		if i.module == nil { // it starts
+		if i.module == nil { // during instantiation
 			i.module, i.memory = module, module.Memory()
 		}
 		now := time.Now()
