@@ -251,7 +251,7 @@ func replay(subscriptions map[uint64]*subscription, kind byte, record []byte) er
 		return err
 	}
 	f, err := decode(record)
-	id, seq := f[1].number, f[2].number
+	id, seq := f[subUpdateID].number, f[subUpdateSequence].number
 	switch s := subscriptions[id]; {
 	case kind != subscriptionDeleted && kind != messageSent && kind != messageAcknowledged:
 		return fmt.Errorf("unknown record type %d", kind)

@@ -88,7 +88,8 @@ func (l *raftLog) replay(ctx context.Context, applied uint64) error {
 		if index <= applied {
 			return nil
 		} else if index != applied+1 {
-			return fmt.Errorf("offset %d: entries %d to %d are in neither the log nor a snapshot", offset, applied+1, index-1)
+			return fmt.Errorf("offset %d: entries %d to %d are in neither the log nor a snapshot",
+				offset, applied+1, index-1)
 		}
 		applied = index
 		operation, err := l.operation(value)
@@ -137,7 +138,7 @@ func (l *raftLog) messages(at extent) ([][]byte, error) {
 		return nil, fmt.Errorf("%s: %w", l.file.Name(), err)
 	}
 	operation, err := decode(value)
-	return repeated(operation[2].bytes, 1), err
+	return repeated(operation[operationPublishBatch].bytes, batchMessages), err
 }
 
 // restoreSnapshot loads the latest snapshot, and returns the index of its last entry, or 0 if there is none.

@@ -59,21 +59,23 @@ func (s *clusterState) restore(snapshot []byte) error {
 	if _, err := decode(snapshot); err != nil {
 		return err
 	}
-	for _, record := range repeated(snapshot, 1) {
+	for _, record := range repeated(snapshot, snapshotClients) {
 		client, err := decodeClient(record)
 		if err != nil {
 			return err
 		}
 		s.clients[client.ID] = client
 	}
-	for _, record := range repeated(snapshot, 2) {
+	for _, record := range repeated(snapshot, snapshotChannels) {
 		f, err := decode(record)
 		if err != nil {
 			return err
 		}
-		c := &clusterChannel{first: f[2].number, last: f[3].number, id: f[6].number}
-		s.channels[f.text(1)] = c
-		for _, record := range repeated(record, 4) {
+		c := &clusterChannel{
+			first: f[channelSnapshotFirst].number, last: f[channelSnapshotLast].number, id: f[channelSnapshotID].number,
+		}
+		s.channels[f.text(channelSnapshotName)] = c
+		for _, record := range repeated(record, channelSnapshotSubscriptions) {
 			if err := c.restoreSubscription(record); err != nil {
 				return err
 			}
@@ -87,12 +89,12 @@ func (c *clusterChannel) restoreSubscription(record []byte) error {
 	if err != nil {
 		return err
 	}
-	sub, err := decodeSubscription(f[1].bytes)
+	sub, err := decodeSubscription(f[subSnapshotState].bytes)
 	if err != nil {
 		return err
 	}
 	sub.state = sub.imported()
-	for _, seq := range numbers(record, 2) {
+	for _, seq := range numbers(record, subSnapshotAcksPending) {
 		sub.sent(seq)
 	}
 	g := c.group(&sub.state)
@@ -113,50 +115,56 @@ func (s *clusterState) apply(operation []byte, at extent) error {
 		}
 		return f
 	}
-	switch kind, channelID := op[1].number, op[10].number; kind {
+	switch kind, channelID := op[operationType].number, op[operationChannelID].number; kind {
 	case opPublish:
-		nested(op[2].bytes)
-		if batch := repeated(op[2].bytes, 1); len(batch) > 0 {
+		nested(op[operationPublishBatch].bytes)
+		if batch := repeated(op[operationPublishBatch].bytes, batchMessages); len(batch) > 0 {
 			m := nested(batch[len(batch)-1])
-			if c := s.channel(m.text(2), channelID); c != nil {
-				c.last, c.batches = max(c.last, m[1].number), append(c.batches, publishedBatch{at, m[1].number})
+			if c := s.channel(m.text(msgSubject), channelID); c != nil {
+				c.last = max(c.last, m[msgSequence].number)
+				c.batches = append(c.batches, publishedBatch{at, m[msgSequence].number})
 			}
 		}
 	case opSubscribe:
-		add := nested(op[3].bytes)
-		request := nested(add[1].bytes)
-		_, connected := s.clients[request.text(1)]
-		if c := s.channel(request.text(2), channelID); c != nil && connected {
-			c.subscribe(&request, add.text(2))
+		add := nested(op[operationSubscribe].bytes)
+		request := nested(add[addSubRequest].bytes)
+		_, connected := s.clients[request.text(subRequestClientID)]
+		if c := s.channel(request.text(subRequestSubject), channelID); c != nil && connected {
+			c.subscribe(&request, add.text(addSubAckInbox))
 		}
 	case opUnsubscribe, opCloseSubscription:
-		request := nested(op[4].bytes)
-		if g, sub := s.channels[request.text(2)].active(request.text(3)); sub != nil {
-			s.channels[request.text(2)].leave(g, sub, kind == opUnsubscribe)
+		request := nested(op[operationUnsubscribe].bytes)
+		c := s.channels[request.text(unsubRequestSubject)]
+		if g, sub := c.active(request.text(unsubRequestInbox)); sub != nil {
+			c.leave(g, sub, kind == opUnsubscribe)
 		}
 	case opSendAndAck:
-		update := nested(op[5].bytes)
-		if g, sub := s.channels[update.text(1)].active(update.text(2)); sub != nil {
-			g.update(sub, numbers(op[5].bytes, 3), numbers(op[5].bytes, 4))
+		update := nested(op[operationSentAndAck].bytes)
+		c := s.channels[update.text(sentAndAckChannel)]
+		if g, sub := c.active(update.text(sentAndAckAckInbox)); sub != nil {
+			g.update(sub, numbers(op[operationSentAndAck].bytes, sentAndAckSent),
+				numbers(op[operationSentAndAck].bytes, sentAndAckAcked))
 		}
 	case opConnect:
-		add := nested(op[7].bytes)
-		request := nested(add[1].bytes)
-		id := request.text(1)
-		if add[2].number != 0 { // it replaces a client that did not answer
+		add := nested(op[operationClientConnect].bytes)
+		request := nested(add[addClientRequest].bytes)
+		id := request.text(connectRequestClientID)
+		if add[addClientRefresh].number != 0 { // it replaces a client that did not answer
 			s.disconnect(id)
 		}
 		if _, connected := s.clients[id]; !connected {
 			s.clients[id] = importer.ImportedClient{
-				ID: id, HeartbeatInbox: request.text(2), ConnID: slices.Clone(request[4].bytes),
+				ID:             id,
+				HeartbeatInbox: request.text(connectRequestHeartbeatInbox),
+				ConnID:         slices.Clone(request[connectRequestConnID].bytes),
 			}
 		}
 	case opDisconnect:
-		request := nested(op[8].bytes)
-		s.disconnect(request.text(1))
+		request := nested(op[operationClientDisconnect].bytes)
+		s.disconnect(request.text(closeRequestClientID))
 	case opDeleteChannel:
-		if c := s.channels[op.text(9)]; c != nil && c.matches(channelID) {
-			delete(s.channels, op.text(9))
+		if c := s.channels[op.text(operationChannel)]; c != nil && c.matches(channelID) {
+			delete(s.channels, op.text(operationChannel))
 		}
 	default:
 		return fmt.Errorf("unknown operation %d", kind)
@@ -230,9 +238,14 @@ func (c *clusterChannel) subscribe(request *fields, ackInbox string) {
 		return
 	}
 	state := importer.ImportedSubscription{
-		ClientID: request.text(1), QueueGroup: request.text(3), Inbox: request.text(4), AckInbox: ackInbox,
-		MaxInFlight: int(int32(request[5].number)), AckWait: int(int32(request[6].number)),
-		DurableName: request.text(7), Durable: request.text(7) != "",
+		ClientID:    request.text(subRequestClientID),
+		QueueGroup:  request.text(subRequestQueueGroup),
+		Inbox:       request.text(subRequestInbox),
+		AckInbox:    ackInbox,
+		MaxInFlight: int(int32(request[subRequestMaxInFlight].number)),
+		AckWait:     int(int32(request[subRequestAckWait].number)),
+		DurableName: request.text(subRequestDurableName),
+		Durable:     request.text(subRequestDurableName) != "",
 	}
 	if state.Durable && state.QueueGroup != "" {
 		state.QueueGroup, state.DurableName = state.DurableName+":"+state.QueueGroup, ""
@@ -240,7 +253,7 @@ func (c *clusterChannel) subscribe(request *fields, ackInbox string) {
 	g := c.group(&state)
 	switch {
 	case len(g.members) == 0:
-		g.lastSent = min(max(request[11].number, 1)-1, c.last)
+		g.lastSent = min(max(request[subRequestStartSequence].number, 1)-1, c.last)
 	case g.members[0].state.Closed:
 		g.members[0].state = state
 		return

@@ -89,25 +89,35 @@ type serverInfo struct {
 
 func decodeServerInfo(record []byte) (*serverInfo, error) {
 	f, err := decode(record)
-	if err == nil && f.text(1) == "" {
+	if err == nil && f.text(serverClusterID) == "" {
 		err = errors.New("the server record has no cluster ID")
 	}
-	return &serverInfo{nodeID: f.text(9), ImportedInfo: importer.ImportedInfo{
-		ClusterID: f.text(1), Discovery: f.text(2), Publish: f.text(3), Subscribe: f.text(4),
-		Unsubscribe: f.text(5), Close: f.text(6), SubClose: f.text(7),
+	return &serverInfo{nodeID: f.text(serverNodeID), ImportedInfo: importer.ImportedInfo{
+		ClusterID:   f.text(serverClusterID),
+		Discovery:   f.text(serverDiscovery),
+		Publish:     f.text(serverPublish),
+		Subscribe:   f.text(serverSubscribe),
+		Unsubscribe: f.text(serverUnsubscribe),
+		Close:       f.text(serverClose),
+		SubClose:    f.text(serverSubClose),
 	}}, err
 }
 
 func decodeClient(record []byte) (importer.ImportedClient, error) {
 	f, err := decode(record)
-	return importer.ImportedClient{ID: f.text(1), HeartbeatInbox: f.text(2), ConnID: slices.Clone(f[3].bytes)}, err
+	return importer.ImportedClient{
+		ID: f.text(clientID), HeartbeatInbox: f.text(clientHeartbeatInbox), ConnID: slices.Clone(f[clientConnID].bytes),
+	}, err
 }
 
 // decodeMessage returns a message whose Data refers to record.
 func decodeMessage(record []byte) (importer.ImportedMessage, error) {
 	f, err := decode(record)
 	return importer.ImportedMessage{
-		Sequence: f[1].number, Reply: f.text(3), Data: f[4].bytes, Timestamp: int64(f[5].number),
+		Sequence:  f[msgSequence].number,
+		Reply:     f.text(msgReply),
+		Data:      f[msgData].bytes,
+		Timestamp: int64(f[msgTimestamp].number),
 	}, err
 }
 
@@ -120,10 +130,17 @@ type subscription struct {
 
 func decodeSubscription(record []byte) (*subscription, error) {
 	f, err := decode(record)
-	return &subscription{id: f[1].number, pending: make(map[uint64]struct{}), state: importer.ImportedSubscription{
-		ClientID: f.text(2), QueueGroup: f.text(3), Inbox: f.text(4), AckInbox: f.text(5),
-		MaxInFlight: int(int32(f[6].number)), AckWait: int(int32(f[7].number)),
-		DurableName: f.text(8), LastSent: f[9].number, Durable: f[10].number != 0, Closed: f[11].number != 0,
+	return &subscription{id: f[subID].number, pending: make(map[uint64]struct{}), state: importer.ImportedSubscription{
+		ClientID:    f.text(subClientID),
+		QueueGroup:  f.text(subQueueGroup),
+		Inbox:       f.text(subInbox),
+		AckInbox:    f.text(subAckInbox),
+		MaxInFlight: int(int32(f[subMaxInFlight].number)),
+		AckWait:     int(int32(f[subAckWait].number)),
+		DurableName: f.text(subDurableName),
+		LastSent:    f[subLastSent].number,
+		Durable:     f[subIsDurable].number != 0,
+		Closed:      f[subIsClosed].number != 0,
 	}}, err
 }
 
