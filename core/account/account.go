@@ -11,26 +11,24 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// ErrTooManyConnections: the account has as many connections as it may have.
+// ErrTooManyConnections means that the account has reached its connection limit.
 var ErrTooManyConnections = errors.New("maximum account active connections exceeded")
 
-// Definition is what configuration, or a document, says of an account.
+// Definition describes an account, as the configuration or a document defines it.
 type Definition struct {
 	Name   string
-	Label  string // what people call it; empty means Name
+	Label  string // display name; empty means Name
 	Tags   []string
 	Limits Limits
-	// DefaultPermissions hold for users of the account without permissions of
-	// their own; nil permits everything.
+	// DefaultPermissions apply to users without their own permissions; nil permits everything.
 	DefaultPermissions *auth.Permissions
-	// Reserved are literal subjects that nobody in the account may publish to, whatever
-	// the permissions say.
+	// Reserved are literal subjects that no client of the account may publish to, regardless of permissions.
 	Reserved []string
 	// Mappings rewrite the subjects that clients of the account publish on.
 	Mappings []*mapping.Mapping
-	// Trace says where messages are traced to that ask for it; nil for nowhere.
+	// Trace configures the tracing of messages with a traceparent header; nil disables it.
 	Trace *Trace
-	// Exports and Imports are what the account offers to others and takes of them.
+	// Exports and Imports connect the account to others.
 	Exports []*exchange.Export
 	Imports []*exchange.Import
 
@@ -38,9 +36,9 @@ type Definition struct {
 	imports *exchange.Imports
 }
 
-// Account is a subject space of its own. The object lives from the reload that
-// brings its name to the one that takes it away, or from its first document to the
-// end of the broker; in between its definition may change. All methods are safe for concurrent use.
+// Account is an isolated subject space. The object lives from the reload that adds its name to the one that removes it,
+// or from its first document until the broker stops. Its definition may change in between. All methods are safe for
+// concurrent use.
 type Account struct {
 	name       string
 	definition atomic.Pointer[Definition]
@@ -78,24 +76,22 @@ func newAccount(d *Definition) *Account {
 // Name returns the account's name. It never changes.
 func (a *Account) Name() string { return a.name }
 
-// Label returns what people call the account.
+// Label returns the account's display name.
 func (a *Account) Label() string { return cmp.Or(a.definition.Load().Label, a.name) }
 
-// Tags returns what the account is marked with, not to be changed.
+// Tags returns the account's tags. The caller must not modify them.
 func (a *Account) Tags() []string { return a.definition.Load().Tags }
 
-// Limits returns the limits in force.
+// Limits returns the current limits.
 func (a *Account) Limits() Limits { return a.definition.Load().Limits }
 
-// DefaultPermissions returns what users without permissions of their own may do,
-// nil for everything.
+// DefaultPermissions returns the permissions of users without their own; nil permits everything.
 func (a *Account) DefaultPermissions() *auth.Permissions {
 	return a.definition.Load().DefaultPermissions
 }
 
-// Permits returns what somebody may do in the account who has permissions of their
-// own, nil for none: those or the default ones, without what is reserved. nil is
-// everything.
+// Permits returns a user's effective permissions: own, or the defaults if own is nil, with the reserved subjects
+// denied. A nil result permits everything.
 func (a *Account) Permits(own *auth.Permissions) *auth.Permissions {
 	d := a.definition.Load()
 	permitted := cmp.Or(own, d.DefaultPermissions)
@@ -110,17 +106,17 @@ func (a *Account) Permits(own *auth.Permissions) *auth.Permissions {
 	return &narrowed
 }
 
-// Mappings returns the mappings in force, nil for none.
+// Mappings returns the current mappings, or nil.
 func (a *Account) Mappings() *mapping.Rules { return a.definition.Load().rules }
 
-// Imports returns what the account takes of others, nil for nothing.
+// Imports returns the resolved imports, or nil.
 func (a *Account) Imports() *exchange.Imports { return a.definition.Load().imports }
 
-// Register counts a new connection in, or returns [ErrTooManyConnections].
+// Register counts a new connection, or returns [ErrTooManyConnections].
 func (a *Account) Register() error {
 	for {
-		n, most := a.connections.Load(), a.Limits().MaxConnections
-		if most >= 0 && n >= most {
+		n, limit := a.connections.Load(), a.Limits().MaxConnections
+		if limit >= 0 && n >= limit {
 			return ErrTooManyConnections
 		}
 		if a.connections.CompareAndSwap(n, n+1) {
@@ -129,28 +125,26 @@ func (a *Account) Register() error {
 	}
 }
 
-// Unregister counts out a connection that Register counted in.
+// Unregister undoes a successful Register.
 func (a *Account) Unregister() { a.connections.Add(-1) }
 
 // Connections returns how many connections are registered.
 func (a *Account) Connections() int64 { return a.connections.Load() }
 
-// AddReceived counts messages that came from connections of the account. Callers
-// add up a batch first.
+// AddReceived counts messages received from the account's connections. Callers sum a batch first.
 func (a *Account) AddReceived(messages, bytes int64) { a.received.add(messages, bytes) }
 
-// AddSent counts messages that went to connections of the account. Callers add
-// up a batch first.
+// AddSent counts messages sent to the account's connections. Callers sum a batch first.
 func (a *Account) AddSent(messages, bytes int64) { a.sent.add(messages, bytes) }
 
-// AddSlowConsumer counts a connection that was cut off for not reading.
+// AddSlowConsumer counts a connection that was closed as a slow consumer.
 func (a *Account) AddSlowConsumer() { a.slowConsumers.Add(1) }
 
-// Received returns what AddReceived added up to.
+// Received returns the totals of AddReceived.
 func (a *Account) Received() Traffic { return a.received.traffic() }
 
-// Sent returns what AddSent added up to.
+// Sent returns the totals of AddSent.
 func (a *Account) Sent() Traffic { return a.sent.traffic() }
 
-// SlowConsumers returns how many connections were cut off for not reading.
+// SlowConsumers returns the number of connections that were closed as slow consumers.
 func (a *Account) SlowConsumers() int64 { return a.slowConsumers.Load() }

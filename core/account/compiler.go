@@ -8,17 +8,15 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Compiler compiles permissions and remembers the result for as long as somebody
-// uses it: the connections of one user, whose identities share their
-// permissions, share the compiled form too. The zero Compiler is ready and safe
-// for concurrent use.
+// Compiler compiles permissions and caches each result while it is in use, so that the connections of one user share
+// it. The zero Compiler is ready and safe for concurrent use.
 //
-// Permissions are known by their address, so they must not change once compiled.
+// Permissions are keyed by address, so they must not change once compiled.
 type Compiler struct {
 	compiled sync.Map // weak.Pointer[auth.Permissions] to weak.Pointer[Permissions]
 }
 
-// Compile is the function of that name.
+// Compile is like the function [Compile], with caching.
 func (c *Compiler) Compile(p *auth.Permissions) (*Permissions, error) {
 	if p == nil {
 		return nil, nil
@@ -29,12 +27,12 @@ func (c *Compiler) Compile(p *auth.Permissions) (*Permissions, error) {
 			return shared, nil
 		}
 	}
-	made, err := Compile(p)
+	compiled, err := Compile(p)
 	if err != nil {
 		return nil, err
 	}
-	to := weak.Make(made)
+	to := weak.Make(compiled)
 	c.compiled.Store(from, to)
-	runtime.AddCleanup(made, func(struct{}) { c.compiled.CompareAndDelete(from, to) }, struct{}{})
-	return made, nil
+	runtime.AddCleanup(compiled, func(struct{}) { c.compiled.CompareAndDelete(from, to) }, struct{}{})
+	return compiled, nil
 }

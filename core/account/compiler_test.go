@@ -42,14 +42,14 @@ func TestCompilerShares(t *testing.T) {
 func TestCompilerForgets(t *testing.T) {
 	var c Compiler
 	p := &auth.Permissions{}
-	made, err := c.Compile(p)
+	compiled, err := c.Compile(p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if size(&c) != 1 {
 		t.Fatalf("%d remembered", size(&c))
 	}
-	runtime.KeepAlive(made) // its last use
+	runtime.KeepAlive(compiled) // its last use
 	for deadline := time.Now().Add(10 * time.Second); size(&c) > 0 && time.Now().Before(deadline); {
 		runtime.GC()
 		runtime.Gosched()

@@ -1,8 +1,7 @@
-// Package account says what an account is and what a connection in it may do.
+// Package account defines accounts and the permissions of their connections.
 //
-// It owns four things: the accounts of a broker with their limits and counters
-// ([Account], [Set]), compiled permissions ([Permissions], [Compiler]), the
-// replies that allow_responses opens ([Replies]), and the names that no client
-// may use ([Publisher]). It decides and counts; connections, subscriptions and
-// what is said to a client are core/broker's, which calls it.
+// It owns four things: the accounts of a broker with their limits and counters ([Account], [Set]), compiled permissions
+// ([Permissions], [Compiler]), the replies that allow_responses permits ([Replies]), and the reserved subjects
+// ([Publisher]). It only decides and counts. Its caller, core/broker, owns connections, subscriptions and the errors
+// that clients see.
 package account

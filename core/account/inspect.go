@@ -5,7 +5,7 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 )
 
-// Exports returns what the account offers to others.
+// Exports returns the account's exports.
 func (a *Account) Exports() []*exchange.Export { return a.definition.Load().Exports }
 
 // MappingList returns the account's mappings as they were defined.

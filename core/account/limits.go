@@ -1,6 +1,6 @@
 package account
 
-// Limits of an account. A negative value is no limit; 0 lets nothing through.
+// Limits are the limits of an account. A negative value is no limit; 0 allows nothing.
 type Limits struct {
 	MaxConnections   int64 // connections at a time, leaf nodes included
 	MaxSubscriptions int64 // per connection
@@ -8,7 +8,7 @@ type Limits struct {
 	MaxLeafnodes     int64 // leaf node connections at a time
 }
 
-// Unlimited returns limits that limit nothing.
+// Unlimited returns Limits with every limit disabled.
 func Unlimited() Limits {
 	return Limits{MaxConnections: -1, MaxSubscriptions: -1, MaxPayload: -1, MaxLeafnodes: -1}
 }

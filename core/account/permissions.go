@@ -8,17 +8,15 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Permissions is what a connection may publish and subscribe, made ready to be
-// asked per message. A nil *Permissions permits everything. It never changes and
-// is safe for concurrent use; no question allocates.
+// Permissions is the compiled form of a connection's publish and subscribe permissions. A nil *Permissions permits
+// everything. It is immutable and safe for concurrent use, and its checks do not allocate.
 type Permissions struct {
 	publish   sides
 	subscribe sides
 	responses *auth.Responses
 }
 
-// sides is the two lists of one direction. No allow list allows everything, an
-// empty one nothing; no deny list denies nothing.
+// sides holds the allow and deny lists of one direction. A nil allow list allows everything, and an empty one nothing.
 type sides struct {
 	allow, deny *rules
 }
@@ -26,14 +24,13 @@ type sides struct {
 // rules is a list of entries by subject.
 type rules = subject.Tree[rule]
 
-// rule is what the entries for one subject say.
+// rule combines the entries for one subject.
 type rule struct {
 	plain  bool     // there is an entry without a queue
 	queues []string // queue patterns of the entries with one
 }
 
-// Compile makes permissions ready. nil stays nil. The error is an
-// *[auth.SubjectError].
+// Compile compiles permissions. nil stays nil. The error is an *[auth.SubjectError].
 func Compile(p *auth.Permissions) (*Permissions, error) {
 	if p == nil {
 		return nil, nil
@@ -49,7 +46,7 @@ func Compile(p *auth.Permissions) (*Permissions, error) {
 		r := withDefaults(*p.Responses)
 		c.responses = &r
 		if c.publish.allow == nil {
-			// Being allowed to answer takes the place of being allowed anything.
+			// With allow_responses, a missing allow list allows nothing instead of everything.
 			c.publish.allow = new(rules)
 		}
 	}
@@ -84,22 +81,20 @@ func compileRules(entries []string, split func(entry string) []string) *rules {
 	return c
 }
 
-// names reports whether an entry with a queue is for this one.
+// names reports whether an entry's queue pattern matches queue.
 func (r rule) names(queue string) bool {
 	return queue != "" && slices.ContainsFunc(r.queues, func(pattern string) bool {
 		return subject.QueueMatches(pattern, queue)
 	})
 }
 
-// holds reports whether the rule is for a subscription in queue,
-// empty for a plain one.
+// holds reports whether the rule applies to a subscription in queue, which is empty for a plain one.
 func (r rule) holds(queue string) bool {
 	return r.plain || r.names(queue)
 }
 
-// CanPublish reports whether a message may be published to name, by the lists
-// alone: a reply that [Replies] knows may be published all the same. name is
-// literal text. With an allow list, a name with an empty token is not allowed.
+// CanPublish reports whether the lists allow publishing to name. A reply that [Replies] tracks may be published
+// regardless. name is literal text. With an allow list, a name with an empty token is not allowed.
 func (p *Permissions) CanPublish(name []byte) bool {
 	if p == nil {
 		return true
@@ -112,7 +107,7 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	return p.publish.deny == nil || p.publish.deny.Match(literal, found)
 }
 
-// PublishDenied reports whether the deny list names a literal subject, whatever the allow list says.
+// PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
 func (p *Permissions) PublishDenied(name []byte) bool {
 	return p != nil && p.publish.denies(subject.View(name), "")
 }
@@ -149,9 +144,8 @@ func (s *sides) denies(name, queue string) bool {
 	return s.deny != nil && !s.deny.Match(name, func(r rule) bool { return !r.holds(queue) })
 }
 
-// NeedsDeliveryFilter reports whether a subscription that CanSubscribe allows
-// may match subjects that are denied, so that DeliveryDenied has to be asked for
-// each message.
+// NeedsDeliveryFilter reports whether a subscription that CanSubscribe allows may match denied subjects, so that each
+// message needs a call of DeliveryDenied.
 func (p *Permissions) NeedsDeliveryFilter(name, queue string) bool {
 	if p == nil || p.subscribe.deny == nil {
 		return false
@@ -178,8 +172,8 @@ func (p *Permissions) DeliveryDenied(name []byte, queue string) bool {
 	return !p.subscribe.deny.Match(subject.View(name), func(r rule) bool { return !r.holds(queue) })
 }
 
-// Responses returns how many answers to each request may be published beside
-// what CanPublish says, and for how long; nil for none. No value in it is 0.
+// Responses returns the number of replies allowed per request beyond CanPublish, and their time limit, or nil. Its
+// fields are never 0.
 func (p *Permissions) Responses() *auth.Responses {
 	if p == nil {
 		return nil
@@ -187,7 +181,7 @@ func (p *Permissions) Responses() *auth.Responses {
 	return p.responses
 }
 
-// withDefaults puts the defaults in place of zeros.
+// withDefaults replaces zero fields with their defaults.
 func withDefaults(r auth.Responses) auth.Responses {
 	if r.Max == 0 {
 		r.Max = auth.DefaultMaxResponses

@@ -7,17 +7,14 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// expireAtOnce bounds how many expired replies one call clears away, so that no
-// delivery pays for a flood before it. It is more than one call adds, so they
-// still go faster than they come.
+// expireAtOnce limits the expired replies that one call removes, so that no delivery pays for an earlier burst. A call
+// adds only one, so the backlog still shrinks.
 const expireAtOnce = 64
 
-// Replies are the reply subjects that a connection with allow_responses was sent
-// and may therefore publish to. Deliveries track them, the connection's own
-// publishes use them up. It is safe for concurrent use.
+// Replies tracks the reply subjects that a connection with allow_responses has received, and may therefore publish to.
+// Deliveries add them, and the connection's publishes use them up. It is safe for concurrent use.
 //
-// A reply that is tracked again while it is open stays as it is: the same
-// subject in two requests allows no more answers than in one, and no fewer.
+// Tracking an open reply again changes nothing: the same subject in two requests allows as many responses as in one.
 type Replies struct {
 	max     int           // negative: any number
 	expires time.Duration // negative: never
@@ -43,8 +40,8 @@ func NewReplies(r auth.Responses) *Replies {
 	return &Replies{max: r.Max, expires: r.Expires, open: make(map[string]*reply)}
 }
 
-// Track opens name, the reply subject of a request being delivered at now to the
-// connection. Callers pass only what the connection could not publish to anyway.
+// Track opens name, the reply subject of a request that is delivered at now. Callers pass only subjects that the
+// connection could not otherwise publish to.
 func (r *Replies) Track(name []byte, now time.Time) {
 	r.lock.Lock()
 	defer r.lock.Unlock()
@@ -70,8 +67,7 @@ func (r *Replies) Track(name []byte, now time.Time) {
 	r.open[e.subject] = e
 }
 
-// Use reports whether the connection may answer to name at now, and counts the
-// answer if so.
+// Use reports whether the connection may reply to name at now, and counts the reply if so.
 func (r *Replies) Use(name []byte, now time.Time) bool {
 	r.lock.Lock()
 	defer r.lock.Unlock()
@@ -90,7 +86,7 @@ func (r *Replies) Use(name []byte, now time.Time) bool {
 	return true
 }
 
-// Len returns how many replies are open, some perhaps expired.
+// Len returns the number of open replies, including expired ones that are not yet removed.
 func (r *Replies) Len() int {
 	r.lock.Lock()
 	defer r.lock.Unlock()
@@ -101,7 +97,7 @@ func (r *Replies) expired(e *reply, now time.Time) bool {
 	return r.expires > 0 && now.Sub(e.since) > r.expires
 }
 
-// close forgets e. The lock is held.
+// close removes e. The lock is held.
 func (r *Replies) close(e *reply) {
 	delete(r.open, e.subject)
 	if e.older == nil {

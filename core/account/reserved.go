@@ -2,9 +2,8 @@ package account
 
 import "github.com/trellismq/trellis/core/subject"
 
-// Names that the broker keeps to itself. The checks are for clients, hold
-// whatever the permissions say, and look at the subject after mapping (client
-// protocol, reserved names).
+// Names that are reserved for the broker. The checks apply to clients, regardless of permissions, and to the subject
+// after mapping (client protocol, reserved names).
 const (
 	gatewayReply    = "_GR_."
 	oldGatewayReply = "$GR."
@@ -14,7 +13,7 @@ const (
 	systemQueue     = "_sys_"
 )
 
-// Publisher is what the reserved names ask of who publishes.
+// Publisher describes a connection for the checks of reserved names.
 type Publisher struct {
 	// Client is true for connections of clients, the only ones restricted.
 	Client bool
@@ -22,7 +21,7 @@ type Publisher struct {
 	System bool
 }
 
-// MayPublish reports whether name is free to publish to.
+// MayPublish reports whether the publisher may publish to name.
 func (p Publisher) MayPublish(name []byte) bool {
 	if !p.Client || len(name) == 0 || name[0] != '_' && name[0] != '$' {
 		return true
@@ -33,26 +32,26 @@ func (p Publisher) MayPublish(name []byte) bool {
 	return p.System || !hasPrefix(name, consensus)
 }
 
-// MayReply reports whether name is free to be the reply subject of a message.
+// MayReply reports whether the publisher may use name as a reply subject.
 func (p Publisher) MayReply(name []byte) bool {
 	if !p.Client || len(name) == 0 || name[0] != '_' && name[0] != '$' {
 		return true
 	}
-	return !isGatewayReply(name) && !hasPrefix(name, serviceReply) && !continues(name, streamAck)
+	return !isGatewayReply(name) && !hasPrefix(name, serviceReply) && !extends(name, streamAck)
 }
 
 // MayQueue reports whether a client may subscribe in the queue group.
 func MayQueue(queue string) bool { return queue != systemQueue }
 
 func isGatewayReply(name []byte) bool {
-	return continues(name, gatewayReply) || continues(name, oldGatewayReply)
+	return extends(name, gatewayReply) || extends(name, oldGatewayReply)
 }
 
 func hasPrefix(name []byte, prefix string) bool {
 	return len(name) >= len(prefix) && subject.View(name[:len(prefix)]) == prefix
 }
 
-// continues reports whether name is prefix and at least one more byte.
-func continues(name []byte, prefix string) bool {
+// extends reports whether name is prefix and at least one more byte.
+func extends(name []byte, prefix string) bool {
 	return len(name) > len(prefix) && hasPrefix(name, prefix)
 }

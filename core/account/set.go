@@ -18,34 +18,32 @@ const (
 	System  = "$SYS" // of events and administration
 )
 
-// Refusals of Prepare.
+// Errors of Prepare.
 var (
-	// ErrNoName: a definition has an empty name.
+	// ErrNoName means that a definition has an empty name.
 	ErrNoName = errors.New("account without a name")
-	// ErrTwice: two definitions have the same name.
+	// ErrTwice means that two definitions have the same name.
 	ErrTwice = errors.New("account is defined twice")
-	// ErrSystemMissing: the account named as system account is not defined.
+	// ErrSystemMissing means that the system account is not defined.
 	ErrSystemMissing = errors.New("error resolving system account: account missing")
 )
 
-// Definitions is what configuration says of all accounts. [Default] needs no
-// definition, and neither has [System] when it is the system account.
+// Definitions are the configured accounts. [Default] needs no definition, nor does [System] when it is the system
+// account.
 type Definitions struct {
 	Accounts []Definition
-	// System names the system account, which may have arrived before; empty means
-	// [System].
+	// System names the system account, which may have been added by [Set.Define]; empty means [System].
 	System string
-	// NoSystem does without a system account.
+	// NoSystem disables the system account.
 	NoSystem bool
 	// Cluster is the server's own, which mappings may name; empty for none.
 	Cluster string
 }
 
-// Set is the accounts of a broker: those of the configuration and those that came
-// while the broker ran. All methods are safe for concurrent use.
+// Set holds the accounts of a broker, both configured and dynamic. All methods are safe for concurrent use.
 type Set struct {
 	current atomic.Pointer[roster]
-	arrived arrivals
+	dynamic dynamicAccounts
 }
 
 // roster is one immutable state of a set.
@@ -61,7 +59,7 @@ func NewSet() *Set {
 	s.current.Store(&roster{})
 	c, err := s.Prepare(Definitions{})
 	if err != nil {
-		panic(err) // no definition, nothing to refuse
+		panic(err) // empty definitions are always valid
 	}
 	c.Commit()
 	return s
@@ -73,7 +71,7 @@ func (s *Set) Lookup(name string) (*Account, bool) {
 	if a, ok := s.current.Load().byName[name]; ok {
 		return a, true
 	}
-	return s.arrived.lookup(name)
+	return s.dynamic.lookup(name)
 }
 
 // Default returns the account of users that name none.
@@ -84,13 +82,12 @@ func (s *Set) System() *Account { return s.current.Load().system }
 
 // Accounts returns all accounts, ordered by name.
 func (s *Set) Accounts() []*Account {
-	all := slices.AppendSeq(s.arrived.all(), maps.Values(s.current.Load().byName))
+	all := slices.AppendSeq(s.dynamic.all(), maps.Values(s.current.Load().byName))
 	slices.SortFunc(all, func(a, b *Account) int { return cmp.Compare(a.name, b.name) })
 	return all
 }
 
-// Change is a set of accounts made ready to take the place of the present one.
-// Not committing it leaves no trace.
+// Change is a prepared replacement of the configured accounts. It has no effect unless it is committed.
 type Change struct {
 	set         *Set
 	next        *roster
@@ -98,9 +95,8 @@ type Change struct {
 	removed     []*Account
 }
 
-// Prepare checks definitions and makes them ready, without visible effect.
-// Accounts whose name stays keep their object. There may be one change under way
-// at a time.
+// Prepare validates definitions and returns the change, without applying it. An account whose name stays keeps its
+// object. Only one change may be pending at a time.
 func (s *Set) Prepare(d Definitions) (*Change, error) {
 	present := s.current.Load()
 	c := &Change{
@@ -126,12 +122,13 @@ func (s *Set) Prepare(d Definitions) (*Change, error) {
 		if name == System {
 			c.defineIfMissing(present, System)
 		}
-		if c.next.system = c.next.byName[name]; c.next.system == nil {
-			arrived, ok := s.arrived.lookup(name)
+		c.next.system = c.next.byName[name]
+		if c.next.system == nil {
+			dynamic, ok := s.dynamic.lookup(name)
 			if !ok {
 				return nil, ErrSystemMissing
 			}
-			c.next.system = arrived
+			c.next.system = dynamic
 		}
 	}
 	if err := c.exchange(d.Accounts); err != nil {
@@ -145,8 +142,8 @@ func (s *Set) Prepare(d Definitions) (*Change, error) {
 	return c, nil
 }
 
-// exchange resolves what the accounts take of each other, in the order in which they
-// are defined. The error joins those of the package exchange.
+// exchange resolves the imports of the accounts, in the order of their definitions. The error joins those of package
+// exchange.
 func (c *Change) exchange(defined []Definition) error {
 	parties := make([]*exchange.Party, 0, len(c.definitions))
 	names := make(map[string]bool, len(defined))
@@ -191,11 +188,10 @@ func (c *Change) defineIfMissing(present *roster, name string) {
 	}
 }
 
-// Removed returns the present accounts that the change takes away. Their
-// connections are the caller's to close.
+// Removed returns the accounts that the change removes. The caller closes their connections.
 func (c *Change) Removed() []*Account { return c.removed }
 
-// Commit puts the change into force. It cannot fail.
+// Commit applies the change. It cannot fail.
 func (c *Change) Commit() {
 	for a, d := range c.definitions {
 		a.definition.Store(d)

@@ -1,8 +1,8 @@
-// Package certs makes what crypto/tls needs of the tls blocks of a configuration: complete configurations for listeners, with the
-// certificates in use now, the authorities and pinned keys that peers are held to, and proofs that our own certificates were not revoked.
+// Package certs turns the tls blocks of a configuration into configurations for crypto/tls, with the current
+// certificates, trusted authorities, pinned keys and OCSP staples.
 //
-// It owns the certificates while the server runs: it loads them, watches over their staples and exchanges them on reload. core/config has
-// checked the options, core/broker and whoever else listens are handed the finished *tls.Config.
+// It owns the certificates while the server runs: it loads them, renews their staples and replaces them on reload.
+// core/config validates the options, and listeners such as core/broker receive the finished *tls.Config.
 //
 // A reload replaces only changed TLS configurations. Unchanged ones keep resuming sessions. Changed ones get new ticket
 // keys, so an old session cannot bypass new CAs or pinned keys.

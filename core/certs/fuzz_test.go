@@ -30,7 +30,7 @@ func FuzzReadAnswer(f *testing.F) {
 	}
 	f.Add([]byte("0\x03\n\x01\x06"))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		a, err := readAnswer(raw, leaf, ca.Certificate)
+		a, err := parseResponse(raw, leaf, ca.Certificate)
 		if err != nil {
 			return
 		}

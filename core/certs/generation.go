@@ -12,8 +12,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// generation is what one configuration makes of one tls block. Without TLS it is
-// empty. Immutable, but for the staples' answers and the cache's contents.
+// generation is the state built from one tls block of one configuration. Without TLS it is empty. It is immutable,
+// except for the staples' responses and the cache's contents.
 type generation struct {
 	block        *config.TLS
 	role         role
@@ -28,10 +28,11 @@ type generation struct {
 	cache      *peerCache // nil without a check of peers
 }
 
-var errPeerWithoutVerify = errors.New("OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled")
+var errPeerWithoutVerify = errors.New(
+	"OCSP peer verification for client connections requires TLS verify (mTLS) to be enabled")
 
-// build makes a generation of one block of the options. It takes over what does not change: the configurations, so
-// that sessions can be resumed, and the staples. before is the block's previous generation, or nil.
+// build makes a generation of one tls block. It reuses what has not changed: the configurations, so that sessions can
+// be resumed, and the staples. before is the block's previous generation, or nil.
 func (k *Keeper) build(ctx context.Context, o *config.Options, b namedBlock, before *generation, cache *peerCache) (
 	*generation, error,
 ) {
@@ -53,7 +54,9 @@ func (k *Keeper) build(ctx context.Context, o *config.Options, b namedBlock, bef
 		return nil, err
 	}
 	if before.equal(g) {
-		g.client, g.monitoring, g.staples = before.client, before.monitoring, before.staples
+		g.client = before.client
+		g.monitoring = before.monitoring
+		g.staples = before.staples
 		return g, nil
 	}
 	own, err := k.ownCertificates(ctx, g, before)
@@ -69,8 +72,7 @@ func (k *Keeper) build(ctx context.Context, o *config.Options, b namedBlock, bef
 	return g, nil
 }
 
-// peerCheck gives the generation its cache and returns the check of peers, nil when
-// none is wanted.
+// peerCheck sets the generation's cache and returns the OCSP check of peers, or nil if that is disabled.
 func (k *Keeper) peerCheck(g *generation, cache *peerCache) (*peerCheck, error) {
 	if !checksPeers(g.block) {
 		return nil, nil
@@ -79,14 +81,16 @@ func (k *Keeper) peerCheck(g *generation, cache *peerCache) (*peerCheck, error) 
 		return nil, errPeerWithoutVerify
 	}
 	g.cache = cache
-	return &peerCheck{settings: *g.block.OCSPPeer, cache: cache, asker: k.asker, log: k.env.Log, report: k.env.Report}, nil
+	return &peerCheck{
+		settings: *g.block.OCSPPeer, cache: cache, ocspClient: k.ocspClient, log: k.env.Log, report: k.env.Report,
+	}, nil
 }
 
 func checksPeers(block *config.TLS) bool {
 	return block != nil && block.OCSPPeer != nil && block.OCSPPeer.Verify
 }
 
-// ownCertificates are the generation's certificates with their staples.
+// ownCertificates returns the generation's certificates with their staples.
 func (k *Keeper) ownCertificates(ctx context.Context, g, before *generation) ([]ownCertificate, error) {
 	staples, err := k.staple(ctx, g, before)
 	if err != nil {
@@ -124,8 +128,8 @@ func storeDir(o *config.Options) string {
 	return o.StoreDir
 }
 
-// equal reports whether two generations serve the same: the same options and, as
-// files can change behind equal options, the same certificates and authorities.
+// equal reports whether two generations have the same options, certificates and authorities. Files can change while the
+// options stay the same.
 func (g *generation) equal(other *generation) bool {
 	if g.block == nil || other.block == nil {
 		return g.block == other.block
@@ -134,10 +138,14 @@ func (g *generation) equal(other *generation) bool {
 	if g.cache != other.cache || g.storeDir != other.storeDir || !reflect.DeepEqual(g.stapling, other.stapling) {
 		return false
 	}
-	if !slices.EqualFunc(g.certificates, other.certificates, equalCertificates) || !g.authorities.Equal(other.authorities) {
+	if !slices.EqualFunc(g.certificates, other.certificates, equalCertificates) ||
+		!g.authorities.Equal(other.authorities) {
 		return false
 	}
-	a.Certificates, a.CAs, b.Certificates, b.CAs = nil, nil, nil, nil
+	a.Certificates = nil
+	a.CAs = nil
+	b.Certificates = nil
+	b.CAs = nil
 	return reflect.DeepEqual(a, b)
 }
 
@@ -145,8 +153,7 @@ func equalCertificates(a, b tls.Certificate) bool {
 	return slices.EqualFunc(a.Certificate, b.Certificate, slices.Equal[[]byte])
 }
 
-// serve begins what a generation in force does by itself. What it shares with the
-// one before is running already.
+// serve starts renewing the staples that the previous generation did not have.
 func (g *generation) serve(before *generation) {
 	for _, s := range g.staples {
 		if before == nil || !slices.Contains(before.staples, s) {
@@ -155,8 +162,7 @@ func (g *generation) serve(before *generation) {
 	}
 }
 
-// retire ends what the generation does by itself and the next one, nil for none,
-// does not go on with.
+// retire stops renewing the staples that next, which may be nil, does not have.
 func (g *generation) retire(next *generation) {
 	for _, s := range g.staples {
 		if next == nil || !slices.Contains(next.staples, s) {
@@ -165,7 +171,7 @@ func (g *generation) retire(next *generation) {
 	}
 }
 
-// warn tells of what is allowed and yet keeps clients out.
+// warn logs valid settings that reject every client.
 func (g *generation) warn(log Logger, now time.Time) {
 	if g.block == nil {
 		return
@@ -173,9 +179,11 @@ func (g *generation) warn(log Logger, now time.Time) {
 	for i, c := range g.certificates {
 		switch file := certificateFile(g.block, i); {
 		case now.After(c.Leaf.NotAfter):
-			log.Warnf("Certificate at '%s' expired on %s, clients will not accept it", file, c.Leaf.NotAfter.Format(time.RFC3339))
+			log.Warnf("Certificate at '%s' expired on %s, clients will not accept it",
+				file, c.Leaf.NotAfter.Format(time.RFC3339))
 		case now.Before(c.Leaf.NotBefore):
-			log.Warnf("Certificate at '%s' is not valid before %s, clients will not accept it", file, c.Leaf.NotBefore.Format(time.RFC3339))
+			log.Warnf("Certificate at '%s' is not valid before %s, clients will not accept it",
+				file, c.Leaf.NotBefore.Format(time.RFC3339))
 		}
 	}
 	if len(g.block.PinnedCerts) > 0 && !g.block.Verify && (g.role == clientListener || g.role == leafListener) {

@@ -10,42 +10,38 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// Logger takes what is to be said about certificates. Implementations are safe
-// for concurrent use.
+// Logger receives the package's log lines. Implementations are safe for concurrent use.
 type Logger interface {
 	Noticef(format string, args ...any)
 	Warnf(format string, args ...any)
 	Errorf(format string, args ...any)
 }
 
-// Environment is what a Keeper gets from the program around it.
+// Environment holds the dependencies of a Keeper.
 type Environment struct {
-	// Log must be given.
+	// Log is required.
 	Log Logger
-	// Clock says when staples are to be renewed; default: the machine's.
+	// Clock schedules the renewal of staples; default: the system clock.
 	Clock clock.Clock
-	// Report is told what the check of peers for revocation finds against them. It must
-	// not wait. Default: nobody is told.
+	// Report receives the findings of the OCSP check of peers. It must not block. It is optional.
 	Report func(Finding)
-	// Revoked is told that a certificate of ours was revoked and that the
-	// configuration wants the server to end because of it. It must not wait for
-	// that end. Must be given.
+	// Revoked is called when a server certificate is revoked and the configuration requires a shutdown. It must not
+	// wait for the shutdown. It is required.
 	Revoked func(error)
 }
 
-// Keeper keeps the certificates of a server: those in use, and during a reload
-// those that are to replace them. It is a config.Owner; Prepare and what comes of
-// it must be called by one goroutine at a time, everything else by any.
+// Keeper holds a server's certificates: the current ones, and during a reload their replacements. It is a config.Owner.
+// Prepare and its change must be used by one goroutine at a time; all other methods are safe for concurrent use.
 type Keeper struct {
-	env      Environment
-	asker    *asker
-	current  atomic.Pointer[blockSet]
-	prepared atomic.Pointer[blockSet]
+	env        Environment
+	ocspClient *ocspClient
+	current    atomic.Pointer[blockSet]
+	prepared   atomic.Pointer[blockSet]
 }
 
 var _ config.Owner = (*Keeper)(nil)
 
-// NewKeeper makes a Keeper without certificates; Prepare brings them.
+// NewKeeper makes a Keeper without certificates. Prepare adds them.
 func NewKeeper(env Environment) *Keeper {
 	if env.Clock == nil {
 		env.Clock = clock.System()
@@ -53,13 +49,12 @@ func NewKeeper(env Environment) *Keeper {
 	if env.Report == nil {
 		env.Report = func(Finding) {}
 	}
-	return &Keeper{env: env, asker: newAsker(env.Clock)}
+	return &Keeper{env: env, ocspClient: newOCSPClient(env.Clock)}
 }
 
-// Prepare gets ready to serve with the certificates of next, which were loaded
-// with the options. Where proofs are to be stapled, responders are asked: a
-// certificate without one is an error, and so is a revoked one when the server is
-// not to run with it. Nothing is served anew before Commit.
+// Prepare prepares the certificates of next, which were loaded with the options, and fetches the required staples. A
+// missing staple is an error, and so is a revoked certificate if the mode forbids running with one. Nothing changes
+// before Commit.
 func (k *Keeper) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	g, err := k.buildAll(ctx, next)
 	if err != nil {
@@ -85,10 +80,8 @@ func (k *Keeper) Config(block *config.TLS) *tls.Config {
 
 var errNoTLS = errors.New("TLS is not configured")
 
-// Monitoring returns the configuration of the HTTPS monitoring listener. It has
-// the certificates of the client listener that are in force at the moment of each
-// handshake, and asks for a certificate only where those are checked for
-// revocation.
+// Monitoring returns the configuration of the HTTPS monitoring listener. Each handshake uses the client listener's
+// current certificates. It requests a client certificate only if those are checked for revocation.
 func (k *Keeper) Monitoring() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12,
@@ -101,8 +94,7 @@ func (k *Keeper) Monitoring() *tls.Config {
 	}
 }
 
-// PeerCache returns the figures of the cache of answers about peers, and false
-// when nothing is cached.
+// PeerCache returns the statistics of the peer response cache, and false if there is no cache.
 func (k *Keeper) PeerCache() (CacheStatistics, bool) {
 	g := k.current.Load()
 	if g == nil || g.cache == nil || !g.cache.local() {
@@ -111,13 +103,12 @@ func (k *Keeper) PeerCache() (CacheStatistics, bool) {
 	return g.cache.statistics(), true
 }
 
-// Close ends the watch over staples and saves the cache. Handshakes go on working,
-// with the proofs they have.
+// Close stops renewing staples and saves the cache. Handshakes continue with the existing staples.
 func (k *Keeper) Close() {
 	k.current.Load().retire(nil)
 }
 
-// change is certificates made ready to be served.
+// change is a prepared set of certificates.
 type change struct {
 	keeper *Keeper
 	next   *blockSet

@@ -11,23 +11,27 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// ownCertificate is a certificate that the server shows.
+// ownCertificate is a certificate that the server presents.
 type ownCertificate struct {
 	tls.Certificate
-	staple *staple // nil when none is shown
+	staple *staple // nil without stapling
 }
 
 // clientConfig makes the configuration of the client listener. peers is nil when
 // clients' certificates are not checked for revocation.
-func clientConfig(block *config.TLS, certificates []ownCertificate, authorities *x509.CertPool, peers *peerCheck) *tls.Config {
+func clientConfig(
+	block *config.TLS, certificates []ownCertificate, authorities *x509.CertPool, peers *peerCheck,
+) *tls.Config {
 	c := &tls.Config{
 		MinVersion:       uint16(block.MinVersion),
 		CipherSuites:     block.CipherSuites,
 		CurvePreferences: block.Curves,
 		ClientCAs:        authorities,
-		// Records as large as they can be: small ones are for pages that are shown as they come.
+		// Always use full-size records: small ones help only incremental rendering of web pages.
 		DynamicRecordSizingDisabled: true,
-		GetCertificate:              func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) { return choose(certificates, hello) },
+		GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			return choose(certificates, hello)
+		},
 	}
 	if block.Verify {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
@@ -47,9 +51,8 @@ func clientConfig(block *config.TLS, certificates []ownCertificate, authorities 
 	return c
 }
 
-// monitoringConfig makes the configuration of HTTPS monitoring of that of the
-// client listener: browsers and scrapers show no certificate, unless those are
-// checked for revocation.
+// monitoringConfig derives the configuration of HTTPS monitoring from that of the client listener. It requests no
+// client certificate unless those are checked for revocation.
 func monitoringConfig(client *tls.Config, peers *peerCheck) *tls.Config {
 	c := client.Clone()
 	c.VerifyConnection = nil
@@ -63,8 +66,8 @@ func monitoringConfig(client *tls.Config, peers *peerCheck) *tls.Config {
 
 var errNoCertificate = errors.New("no certificates are configured")
 
-// choose returns the first certificate that the client can use and that has the
-// name it asks for, else the first of all: the client then says what it misses.
+// choose returns the first certificate that the client supports and that matches its server name. Otherwise it returns
+// the first one, so that the client reports the mismatch.
 func choose(certificates []ownCertificate, hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	if len(certificates) == 0 {
 		return nil, errNoCertificate

@@ -11,26 +11,25 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// peerCheck asks the authorities whether the certificates that peers show were
-// revoked. Safe for concurrent use; it waits for the network.
+// peerCheck checks peers' certificates for revocation by OCSP. It is safe for concurrent use, and blocks on the
+// network.
 type peerCheck struct {
-	settings config.OCSPPeer
-	cache    *peerCache
-	asker    *asker
-	log      Logger
-	report   func(Finding)
+	settings   config.OCSPPeer
+	cache      *peerCache
+	ocspClient *ocspClient
+	log        Logger
+	report     func(Finding)
 }
 
-// Finding is what is found against a peer: that it is refused, or before that, the
-// reason in one of the chains of its certificate.
+// Finding reports a failed check of a peer: first the failure in each of its chains, then its rejection.
 type Finding struct {
 	Peer *x509.Certificate
 	// Link is the certificate at fault; nil when the peer is refused.
 	Link   *x509.Certificate
-	Reason string // word for word, as readers of events know it
+	Reason string // the exact text that consumers of events expect
 }
 
-// PeerError says why a peer was refused although its certificate is signed well.
+// PeerError is the reason for rejecting a peer whose certificate has a valid signature.
 type PeerError struct {
 	// Subject of the certificate at fault: the peer's own, or that of an authority
 	// between it and the root.
@@ -38,7 +37,7 @@ type PeerError struct {
 	Cause   error
 }
 
-// notValid is why peers are refused.
+// notValid is the reason given for a rejected peer.
 const notValid = "client not OCSP valid"
 
 // Error returns the text for the log.
@@ -51,9 +50,8 @@ func (e *PeerError) Unwrap() error { return e.Cause }
 
 var errNoChain = errors.New("the certificate was not verified")
 
-// verify returns an error unless one of the chains from a peer's certificate to a
-// root is free of certificates that the authorities do not vouch for. Certificates
-// that name no responder are not asked about, and neither are roots.
+// verify returns an error unless at least one of a peer's chains passes the OCSP check. Roots and certificates without
+// a responder are not checked.
 func (p *peerCheck) verify(chains [][]*x509.Certificate) error {
 	var first error = &PeerError{Cause: errNoChain}
 	for i, chain := range chains {
@@ -90,7 +88,7 @@ func (p *peerCheck) verifyChain(chain []*x509.Certificate) error {
 	return nil
 }
 
-// overHTTP returns those responders that can be asked.
+// overHTTP returns the HTTP and HTTPS URLs among urls.
 func overHTTP(urls []string) []string {
 	var web []string
 	for _, u := range urls {
@@ -107,25 +105,25 @@ type StatusError struct{ Status int } // of golang.org/x/crypto/ocsp
 // Error returns the text for the log.
 func (e *StatusError) Error() string { return "OCSP status is " + statusText(e.Status) }
 
-// verifyLink returns an error unless the certificate is good in the eyes of its
-// issuer, as the cache or a responder tells.
+// verifyLink returns an error unless the cache or a responder reports the certificate as good.
 func (p *peerCheck) verifyLink(c, issuer *x509.Certificate, responders []string) error {
-	// An answer that is to hold for no time must not hold for good.
+	// A TTL of 0 must mean no lifetime, not an unlimited one.
 	rules := validity{skew: p.settings.AllowedClockSkew, unset: max(p.settings.TTLUnsetNextUpdate, 1)}
 	cached := p.cache.get(c, issuer)
-	if cached != nil && rules.check(cached, p.asker.clock.Now()) == nil {
+	if cached != nil && rules.check(cached, p.ocspClient.clock.Now()) == nil {
 		p.cache.count(true)
-		return p.judge(cached)
+		return p.statusErr(cached)
 	}
 	p.cache.count(false)
 	ctx, cancel := context.WithTimeout(context.Background(), p.settings.CATimeout)
 	defer cancel()
-	fresh, err := p.asker.ask(ctx, responders, c, issuer, rules)
+	fresh, err := p.ocspClient.ask(ctx, responders, c, issuer, rules)
 	switch {
 	case err == nil:
 		p.cache.put(c, fresh, rules.until(fresh))
-		return p.judge(fresh)
-	case errors.Is(err, errUnreachable) && p.settings.AllowWhenCAUnreachable && (cached == nil || cached.Status != ocsp.Revoked):
+		return p.statusErr(fresh)
+	case errors.Is(err, errUnreachable) && p.settings.AllowWhenCAUnreachable &&
+		(cached == nil || cached.Status != ocsp.Revoked):
 		p.log.Warnf("Peer allowed because allow_when_ca_unreachable is set: [%s]: %v", c.Subject, err)
 		return nil
 	default:
@@ -133,15 +131,15 @@ func (p *peerCheck) verifyLink(c, issuer *x509.Certificate, responders []string)
 	}
 }
 
-// judge turns the status of an answer into an error.
-func (p *peerCheck) judge(a *answer) error {
+// statusErr returns an error unless the response's status is acceptable.
+func (p *peerCheck) statusErr(a *ocspResponse) error {
 	if a.Status == ocsp.Good || a.Status == ocsp.Unknown && p.settings.UnknownIsGood {
 		return nil
 	}
 	return &StatusError{a.Status}
 }
 
-// reasonOf is what readers of events are told of a certificate that is not good.
+// reasonOf returns the reason in the event for a failed certificate.
 func reasonOf(err error) string {
 	var status *StatusError
 	switch {
@@ -149,7 +147,7 @@ func reasonOf(err error) string {
 		return "Invalid OCSP response status: " + statusText(status.Status)
 	case errors.Is(err, errNotAuthorised):
 		return fmt.Sprintf("Invalid OCSP response delegation: %v", errNotAuthorised)
-	case errors.Is(err, errNotInForce):
+	case errors.Is(err, errOutsideValidity):
 		return "OCSP response not in effectivity window"
 	case errors.Is(err, errUnreachable):
 		return "Failed OCSP response fetch"

@@ -254,9 +254,9 @@ func TestPeerCacheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer, err := ocsp.ParseResponse(raw, nil)
-	if err != nil || answer.SerialNumber.Cmp(leaf.SerialNumber) != 0 || !answer.NextUpdate.Equal(item.Expires) {
-		t.Errorf("the file has %v (%v), expiring %v", answer, err, item.Expires)
+	ocspResponse, err := ocsp.ParseResponse(raw, nil)
+	if err != nil || ocspResponse.SerialNumber.Cmp(leaf.SerialNumber) != 0 || !ocspResponse.NextUpdate.Equal(item.Expires) {
+		t.Errorf("the file has %v (%v), expiring %v", ocspResponse, err, item.Expires)
 	}
 	if item.Subject != leaf.Subject.String() || item.Status != "revoked" || time.Since(item.CachedAt).Abs() > time.Hour {
 		t.Errorf("the file has %+v", item)

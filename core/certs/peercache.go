@@ -21,34 +21,32 @@ import (
 // maxPeerCacheFile is the largest cache file that is read, in bytes. A larger one is discarded like a damaged one.
 const maxPeerCacheFile = 256 << 20
 
-// peerCache remembers what authorities said about peers. Of type local it is saved
-// to a file now and then, of type none it remembers nothing. The file is that of
-// nats-server, so either program goes on with what the other knew. Answers are checked
-// again whenever they are used, so that the file need not be trusted. Safe for
-// concurrent use.
+// peerCache caches OCSP responses for peers. Type local is saved to a file periodically, and type none caches nothing.
+// The file has nats-server's format, so either program can read the other's. Responses are verified on every use, so
+// the file need not be trusted. It is safe for concurrent use.
 type peerCache struct {
 	settings config.OCSPCache
 	env      Environment
 
 	hits, misses atomic.Int64
 
-	mu      sync.Mutex
-	answers map[string]cachedAnswer // by the sum of the certificate
-	dirty   bool                    // not saved since the last change
+	mu        sync.Mutex
+	responses map[string]cachedResponse // by the sum of the certificate
+	dirty     bool                      // not saved since the last change
 
 	end     context.CancelFunc
 	watched chan struct{} // closed when the saving goroutine has ended
 }
 
-// CacheStatistics are the figures of the cache of answers about peers.
+// CacheStatistics are the statistics of the peer response cache.
 type CacheStatistics struct {
 	Type                   string // "local"
 	Hits, Misses           int64
-	Responses              int64 // held now, of these:
+	Responses              int64 // the number cached; by status:
 	Good, Revoked, Unknown int64
 }
 
-// cacheFile in the directory of the cache.
+// cacheFile is the file's name in the cache directory.
 const cacheFile = "cache.json"
 
 const (
@@ -57,38 +55,37 @@ const (
 	cacheInterval  = 5 * time.Minute
 )
 
-// completed fills in what an operator has left out: nil is the cache that is used
-// when nothing is said about it.
-func completed(c *config.OCSPCache) config.OCSPCache {
+// withDefaults returns c, or the default settings if c is nil.
+func withDefaults(c *config.OCSPCache) config.OCSPCache {
 	if c == nil {
 		return config.OCSPCache{Type: cacheLocal, LocalStore: cacheDirectory, SaveInterval: cacheInterval}
 	}
 	return *c
 }
 
-// newPeerCache makes a cache and reads what was saved. What cannot be read is
-// forgotten: it can be asked for again.
+// newPeerCache makes a cache and loads the saved file. An unreadable file is ignored, since its responses can be
+// fetched again.
 func newPeerCache(settings *config.OCSPCache, env Environment) *peerCache {
-	c := &peerCache{settings: completed(settings), env: env, answers: make(map[string]cachedAnswer)}
+	c := &peerCache{settings: withDefaults(settings), env: env, responses: make(map[string]cachedResponse)}
 	if !c.local() {
 		return c
 	}
 	raw, err := textfile.ReadRaw(c.file(), maxPeerCacheFile)
 	if err == nil {
-		err = json.Unmarshal(raw, &c.answers)
+		err = json.Unmarshal(raw, &c.responses)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		env.Log.Warnf("Starting with an empty OCSP peer cache, cannot read %s: %v", c.file(), err)
 	}
-	if c.answers == nil {
-		c.answers = make(map[string]cachedAnswer)
+	if c.responses == nil {
+		c.responses = make(map[string]cachedResponse)
 	}
 	return c
 }
 
-// serves reports whether the cache is what these settings ask for.
+// serves reports whether the cache has these settings.
 func (c *peerCache) serves(settings *config.OCSPCache) bool {
-	return c != nil && c.settings == completed(settings)
+	return c != nil && c.settings == withDefaults(settings)
 }
 
 func (c *peerCache) local() bool { return c.settings.Type == cacheLocal }
@@ -100,23 +97,22 @@ func cacheKey(leaf *x509.Certificate) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// get returns the last answer about a certificate, whether it still holds or not,
-// or nil.
-func (c *peerCache) get(leaf, issuer *x509.Certificate) *answer {
+// get returns the latest response for a certificate, even an expired one, or nil.
+func (c *peerCache) get(leaf, issuer *x509.Certificate) *ocspResponse {
 	c.mu.Lock()
-	cached, ok := c.answers[cacheKey(leaf)]
+	cached, ok := c.responses[cacheKey(leaf)]
 	c.mu.Unlock()
 	if !ok {
 		return nil
 	}
-	a, err := readAnswer(cached.Response, leaf, issuer)
+	a, err := parseResponse(cached.Response, leaf, issuer)
 	if err != nil {
 		return nil
 	}
 	return a
 }
 
-// count counts a question that the cache could answer, or could not.
+// count records a hit or a miss.
 func (c *peerCache) count(hit bool) {
 	if hit {
 		c.hits.Add(1)
@@ -125,15 +121,19 @@ func (c *peerCache) count(hit bool) {
 	}
 }
 
-// put remembers an answer that holds until a time.
-func (c *peerCache) put(leaf *x509.Certificate, a *answer, until time.Time) {
+// put caches a response with its expiry.
+func (c *peerCache) put(leaf *x509.Certificate, a *ocspResponse, until time.Time) {
 	if !c.local() {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.answers[cacheKey(leaf)] = cachedAnswer{
-		Subject: leaf.Subject.String(), CachedAt: c.env.Clock.Now().UTC().Round(time.Second), Status: answerStatus(a.Status), Until: until, Response: a.raw,
+	c.responses[cacheKey(leaf)] = cachedResponse{
+		Subject:  leaf.Subject.String(),
+		CachedAt: c.env.Clock.Now().UTC().Round(time.Second),
+		Status:   responseStatus(a.Status),
+		Until:    until,
+		Response: a.raw,
 	}
 	c.dirty = true
 }
@@ -142,8 +142,8 @@ func (c *peerCache) statistics() CacheStatistics {
 	s := CacheStatistics{Type: c.settings.Type, Hits: c.hits.Load(), Misses: c.misses.Load()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s.Responses = int64(len(c.answers))
-	for _, a := range c.answers {
+	s.Responses = int64(len(c.responses))
+	for _, a := range c.responses {
 		switch a.Status {
 		case ocsp.Good:
 			s.Good++
@@ -156,7 +156,7 @@ func (c *peerCache) statistics() CacheStatistics {
 	return s
 }
 
-// start begins to save the cache now and then.
+// start starts saving the cache periodically.
 func (c *peerCache) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c.end, c.watched = cancel, make(chan struct{})
@@ -189,8 +189,7 @@ func (c *peerCache) watch(ctx context.Context) {
 	}
 }
 
-// save writes what has changed since it was called last, and forgets what no
-// longer holds.
+// save removes expired responses and writes the cache, if it has changed.
 func (c *peerCache) save() {
 	now := c.env.Clock.Now()
 	c.mu.Lock()
@@ -199,13 +198,13 @@ func (c *peerCache) save() {
 		return
 	}
 	c.dirty = false
-	for key, a := range c.answers {
+	for key, a := range c.responses {
 		over := !a.Until.IsZero() && a.Until.Before(now)
 		if over && !(c.settings.PreserveRevoked && a.Status == ocsp.Revoked) {
-			delete(c.answers, key)
+			delete(c.responses, key)
 		}
 	}
-	contents, err := json.Marshal(c.answers)
+	contents, err := json.Marshal(c.responses)
 	c.mu.Unlock()
 	if err == nil {
 		err = replace(c.file(), contents)

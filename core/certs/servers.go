@@ -18,7 +18,9 @@ var errNoStaple = errors.New("the other server's certificate has no OCSP staple"
 // serverConfig returns the configuration of connections to other servers, for both ends of a handshake.
 func (k *Keeper) serverConfig(g *generation, own []ownCertificate, peers *peerCheck) *tls.Config {
 	c := clientConfig(g.block, own, g.authorities, peers)
-	c.RootCAs, c.InsecureSkipVerify, c.SessionTicketsDisabled = g.authorities, g.block.Insecure, true
+	c.RootCAs = g.authorities
+	c.InsecureSkipVerify = g.block.Insecure
+	c.SessionTicketsDisabled = true
 	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		if len(own) == 0 {
 			return new(tls.Certificate), nil
@@ -51,7 +53,7 @@ func checkStaple(state *tls.ConnectionState, now time.Time) error {
 		return errNoChain
 	}
 	chain := state.VerifiedChains[0]
-	a, err := readAnswer(state.OCSPResponse, chain[0], chain[min(1, len(chain)-1)])
+	a, err := parseResponse(state.OCSPResponse, chain[0], chain[min(1, len(chain)-1)])
 	if err == nil {
 		err = validity{skew: stapleSkew}.check(a, now)
 	}

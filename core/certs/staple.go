@@ -13,16 +13,15 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// staple is the proof that one certificate of ours was not revoked, which is shown
-// with it. Once started it is renewed by a goroutine of its own until it is
-// stopped.
+// staple is the OCSP response that is sent with one server certificate. Between start and stop, its own goroutine
+// renews it.
 type staple struct {
 	stapleSource
-	env     *Environment
-	asker   *asker
-	answer  atomic.Pointer[answer]
-	end     context.CancelFunc
-	watched chan struct{} // closed when the goroutine has ended
+	env        *Environment
+	ocspClient *ocspClient
+	response   atomic.Pointer[ocspResponse]
+	end        context.CancelFunc
+	watched    chan struct{} // closed when the goroutine has ended
 }
 
 // stapleSource is where a staple comes from.
@@ -30,80 +29,77 @@ type stapleSource struct {
 	file         string // of the certificate, for the log
 	leaf, issuer *x509.Certificate
 	responders   []string
-	kept         string // file that keeps the answer over restarts, empty for none
-	strict       bool   // the server is not to run with a revoked certificate
+	kept         string // file that saves the response across restarts; empty for none
+	strict       bool   // a revoked certificate stops the server
 }
 
-// folderOfStaples in the directory for data; the same as nats-server's, and so are
-// the names and the contents of the files.
-const folderOfStaples = "ocsp"
+// stapleDir is the subdirectory of the data directory. Its name and files are the same as nats-server's.
+const stapleDir = "ocsp"
 
-// fileOfStaple returns the file that keeps the answer about a certificate.
-func fileOfStaple(storeDir string, leaf *x509.Certificate) string {
+// stapleFile returns the file that saves the response for a certificate.
+func stapleFile(storeDir string, leaf *x509.Certificate) string {
 	if storeDir == "" {
 		return ""
 	}
 	sum := sha256.Sum256(leaf.Raw)
-	return filepath.Join(storeDir, folderOfStaples, hex.EncodeToString(sum[:]))
+	return filepath.Join(storeDir, stapleDir, hex.EncodeToString(sum[:]))
 }
 
-// askTimeout is how long responders may take for a staple.
-const askTimeout = 30 * time.Second
+// stapleTimeout limits the fetching of a staple.
+const stapleTimeout = 30 * time.Second
 
-// obtain gives the staple its first answer: the one that was kept if it still
-// holds and is good, else a fresh one.
+// obtain sets the first response: the saved one if it is current and good, or else a fresh one.
 func (s *staple) obtain(ctx context.Context) error {
-	a, err := readKept(s.kept, s.leaf, s.issuer)
+	a, err := readSaved(s.kept, s.leaf, s.issuer)
 	if err != nil || (validity{}).check(a, s.env.Clock.Now()) != nil || a.Status != ocsp.Good {
-		if a, err = s.ask(ctx); err != nil {
+		a, err = s.ask(ctx)
+		if err != nil {
 			return fmt.Errorf("bad OCSP status update for certificate at '%s': %w", s.file, err)
 		}
 	}
 	if s.strict && a.Status != ocsp.Good {
 		return s.refusal(a)
 	}
-	s.answer.Store(a)
+	s.response.Store(a)
 	return nil
 }
 
-func (s *staple) refusal(a *answer) error {
+func (s *staple) refusal(a *ocspResponse) error {
 	return fmt.Errorf("found existing OCSP status for certificate at '%s': %s", s.file, statusText(a.Status))
 }
 
-func (s *staple) ask(ctx context.Context) (*answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+func (s *staple) ask(ctx context.Context) (*ocspResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, stapleTimeout)
 	defer cancel()
-	return s.asker.ask(ctx, s.responders, s.leaf, s.issuer, validity{})
+	return s.ocspClient.ask(ctx, s.responders, s.leaf, s.issuer, validity{})
 }
 
-// current is what to staple now: nothing once the last answer no longer holds. A
-// client that insists on a proof then refuses us, the others go on.
+// current returns the response to staple, or nil if it has expired. Only clients that require a staple then fail.
 func (s *staple) current() []byte {
-	a := s.answer.Load()
+	a := s.response.Load()
 	if (validity{}).check(a, s.env.Clock.Now()) != nil {
 		return nil
 	}
 	return a.raw
 }
 
-// start begins to watch over the staple.
+// start starts renewing the staple.
 func (s *staple) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.end, s.watched = cancel, make(chan struct{})
 	go s.watch(ctx)
 }
 
-// stop ends the watch and waits for it.
+// stop stops the renewal and waits for it.
 func (s *staple) stop() {
 	s.end()
 	<-s.watched
 }
 
-// watch renews the staple when half of its time is over, and more and more seldom
-// while that fails.
+// watch renews the staple at half its lifetime, and retries failures with backoff.
 func (s *staple) watch(ctx context.Context) {
 	defer close(s.watched)
-	delay := s.received(s.answer.Load())
+	delay := s.received(s.response.Load())
 	for failures := 0; ; {
 		fired, release := s.env.Clock.After(delay)
 		select {
@@ -121,13 +117,13 @@ func (s *staple) watch(ctx context.Context) {
 			failures++
 			s.env.Log.Errorf("No new OCSP status of certificate '%s', retrying in %s: %v", s.file, delay, err)
 		case s.strict && a.Status == ocsp.Unknown:
-			// The authority has lost its memory, which says nothing about the certificate.
+			// The status "unknown" says nothing about the certificate, so keep the old response.
 			delay = retryDelay(failures)
 			failures++
 			s.env.Log.Errorf("OCSP status of certificate '%s' is unknown, retrying in %s", s.file, delay)
 		default:
 			failures = 0
-			s.answer.Store(a)
+			s.response.Store(a)
 			delay = s.received(a)
 			if s.strict && a.Status == ocsp.Revoked {
 				s.env.Revoked(s.refusal(a))
@@ -137,21 +133,23 @@ func (s *staple) watch(ctx context.Context) {
 	}
 }
 
-// received logs and keeps an answer, and returns when to ask for the next one.
-func (s *staple) received(a *answer) time.Duration {
+// received logs and saves a response, and returns the delay until its renewal.
+func (s *staple) received(a *ocspResponse) time.Duration {
 	delay := renewalDelay(a, s.env.Clock.Now())
 	if a.Status == ocsp.Good {
-		s.env.Log.Noticef("OCSP status of certificate '%s' is good, next update %s, checking again in %s", s.file, nextUpdate(a), delay)
+		s.env.Log.Noticef("OCSP status of certificate '%s' is good, next update %s, checking again in %s",
+			s.file, nextUpdate(a), delay)
 	} else {
-		s.env.Log.Errorf("OCSP status of certificate '%s' is %s, checking again in %s", s.file, statusText(a.Status), delay)
+		s.env.Log.Errorf("OCSP status of certificate '%s' is %s, checking again in %s",
+			s.file, statusText(a.Status), delay)
 	}
-	if err := keep(s.kept, a); err != nil {
+	if err := saveResponse(s.kept, a); err != nil {
 		s.env.Log.Warnf("The OCSP status of certificate '%s' could not be saved: %v", s.file, err)
 	}
 	return delay
 }
 
-func nextUpdate(a *answer) string {
+func nextUpdate(a *ocspResponse) string {
 	if a.NextUpdate.IsZero() {
 		return "at any time"
 	}
@@ -159,23 +157,23 @@ func nextUpdate(a *answer) string {
 }
 
 const (
-	// renewOpenly is when to ask again after an answer that leaves it open.
-	renewOpenly = 24 * time.Hour
-	// renewSoonest keeps answers of short validity from becoming a burden.
-	renewSoonest = time.Second
+	// defaultRenewal is the renewal delay of a response without NextUpdate.
+	defaultRenewal = 24 * time.Hour
+	// minRenewal keeps short-lived responses from causing a flood of requests.
+	minRenewal = time.Second
 
 	retryFirst = 5 * time.Second
 	retryLast  = 10 * time.Minute
 )
 
-func renewalDelay(a *answer, now time.Time) time.Duration {
+func renewalDelay(a *ocspResponse, now time.Time) time.Duration {
 	if a.NextUpdate.IsZero() {
-		return renewOpenly
+		return defaultRenewal
 	}
-	return max(a.NextUpdate.Sub(now)/2, renewSoonest).Round(time.Second)
+	return max(a.NextUpdate.Sub(now)/2, minRenewal).Round(time.Second)
 }
 
-// retryDelay is how long to wait after a failure that others came before.
+// retryDelay returns the backoff after the given number of earlier failures.
 func retryDelay(failures int) time.Duration {
 	return min(retryFirst<<min(failures, 16), retryLast)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// staple returns the staples of a generation's certificates, nil for those that
-// need none; those of the generation before that are still right go on.
+// staple returns the staple of each certificate, or nil where none is needed. It reuses the previous generation's
+// matching staples.
 func (k *Keeper) staple(ctx context.Context, g, before *generation) ([]*staple, error) {
 	staples := make([]*staple, len(g.certificates))
 	for i := range g.certificates {
@@ -26,7 +26,7 @@ func (k *Keeper) staple(ctx context.Context, g, before *generation) ([]*staple, 
 			continue
 		}
 		source := stapleSource{
-			file: file, leaf: c.Leaf, strict: strict, kept: fileOfStaple(g.storeDir, c.Leaf), responders: g.stapling.URLs,
+			file: file, leaf: c.Leaf, strict: strict, kept: stapleFile(g.storeDir, c.Leaf), responders: g.stapling.URLs,
 		}
 		if len(source.responders) == 0 {
 			source.responders = c.Leaf.OCSPServer
@@ -40,28 +40,29 @@ func (k *Keeper) staple(ctx context.Context, g, before *generation) ([]*staple, 
 	return staples, nil
 }
 
-// obtainStaple completes a source by the issuer of the certificate, and returns
-// the staple that there is for it or a new one.
-func (k *Keeper) obtainStaple(ctx context.Context, source stapleSource, c *tls.Certificate, cas *x509.CertPool, there []*staple) (*staple, error) {
+// obtainStaple adds the certificate's issuer to source, and returns the matching existing staple or a new one.
+func (k *Keeper) obtainStaple(
+	ctx context.Context, source stapleSource, c *tls.Certificate, cas *x509.CertPool, existing []*staple,
+) (*staple, error) {
 	issuer, err := issuerOf(c, cas)
 	if err != nil {
 		return nil, fmt.Errorf("OCSP stapling for certificate at '%s': %w", source.file, err)
 	}
 	source.issuer = issuer
-	if i := slices.IndexFunc(there, func(s *staple) bool { return s.equal(source) }); i >= 0 {
-		return there[i], nil
+	if i := slices.IndexFunc(existing, func(s *staple) bool { return s.equal(source) }); i >= 0 {
+		return existing[i], nil
 	}
-	s := &staple{stapleSource: source, env: &k.env, asker: k.asker}
+	s := &staple{stapleSource: source, env: &k.env, ocspClient: k.ocspClient}
 	return s, s.obtain(ctx)
 }
 
 func (s stapleSource) equal(other stapleSource) bool {
-	return s.file == other.file && s.kept == other.kept && s.strict == other.strict && slices.Equal(s.responders, other.responders) &&
+	return s.file == other.file && s.kept == other.kept && s.strict == other.strict &&
+		slices.Equal(s.responders, other.responders) &&
 		s.leaf.Equal(other.leaf) && s.issuer.Equal(other.issuer)
 }
 
-// needsStaple reports whether a certificate is stapled in a mode, and whether the
-// server must not run with it once it is revoked.
+// needsStaple reports whether a certificate is stapled in a mode, and whether its revocation stops the server.
 func needsStaple(mode config.OCSPMode, leaf *x509.Certificate) (wanted, strict bool) {
 	demanded := mustStaple(leaf)
 	switch mode {
@@ -78,12 +79,11 @@ func needsStaple(mode config.OCSPMode, leaf *x509.Certificate) (wanted, strict b
 
 var (
 	extensionFeatures = asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24}
-	// featureStatusRequest is the TLS extension that brings staples.
+	// featureStatusRequest is the number of the TLS extension status_request.
 	featureStatusRequest = 5
 )
 
-// mustStaple reports whether a certificate demands that it is shown with a staple
-// (RFC 7633).
+// mustStaple reports whether a certificate has the must-staple extension (RFC 7633).
 func mustStaple(leaf *x509.Certificate) bool {
 	for _, e := range leaf.Extensions {
 		if !e.Id.Equal(extensionFeatures) {
@@ -97,8 +97,7 @@ func mustStaple(leaf *x509.Certificate) bool {
 	return false
 }
 
-// certificateFile is the file of the certificate at an index of a block, or the
-// store that it is from.
+// certificateFile returns the file or store of a block's i-th certificate.
 func certificateFile(block *config.TLS, i int) string {
 	switch {
 	case block.Store.Name != "":

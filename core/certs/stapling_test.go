@@ -222,7 +222,7 @@ func TestStapleKept(t *testing.T) {
 		t.Errorf("from the file: %q", got)
 	}
 	second.Close() // it saves the answer again in the background
-	file := fileOfStaple(options(t, text).StoreDir, s.pair.Certificate.Leaf)
+	file := stapleFile(options(t, text).StoreDir, s.pair.Certificate.Leaf)
 	if err := os.WriteFile(file, []byte("nonsense"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -293,7 +293,7 @@ func TestAnswerNeedsAuthority(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := readAnswer(raw, s.pair.Certificate.Leaf, s.ca.Certificate); !errors.Is(err, errNotAuthorised) {
+	if _, err := parseResponse(raw, s.pair.Certificate.Leaf, s.ca.Certificate); !errors.Is(err, errNotAuthorised) {
 		t.Errorf("got %v", err)
 	}
 }

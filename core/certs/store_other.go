@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 )
 
-// errNoStore is what the configuration says, too.
+// errNoStore has the same text as the configuration's error.
 var errNoStore = errors.New("cert_store not compatible with current operating system")
 
 // loadStored refuses: only Windows has certificate stores.

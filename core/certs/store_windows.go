@@ -30,16 +30,15 @@ const (
 // authorityStores are where Windows keeps certificates of authorities.
 var authorityStores = []string{"ROOT", "AuthRoot", "CA"}
 
-// matching is what cert_match is compared with, as Windows numbers it.
+// matching maps the values of cert_match_by to the search types of Windows.
 var matching = map[string]uint32{
 	"issuer":     windows.CERT_FIND_ISSUER_STR,
 	"subject":    windows.CERT_FIND_SUBJECT_STR,
 	"thumbprint": windows.CERT_FIND_HASH_STR,
 }
 
-// loadStored finds the certificate that a tls block picks from a store of Windows,
-// with a key that stays in Windows, and the authorities that it names there, nil
-// for those of the system.
+// loadStored returns the certificate that a tls block selects from a Windows store, and its authorities, or nil for the
+// system's. The private key stays in Windows.
 func loadStored(s *config.CertStore) (tls.Certificate, *x509.CertPool, error) {
 	by, ok := matching[strings.ToLower(s.MatchBy)]
 	if !ok {
@@ -71,7 +70,9 @@ func findPersonal(location, by uint32, s *config.CertStore) (tls.Certificate, er
 		if err != nil {
 			return false, fmt.Errorf("the key of the certificate %s in the store: %w", leaf.Subject, err)
 		}
-		found = tls.Certificate{Certificate: append([][]byte{leaf.Raw}, intermediates(leaf)...), PrivateKey: key, Leaf: leaf}
+		found = tls.Certificate{
+			Certificate: append([][]byte{leaf.Raw}, intermediates(leaf)...), PrivateKey: key, Leaf: leaf,
+		}
 		return true, nil
 	})
 	if err == nil && found.Leaf == nil {
@@ -80,8 +81,7 @@ func findPersonal(location, by uint32, s *config.CertStore) (tls.Certificate, er
 	return found, err
 }
 
-// intermediates are the authorities between a certificate and its root, as far as
-// Windows knows them.
+// intermediates returns the chain between a certificate and its root, as far as Windows knows it.
 func intermediates(leaf *x509.Certificate) [][]byte {
 	chains, err := leaf.Verify(x509.VerifyOptions{KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
 	if err != nil || len(chains[0]) < 2 {
@@ -101,14 +101,15 @@ func findAuthorities(location uint32, subjects []string) (*x509.CertPool, error)
 	pool, empty := x509.NewCertPool(), true
 	for _, store := range authorityStores {
 		for _, subject := range subjects {
-			err := search(location, store, windows.CERT_FIND_SUBJECT_STR, subject, func(context *windows.CertContext) (done bool, err error) {
-				authority, err := parse(context)
-				if err == nil && authority.IsCA {
-					pool.AddCert(authority)
-					empty = false
-				}
-				return false, err
-			})
+			err := search(location, store, windows.CERT_FIND_SUBJECT_STR, subject,
+				func(context *windows.CertContext) (done bool, err error) {
+					authority, err := parse(context)
+					if err == nil && authority.IsCA {
+						pool.AddCert(authority)
+						empty = false
+					}
+					return false, err
+				})
 			if err != nil {
 				return nil, err
 			}
@@ -120,9 +121,11 @@ func findAuthorities(location uint32, subjects []string) (*x509.CertPool, error)
 	return pool, nil
 }
 
-// search calls visit with the certificates of a store that match, until it is done
-// or fails. What visit is given holds for the call only.
-func search(location uint32, name string, by uint32, text string, visit func(*windows.CertContext) (done bool, err error)) error {
+// search calls visit with each matching certificate of a store, until it is done or fails. The context is valid only
+// during that call.
+func search(
+	location uint32, name string, by uint32, text string, visit func(*windows.CertContext) (done bool, err error),
+) error {
 	storeName, err := windows.UTF16PtrFromString(name)
 	if err != nil {
 		return err
@@ -139,8 +142,9 @@ func search(location uint32, name string, by uint32, text string, visit func(*wi
 	defer windows.CertCloseStore(store, 0)
 	var context *windows.CertContext
 	for {
-		// This frees the certificate before.
-		context, err = windows.CertFindCertificateInStore(store, certificateEncoding, 0, by, unsafe.Pointer(match), context)
+		// This frees the previous context.
+		context, err = windows.CertFindCertificateInStore(store, certificateEncoding, 0, by, unsafe.Pointer(match),
+			context)
 		if errors.Is(err, windows.Errno(windows.CRYPT_E_NOT_FOUND)) {
 			return nil
 		}

@@ -25,7 +25,7 @@ var (
 const (
 	padPKCS1 = 0x2
 	padPSS   = 0x8
-	silent   = windows.CRYPT_ACQUIRE_SILENT_FLAG // never asks anybody at a screen
+	silent   = windows.CRYPT_ACQUIRE_SILENT_FLAG // never shows a prompt
 )
 
 type pkcs1Padding struct{ algorithm *uint16 }
@@ -35,7 +35,7 @@ type pssPadding struct {
 	salt      uint32 // bytes
 }
 
-// storedKey is a private key that Windows keeps: it signs, and cannot be read.
+// storedKey is a private key in Windows. It can sign, but cannot be read.
 type storedKey struct {
 	handle windows.Handle
 	public crypto.PublicKey
@@ -43,13 +43,13 @@ type storedKey struct {
 
 var errNotOurs = errors.New("the key handle is not owned by the caller")
 
-// acquireKey returns the key of a certificate in a store. Windows takes the handle
-// back when nobody needs the key any more.
+// acquireKey returns the key of a certificate in a store. Its handle is freed when the key is garbage collected.
 func acquireKey(context *windows.CertContext, public crypto.PublicKey) (*storedKey, error) {
 	var handle windows.Handle
 	var spec uint32
 	var ours bool
-	err := windows.CryptAcquireCertificatePrivateKey(context, windows.CRYPT_ACQUIRE_ONLY_NCRYPT_KEY_FLAG|silent, nil, &handle, &spec, &ours)
+	err := windows.CryptAcquireCertificatePrivateKey(context, windows.CRYPT_ACQUIRE_ONLY_NCRYPT_KEY_FLAG|silent, nil,
+		&handle, &spec, &ours)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,9 @@ func (k *storedKey) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]
 			return nil, err
 		}
 		half := len(raw) / 2
-		return asn1.Marshal(struct{ R, S *big.Int }{new(big.Int).SetBytes(raw[:half]), new(big.Int).SetBytes(raw[half:])})
+		return asn1.Marshal(struct{ R, S *big.Int }{
+			new(big.Int).SetBytes(raw[:half]), new(big.Int).SetBytes(raw[half:]),
+		})
 	case *rsa.PublicKey:
 		algorithm, err := hashName(opts.HashFunc())
 		if err != nil {
@@ -92,9 +94,11 @@ func (k *storedKey) Sign(_ io.Reader, digest []byte, opts crypto.SignerOpts) ([]
 	return nil, fmt.Errorf("keys of type %T in certificate stores are not supported", k.public)
 }
 
-// hashName is what Windows calls a hash function.
+// hashName returns the Windows name of a hash function.
 func hashName(h crypto.Hash) (*uint16, error) {
-	names := map[crypto.Hash]string{crypto.SHA1: "SHA1", crypto.SHA256: "SHA256", crypto.SHA384: "SHA384", crypto.SHA512: "SHA512"}
+	names := map[crypto.Hash]string{
+		crypto.SHA1: "SHA1", crypto.SHA256: "SHA256", crypto.SHA384: "SHA384", crypto.SHA512: "SHA512",
+	}
 	name, ok := names[h]
 	if !ok {
 		return nil, fmt.Errorf("certificate stores do not sign with %s", h)

@@ -1,14 +1,11 @@
-// Package sublist holds the interest of one account: who wants which subjects.
+// Package sublist is the subscription index of one account.
 //
-// A [List] takes entries in and out, answers who receives a message on a subject
-// ([List.Match], with the members of each queue group merged), and tells
-// observers of every change in order. It says nothing about delivery: entries
-// are whatever the caller makes of a subscription, and a result may still hold
-// one that was removed while it was being put together.
+// A [List] inserts and removes entries, matches a subject to its receivers ([List.Match], with the members of each
+// queue group merged), and notifies observers of every change in order. It does not deliver: the caller defines the
+// entries, and a result may contain one that was removed concurrently.
 //
-// Sources keep what Match answered in caches of their own. A [Stamp], taken
-// before matching, tells whether such an answer still holds, at the price of two
-// atomic loads; the [Generations] behind it are shared by all lists of a broker.
+// Publishers cache the results of Match. A [Stamp], taken before matching, validates a cached result with two atomic
+// loads. All lists of a broker share the [Generations] behind it.
 //
 // core/broker owns one List per account. Routing and services observe it.
 package sublist

@@ -2,42 +2,38 @@ package sublist
 
 import "errors"
 
-// Entry is one interest in a subject. What its methods answer must not change
-// while it is in a list, and the zero value of the type is not an entry.
+// Entry is one interest in a subject. The results of its methods must not change while it is in a list, and the zero
+// value of the type is not an entry.
 type Entry interface {
 	comparable
-	// Subject is what is subscribed to, wildcards allowed. The list may hold on
-	// to the string.
+	// Subject is the subscribed subject, which may contain wildcards. The list may retain the string.
 	Subject() string
 	// Queue names the queue group, empty for a plain subscription.
 	Queue() string
-	// Weight is how many members of the group the entry stands for: 1 for a
-	// subscription of this broker, the number of members there for the interest
-	// of another. It matters to queue groups only; see [MaxWeight].
+	// Weight is the number of queue members that the entry represents: 1 for a local subscription, or the remote count
+	// for another broker's interest. It matters only to queue groups; see [MaxWeight].
 	Weight() int
 }
 
-// MaxWeight is the highest weight of an entry; higher ones count as this much,
-// those below 1 as 1.
+// MaxWeight is the highest weight of an entry. Weights are clamped to the range from 1 to MaxWeight.
 const MaxWeight = 1 << 16
 
-// Refusals of a list. They leave it as it was.
+// Errors of a list. They leave it unchanged.
 var (
-	// ErrInvalidSubject: the entry's subject cannot be subscribed to.
+	// ErrInvalidSubject means that the entry's subject is not a valid subscription.
 	ErrInvalidSubject = errors.New("invalid subject")
-	// ErrDuplicate: this very entry is in the list already.
+	// ErrDuplicate means that the same entry is already in the list.
 	ErrDuplicate = errors.New("entry is already in the list")
-	// ErrNotFound: the entry is not in the list.
+	// ErrNotFound means that the entry is not in the list.
 	ErrNotFound = errors.New("entry is not in the list")
 )
 
-// Change is what an observer is told.
+// Change is the notification that an observer receives.
 type Change[E Entry] struct {
 	Entry E
 	// Removed is false for an insert.
 	Removed bool
-	// Edge is true when the change decides whether there is any interest in the
-	// entry's subject and queue: the first entry came or the last one left.
+	// Edge is true for the first entry added, or the last removed, for its subject and queue.
 	Edge bool
 	// Generation numbers the changes of a list from 1 without a gap.
 	Generation uint64
@@ -50,5 +46,5 @@ type Stats struct {
 	Wildcards int // those of them with a wildcard
 	Inserts   uint64
 	Removes   uint64
-	Matches   uint64 // questions answered by Match
+	Matches   uint64 // calls of Match
 }

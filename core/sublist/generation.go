@@ -7,9 +7,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// buckets is a power of two: large enough that a change of one literal subject
-// leaves nearly every cached answer alone, small enough to stay in a core's
-// cache.
+// buckets is a power of two: large enough that a change of one literal subject invalidates few cached results, and
+// small enough to stay in a core's cache.
 const buckets = 4096
 
 // Generations counts the changes of literal subjects, in buckets by account and
@@ -21,10 +20,10 @@ type Generations struct {
 // NewGenerations returns a table for the lists of one broker.
 func NewGenerations() *Generations { return new(Generations) }
 
-// clock is what one list's cached answers are held against.
+// clock holds the generation counters that validate one list's cached results.
 type clock struct {
 	shared *Generations
-	seed   maphash.Seed // the list's salt: the same subject of two accounts seldom meets
+	seed   maphash.Seed // per list, so that equal subjects of two accounts rarely collide
 	// wildcard has a cache line of its own: every delivery reads it.
 	_        [64]byte
 	wildcard atomic.Uint64
@@ -39,7 +38,7 @@ func (c *clock) bucket(name string) *atomic.Uint64 {
 	return &c.shared.literal[maphash.String(c.seed, name)%buckets]
 }
 
-// tick makes the stamps stale that a change of interest in name concerns.
+// tick invalidates the stamps that a change of interest in name affects.
 func (c *clock) tick(name string) {
 	if subject.HasWildcard(name) {
 		c.wildcard.Add(1)
@@ -48,22 +47,20 @@ func (c *clock) tick(name string) {
 	c.bucket(name).Add(1)
 }
 
-// Stamp says which state of a list an answer about one subject belongs to. Only
-// stamps from [List.Stamp] may be asked whether they are fresh.
+// Stamp identifies the state of a list for one subject. Only stamps from [List.Stamp] are valid.
 type Stamp struct {
 	literal, wildcard         *atomic.Uint64
 	literalSeen, wildcardSeen uint64
 }
 
-// Fresh reports whether nothing that matters to the stamp's subject has changed
-// since the stamp was taken. It may be false for another's sake, never true
-// wrongly. Any goroutine may ask.
+// Fresh reports whether the interest in the stamp's subject is unchanged since the stamp was taken. It may report false
+// after an unrelated change, but never true after a relevant one. It is safe for concurrent use.
 func (s *Stamp) Fresh() bool {
 	return s.literal.Load() == s.literalSeen && s.wildcard.Load() == s.wildcardSeen
 }
 
-// Stamp returns a stamp for a published subject. It has to be taken before
-// Match is asked, so that a change in between makes the answer stale.
+// Stamp returns a stamp for a published subject. Take it before calling Match, so that a change in between makes the
+// result stale.
 func (l *List[E]) Stamp(name []byte) Stamp {
 	literal, wildcard := l.clock.bucket(subject.View(name)), &l.clock.wildcard
 	return Stamp{
@@ -72,14 +69,14 @@ func (l *List[E]) Stamp(name []byte) Stamp {
 	}
 }
 
-// Invalidate makes every stamp of this list stale, for changes that are not of
-// interest but of what follows from it, such as permissions or mappings.
+// Invalidate makes every stamp of this list stale. It is for changes that affect delivery but not interest, such as
+// permissions or mappings.
 func (l *List[E]) Invalidate() {
 	l.clock.wildcard.Add(1)
 }
 
-// InvalidateSubject makes the stamps stale that a change of interest in name
-// would, for changes of what a subscription needs rather than of interest.
+// InvalidateSubject makes the stamps for name stale, as a change of interest would. It is for changes to an existing
+// subscription.
 func (l *List[E]) InvalidateSubject(name string) {
 	l.clock.tick(name)
 }

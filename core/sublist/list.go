@@ -7,19 +7,18 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// batch is how many entries RemoveBatch takes out under one acquisition of the
-// locks: some tens of microseconds' worth.
+// batch is the number of entries that RemoveBatch removes per acquisition of the locks, which takes tens of
+// microseconds.
 const batch = 256
 
-// pause is after how many literal subjects ReverseMatch lets others pass.
+// pause is the number of literal subjects after which ReverseMatch briefly releases the lock.
 const pause = 1024
 
 // List is the interest of one account. All methods are safe for concurrent use.
 type List[E Entry] struct {
 	clock clock
 
-	// order is held by whoever changes the list until observers were told. It is
-	// taken before lock.
+	// order is held during a change, until the observers are notified. It is taken before lock.
 	order     sync.Mutex
 	changes   uint64         // guarded by order
 	observers []*observer[E] // guarded by order
@@ -33,10 +32,10 @@ type List[E Entry] struct {
 }
 
 type observer[E Entry] struct {
-	tell func(Change[E])
+	notify func(Change[E])
 }
 
-// New returns an empty list whose stamps are held against g.
+// New returns an empty list whose stamps use g.
 func New[E Entry](g *Generations) *List[E] {
 	l := new(List[E])
 	l.clock.init(g)
@@ -79,8 +78,8 @@ func (l *List[E]) put(name string, e E) (first, ok bool) {
 	return first, true
 }
 
-// Remove takes an entry out. When it returns, no later Match finds it and every
-// stamp that it concerns is stale. The error is [ErrNotFound].
+// Remove removes an entry. When it returns, no later Match finds it and every stamp that it concerns is stale. The
+// error is [ErrNotFound].
 func (l *List[E]) Remove(e E) error {
 	l.order.Lock()
 	defer l.order.Unlock()
@@ -95,9 +94,8 @@ func (l *List[E]) Remove(e E) error {
 	return nil
 }
 
-// RemoveBatch takes out the entries of a closing connection; those that are not
-// in the list are passed over. It lets others in between a few hundred of them,
-// so however many there are, nobody waits long.
+// RemoveBatch removes the entries of a closing connection, and skips those that are not in the list. It releases the
+// locks every few hundred entries, so other callers never wait long.
 func (l *List[E]) RemoveBatch(es []E) {
 	for len(es) > 0 {
 		n := min(len(es), batch)
@@ -145,26 +143,24 @@ func (l *List[E]) take(e E) (last, ok bool) {
 	return last, true
 }
 
-// changed makes stamps stale and tells the observers, after the tree has
-// changed. The order lock is held.
+// changed invalidates stamps and notifies the observers, after the tree has changed. The order lock is held.
 func (l *List[E]) changed(c Change[E]) {
 	l.clock.tick(c.Entry.Subject())
 	l.changes++
 	c.Generation = l.changes
 	for _, o := range l.observers {
-		o.tell(c)
+		o.notify(c)
 	}
 }
 
-// Observe calls tell with every change from now on, one at a time and in order,
-// before the Insert or Remove that made it returns. tell must not block and must
-// not change the list or its observers; it may ask. cancel ends it: once cancel
-// has returned, tell is not called again.
+// Observe calls notify with every later change, one at a time and in order, before the Insert or Remove returns. notify
+// may read the list, but must not block or change the list or its observers. Once cancel has returned, notify is not
+// called again.
 //
-// Whoever needs what is in the list already observes first and then asks
-// ReverseMatch for ">"; an entry inserted in between is seen both ways.
-func (l *List[E]) Observe(tell func(Change[E])) (cancel func()) {
-	o := &observer[E]{tell}
+// To get the existing entries too, call Observe and then ReverseMatch with ">". An entry inserted in between is seen
+// twice.
+func (l *List[E]) Observe(notify func(Change[E])) (cancel func()) {
+	o := &observer[E]{notify}
 	l.order.Lock()
 	defer l.order.Unlock()
 	l.observers = append(l.observers, o)
@@ -180,8 +176,8 @@ func (l *List[E]) Observe(tell func(Change[E])) (cancel func()) {
 	}
 }
 
-// Match puts everyone whose subject matches a published one into r. "*" and ">"
-// in name are literal text; a name with an empty token matches nobody.
+// Match fills r with the entries that match a published subject. "*" and ">" in name are literal text; a name with an
+// empty token matches nothing.
 func (l *List[E]) Match(name string, r *Result[E]) {
 	r.Reset()
 	l.matches.Add(1)
@@ -193,17 +189,16 @@ func (l *List[E]) Match(name string, r *Result[E]) {
 	})
 }
 
-// HasInterest reports whether Match would find anyone.
+// HasInterest reports whether Match would find an entry.
 func (l *List[E]) HasInterest(name string) bool {
 	l.lock.RLock()
 	defer l.lock.RUnlock()
 	return !l.tree.Match(name, func(slot[E]) bool { return false })
 }
 
-// ReverseMatch puts every entry into r whose subject has a subject in common
-// with pattern, a subscription with or without wildcards; ">" finds them all. It
-// looks at every literal subject of the list, and lets changes pass meanwhile:
-// an entry that came or went during the call may or may not be found.
+// ReverseMatch fills r with the entries whose subject overlaps pattern, which may contain wildcards; ">" finds them
+// all. It scans every literal subject, and allows changes meanwhile: an entry that is added or removed during the call
+// may or may not be found.
 func (l *List[E]) ReverseMatch(pattern string, r *Result[E]) {
 	r.Reset()
 	if !subject.ValidSubscription(pattern) {
@@ -225,7 +220,8 @@ func (l *List[E]) ReverseMatch(pattern string, r *Result[E]) {
 		if subject.Matches(pattern, literal) {
 			s.collect(r)
 		}
-		if seen++; seen%pause == 0 {
+		seen++
+		if seen%pause == 0 {
 			l.lock.RUnlock()
 			l.lock.RLock()
 		}
@@ -235,7 +231,7 @@ func (l *List[E]) ReverseMatch(pattern string, r *Result[E]) {
 // Count returns how many entries the list holds. It takes no lock.
 func (l *List[E]) Count() int { return int(l.count.Load()) }
 
-// Stats returns figures for monitoring.
+// Stats returns statistics for monitoring.
 func (l *List[E]) Stats() Stats {
 	s := Stats{
 		Entries: l.Count(),

@@ -1,7 +1,7 @@
 package sublist
 
-// Result is who receives a message. Its owner hands it to one question after
-// another, which fill the same memory anew; it is not safe for concurrent use.
+// Result holds the receivers of a message. Reusing it across calls reuses its memory. It is not safe for concurrent
+// use.
 type Result[E Entry] struct {
 	// Plain subscriptions receive a copy each.
 	Plain []E
@@ -20,10 +20,10 @@ type Group[E Entry] struct {
 	Members []E
 }
 
-// Empty reports whether the result holds nobody.
+// Empty reports whether the result has no entries.
 func (r *Result[E]) Empty() bool { return len(r.Plain) == 0 && len(r.Queues) == 0 }
 
-// Reset empties r and lets go of its entries, keeping the memory.
+// Reset empties r and drops its references to entries, but keeps the memory.
 func (r *Result[E]) Reset() {
 	clear(r.Plain)
 	r.Plain = r.Plain[:0]
@@ -51,7 +51,7 @@ func (r *Result[E]) group(queue string) *Group[E] {
 	}
 	n := len(r.Queues)
 	if n < cap(r.Queues) {
-		r.Queues = r.Queues[:n+1] // with the members' memory of an earlier result
+		r.Queues = r.Queues[:n+1] // reuses the members' memory of an earlier result
 	} else {
 		r.Queues = append(r.Queues, Group[E]{})
 	}

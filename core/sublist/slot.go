@@ -1,10 +1,10 @@
 package sublist
 
-// slot is who wants one subject. Most subjects have a single entry, which lies
-// in the slot itself; more of them share a crowd. The zero slot holds nobody.
+// slot holds the entries of one subject. Most subjects have a single entry, which is stored inline; several share an
+// entrySet. The zero slot is empty.
 type slot[E Entry] struct {
-	one   E
-	crowd *crowd[E]
+	one      E
+	entrySet *entrySet[E]
 }
 
 // add returns the slot with e in it, and whether e is the first of its queue
@@ -12,46 +12,46 @@ type slot[E Entry] struct {
 func (s slot[E]) add(e E) (with slot[E], first, ok bool) {
 	var none E
 	switch {
-	case s.crowd != nil:
-		first, ok = s.crowd.add(e)
+	case s.entrySet != nil:
+		first, ok = s.entrySet.add(e)
 		return s, first, ok
 	case s.one == none:
 		return slot[E]{one: e}, true, true
 	case s.one == e:
 		return s, false, false
 	}
-	c := new(crowd[E])
+	c := new(entrySet[E])
 	c.add(s.one)
 	first, ok = c.add(e)
-	return slot[E]{crowd: c}, first, ok
+	return slot[E]{entrySet: c}, first, ok
 }
 
 // remove returns the slot without e, and whether e was the last of its queue.
 // ok is false when e was not there.
 func (s slot[E]) remove(e E) (without slot[E], last, ok bool) {
 	switch {
-	case s.crowd == nil && s.one != e:
+	case s.entrySet == nil && s.one != e:
 		return s, false, false
-	case s.crowd == nil:
+	case s.entrySet == nil:
 		return slot[E]{}, true, true
 	}
-	last, ok = s.crowd.remove(e)
-	if one, single := s.crowd.single(); single {
+	last, ok = s.entrySet.remove(e)
+	if one, single := s.entrySet.single(); single {
 		return slot[E]{one: one}, last, ok
 	}
 	return s, last, ok
 }
 
-// empty reports whether the slot holds nobody. A crowd has two entries or more.
+// empty reports whether the slot has no entries. An entrySet has at least two.
 func (s slot[E]) empty() bool {
 	var none E
-	return s.crowd == nil && s.one == none
+	return s.entrySet == nil && s.one == none
 }
 
 // collect adds the slot's entries to r.
 func (s slot[E]) collect(r *Result[E]) {
-	if s.crowd != nil {
-		s.crowd.collect(r)
+	if s.entrySet != nil {
+		s.entrySet.collect(r)
 		return
 	}
 	if queue := s.one.Queue(); queue != "" {
@@ -62,7 +62,7 @@ func (s slot[E]) collect(r *Result[E]) {
 	r.Plain = append(r.Plain, s.one)
 }
 
-// appendWeighted appends e as many times as it weighs.
+// appendWeighted appends e once for each unit of its weight.
 func appendWeighted[E Entry](members []E, e E) []E {
 	for range weight(e) {
 		members = append(members, e)
@@ -70,7 +70,7 @@ func appendWeighted[E Entry](members []E, e E) []E {
 	return members
 }
 
-// weight returns what e counts for in its queue group.
+// weight returns the clamped weight of e.
 func weight[E Entry](e E) int {
 	return min(max(e.Weight(), 1), MaxWeight)
 }

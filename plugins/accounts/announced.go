@@ -2,14 +2,14 @@ package accounts
 
 import "context"
 
-// announced are the accounts that are said to have changed and were not looked at yet.
+// announced holds the accounts whose announced changes are not yet applied.
 type announced struct {
 	accounts map[string]struct{}
-	working  bool // somebody looks at them
+	working  bool // a goroutine is applying them
 }
 
-// Refresh has what the document of an account says by now made effective, for live
-// connections too; for every account in use when the name is empty. It returns at once.
+// Refresh applies the current document of an account, also to live connections. An empty name refreshes every account
+// in use. It returns at once.
 func (k *Keeper) Refresh(name string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -23,14 +23,14 @@ func (k *Keeper) Refresh(name string) {
 	}
 }
 
-// refreshDue looks at what is announced until nothing is left.
+// refreshDue applies announced changes until none is left.
 func (k *Keeper) refreshDue() {
 	for due := k.takeDue(); due != nil; due = k.takeDue() {
 		k.refreshAll(due)
 	}
 }
 
-// takeDue returns what is announced by now, nil when that is nothing.
+// takeDue removes and returns the announced accounts, or nil if there are none.
 func (k *Keeper) takeDue() map[string]struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -43,7 +43,7 @@ func (k *Keeper) takeDue() map[string]struct{} {
 }
 
 func (k *Keeper) refreshAll(due map[string]struct{}) {
-	ctx, cancel := context.WithTimeout(k.ctx, answerTime)
+	ctx, cancel := context.WithTimeout(k.ctx, requestTimeout)
 	defer cancel()
 	if _, all := due[""]; all {
 		k.Reload(ctx)

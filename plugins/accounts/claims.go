@@ -15,14 +15,14 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// Role is how much a server does for account documents.
+// Role is a server's part in the claims protocol.
 type Role uint8
 
-// The roles, from the least to the most.
+// The roles, in increasing responsibility.
 const (
-	Reader Role = iota // takes over what is pushed for accounts in use
-	Cache              // keeps what is in use, and gets from others what it misses
-	Full               // keeps everything, and has it for others
+	Reader Role = iota // accepts pushed documents for accounts in use
+	Cache              // stores those in use, and fetches missing ones from other servers
+	Full               // stores all documents, and serves them to other servers
 )
 
 // The subjects of the claims protocol.
@@ -37,57 +37,63 @@ const (
 	deleteSubject        = "$SYS.REQ.CLAIMS.DELETE"
 )
 
-// answerTime bounds the work on one request.
-const answerTime = 10 * time.Second
+// requestTimeout limits the work on one request.
+const requestTimeout = 10 * time.Second
 
-// ServeOptions say how to take part in the claims protocol.
+// ServeOptions configure the claims protocol.
 type ServeOptions struct {
 	Role   Role
 	System string // name of the system account
-	// Server is what answers say of this server; called for each of them.
+	// Server returns the description of this server. It is called for each response.
 	Server func() any
-	// Interval of comparisons with other servers, for role Full; 0 means a minute.
+	// Interval is the time between syncs with other servers, for role Full; 0 means a minute.
 	Interval time.Duration
-	// Others is how many other servers there are that may keep documents; nil is none.
+	// Others returns the number of other servers that may store documents; nil means none.
 	Others func() int
-	// Timeout of a look-up at other servers; 0 means 1.9 s.
+	// Timeout limits a lookup at other servers; 0 means 1.9 s.
 	Timeout time.Duration
 }
 
-// claims answers requests about documents.
+// claims serves the requests of the claims protocol.
 type claims struct {
 	keeper  *Keeper
 	options ServeOptions
 	service *broker.Service
 	texts   texts
 	peers   *peers      // nil for role Reader
-	work    chan func() // what takes time, in the order in which it came
+	work    chan func() // slow work, in order of arrival
 	// lookups do not wait behind updates: an update may itself wait for a lookup on a server that applies the same one.
 	lookups chan func()
 }
 
-// mostWork is how many requests may wait. Beyond that they wait in the inbox.
-const mostWork = 256
+// maxQueued is the length of the work queues. Further requests wait in the inbox.
+const maxQueued = 256
 
-// texts are what answers say, by role, word for word.
+// texts are the exact messages in the responses of a role.
 type texts struct{ updated, skipped, failed, invalid string }
 
-var saying = [...]texts{
+var textsByRole = [...]texts{
 	Reader: {"jwt updated", "jwt update skipped", "jwt update resulted in error", "jwt update resulted in error"},
-	Cache:  {"jwt updated cache", "jwt update cache skipped", "jwt update cache resulted in error", "jwt update cache validation failed"},
-	Full:   {"jwt updated", "jwt update skipped", "jwt update resulted in error", "jwt validation failed"},
+	Cache: {
+		"jwt updated cache",
+		"jwt update cache skipped",
+		"jwt update cache resulted in error",
+		"jwt update cache validation failed",
+	},
+	Full: {"jwt updated", "jwt update skipped", "jwt update resulted in error", "jwt validation failed"},
 }
 
-// Serve answers the requests of a role until the keeper is closed.
+// Serve serves the requests of a role until the keeper is closed.
 func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
-	c := &claims{keeper: k, options: o, texts: saying[o.Role], work: make(chan func(), mostWork)}
-	c.lookups = make(chan func(), mostWork)
+	c := &claims{keeper: k, options: o, texts: textsByRole[o.Role], work: make(chan func(), maxQueued)}
+	c.lookups = make(chan func(), maxQueued)
 	if o.Role != Reader {
 		c.peers = newPeers(c, b)
 	}
 	var err error
-	// Without echo: what is asked of other servers is not asked of this one.
-	if c.service, err = b.NewService(broker.ServiceOptions{Name: "claims", NoEcho: true, Handle: c.handle}); err != nil {
+	// NoEcho keeps this server from receiving its own requests.
+	c.service, err = b.NewService(broker.ServiceOptions{Name: "claims", NoEcho: true, Handle: c.handle})
+	if err != nil {
 		return err
 	}
 	go c.run(c.work)
@@ -121,7 +127,7 @@ func (c *claims) subjects() []string {
 	return subjects
 }
 
-// handle takes a message. It must not wait for what other messages bring.
+// handle dispatches a message. It must not wait for another message.
 func (c *claims) handle(m *broker.Message) {
 	body := m.Payload[m.HeaderSize:]
 	if c.peers != nil && c.peers.take(m, body) {
@@ -136,7 +142,7 @@ func (c *claims) handle(m *broker.Message) {
 	c.enqueue(queue, func() { c.request(subject, reply, body) })
 }
 
-// later has work done behind all other.
+// later queues work.
 func (c *claims) later(work func()) { c.enqueue(c.work, work) }
 
 func (c *claims) enqueue(queue chan<- func(), work func()) {
@@ -158,7 +164,7 @@ func (c *claims) run(queue <-chan func()) {
 }
 
 func (c *claims) request(subject, reply string, body []byte) {
-	ctx, cancel := context.WithTimeout(c.keeper.ctx, answerTime)
+	ctx, cancel := context.WithTimeout(c.keeper.ctx, requestTimeout)
 	defer cancel()
 	tokens := strings.Split(subject, ".")
 	switch last := tokens[len(tokens)-1]; {
@@ -177,7 +183,7 @@ func (c *claims) request(subject, reply string, body []byte) {
 	}
 }
 
-// respond publishes an answer, if one is wanted.
+// respond publishes a response if there is a reply subject.
 func (c *claims) respond(reply string, body []byte) {
 	if reply == "" {
 		return
@@ -187,7 +193,7 @@ func (c *claims) respond(reply string, body []byte) {
 	}
 }
 
-// outcome is the answer to an update or a deletion.
+// outcome is the response to an update or a deletion.
 type outcome struct {
 	Server any      `json:"server"`
 	Data   *success `json:"data,omitempty"`
@@ -206,8 +212,8 @@ type failure struct {
 	Description string `json:"description"`
 }
 
-// nobody is what answers call the account of an update that nobody can read.
-const nobody = "n/a"
+// unknownAccount is the account in the response to an unreadable update.
+const unknownAccount = "n/a"
 
 func (c *claims) succeeded(reply, account, message string) {
 	c.keeper.log.Debugf("%s - %s", message, account)
@@ -216,7 +222,9 @@ func (c *claims) succeeded(reply, account, message string) {
 
 func (c *claims) failed(reply, account, message string, err error) {
 	c.keeper.log.Errorf("%s - %s - %v", message, account, err)
-	c.answer(reply, outcome{Error: &failure{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", message, err)}})
+	c.answer(reply, outcome{
+		Error: &failure{Account: account, Code: 500, Description: fmt.Sprintf("%s - %v", message, err)},
+	})
 }
 
 func (c *claims) answer(reply string, o outcome) {
@@ -235,7 +243,7 @@ func (c *claims) respondJSON(reply string, answer any) {
 
 var errEmpty = errors.New("request body is empty")
 
-// update takes over a document that was pushed.
+// update saves a pushed document.
 func (c *claims) update(ctx context.Context, reply, account string, document []byte) {
 	if len(document) == 0 && c.options.Role == Reader {
 		c.failed(reply, account, "jwt update error", errEmpty)
@@ -247,7 +255,7 @@ func (c *claims) update(ctx context.Context, reply, account string, document []b
 	case errors.As(err, &fault) && fault.Invalid:
 		c.failed(reply, fault.Account, c.texts.invalid, err)
 	case errors.As(err, &fault):
-		c.failed(reply, cmp.Or(fault.Account, nobody), c.texts.failed, err)
+		c.failed(reply, cmp.Or(fault.Account, unknownAccount), c.texts.failed, err)
 	case err != nil:
 		c.failed(reply, saved.Account, c.texts.failed, err)
 	case saved.Skipped:
@@ -257,7 +265,7 @@ func (c *claims) update(ctx context.Context, reply, account string, document []b
 	}
 }
 
-// save takes a document over and makes it effective.
+// save stores a document and applies it.
 func (k *Keeper) save(ctx context.Context, account string, document []byte, by auth.Origin) (auth.Saved, error) {
 	saved, err := k.Save(ctx, account, document, by)
 	if err == nil && saved.Changed {
@@ -268,7 +276,7 @@ func (k *Keeper) save(ctx context.Context, account string, document []byte, by a
 	return saved, err
 }
 
-// lookup gives another server a document, or nothing when there is none.
+// lookup responds with an account's document, or with an empty message if there is none.
 func (c *claims) lookup(ctx context.Context, reply, account string) {
 	document, err := c.keeper.Document(ctx, account)
 	if err != nil {
@@ -277,7 +285,7 @@ func (c *claims) lookup(ctx context.Context, reply, account string) {
 	c.respond(reply, document)
 }
 
-// pack gives another server all documents, unless it has the same.
+// pack sends all documents to another server, unless its hash is the same.
 func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 	kept, err := c.keeper.List(ctx)
 	if err != nil {
@@ -288,7 +296,7 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 		for _, one := range kept {
 			document, err := c.keeper.Document(ctx, one.Account)
 			if err != nil {
-				continue // it went away meanwhile
+				continue // deleted meanwhile
 			}
 			c.respond(reply, append([]byte(one.Account+"|"), document...))
 		}
@@ -296,7 +304,7 @@ func (c *claims) pack(ctx context.Context, reply string, theirs []byte) {
 	c.respond(reply, nil)
 }
 
-// sum tells one set of documents from another.
+// sum returns the hash of a set of documents: the XOR of their digests.
 func sum(kept []auth.Kept) [sha256.Size]byte {
 	var all [sha256.Size]byte
 	for _, one := range kept {
@@ -307,7 +315,7 @@ func sum(kept []auth.Kept) [sha256.Size]byte {
 	return all
 }
 
-// list tells whose documents there are.
+// list responds with the accounts that have a stored document.
 func (c *claims) list(ctx context.Context, reply string) {
 	kept, err := c.keeper.List(ctx)
 	if err != nil {
@@ -324,7 +332,7 @@ func (c *claims) list(ctx context.Context, reply string) {
 	c.respondJSON(reply, answer)
 }
 
-// delete carries out a signed request to forget accounts.
+// delete executes a signed request to delete accounts.
 func (c *claims) delete(ctx context.Context, reply string, request []byte) {
 	deleted, err := c.keeper.Delete(ctx, request)
 	for _, name := range deleted.Accounts {

@@ -13,13 +13,16 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// define puts what a document says at a time in the broker's terms. before are the
-// mappings in force: when one of the document's is wrong, those stay that no other replaces,
-// and the error says which.
+// define converts an account's description to the broker's definition at now. before are the current mappings. If a new
+// mapping is invalid, the error names it, and the current ones that nothing replaces are kept.
 func define(a *auth.Account, now time.Time, before []*mapping.Mapping) (account.Definition, error) {
 	d := account.Definition{
-		Name: a.Name, Label: a.Label, Tags: a.Tags, Limits: account.Limits(a.Limits), DefaultPermissions: a.DefaultPermissions,
-		Reserved: a.Reserved,
+		Name:               a.Name,
+		Label:              a.Label,
+		Tags:               a.Tags,
+		Limits:             account.Limits(a.Limits),
+		DefaultPermissions: a.DefaultPermissions,
+		Reserved:           a.Reserved,
 	}
 	for i := range a.Exports {
 		d.Exports = append(d.Exports, export(&a.Exports[i]))
@@ -29,7 +32,8 @@ func define(a *auth.Account, now time.Time, before []*mapping.Mapping) (account.
 	}
 	d.Trace = trace(a.Trace)
 	var err error
-	if d.Mappings, err = mappings(a.Mappings); err != nil {
+	d.Mappings, err = mappings(a.Mappings)
+	if err != nil {
 		d.Mappings = append(d.Mappings, unreplaced(before, d.Mappings)...)
 	}
 	return d, err
@@ -46,14 +50,14 @@ func trace(t *auth.Trace) *account.Trace {
 	return &account.Trace{Destination: t.Destination, Sampling: t.Sampling}
 }
 
-// unreplaced are the mappings of before for whose sources next has none.
+// unreplaced returns the mappings of before whose sources are not in next.
 func unreplaced(before, next []*mapping.Mapping) []*mapping.Mapping {
 	return slices.DeleteFunc(slices.Clone(before), func(old *mapping.Mapping) bool {
 		return slices.ContainsFunc(next, func(m *mapping.Mapping) bool { return m.Source() == old.Source() })
 	})
 }
 
-// mappings returns those that are right, also beside an error about the others.
+// mappings returns the valid mappings, and an error for the others.
 func mappings(of []auth.Mapping) ([]*mapping.Mapping, error) {
 	var all []*mapping.Mapping
 	var wrong []error
@@ -72,9 +76,8 @@ func mappings(of []auth.Mapping) ([]*mapping.Mapping, error) {
 	return all, errors.Join(wrong...)
 }
 
-// closed is the definition of an account whose document was taken away: it offers and
-// takes nothing. That nobody is in it any more is for the authenticator to say, so that
-// its users are told the reason and not that a limit is reached.
+// closed returns the definition of an account whose document was deleted. It has no exports or imports. It is
+// unlimited, so that its users get the authenticator's reason for their rejection instead of a limit error.
 func closed(name string) account.Definition {
 	return account.Definition{Name: name, Limits: account.Unlimited()}
 }
@@ -105,20 +108,21 @@ func imported(i *auth.Import, now time.Time) *exchange.Import {
 		Kind: kind(i.Service), Account: i.Account, Subject: i.Subject, To: i.To, Prefix: i.Prefix,
 		Share: i.Share, AllowTrace: i.AllowTrace,
 	}
-	if t := i.Activation; t != nil && !over(t.Expires, now) {
+	if t := i.Activation; t != nil && !expired(t.Expires, now) {
 		m.Token = &exchange.Token{Signer: t.Signer, Subject: t.Subject, Issued: t.Issued}
 	}
 	return m
 }
 
-// over reports whether a time that may be none has come.
-func over(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
+// expired reports whether a time has been reached. The zero time never is.
+func expired(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 
-// nextChange is when something of a document comes to an end; zero is never.
+// nextChange returns the next expiry of the account or one of its activations; zero is never.
 func nextChange(a *auth.Account, now time.Time) time.Time {
 	next := a.Expires
 	for _, i := range a.Imports {
-		if t := i.Activation; t != nil && !t.Expires.IsZero() && t.Expires.After(now) && (next.IsZero() || t.Expires.Before(next)) {
+		if t := i.Activation; t != nil && !t.Expires.IsZero() && t.Expires.After(now) &&
+			(next.IsZero() || t.Expires.Before(next)) {
 			next = t.Expires
 		}
 	}

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// Described is the description of an account in force.
+// Described is the current description of an account.
 type Described struct {
-	Document []byte    // nil when it cannot be had
-	Updated  time.Time // when it was put into force
+	Document []byte    // nil if unavailable
+	Updated  time.Time // when it was applied
 	Expired  bool
-	// Incomplete is set when an account that it imports from is not there.
+	// Incomplete is set if an account that it imports from is missing.
 	Incomplete bool
 }
 
-// Described returns how the account is described, and false when no document describes
-// it, or nobody has asked for it yet.
+// Described returns an account's description. It reports false if the account has no document, or has not been loaded
+// yet.
 func (k *Keeper) Described(ctx context.Context, name string) (Described, bool) {
 	k.mu.Lock()
 	e := k.known[name]
@@ -23,7 +23,7 @@ func (k *Keeper) Described(ctx context.Context, name string) (Described, bool) {
 		k.mu.Unlock()
 		return Described{}, false
 	}
-	d := Described{Updated: e.updated, Expired: over(e.account.Expires, k.now()), Incomplete: !e.incomplete.IsZero()}
+	d := Described{Updated: e.updated, Expired: expired(e.account.Expires, k.now()), Incomplete: !e.incomplete.IsZero()}
 	k.mu.Unlock()
 	document, err := k.Document(ctx, name)
 	if err != nil {

@@ -1,15 +1,12 @@
-// Package accounts keeps a broker's accounts in step with the documents that describe
-// them (accounts, account claims).
+// Package accounts keeps a broker's accounts in sync with the documents that describe them (accounts, account claims).
 //
-// A [Keeper] stands between the broker and the chain of authenticators: when a user is
-// let in, it sees to it that the account is there as its document says, with the
-// accounts that it imports from. A document that is pushed, expires or is deleted
-// changes the account and what live connections may do. [Keeper.Serve] answers the
-// requests of administrators and of other servers on the subjects of the system account
-// (accounts, resolvers and the claims protocol), and asks other servers for documents
-// that are missing here.
+// A [Keeper] sits between the broker and the chain of authenticators. When a user is accepted, it loads the user's
+// account from its document, along with the accounts that it imports from. A document that is pushed, expires or is
+// deleted changes the account and the rights of live connections. [Keeper.Serve] serves the requests of administrators
+// and other servers in the system account (accounts, resolvers and the claims protocol), and fetches missing documents
+// from other servers.
 //
-// The package knows nothing of the form of documents: that is the authenticator's.
+// Only the authenticator knows the format of documents.
 //
 // Drivers describe accounts as values, not JWTs, so accounts can come from any directory. They are compared by content,
 // because an external driver returns a new value each time. A deleted account stays as an empty object, so logins in

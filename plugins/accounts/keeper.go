@@ -31,15 +31,13 @@ type Logger interface {
 	Debugf(format string, args ...any)
 }
 
-// Keeper keeps the accounts of a broker. It is the broker's authenticator. All methods
-// are safe for concurrent use.
+// Keeper manages the accounts of a broker, and is the broker's authenticator. All methods are safe for concurrent use.
 type Keeper struct {
 	Chain
-	// Share adds what accounts have without their documents saying so. It may be set
-	// before the first account is loaded.
+	// Share, if set, adds what every account has beyond its document. Set it before the first account is loaded.
 	Share func(*account.Definition)
-	// Defined, if set, is called when an account has become what its document says, or has lost it. It may
-	// be set before the first account is loaded.
+	// Defined, if set, is called when an account's document has been applied or removed. Set it before the first
+	// account is loaded.
 	Defined func(*auth.Account)
 	set     *account.Set
 	log     Logger
@@ -50,19 +48,18 @@ type Keeper struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 
-	mu    sync.Mutex // guards all below, and that accounts are defined in order
+	mu    sync.Mutex // guards all below, and orders the definitions of accounts
 	known map[string]*entry
 	due   announced
 }
 
-// entry is an account as it was defined last.
+// entry is the latest definition of an account.
 type entry struct {
 	account  *auth.Account
 	mappings []*mapping.Mapping
 	updated  time.Time
-	timer    *clock.Timer // of the next change that time brings; nil when none ever was due
-	// incomplete is when an account that it imports from was looked for in vain; zero:
-	// none is missing.
+	timer    *clock.Timer // for the next expiry; nil if there has never been one
+	// incomplete is the time of the last failed lookup of an exporter; zero if none is missing.
 	incomplete time.Time
 }
 
@@ -78,10 +75,10 @@ func NewKeeperWithClock(chain Chain, set *account.Set, log Logger, c clock.Clock
 	return k
 }
 
-// Watch has the keeper apply changes to the connections of a broker.
+// Watch makes the keeper apply changes to the connections of a broker.
 func (k *Keeper) Watch(b *broker.Broker) { k.broker.Store(b) }
 
-// Close ends what time and other servers bring about.
+// Close stops the timers and the exchange with other servers.
 func (k *Keeper) Close() {
 	k.cancel()
 	k.wheel.Close()
@@ -90,7 +87,7 @@ func (k *Keeper) Close() {
 	}
 }
 
-// Authenticate asks the chain, and has the account ready that it lets somebody into.
+// Authenticate calls the chain, and loads the account of an accepted user.
 func (k *Keeper) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	verdict, err := k.Chain.Authenticate(ctx, attempt)
 	if missing := verdict.Missing; err == nil && missing != "" {
@@ -108,15 +105,14 @@ func (k *Keeper) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.
 	return verdict, nil
 }
 
-// Load sees to it that an account is there as its document says. An account that no
-// document describes has to be there already.
+// Load defines an account from its current document. An account without a document must already exist.
 func (k *Keeper) Load(ctx context.Context, name string) error {
 	a, err := k.Resolve(ctx, name)
 	if errors.Is(err, errors.ErrUnsupported) {
-		return nil // accounts are what the configuration says
+		return nil // the configuration defines all accounts
 	}
 	if err != nil {
-		if _, there := k.set.Lookup(name); there && !k.describes(name) {
+		if _, exists := k.set.Lookup(name); exists && !k.describes(name) {
 			return nil
 		}
 		return fmt.Errorf("account %q: %w", name, err)
@@ -134,11 +130,10 @@ func (k *Keeper) describes(name string) bool {
 	return k.known[name] != nil
 }
 
-// retry is how soon an account that lacks another is looked at again.
+// retry is the minimum time between lookups of a missing exporter.
 const retry = time.Second
 
-// upToDate reports whether the account is defined as that, and lacks nothing that
-// could be looked for again.
+// upToDate reports whether a is the account's current definition, and no lookup of a missing exporter is due.
 func (k *Keeper) upToDate(a *auth.Account) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -146,8 +141,7 @@ func (k *Keeper) upToDate(a *auth.Account) bool {
 	return e != nil && same(e.account, a) && (e.incomplete.IsZero() || k.now().Sub(e.incomplete) < retry)
 }
 
-// adopt defines an account as a, or as what it has become since, together with the
-// accounts that it imports from and that nobody has asked for yet.
+// adopt defines an account from a, or from a newer description, along with the exporters that are not loaded yet.
 func (k *Keeper) adopt(ctx context.Context, a *auth.Account) error {
 	for {
 		batch := k.gather(ctx, a)
@@ -162,12 +156,11 @@ func (k *Keeper) adopt(ctx context.Context, a *auth.Account) error {
 	}
 }
 
-// same reports whether two answers say the same of an account. An authenticator that
-// keeps its answers gives the same one again; others make a new one each time.
+// same reports whether two descriptions are equal. An authenticator may return the same pointer, or a new value each
+// time.
 func same(a, b *auth.Account) bool { return a == b || reflect.DeepEqual(a, b) }
 
-// gather returns the account and those that it needs, directly or through others. One
-// that cannot be had is left out.
+// gather returns the account and its direct and indirect exporters. It leaves out those that cannot be resolved.
 func (k *Keeper) gather(ctx context.Context, first *auth.Account) []*auth.Account {
 	batch, seen := []*auth.Account{first}, map[string]bool{first.Name: true}
 	for i := 0; i < len(batch); i++ {
@@ -193,7 +186,7 @@ func (k *Keeper) gather(ctx context.Context, first *auth.Account) []*auth.Accoun
 	return batch
 }
 
-// define puts documents into force.
+// define applies descriptions, and calls Defined for each.
 func (k *Keeper) define(batch []*auth.Account) error {
 	if err := k.enter(batch); err != nil {
 		return err
@@ -206,7 +199,7 @@ func (k *Keeper) define(batch []*auth.Account) error {
 	return nil
 }
 
-// Known are the documents in force.
+// Known returns the descriptions in effect.
 func (k *Keeper) Known() []*auth.Account {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -217,7 +210,7 @@ func (k *Keeper) Known() []*auth.Account {
 	return all
 }
 
-// enter defines accounts as documents say.
+// enter updates the entries and the broker's accounts from descriptions.
 func (k *Keeper) enter(batch []*auth.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -230,10 +223,13 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 			k.known[a.Name] = e
 		}
 		var err error
-		if definitions[i], err = define(a, now, e.mappings); err != nil {
+		definitions[i], err = define(a, now, e.mappings)
+		if err != nil {
 			k.log.Errorf("Account [%s]: %v", a.Name, err)
 		}
-		e.account, e.mappings, e.updated = a, definitions[i].Mappings, now
+		e.account = a
+		e.mappings = definitions[i].Mappings
+		e.updated = now
 	}
 	for _, a := range batch {
 		k.completeLocked(k.known[a.Name], now)
@@ -241,7 +237,7 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 	return k.applyLocked(definitions)
 }
 
-// completeLocked notes what an account lacks, and when it changes by itself.
+// completeLocked records whether an exporter is missing, and schedules the account's next expiry.
 func (k *Keeper) completeLocked(e *entry, now time.Time) {
 	e.incomplete = time.Time{}
 	for _, m := range e.account.Imports {
@@ -255,11 +251,11 @@ func (k *Keeper) completeLocked(e *entry, now time.Time) {
 		if e.timer == nil {
 			e.timer = new(clock.Timer)
 		}
-		k.wheel.Arm(e.timer, next.Sub(now), func(time.Time) { go k.passed(name) })
+		k.wheel.Arm(e.timer, next.Sub(now), func(time.Time) { go k.onExpiry(name) })
 	}
 }
 
-// stopLocked forgets the next change that time would have brought.
+// stopLocked cancels an account's expiry timer.
 func (k *Keeper) stopLocked(e *entry) {
 	if e.timer != nil {
 		k.wheel.Stop(e.timer)
@@ -282,18 +278,18 @@ func (k *Keeper) applyLocked(definitions []account.Definition) error {
 	return err
 }
 
-// passed is called when something of an account has come to its end: its connections
-// are told when it is the account itself, else what it imports is looked at again.
-func (k *Keeper) passed(name string) {
+// onExpiry handles an account's timer. If the account has expired, its connections are re-checked. Otherwise an
+// activation has, and its imports are resolved again.
+func (k *Keeper) onExpiry(name string) {
 	k.mu.Lock()
 	e := k.known[name]
 	if e == nil || k.ctx.Err() != nil {
 		k.mu.Unlock()
 		return
 	}
-	a, expired := e.account, over(e.account.Expires, k.now())
+	a, hasExpired := e.account, expired(e.account.Expires, k.now())
 	k.mu.Unlock()
-	if expired {
+	if hasExpired {
 		k.recheck(name)
 		return
 	}
@@ -302,20 +298,20 @@ func (k *Keeper) passed(name string) {
 	}
 }
 
-// Recheck has the broker judge connections again, if there is one.
+// Recheck makes the broker, if there is one, authenticate the selected connections again.
 func (k *Keeper) Recheck(selects func(*auth.Identity) bool) {
 	if b := k.broker.Load(); b != nil {
 		b.Recheck(selects)
 	}
 }
 
-// recheck has the users of an account judged again.
+// recheck re-checks the users of an account.
 func (k *Keeper) recheck(name string) {
 	k.Recheck(func(id *auth.Identity) bool { return id.Account == name })
 }
 
-// refresh makes the present document of an account effective, for live connections
-// too. Nothing happens to an account that nobody has asked for.
+// refresh applies the current document of an account, also to live connections. It ignores an account that is not
+// loaded.
 func (k *Keeper) refresh(ctx context.Context, name string) error {
 	if !k.describes(name) {
 		return nil
@@ -331,7 +327,7 @@ func (k *Keeper) refresh(ctx context.Context, name string) error {
 	return err
 }
 
-// withdraw closes an account whose document is no more.
+// withdraw closes an account whose document was deleted or has expired.
 func (k *Keeper) withdraw(name string) error {
 	gone := &auth.Account{Name: name, Expires: k.now()}
 	k.mu.Lock()
@@ -347,8 +343,7 @@ func (k *Keeper) withdraw(name string) error {
 	return err
 }
 
-// Reload makes the documents of all accounts effective that somebody has asked for,
-// after another configuration was put into force.
+// Reload applies the current documents of all loaded accounts, after a configuration reload.
 func (k *Keeper) Reload(ctx context.Context) {
 	k.mu.Lock()
 	names := make([]string, 0, len(k.known))

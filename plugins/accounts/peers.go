@@ -18,22 +18,22 @@ const (
 	defaultTimeout  = 1900 * time.Millisecond
 )
 
-// peers are the other servers, as far as documents are concerned.
+// peers exchanges documents with the other servers.
 type peers struct {
 	*claims
 	broker *broker.Broker
-	inbox  string // what subjects of their answers begin with
+	inbox  string // prefix of the reply subjects
 	timer  clock.Timer
 
 	mu      sync.Mutex
-	waiting map[string]*question // by account: look-ups that are under way
+	waiting map[string]*pendingLookup // pending lookups, by account
 }
 
-// question is a look-up that other servers are asked.
-type question struct {
+// pendingLookup is a lookup that was sent to the other servers.
+type pendingLookup struct {
 	answered chan struct{}
-	document []byte // once answered; nil: nobody has it
-	without  int    // servers that said that they have none
+	document []byte // the result; nil if no server has it
+	without  int    // number of empty responses
 }
 
 func newPeers(c *claims, b *broker.Broker) *peers {
@@ -43,10 +43,12 @@ func newPeers(c *claims, b *broker.Broker) *peers {
 	if c.options.Interval == 0 {
 		c.options.Interval = defaultInterval
 	}
-	return &peers{claims: c, broker: b, inbox: "$SYS._INBOX." + rand.Text() + ".", waiting: make(map[string]*question)}
+	return &peers{
+		claims: c, broker: b, inbox: "$SYS._INBOX." + rand.Text() + ".", waiting: make(map[string]*pendingLookup),
+	}
 }
 
-// join begins to ask other servers, and to compare with them.
+// join subscribes to responses and schedules the first sync.
 func (p *peers) join() error {
 	if err := p.service.Subscribe(p.options.System, p.inbox+">", ""); err != nil {
 		return err
@@ -58,11 +60,10 @@ func (p *peers) join() error {
 
 func (p *peers) close() { p.keeper.wheel.Stop(&p.timer) }
 
-// packToken stands in the reply subject of comparisons, where look-ups have the
-// account.
+// packToken ends the reply subject of a sync, where a lookup has the account.
 const packToken = "pack"
 
-// take works through what another server answers, and reports whether m is that.
+// take handles m if it is another server's response, and reports whether it was.
 func (p *peers) take(m *broker.Message, body []byte) bool {
 	what, ours := strings.CutPrefix(string(m.Subject), p.inbox)
 	if !ours {
@@ -79,13 +80,13 @@ func (p *peers) take(m *broker.Message, body []byte) bool {
 	return true
 }
 
-// answered takes the answer to a look-up.
+// answered handles a response to a lookup.
 func (p *peers) answered(what string, body []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.waiting[what]
 	if q == nil {
-		return // too late, or another one was first
+		return // timed out, or already answered
 	}
 	if len(body) == 0 {
 		q.without++
@@ -97,7 +98,7 @@ func (p *peers) answered(what string, body []byte) {
 	p.settleLocked(what, q)
 }
 
-// asked is how many other servers answer a look-up.
+// asked returns the number of other servers that respond to a lookup.
 func (p *peers) asked() int {
 	if p.options.Others == nil {
 		return 0
@@ -105,33 +106,33 @@ func (p *peers) asked() int {
 	return p.options.Others()
 }
 
-// alone reports whether nobody would answer a look-up.
+// alone reports whether a lookup would have no responder.
 func (p *peers) alone(subject string) bool {
 	return p.asked() == 0 && p.broker.Subscribers(p.options.System, subject, "") == 0
 }
 
 // settleLocked ends a look-up.
-func (p *peers) settleLocked(account string, q *question) {
+func (p *peers) settleLocked(account string, q *pendingLookup) {
 	delete(p.waiting, account)
 	close(q.answered)
 }
 
-// merge takes over a document of another server if it is newer.
+// merge saves another server's document if it is newer.
 func (p *peers) merge(account string, document []byte) {
-	ctx, cancel := context.WithTimeout(p.keeper.ctx, answerTime)
+	ctx, cancel := context.WithTimeout(p.keeper.ctx, requestTimeout)
 	defer cancel()
 	if _, err := p.keeper.save(ctx, account, document, auth.Copied); err != nil {
 		p.keeper.log.Errorf("Error merging the JWT of account %s: %v", account, err)
 	}
 }
 
-// compareLater arms the next comparison. It also has the store drop what is over.
+// compareLater schedules the next sync, which also makes the store drop expired documents.
 func (p *peers) compareLater() {
 	p.keeper.wheel.Arm(&p.timer, p.options.Interval, func(time.Time) { go p.later(p.compare) })
 }
 
 func (p *peers) compare() {
-	ctx, cancel := context.WithTimeout(p.keeper.ctx, answerTime)
+	ctx, cancel := context.WithTimeout(p.keeper.ctx, requestTimeout)
 	defer cancel()
 	kept, err := p.keeper.List(ctx)
 	if err != nil {
@@ -147,8 +148,7 @@ func (p *peers) compare() {
 	}
 }
 
-// fetch gets a missing document from another server, and reports whether there is one
-// now.
+// fetch gets a missing document from another server, and reports whether it succeeded.
 func (k *Keeper) fetch(ctx context.Context, account string) bool {
 	p := k.peers.Load()
 	if p == nil {
@@ -165,13 +165,12 @@ func (k *Keeper) fetch(ctx context.Context, account string) bool {
 	return err == nil
 }
 
-// ask returns the first document that another server has for an account, nil for
-// none. Who asks while others ask for the same account waits with them.
+// ask returns the first document that another server has for an account, or nil. Concurrent callers share one lookup.
 func (p *peers) ask(ctx context.Context, account string) []byte {
 	p.mu.Lock()
 	q := p.waiting[account]
 	if q == nil {
-		q = &question{answered: make(chan struct{})}
+		q = &pendingLookup{answered: make(chan struct{})}
 		p.waiting[account] = q
 		go p.inquire(account, q)
 	}
@@ -184,8 +183,8 @@ func (p *peers) ask(ctx context.Context, account string) []byte {
 	}
 }
 
-// inquire asks, and gives up after a while. Nobody is asked where nobody listens.
-func (p *peers) inquire(account string, q *question) {
+// inquire sends a lookup if there is a responder, and ends it after the timeout.
+func (p *peers) inquire(account string, q *pendingLookup) {
 	subject := strings.Replace(lookupSubject, "*", account, 1)
 	if !p.alone(subject) &&
 		p.service.Publish(p.options.System, subject, p.inbox+account, nil, nil) == nil {

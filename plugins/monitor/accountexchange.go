@@ -7,15 +7,14 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// MappingShare is one destination of a mapping, with the sum of its weight and of
-// those before.
+// MappingShare is one destination of a mapping, with its cumulative weight.
 type MappingShare struct {
 	Subject string `json:"subject"`
 	Weight  int    `json:"weight"`
 	Cluster string `json:"cluster,omitempty"`
 }
 
-// ExportInfo is what an account offers.
+// ExportInfo describes an export.
 type ExportInfo struct {
 	Subject          string        `json:"subject"`
 	Type             string        `json:"type"`
@@ -27,14 +26,13 @@ type ExportInfo struct {
 	ApprovedAccounts []string      `json:"approved_accounts,omitempty"`
 }
 
-// LatencyInfo says where and how often the time of a service is published. Sampling
-// is a percentage, or the word headers.
+// LatencyInfo describes the latency tracking of a service. Sampling is a percentage, or the word headers.
 type LatencyInfo struct {
 	Sampling any    `json:"sampling"`
 	Results  string `json:"results"`
 }
 
-// ImportInfo is what an account takes.
+// ImportInfo describes an import.
 type ImportInfo struct {
 	Subject      string       `json:"subject"`
 	Account      string       `json:"account"`
@@ -48,7 +46,7 @@ type ImportInfo struct {
 	Latency      *LatencyInfo `json:"latency,omitempty"`
 }
 
-// sampledByHeaders stands for a percentage where headers decide.
+// sampledByHeaders is the sampling of a service whose requests' headers decide.
 const sampledByHeaders = "headers"
 
 func latencyInfo(l *exchange.Latency) *LatencyInfo {
@@ -87,7 +85,11 @@ func importInfos(imports *exchange.Imports) []ImportInfo {
 	var infos []ImportInfo
 	for _, s := range imports.Streams {
 		infos = append(infos, ImportInfo{
-			Subject: s.Subject, Account: s.Account, LocalSubject: s.Local, Type: s.Kind.String(), AllowTrace: s.AllowTrace,
+			Subject:      s.Subject,
+			Account:      s.Account,
+			LocalSubject: s.Local,
+			Type:         s.Kind.String(),
+			AllowTrace:   s.AllowTrace,
 		})
 	}
 	for _, s := range imports.Services {
@@ -103,7 +105,9 @@ func mappingShares(a *broker.AccountState) map[string][]MappingShare {
 	shares := make(map[string][]MappingShare)
 	for _, m := range a.Mappings {
 		for _, d := range m.Shares() {
-			shares[m.Source()] = append(shares[m.Source()], MappingShare{Subject: d.Subject, Weight: d.Weight, Cluster: d.Cluster})
+			shares[m.Source()] = append(shares[m.Source()], MappingShare{
+				Subject: d.Subject, Weight: d.Weight, Cluster: d.Cluster,
+			})
 		}
 	}
 	return shares

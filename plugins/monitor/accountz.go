@@ -9,8 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// AccountzOptions say which account Accountz is about; empty asks for the names of
-// all.
+// AccountzOptions select the account of an [Accountz]; empty lists the names of all.
 type AccountzOptions struct {
 	Account string `json:"account"`
 }
@@ -52,8 +51,7 @@ func answerAccountz(m *Monitor, q *query) (any, error) {
 	return m.Accountz(AccountzOptions{Account: q.text("acc")})
 }
 
-// Accountz lists the accounts, or describes one. The error says that there is no
-// such account.
+// Accountz lists the accounts, or describes one. It returns an error for an unknown account.
 func (m *Monitor) Accountz(o AccountzOptions) (*Accountz, error) {
 	b := m.source.Broker
 	z := &Accountz{envelope: m.envelope(), SystemAccount: b.SystemAccount()}

@@ -8,10 +8,10 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
-// AccstatzOptions say which accounts Accstatz is about.
+// AccstatzOptions select the accounts of an [Accstatz].
 type AccstatzOptions struct {
 	Accounts []string `json:"accounts"`       // empty: all
-	Unused   bool     `json:"include_unused"` // those without connections, too
+	Unused   bool     `json:"include_unused"` // include those without connections
 }
 
 // Accstatz is the traffic of accounts (monitoring, accstatz).
@@ -34,8 +34,7 @@ type AccountStat struct {
 	SlowConsumers int64       `json:"slow_consumers"`
 }
 
-// AccountData is messages and bytes, and which part of them went over connections
-// to other servers.
+// AccountData is a count of messages and bytes, with the shares of connections to other servers.
 type AccountData struct {
 	MsgBytes
 	Gateways MsgBytes `json:"gateways"`
@@ -57,7 +56,7 @@ func answerAccstatz(m *Monitor, q *query) (any, error) {
 	return m.Accstatz(o), nil
 }
 
-// Accstatz tells of the traffic of accounts, ordered by name.
+// Accstatz returns the traffic of accounts, ordered by name.
 func (m *Monitor) Accstatz(o AccstatzOptions) *Accstatz {
 	z := &Accstatz{envelope: m.envelope(), Accounts: []AccountStat{}}
 	for _, a := range m.source.Broker.InspectAccounts() {

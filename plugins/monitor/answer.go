@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// StatusError is a refusal that has an HTTP status of its own.
+// StatusError is an error with an HTTP status.
 type StatusError struct {
 	Status int
 	Text   string
@@ -17,8 +17,7 @@ type StatusError struct {
 
 func (e *StatusError) Error() string { return e.Text }
 
-// statusOf is the HTTP status of a refusal: whatever else is wrong is the
-// question.
+// statusOf returns the HTTP status of an error. The default is 400.
 func statusOf(err error) int {
 	var own *StatusError
 	if errors.As(err, &own) {
@@ -27,16 +26,14 @@ func statusOf(err error) int {
 	return http.StatusBadRequest
 }
 
-// callbackName is what the name of a function in a page may look like. Anything
-// else could be a script of somebody else's.
+// callbackName matches a valid JSONP callback. Anything else could inject a script.
 var callbackName = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^[A-Za-z_$][0-9A-Za-z_$.]{0,127}$`)
 })
 
 var errCallback = &ParameterError{Text: "Error decoding callback: not a valid function name"}
 
-// callbackOf is the function that the answer is to be passed to (JSONP), empty
-// for plain JSON.
+// callbackOf returns the JSONP callback, or "" for plain JSON.
 func callbackOf(q *query) (string, error) {
 	name := q.text("callback")
 	if name != "" && !callbackName().MatchString(name) {
@@ -45,18 +42,18 @@ func callbackOf(q *query) (string, error) {
 	return name, nil
 }
 
-// statused is a document that answers with a status of its own.
-type statused interface{ httpStatus() int }
+// statusDocument is a document with its own HTTP status.
+type statusDocument interface{ httpStatus() int }
 
-// written is a document that encodes itself, faster than encoding/json would, once.
-type written interface {
+// selfEncoder is a document that encodes itself, faster than encoding/json would. It can be written only once.
+type selfEncoder interface {
 	writeJSON(w io.Writer, indent string) error
 }
 
 // respond sends a document, as JSON or as a call of the callback.
 func respond(w http.ResponseWriter, document any, indent, callback string) {
 	status := http.StatusOK
-	if s, own := document.(statused); own {
+	if s, own := document.(statusDocument); own {
 		status = s.httpStatus()
 	}
 	header := w.Header()
@@ -67,15 +64,15 @@ func respond(w http.ResponseWriter, document any, indent, callback string) {
 		header.Set("Content-Type", "application/javascript")
 		header.Set("X-Content-Type-Options", "nosniff")
 	}
-	// An error is that of a reader who is gone: nobody is left to tell.
-	if large, streams := document.(written); streams {
+	// A write error means that the client has disconnected.
+	if large, streams := document.(selfEncoder); streams {
 		w.WriteHeader(status)
 		_ = enclose(w, callback, func() error { return large.writeJSON(w, indent) })
 		return
 	}
 	text, err := encode(document, indent)
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	w.WriteHeader(status)
@@ -92,7 +89,7 @@ func encode(document any, indent string) ([]byte, error) {
 	return json.MarshalIndent(document, "", indent)
 }
 
-// enclose puts what write writes into a call of the callback, if there is one.
+// enclose wraps the output of write in a call of the callback, if there is one.
 func enclose(w io.Writer, callback string, write func() error) error {
 	if callback == "" {
 		return write()
@@ -107,12 +104,12 @@ func enclose(w io.Writer, callback string, write func() error) error {
 	return err
 }
 
-// refuse says what is wrong, as bare text that no browser takes for a page.
-func refuse(w http.ResponseWriter, status int, err error) {
+// writeError sends an error as plain text that browsers do not render as HTML.
+func writeError(w http.ResponseWriter, status int, err error) {
 	header := w.Header()
 	header.Del("Access-Control-Allow-Origin")
 	header.Set("Content-Type", "text/plain; charset=utf-8")
 	header.Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, err.Error()) // the reader may be gone
+	_, _ = io.WriteString(w, err.Error()) // the client may have disconnected
 }

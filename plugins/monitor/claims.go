@@ -6,30 +6,34 @@ import (
 	"github.com/nats-io/jwt/v2"
 )
 
-// Described says how a document describes an account.
+// Described is the state of an account's document.
 type Described struct {
-	Document   string    // the JWT; empty when it cannot be had
-	Updated    time.Time // when it was put into force
+	Document   string    // the JWT; empty if unavailable
+	Updated    time.Time // when it was applied
 	Expired    bool
-	Incomplete bool // an account that it imports from is not there
+	Incomplete bool // an account that it imports from is missing
 }
 
-// ClaimsIssue is what is found odd about the JWT of an account.
+// ClaimsIssue is a validation issue of an account's JWT.
 type ClaimsIssue struct {
 	Description string `json:"description"`
 	Blocking    bool   `json:"blocking"`
 	TimeCheck   bool   `json:"time_check"`
 }
 
-// describe adds what the document of the account says. Limits for JetStream and the
-// account of its traffic are among the claims.
+// describe adds the fields from the account's document. Its claims include the JetStream limits and the account for
+// cluster traffic.
 func (i *AccountInfo) describe(d *Described) {
-	i.UpdateTime, i.Expired, i.Complete = d.Updated.UTC(), d.Expired, !d.Incomplete
+	i.UpdateTime = d.Updated.UTC()
+	i.Expired = d.Expired
+	i.Complete = !d.Incomplete
 	claims, err := jwt.DecodeAccountClaims(d.Document)
 	if err != nil {
 		return
 	}
-	i.JWT, i.IssuerKey, i.Claims = d.Document, claims.Issuer, claims
+	i.JWT = d.Document
+	i.IssuerKey = claims.Issuer
+	i.Claims = claims
 	found := jwt.CreateValidationResults()
 	claims.Validate(found)
 	for _, issue := range found.Issues {

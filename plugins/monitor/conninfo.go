@@ -14,14 +14,13 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// ConnInfo is one connection of [Connz] (monitoring, connection object). The
-// fields marked A are there on demand only. pending_size is the older name of
-// pending_bytes.
+// ConnInfo is one connection of [Connz] (monitoring, connection object). The fields marked "auth" are set only if the
+// request asks for them. pending_size is the older name of pending_bytes.
 type ConnInfo struct {
 	ID             uint64        `json:"cid"`
 	Kind           string        `json:"kind,omitempty"`
 	Type           string        `json:"type,omitempty"`
-	IP             netip.Addr    `json:"ip"` // of in-process connections ""
+	IP             netip.Addr    `json:"ip"` // "" for in-process connections
 	Port           int           `json:"port"`
 	Start          time.Time     `json:"start"`
 	LastActivity   time.Time     `json:"last_activity"`
@@ -43,21 +42,21 @@ type ConnInfo struct {
 	Version        string        `json:"version,omitempty"`
 	TLSVersion     string        `json:"tls_version,omitempty"`
 	TLSCipher      string        `json:"tls_cipher_suite,omitempty"`
-	TLSPeerCerts   []TLSPeerCert `json:"tls_peer_certs,omitempty"` // A
+	TLSPeerCerts   []TLSPeerCert `json:"tls_peer_certs,omitempty"` // auth
 	TLSFirst       bool          `json:"tls_first,omitempty"`
-	AuthorizedUser string        `json:"authorized_user,omitempty"` // A
-	Account        string        `json:"account,omitempty"`         // A
+	AuthorizedUser string        `json:"authorized_user,omitempty"` // auth
+	Account        string        `json:"account,omitempty"`         // auth
 	Subs           []string      `json:"subscriptions_list,omitempty"`
 	SubsDetail     []SubDetail   `json:"subscriptions_list_detail,omitempty"`
-	JWT            string        `json:"jwt,omitempty"`        // A
-	IssuerKey      string        `json:"issuer_key,omitempty"` // A
-	NameTag        string        `json:"name_tag,omitempty"`   // A
-	Tags           []string      `json:"tags,omitempty"`       // A
+	JWT            string        `json:"jwt,omitempty"`        // auth
+	IssuerKey      string        `json:"issuer_key,omitempty"` // auth
+	NameTag        string        `json:"name_tag,omitempty"`   // auth
+	Tags           []string      `json:"tags,omitempty"`       // auth
 	MQTTClient     string        `json:"mqtt_client,omitempty"`
 	Proxy          *ProxyVarz    `json:"proxy,omitempty"`
 }
 
-// TLSPeerCert is a certificate that a client showed.
+// TLSPeerCert is a certificate that a client presented.
 type TLSPeerCert struct {
 	Subject    string `json:"subject,omitempty"`
 	SPKISHA256 string `json:"spki_sha256,omitempty"` // of the public key, lower-case hex
@@ -76,8 +75,7 @@ type SubDetail struct {
 	CID        uint64 `json:"cid"`
 }
 
-// describe fills in a connection as o asks for it. now is the moment of the
-// snapshot.
+// describe fills in the fields that o requests. now is the time of the snapshot.
 func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time) {
 	*i = ConnInfo{
 		ID: c.ID, Kind: "Client", Type: protocolOf(c.Type), Reason: string(c.Reason),
@@ -92,7 +90,9 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 		i.Kind, i.Type = "Leafnode", ""
 	}
 	if c.TLSVersion != 0 {
-		i.TLSVersion, i.TLSCipher, i.TLSFirst = tlsVersion(c.TLSVersion), tls.CipherSuiteName(c.TLSCipher), c.TLSFirst
+		i.TLSVersion = tlsVersion(c.TLSVersion)
+		i.TLSCipher = tls.CipherSuiteName(c.TLSCipher)
+		i.TLSFirst = c.TLSFirst
 	}
 	if o.Username {
 		i.identify(c)
@@ -103,7 +103,7 @@ func (i *ConnInfo) describe(c *broker.Connection, o *ConnzOptions, now time.Time
 	i.subscribe(c, o)
 }
 
-// until is the moment that a connection's times are measured to: its end, or now.
+// until returns the end of a connection's durations: its close, or now.
 func until(c *broker.Connection, now time.Time) time.Time {
 	if !c.IsOpen() {
 		return c.Stop
@@ -120,7 +120,7 @@ func idled(c *broker.Connection, now time.Time) time.Duration {
 // isMQTT reports whether the name of a connection is an MQTT client ID.
 func isMQTT(t auth.ConnectionType) bool { return t == auth.MQTT || t == auth.MQTTWS }
 
-// protocolOf is what a client speaks.
+// protocolOf returns a client's protocol.
 func protocolOf(t auth.ConnectionType) string {
 	switch t {
 	case auth.WebSocket:
@@ -134,7 +134,7 @@ func protocolOf(t auth.ConnectionType) string {
 	}
 }
 
-// tlsVersion is the number of a version alone: 1.3.
+// tlsVersion returns the bare number of a version, such as 1.3.
 func tlsVersion(v uint16) string {
 	switch v {
 	case tls.VersionTLS10:
@@ -149,10 +149,11 @@ func tlsVersion(v uint16) string {
 	return "unknown"
 }
 
-// identify adds who the client is. Clients of the default account show no
-// account, as readers expect.
+// identify adds the client's identity. The default account is omitted, as tools expect.
 func (i *ConnInfo) identify(c *broker.Connection) {
-	i.AuthorizedUser, i.IssuerKey, i.Tags = c.User, c.Issuer, c.Tags
+	i.AuthorizedUser = c.User
+	i.IssuerKey = c.Issuer
+	i.Tags = c.Tags
 	if !c.Bearer {
 		i.JWT = c.JWT
 	}
@@ -160,7 +161,8 @@ func (i *ConnInfo) identify(c *broker.Connection) {
 	if in != account.Default {
 		i.Account = in
 	}
-	if i.NameTag = cmp.Or(c.AccountLabel, in); c.NKey && c.Issuer == "" {
+	i.NameTag = cmp.Or(c.AccountLabel, in)
+	if c.NKey && c.Issuer == "" {
 		i.IssuerKey = in
 	}
 	for _, certificate := range c.PeerCertificates {

@@ -67,7 +67,7 @@ var gatewayConnLabels = []string{"gateway_name", "cid", "remote_gateway_name"}
 // gatewayConnMetrics follow "outbound_gateway_" and "inbound_gateway_".
 var gatewayConnMetrics = []metric[RemoteGateway]{
 	gaugeOf("configured", "1 if the cluster is in the configuration.",
-		func(g RemoteGateway) float64 { return truth(g.Configured) }),
+		func(g RemoteGateway) float64 { return boolValue(g.Configured) }),
 	gaugeOf("conn_start_time_seconds", "When the connection began, in Unix seconds.",
 		func(g RemoteGateway) int64 { return g.Connection.Start.Unix() }),
 	gaugeOf("conn_last_activity_seconds", "When the connection was last active, in Unix seconds.",

@@ -10,20 +10,19 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 )
 
-// connPage is a Connz whose rows are made only when they are written, one after
-// the other: there can be many. It is released after use.
+// connPage is a Connz whose rows are built one at a time while they are written, because there can be many. Release it
+// after use.
 type connPage struct {
 	head    Connz // without rows
 	options ConnzOptions
-	// The connections of the rows: clients that are looked at when their rows' turn
-	// comes, or else snapshots in an order of what they show.
+	// The connections of the rows: either clients, which are inspected as their rows are written, or sorted snapshots.
 	clients []*broker.Client
 	list    []*broker.Connection
 	*pageMemory
 }
 
-// pageMemory is used again for the next page: megabytes of it for each would have
-// the garbage collected all the time, and deliveries wait for that.
+// pageMemory is reused between pages. Allocating megabytes for each would cause frequent collections, which delay
+// deliveries.
 type pageMemory struct {
 	connected []*broker.Client
 	kept      []broker.Connection
@@ -32,18 +31,22 @@ type pageMemory struct {
 
 var pageMemories = sync.Pool{New: func() any { return new(pageMemory) }}
 
-// release gives the memory back. The page must not be used any more.
+// release returns the memory to the pool. The page must not be used afterwards.
 func (p *connPage) release() {
-	pace := newPace(perClearing)
+	pacer := newPacer(perClearing)
 	for i := range p.kept {
-		pace.step()
+		pacer.step()
 		p.kept[i] = broker.Connection{}
 	}
 	clear(p.listed)
 	clear(p.connected)
-	p.connected, p.kept, p.listed = p.connected[:0], p.kept[:0], p.listed[:0]
+	p.connected = p.connected[:0]
+	p.kept = p.kept[:0]
+	p.listed = p.listed[:0]
 	pageMemories.Put(p.pageMemory)
-	p.pageMemory, p.clients, p.list = nil, nil, nil
+	p.pageMemory = nil
+	p.clients = nil
+	p.list = nil
 }
 
 func (m *Monitor) connPage(o ConnzOptions) (*connPage, error) {
@@ -64,7 +67,7 @@ func (m *Monitor) connPage(o ConnzOptions) (*connPage, error) {
 	}
 	head.ServerID = b.ID()
 	if o.everyOpen() && o.Sort.byNumber() && b.Sessions().LeafCount("") == 0 {
-		p.enlist(b)
+		p.listAll(b)
 	} else {
 		p.choose(b)
 	}
@@ -72,14 +75,14 @@ func (m *Monitor) connPage(o ConnzOptions) (*connPage, error) {
 	return p, nil
 }
 
-// enlist lists all clients by number, as the broker does: there is nothing that
-// would have to be known of one before its row is written.
-func (p *connPage) enlist(b *broker.Broker) {
+// listAll lists all open clients in the broker's order, by ID. It needs no snapshots, since nothing is filtered or
+// sorted.
+func (p *connPage) listAll(b *broker.Broker) {
 	p.connected = b.AppendClients(p.connected)
-	pace := newPace(perGlance)
+	pacer := newPacer(perGlance)
 	open := p.connected[:0]
 	for _, c := range p.connected {
-		pace.step()
+		pacer.step()
 		if c.IsOpen() {
 			open = append(open, c)
 		}
@@ -88,13 +91,12 @@ func (p *connPage) enlist(b *broker.Broker) {
 	p.clients = cut(open, p.head.Offset, p.head.Limit)
 }
 
-// choose lists the connections that are asked for, in order, and counts how many
-// there are before a user, a number or a subject leaves some out.
+// choose lists the requested connections in order, and counts the total before the filters for user, ID and subject.
 func (p *connPage) choose(b *broker.Broker) {
 	p.kept = slices.Grow(p.kept, b.Connections())
-	pace := newPace(perConnection)
+	pacer := newPacer(perConnection)
 	for c := range b.InspectConnections(p.options.State.phases()) {
-		pace.step()
+		pacer.step()
 		if !p.options.inAccount(c) || !p.options.filter.matches(c) {
 			continue
 		}
@@ -111,14 +113,14 @@ func (p *connPage) choose(b *broker.Broker) {
 	p.list = cut(p.listed, p.head.Offset, p.head.Limit)
 }
 
-// connections yields those of the rows, each valid until the next one. A client
-// that was open is shown as open, even if it has closed since.
+// connections yields the connection of each row, which is valid until the next one. A client that was open is shown as
+// open, even if it has closed since.
 func (p *connPage) connections() iter.Seq[*broker.Connection] {
 	return func(yield func(*broker.Connection) bool) {
-		pace := newPace(perConnection)
+		pacer := newPacer(perConnection)
 		var one broker.Connection
 		for _, c := range p.clients {
-			pace.step()
+			pacer.step()
 			c.Inspect(&one)
 			one.Stop, one.Reason = time.Time{}, ""
 			if !yield(&one) {
@@ -126,7 +128,7 @@ func (p *connPage) connections() iter.Seq[*broker.Connection] {
 			}
 		}
 		for _, c := range p.list {
-			pace.step()
+			pacer.step()
 			if !yield(c) {
 				return
 			}
@@ -134,7 +136,7 @@ func (p *connPage) connections() iter.Seq[*broker.Connection] {
 	}
 }
 
-// writeJSON implements written, and releases the page.
+// writeJSON implements selfEncoder, and releases the page.
 func (p *connPage) writeJSON(to io.Writer, indent string) error {
 	defer p.release()
 	w := newObjectWriter(to, indent)
@@ -198,7 +200,7 @@ func (i *ConnInfo) write(w *objectWriter) {
 	w.close('}')
 }
 
-// writeDetails writes what only some have, or only some ask for.
+// writeDetails writes the optional fields.
 func (i *ConnInfo) writeDetails(w *objectWriter) {
 	w.textIfAny("tls_version", i.TLSVersion)
 	w.textIfAny("tls_cipher_suite", i.TLSCipher)

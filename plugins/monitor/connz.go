@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// ConnState says which connections are asked for by whether they are over.
+// ConnState selects open or closed connections.
 type ConnState int
 
 // The states.
@@ -22,7 +22,7 @@ const (
 	StateAll
 )
 
-// phases are the same in the broker's words.
+// phases converts the state to the broker's phases.
 func (s ConnState) phases() broker.Phase {
 	switch s {
 	case StateClosed:
@@ -34,8 +34,7 @@ func (s ConnState) phases() broker.Phase {
 	}
 }
 
-// ConnzOptions say what Connz is to tell, and of which connections. The zero value
-// asks for the first 1024 open connections.
+// ConnzOptions select the connections and details of a [Connz]. The zero value selects the first 1024 open connections.
 type ConnzOptions struct {
 	Sort                ConnSort  `json:"sort"`
 	Username            bool      `json:"auth"` // with users and accounts
@@ -57,23 +56,23 @@ type ConnzOptions struct {
 	filter connFilter // only over HTTP, except for Search
 }
 
-// Connz is connections of clients (monitoring, connz).
+// Connz lists client connections (monitoring, connz).
 type Connz struct {
 	ServerID string    `json:"server_id"`
 	Now      time.Time `json:"now"`
 	NumConns int       `json:"num_connections"` // listed here
-	// Total is how many there are in the state and account asked for.
+	// Total is the number of connections in the requested state and account.
 	Total  int        `json:"total"`
 	Offset int        `json:"offset"`
 	Limit  int        `json:"limit"`
 	Conns  []ConnInfo `json:"connections"`
 }
 
-// defaultLimit is how much of a list is shown at a time.
+// defaultLimit is the default page size.
 const defaultLimit = 1024
 
-// page is the effective offset and limit.
-func page(offset, limit int) (from, most int) {
+// page returns the effective offset and limit.
+func page(offset, limit int) (from, size int) {
 	if limit <= 0 {
 		limit = defaultLimit
 	}
@@ -86,7 +85,7 @@ func cut[T any](list []T, offset, limit int) []T {
 	return list[from : from+min(limit, len(list)-from)]
 }
 
-// errFilterNeedsAccount refuses to look for subjects in all accounts.
+// errFilterNeedsAccount refuses a subject filter without an account.
 var errFilterNeedsAccount = errors.New("filter by subject only valid with account filtering")
 
 func answerConnz(m *Monitor, q *query) (any, error) {
@@ -94,7 +93,9 @@ func answerConnz(m *Monitor, q *query) (any, error) {
 	o.Subscriptions, o.SubscriptionsDetail = q.detail("subs")
 	o.Offset, o.Limit = q.number("offset"), q.number("limit")
 	o.CID, o.State = q.unsigned("cid"), q.state("state")
-	o.User, o.Account, o.MQTTClient = q.text("user"), q.text("acc"), q.text("mqtt_client")
+	o.User = q.text("user")
+	o.Account = q.text("acc")
+	o.MQTTClient = q.text("mqtt_client")
 	o.filter = parseConnFilter(q)
 	if q.err != nil {
 		return nil, q.err
@@ -102,8 +103,7 @@ func answerConnz(m *Monitor, q *query) (any, error) {
 	return m.connPage(o)
 }
 
-// Connz lists connections. It keeps no connection waiting. The error says what is
-// wrong with the options.
+// Connz lists connections, without blocking them. It returns an error for invalid options.
 func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	o.filter.search = strings.ToLower(o.Search)
 	p, err := m.connPage(o)
@@ -123,7 +123,7 @@ func (m *Monitor) Connz(o ConnzOptions) (*Connz, error) {
 	return &z, nil
 }
 
-// check says what is wrong with the options.
+// check validates the options.
 func (o *ConnzOptions) check() error {
 	switch {
 	case !o.Sort.valid():
@@ -136,14 +136,14 @@ func (o *ConnzOptions) check() error {
 	return nil
 }
 
-// filters reports whether the subject leaves anything out.
+// filters reports whether the subject filter excludes anything.
 func (o *ConnzOptions) filters() bool { return o.FilterSubject != "" && o.FilterSubject != ">" }
 
 func (o *ConnzOptions) inAccount(c *broker.Connection) bool {
 	return o.Account == "" || o.Account == accountOf(c)
 }
 
-// accountOf is the account that a connection is in; before CONNECT the default.
+// accountOf returns a connection's account, which is the default one before CONNECT.
 func accountOf(c *broker.Connection) string {
 	if c.Account == "" {
 		return account.Default
@@ -151,7 +151,7 @@ func accountOf(c *broker.Connection) string {
 	return c.Account
 }
 
-// everyOpen reports whether all connections that are open are asked for.
+// everyOpen reports whether the options select all open connections.
 func (o *ConnzOptions) everyOpen() bool {
 	return o.State == StateOpen && o.CID == 0 && o.User == "" && o.Account == "" && o.MQTTClient == "" &&
 		!o.filters() && o.filter == connFilter{}
@@ -159,7 +159,8 @@ func (o *ConnzOptions) everyOpen() bool {
 
 func (o *ConnzOptions) selects(c *broker.Connection) bool {
 	switch {
-	case o.CID > 0 && c.ID != o.CID, o.User != "" && c.User != o.User, o.MQTTClient != "" && (!isMQTT(c.Type) || c.Name != o.MQTTClient):
+	case o.CID > 0 && c.ID != o.CID, o.User != "" && c.User != o.User,
+		o.MQTTClient != "" && (!isMQTT(c.Type) || c.Name != o.MQTTClient):
 		return false
 	case o.filters() && c.IsOpen():
 		return slices.ContainsFunc(c.Interest(), func(s broker.Interested) bool {

@@ -12,7 +12,7 @@ type Variables struct {
 	Memory      *runtime.MemStats `json:"memstats"`
 }
 
-// Variables returns how the program was called, and the figures of its memory.
+// Variables returns the command line and the memory statistics.
 func (m *Monitor) Variables() *Variables {
 	v := &Variables{CommandLine: m.source.CommandLine, Memory: new(runtime.MemStats)}
 	runtime.ReadMemStats(v.Memory)
@@ -22,17 +22,16 @@ func (m *Monitor) Variables() *Variables {
 func (m *Monitor) serveVariables(w http.ResponseWriter, _ *http.Request) {
 	text, err := encode(m.Variables(), narrow)
 	if err != nil {
-		refuse(w, http.StatusInternalServerError, err)
+		writeError(w, http.StatusInternalServerError, err)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
-	_, _ = w.Write(text) // the reader may be gone
+	_, _ = w.Write(text) // the client may have disconnected
 }
 
-// serveStacks lists all goroutines and where they are. The content type is the
-// one that tools expect, though it is text.
+// serveStacks serves the stacks of all goroutines. The content type is the one that tools expect, though it is text.
 func serveStacks(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Access-Control-Allow-Origin", "*")
-	_ = pprof.Lookup("goroutine").WriteTo(w, 2) // the reader may be gone
+	_ = pprof.Lookup("goroutine").WriteTo(w, 2) // the client may have disconnected
 }

@@ -1,17 +1,13 @@
-// Package monitor lets operators watch a server: the monitoring endpoints over
-// HTTP that dashboards and tools of the NATS world read, and metrics for
-// Prometheus (monitoring, endpoints).
+// Package monitor serves the HTTP monitoring endpoints that NATS dashboards and tools read, and metrics for Prometheus
+// (monitoring, endpoints).
 //
-// A [Monitor] knows one server through a [Source] and turns snapshots of it into
-// documents: [Varz], [Connz] and so on, each by a method that takes the options
-// of the question as a struct, so that they can be asked for over HTTP as well
-// as over the system account. A [Listener] serves them over HTTP or HTTPS.
+// A [Monitor] reads one server through a [Source] and turns snapshots of it into documents: [Varz], [Connz] and so on.
+// Each has a method that takes its options as a struct, so it can be requested over HTTP and over the system account. A
+// [Listener] serves them over HTTP or HTTPS.
 //
-// The package owns the documents' fields, the parameters, and the HTTP server.
-// What the figures are it asks of core/broker and core/config; it changes
-// nothing, and no delivery waits for it. Endpoints of features that a server does
-// not have answer their documents empty, so that readers find them from the first
-// day. The server makes it.
+// The package owns the documents' fields, the parameters, and the HTTP server. The data comes from core/broker and
+// core/config. It changes nothing, and never blocks a delivery. Endpoints of features that a server lacks return empty
+// documents, so that tools always find them.
 //
 // # Design
 //

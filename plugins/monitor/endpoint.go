@@ -5,17 +5,16 @@ import (
 	"path"
 )
 
-// endpoint is one page of monitoring.
+// endpoint is one monitoring endpoint.
 type endpoint struct {
 	path string
-	// counted is the path that requests are counted under; empty: they are not.
+	// counted is the path under which requests are counted; empty for none.
 	counted string
-	// parsed counts only requests whose parameters were understood.
+	// parsed counts only requests with valid parameters.
 	parsed bool
-	// indent of the document; empty: it is compact.
+	// indent is the document's indentation; empty for compact JSON.
 	indent string
-	// answer makes the document, or says what is wrong: a *ParameterError, an
-	// error of the options, or a *StatusError.
+	// answer returns the document. Its error is a *ParameterError, a *StatusError or an error of the options.
 	answer func(*Monitor, *query) (document any, err error)
 }
 
@@ -25,8 +24,7 @@ const (
 	wide   = "   "
 )
 
-// endpoints are all pages but those that are no documents (monitoring, routing).
-// /subz is the name that older servers served.
+// endpoints lists the endpoints that serve JSON documents (monitoring, routing). /subz is an older name of /subsz.
 var endpoints = []endpoint{
 	{path: "/varz", counted: "/varz", indent: narrow, answer: answerVarz},
 	{path: "/connz", counted: "/connz", parsed: true, indent: narrow, answer: answerConnz},
@@ -49,8 +47,7 @@ var endpoints = []endpoint{
 	{path: "/storez", indent: narrow, answer: answerStorez},
 }
 
-// Handler serves everything below a path, "" or "/" for the top. Paths match
-// exactly; everything else is not found.
+// Handler serves all endpoints below a base path, which is "" or "/" for the root. Paths must match exactly.
 func (m *Monitor) Handler(basePath string) http.Handler { return m.handler(basePath, nil) }
 
 func (m *Monitor) handler(basePath string, consoleAPI http.Handler) *http.ServeMux {
@@ -86,7 +83,7 @@ func (m *Monitor) document(e endpoint) http.Handler {
 		q := &query{values: r.URL.Query()}
 		callback, err := callbackOf(q)
 		if err != nil {
-			refuse(w, http.StatusBadRequest, err)
+			writeError(w, http.StatusBadRequest, err)
 			return
 		}
 		document, err := e.answer(m, q)
@@ -94,7 +91,7 @@ func (m *Monitor) document(e endpoint) http.Handler {
 			m.requests.add(e.counted)
 		}
 		if err != nil {
-			refuse(w, statusOf(err), err)
+			writeError(w, statusOf(err), err)
 			return
 		}
 		respond(w, document, e.indent, callback)

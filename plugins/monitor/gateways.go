@@ -99,7 +99,9 @@ func (g *Gateways) byCluster() (all []*gatewayTraffic) {
 	for _, c := range g.Connections {
 		t, info := find(c.Cluster), c.Connection
 		if c.Outbound {
-			t.ID, t.Sent, t.outbound = info.ID, MsgBytes{info.OutMsgs, info.OutBytes}, *info
+			t.ID = info.ID
+			t.Sent = MsgBytes{info.OutMsgs, info.OutBytes}
+			t.outbound = *info
 		} else {
 			t.Inbound++
 			t.Received = MsgBytes{t.Received.Msgs + info.InMsgs, t.Received.Bytes + info.InBytes}

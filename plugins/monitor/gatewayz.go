@@ -46,7 +46,8 @@ type GatewayAccount struct {
 func answerGatewayz(m *Monitor, q *query) (any, error) {
 	o := GatewayzOptions{Name: q.text("gw_name"), AccountName: q.text("acc_name")}
 	o.Subscriptions, o.SubscriptionsDetail = q.detail("subs")
-	if o.Accounts = q.flag("accs"); q.err != nil {
+	o.Accounts = q.flag("accs")
+	if q.err != nil {
 		return nil, q.err
 	}
 	return m.GatewayzWith(o), nil
@@ -62,7 +63,9 @@ func (m *Monitor) GatewayzWith(o GatewayzOptions) *Gatewayz {
 	if g == nil {
 		return z
 	}
-	z.Name, z.Host, z.Port = g.Settings.Name, g.Settings.Host, g.Settings.Port
+	z.Name = g.Settings.Name
+	z.Host = g.Settings.Host
+	z.Port = g.Settings.Port
 	for _, c := range g.Connections {
 		info := c.Connection
 		info.Uptime, info.Idle = Uptime(z.Now.Sub(info.Start)), Uptime(z.Now.Sub(info.LastActivity))

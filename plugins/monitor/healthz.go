@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// HealthzOptions say what Healthz is to check.
+// HealthzOptions select the checks of Healthz.
 type HealthzOptions struct {
 	JSEnabled     bool `json:"js-enabled"` // older name of the next
 	JSEnabledOnly bool `json:"js-enabled-only"`
@@ -19,48 +19,46 @@ type HealthzOptions struct {
 	Details  bool   `json:"details"` // list every error
 }
 
-// Healthz is whether the server works (monitoring, healthz).
+// Healthz is the result of a health check (monitoring, healthz).
 type Healthz struct {
 	Status string `json:"status"`
-	// StatusCode is an HTTP status. Over HTTP it is that of the answer, and not in
-	// the document.
+	// StatusCode is an HTTP status. Over HTTP it is the response's status, and is omitted from the document.
 	StatusCode int           `json:"status_code,omitempty"`
 	Error      string        `json:"error,omitempty"`
 	Errors     []HealthError `json:"errors,omitempty"`
-	// Missing are stores that hold logs and are not configured. They do not make the server unhealthy: all else
-	// works, another start would not bring them back, and who takes a server that fails this
-	// check out of service would take the rest away, too.
+	// Missing are stores that hold logs but are not configured. They do not make the server unhealthy: a restart would
+	// not bring them back, and taking the server out of service would make the rest unavailable too.
 	Missing []MissingStore `json:"missing_stores,omitempty"`
-	// Warnings tell of lost messages and of limits that are exceeded. For the same reasons the server is healthy.
+	// Warnings report lost messages and exceeded limits. For the same reasons the server stays healthy.
 	Warnings []HealthError `json:"warnings,omitempty"`
-	// Absent are plugins that are not required, and not there. The server is healthy without them.
+	// Absent are optional plugins that are unavailable. The server is healthy without them.
 	Absent []AbsentPlugin `json:"absent_plugins,omitempty"`
 }
 
-// AbsentPlugin is a plugin that the server does without.
+// AbsentPlugin is an optional plugin that is unavailable.
 type AbsentPlugin struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 }
 
-// MissingStore is a store that logs lie in although the configuration does not name it.
+// MissingStore is a store that holds logs but is not configured.
 type MissingStore struct {
 	Store string `json:"store"`
 	Logs  int    `json:"logs"`
 }
 
-// HealthError is one thing that does not work.
+// HealthError is one failure or warning.
 type HealthError struct {
 	Type     HealthErrorType `json:"type"`
 	Account  string          `json:"account,omitempty"`
 	Stream   string          `json:"stream,omitempty"`
 	Consumer string          `json:"consumer,omitempty"`
 	Error    string          `json:"error,omitempty"`
-	Missing  bool            `json:"-"` // it was asked for, and there is none
-	Warning  bool            `json:"-"` // it is worth knowing, and no failure
+	Missing  bool            `json:"-"` // the requested item does not exist
+	Warning  bool            `json:"-"` // not a failure
 }
 
-// HealthErrorType says what an error is about.
+// HealthErrorType is the category of a HealthError.
 type HealthErrorType string
 
 // The types.
@@ -86,25 +84,27 @@ func answerHealthz(m *Monitor, q *query) (any, error) {
 	return (*webHealth)(m.Healthz(o)), nil
 }
 
-// webHealth is a Healthz as HTTP shows it.
+// webHealth is the HTTP form of a Healthz.
 type webHealth Healthz
 
 func (h *webHealth) httpStatus() int { return h.StatusCode }
 
-// MarshalJSON implements json.Marshaler: the code is the answer's own.
+// MarshalJSON implements json.Marshaler. It omits the status code, which the response carries.
 func (h *webHealth) MarshalJSON() ([]byte, error) {
 	shown := Healthz(*h)
 	shown.StatusCode = 0
 	return encode(shown, "")
 }
 
-// Healthz checks what is asked for, and stops at the first failure.
+// Healthz runs the requested checks, and stops at the first failure.
 func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 	switch {
 	case o.Stream != "" && o.Account == "":
-		return o.unhealthy(http.StatusBadRequest, HealthBadRequest, `"account" must not be empty when checking stream health`)
+		return o.unhealthy(http.StatusBadRequest, HealthBadRequest,
+			`"account" must not be empty when checking stream health`)
 	case o.Consumer != "" && o.Stream == "":
-		return o.unhealthy(http.StatusBadRequest, HealthBadRequest, `"stream" must not be empty when checking consumer health`)
+		return o.unhealthy(http.StatusBadRequest, HealthBadRequest,
+			`"stream" must not be empty when checking consumer health`)
 	}
 	if down := m.source.Down(); len(down) > 0 {
 		text := "failed to be ready for connections after 1ms: " + strings.Join(down, ", ")
@@ -114,11 +114,12 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 	if o.JSServerOnly {
 		return healthy
 	}
-	streaming := m.streaming()
+	streaming := m.jetStreamEnabled()
 	var complaints []HealthError
 	if streaming {
 		var running bool
-		if complaints, running = m.source.Complaints(o); !running {
+		complaints, running = m.source.Complaints(o)
+		if !running {
 			return o.unavailable([]HealthError{{Type: HealthJetStream, Error: "JetStream not enabled (10076)"}})
 		}
 		if o.JSEnabled || o.JSEnabledOnly {
@@ -135,7 +136,8 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 		case s.Driver == "":
 			healthy.Missing = append(healthy.Missing, MissingStore{s.Name, s.Logs})
 		case s.State != storeOnline:
-			return o.unhealthy(http.StatusServiceUnavailable, HealthStore, "store "+strconv.Quote(s.Name)+" is "+s.State+": "+s.Reason)
+			return o.unhealthy(http.StatusServiceUnavailable, HealthStore,
+				"store "+strconv.Quote(s.Name)+" is "+s.State+": "+s.Reason)
 		}
 	}
 	for _, p := range m.source.plugins() {
@@ -143,15 +145,15 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 			healthy.Absent = append(healthy.Absent, AbsentPlugin{p.Name, p.Reason})
 		}
 	}
-	healthy.Warnings, complaints = warningsApart(complaints)
+	healthy.Warnings, complaints = splitWarnings(complaints)
 	if len(complaints) > 0 && (!o.JSMetaOnly || complaints[0].Type == HealthJetStream) {
 		return o.unavailable(complaints)
 	}
 	return healthy
 }
 
-// warningsApart tells warnings from what does not work.
-func warningsApart(all []HealthError) (warnings, failures []HealthError) {
+// splitWarnings separates warnings from failures.
+func splitWarnings(all []HealthError) (warnings, failures []HealthError) {
 	for _, e := range all {
 		if e.Warning {
 			warnings = append(warnings, e)
@@ -162,13 +164,13 @@ func warningsApart(all []HealthError) (warnings, failures []HealthError) {
 	return warnings, failures
 }
 
-// streaming tells whether JetStream is configured.
-func (m *Monitor) streaming() bool {
+// jetStreamEnabled reports whether JetStream is configured.
+func (m *Monitor) jetStreamEnabled() bool {
 	o, _ := m.source.Options()
 	return m.source.Complaints != nil && o.JetStream != nil && o.JetStream.Enabled
 }
 
-// unavailable tells what is wrong with JetStream in the form that is asked for.
+// unavailable reports the failures of JetStream in the requested form.
 func (o *HealthzOptions) unavailable(errs []HealthError) *Healthz {
 	code := http.StatusServiceUnavailable
 	if errs[0].Missing {
@@ -180,7 +182,7 @@ func (o *HealthzOptions) unavailable(errs []HealthError) *Healthz {
 	return &Healthz{Status: "unavailable", StatusCode: code, Error: errs[0].Error}
 }
 
-// unhealthy tells of one failure in the form that is asked for.
+// unhealthy reports one failure in the requested form.
 func (o *HealthzOptions) unhealthy(code int, about HealthErrorType, text string) *Healthz {
 	h := &Healthz{Status: "error", StatusCode: code}
 	if o.Details {

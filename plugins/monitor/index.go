@@ -24,7 +24,8 @@ const indexFormat = `<!DOCTYPE html>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>%[1]s</title>
-<style>body { font: 16px/1.6 system-ui, sans-serif; margin: 3em auto; max-width: 40em; padding: 0 1em } ul { columns: 2; list-style: none; padding: 0 }</style>
+<style>body { font: 16px/1.6 system-ui, sans-serif; margin: 3em auto; max-width: 40em; padding: 0 1em } ` +
+	`ul { columns: 2; list-style: none; padding: 0 }</style>
 </head>
 <body>
 <h1>%[1]s</h1>
@@ -37,12 +38,12 @@ const indexFormat = `<!DOCTYPE html>
 </html>
 `
 
-// index serves the page that links to the others, which lie below base.
+// index serves the page that links to the endpoints below base.
 func (m *Monitor) index(base string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		m.requests.add("/")
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		_, _ = fmt.Fprint(w, indexPage(m.source.Broker.Name(), base)) // the reader may be gone
+		_, _ = fmt.Fprint(w, indexPage(m.source.Broker.Name(), base)) // the client may have disconnected
 	})
 }
 

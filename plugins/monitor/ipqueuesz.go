@@ -11,9 +11,9 @@ type IPQueue struct {
 	InProgress int `json:"in_progress,omitempty"`
 }
 
-// IPQueueszOptions say which queues are told of.
+// IPQueueszOptions select the queues to report.
 type IPQueueszOptions struct {
-	All    bool   `json:"all"`    // those that are empty, too
+	All    bool   `json:"all"`    // include empty ones
 	Filter string `json:"filter"` // part of their names
 }
 
@@ -25,7 +25,7 @@ func answerIPQueuesz(m *Monitor, q *query) (any, error) {
 	return m.IPQueuesz(o), nil
 }
 
-// IPQueuesz tells what waits inside the server, by the names of the queues.
+// IPQueuesz returns the lengths of the server's internal queues, by name.
 func (m *Monitor) IPQueuesz(o IPQueueszOptions) map[string]IPQueue {
 	all := make(map[string]IPQueue)
 	if m.source.Queues != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 )
 
-// ErrNotLeader is what a server that does not lead JetStream's servers says to
-// those who ask leaders only. In messages it says nothing.
+// ErrNotLeader is the error of a server that is not the meta leader for a leader-only request. Over the system account,
+// the server does not respond.
 var ErrNotLeader = errors.New("filtered response: not leader")
 
 // Jsz is the state of JetStream (monitoring, jsz).
@@ -34,7 +34,7 @@ type Jsz struct {
 	NumberOfAccounts int              `json:"total"`
 }
 
-// JetStreamStats is what JetStream uses.
+// JetStreamStats is the resource usage of JetStream.
 type JetStreamStats struct {
 	Memory          uint64            `json:"memory"`
 	Storage         uint64            `json:"storage"`
@@ -53,7 +53,7 @@ type JetStreamAPIStats struct {
 	Inflight uint64 `json:"inflight,omitempty"`
 }
 
-// JetStreamConfig is what JetStream may use, in bytes, and how it keeps it.
+// JetStreamConfig holds the limits of JetStream, in bytes, and its storage settings.
 type JetStreamConfig struct {
 	MaxMemory    int64         `json:"max_memory"`
 	MaxStore     int64         `json:"max_storage"`
@@ -66,7 +66,7 @@ type JetStreamConfig struct {
 	Strict       bool          `json:"strict,omitempty"`
 }
 
-// JetStreamLimits bound what clients may ask for.
+// JetStreamLimits are the server's limits on clients' requests.
 type JetStreamLimits struct {
 	MaxRequestBatch     int           `json:"max_request_batch,omitempty"`
 	MaxAckPending       int           `json:"max_ack_pending,omitempty"`
@@ -74,7 +74,7 @@ type JetStreamLimits struct {
 	DefaultMaxConsumers int           `json:"default_max_consumers,omitempty"`
 }
 
-// AccountStreams is what an account does with JetStream.
+// AccountStreams is an account's JetStream usage.
 type AccountStreams struct {
 	Name string `json:"name"`
 	ID   string `json:"id"`
@@ -82,7 +82,7 @@ type AccountStreams struct {
 	Streams any `json:"stream_detail,omitempty"` // nil: not asked for, or none
 }
 
-// Streams is what JetStream does. The sums are over all accounts, whichever are described.
+// Streams is a snapshot of JetStream. The totals cover all accounts, whichever are described.
 type Streams struct {
 	Stats              JetStreamStats
 	Config             JetStreamConfig
@@ -93,7 +93,7 @@ type Streams struct {
 	Meta               *report.Meta     // nil on a single server
 }
 
-// JszOptions say what is told about streams.
+// JszOptions select the accounts and details of a [Jsz].
 type JszOptions struct {
 	Account          string `json:"account"`
 	Accounts         bool   `json:"accounts"`
@@ -110,9 +110,17 @@ type JszOptions struct {
 
 func answerJsz(m *Monitor, q *query) (any, error) {
 	o := JszOptions{
-		Account: q.text("acc"), Accounts: q.flag("accounts"), Streams: q.flag("streams"), Consumers: q.flag("consumers"),
-		DirectConsumers: q.flag("direct-consumers"), Config: q.flag("config"), LeaderOnly: q.flag("leader-only"),
-		Offset: q.number("offset"), Limit: q.number("limit"), Raft: q.flag("raft"), StreamLeaderOnly: q.flag("stream-leader-only"),
+		Account:          q.text("acc"),
+		Accounts:         q.flag("accounts"),
+		Streams:          q.flag("streams"),
+		Consumers:        q.flag("consumers"),
+		DirectConsumers:  q.flag("direct-consumers"),
+		Config:           q.flag("config"),
+		LeaderOnly:       q.flag("leader-only"),
+		Offset:           q.number("offset"),
+		Limit:            q.number("limit"),
+		Raft:             q.flag("raft"),
+		StreamLeaderOnly: q.flag("stream-leader-only"),
 	}
 	if q.err != nil {
 		return nil, q.err
@@ -120,8 +128,7 @@ func answerJsz(m *Monitor, q *query) (any, error) {
 	return m.Jsz(o)
 }
 
-// Jsz tells what JetStream does. A server without it leads nothing: it fails with ErrNotLeader if only leaders are
-// asked.
+// Jsz returns the state of JetStream. A server without JetStream fails a leader-only request with ErrNotLeader.
 func (m *Monitor) Jsz(o JszOptions) (*Jsz, error) {
 	o.Streams = o.Streams || o.Consumers
 	e := m.envelope()
@@ -162,7 +169,7 @@ func (o *JszOptions) page(all []AccountStreams) []AccountStreams {
 	return all[:min(limit, len(all))]
 }
 
-// JetStreamOf is what one account does with JetStream.
+// JetStreamOf returns one account's JetStream usage.
 func (m *Monitor) JetStreamOf(account string, o JszOptions) (*AccountStreams, error) {
 	o.Streams = o.Streams || o.Consumers
 	s := m.source.streams(o)
@@ -178,7 +185,7 @@ func (m *Monitor) JetStreamOf(account string, o JszOptions) (*AccountStreams, er
 	return nil, fmt.Errorf("account %q not found", account)
 }
 
-// streams is what JetStream does, nil if there is none.
+// streams returns a snapshot of JetStream, or nil if it is disabled.
 func (s *Source) streams(o JszOptions) *Streams {
 	if s.Streams == nil {
 		return nil
@@ -194,7 +201,7 @@ func (s *Source) streamTotals() *Streams {
 	return s.StreamTotals()
 }
 
-// errNoRaft answers questions about Raft groups where there are none.
+// errNoRaft is the error of /raftz on a server without Raft groups.
 var errNoRaft = &StatusError{Status: http.StatusNotFound, Text: "No Raft nodes registered"}
 
 func answerRaftz(m *Monitor, q *query) (any, error) {

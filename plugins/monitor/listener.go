@@ -11,15 +11,15 @@ import (
 	"github.com/trellismq/trellis/internal/base/httpserver"
 )
 
-// ListenOptions say where monitoring is served.
+// ListenOptions configure the monitoring listener.
 type ListenOptions struct {
 	Host     string
 	Port     int         // -1: a free one
 	TLS      *tls.Config // nil: plain HTTP
-	BasePath string      // path under which everything lies, as written
+	BasePath string      // prefix of all endpoints, as configured
 	// ConsoleAPI serves the requests of the console's logins. It may be nil. Internal use.
 	ConsoleAPI http.Handler
-	// Errorf takes lines about requests that failed for reasons other than theirs.
+	// Errorf logs errors that are not caused by the request.
 	Errorf func(format string, args ...any)
 }
 
@@ -38,12 +38,11 @@ func (m *Monitor) Listen(o ListenOptions) (*Listener, error) {
 	return &Listener{httpserver.Serve(l, options)}, nil
 }
 
-// Addr is where the listener listens.
+// Addr returns the listener's address.
 func (l *Listener) Addr() net.Addr { return l.server.Addr() }
 
-// Port is the port in use.
+// Port returns the port in use.
 func (l *Listener) Port() int { return l.Addr().(*net.TCPAddr).Port }
 
-// Close takes no more requests, lets those that are under way end until ctx does,
-// and returns when nothing of the listener is left.
+// Close stops accepting requests, waits for running ones until ctx ends, and returns when the listener has shut down.
 func (l *Listener) Close(ctx context.Context) { l.server.Close(ctx) }

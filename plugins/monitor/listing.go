@@ -33,7 +33,8 @@ func parseListing[R any](q *query, orders map[string]func(a, b *R) int) listing[
 	l.offset, l.limit = page(q.number("offset"), q.number("limit"))
 	if name := l.order; name != "" {
 		var known bool
-		if l.compare, known = orders[name]; !known {
+		l.compare, known = orders[name]
+		if !known {
 			q.fail("invalid sorting option: %s; use %s", name, strings.Join(slices.Sorted(maps.Keys(orders)), ", "))
 		}
 	}
@@ -97,9 +98,9 @@ func (t *rowTable[R, P]) rowsOf(account, stream string) []R {
 
 func (*rowTable[R, P]) index(rows []R, l *listing[R]) *nameindex.Index[P] {
 	var found []P
-	pace := newPace(perGlance)
+	pacer := newPacer(perGlance)
 	for i := range rows {
-		pace.step()
+		pacer.step()
 		account, stream := P(&rows[i]).owner()
 		if (l.account == "" || l.account == account) && (l.stream == "" || l.stream == stream) {
 			found = append(found, &rows[i])
@@ -107,7 +108,7 @@ func (*rowTable[R, P]) index(rows []R, l *listing[R]) *nameindex.Index[P] {
 	}
 	if l.compare != nil {
 		slices.SortStableFunc(found, func(a, b P) int {
-			pace.step()
+			pacer.step()
 			return l.compare(a, b)
 		})
 	}

@@ -14,19 +14,19 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
-// namespace begins the names of metrics. It is the one that the usual exporter of
-// nats-server took from the server's first name, and that dashboards ask for.
+// namespace is the prefix of metric names. Dashboards expect this one, which prometheus-nats-exporter took from
+// nats-server's original name.
 const namespace = "gnatsd"
 
-// metric is one figure of a document D.
+// metric is one value of a document D.
 type metric[D any] struct {
-	name  string // behind the namespace and the name of the endpoint
+	name  string // follows the namespace and the endpoint's name
 	help  string
 	kind  prometheus.ValueType
 	value func(D) float64
 }
 
-// described is a metric with what Prometheus calls it.
+// described is a metric with its Prometheus descriptor.
 type described[D any] struct {
 	metric[D]
 	desc *prometheus.Desc
@@ -46,7 +46,7 @@ func describeIn[D any](namespace, subsystem string, metrics []metric[D], labels 
 	return all
 }
 
-// collect sends the figures of a document. Label values come from users and must be made valid UTF-8.
+// collect sends the metrics of a document. Label values come from users and must be made valid UTF-8.
 func collect[D any](to chan<- prometheus.Metric, metrics []described[D], document D, labels ...string) {
 	labels = slices.Clone(labels)
 	for i, label := range labels {
@@ -57,7 +57,7 @@ func collect[D any](to chan<- prometheus.Metric, metrics []described[D], documen
 	}
 }
 
-// collector turns the documents of a monitor into metrics when it is asked.
+// collector turns a monitor's documents into metrics at each scrape.
 type collector struct {
 	monitor   *Monitor
 	server    []described[*Varz]
@@ -76,7 +76,7 @@ type collector struct {
 	changes   []described[*Transform]
 	verdicts  *prometheus.Desc
 	plugins   []described[*Plugin]
-	figure    *prometheus.Desc // of a plugin's own
+	figure    *prometheus.Desc // a plugin's custom counter
 	logins    []described[*Authenticator]
 	health    []healthCheck
 	accountz  []described[*accountSample]
@@ -126,12 +126,12 @@ func newCollector(m *Monitor) *collector {
 		verdicts: prometheus.NewDesc(prometheus.BuildFQName(namespace, "transformz", "verdicts"),
 			"Messages by the transform's verdict.", []string{"server_id", "transform", "driver", "verdict"}, nil),
 		figure: prometheus.NewDesc(prometheus.BuildFQName(namespace, "pluginz", "figure"),
-			"Counters defined by the plugin, named by the label figure.", []string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
+			"Counters defined by the plugin, named by the label figure.",
+			[]string{"server_id", "plugin", "driver", "runtime", "figure"}, nil),
 	}
 }
 
-// Describe implements prometheus.Collector: what there is depends on the accounts,
-// so nothing is said in advance.
+// Describe implements prometheus.Collector. It describes nothing, because the series depend on the accounts.
 func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
@@ -151,7 +151,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.collectClients(to, options.Monitoring.MetricsConnections, id)
 	c.collectGatewayConns(to)
 	collect(to, c.conns, c.monitor.connSums(), id)
-	subs, _ := c.monitor.Subsz(SubszOptions{}) // these options are in order
+	subs, _ := c.monitor.Subsz(SubszOptions{}) // valid options
 	collect(to, c.interest, subs, id)
 	c.collectGateways(to, id)
 	routez := c.monitor.Routez()
@@ -189,7 +189,8 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	for _, p := range plugins {
 		collect(to, c.plugins, &p, id, p.Name, p.Driver, p.Runtime)
 		for name, count := range p.Figures {
-			to <- prometheus.MustNewConstMetric(c.figure, prometheus.CounterValue, float64(count), id, p.Name, p.Driver, p.Runtime, name)
+			to <- prometheus.MustNewConstMetric(c.figure, prometheus.CounterValue, float64(count), id, p.Name, p.Driver,
+				p.Runtime, name)
 		}
 	}
 	for _, a := range c.monitor.source.authenticators() {
@@ -204,8 +205,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 // AddCollector adds series to /metrics. It must be called before the monitor serves.
 func (m *Monitor) AddCollector(c prometheus.Collector) { m.extra = append(m.extra, c) }
 
-// metrics serves everything for Prometheus, with what the Go runtime and the
-// operating system say of the process.
+// metrics serves /metrics, including the metrics of the Go runtime and the process.
 func (m *Monitor) metrics() http.Handler {
 	handler := sync.OnceValue(m.newMetricsHandler) // the registry is built at the first scrape
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })

@@ -11,49 +11,44 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 )
 
-// Source is the server that a monitor looks at. All of it is needed, but for
-// Commit.
+// Source gives a monitor access to a server. Fields are required unless they say otherwise.
 type Source struct {
 	Broker *broker.Broker
-	// Options returns those in force and when they were loaded.
+	// Options returns the current options and when they were loaded.
 	Options func() (*config.Options, time.Time)
 	Commit  string // of the build, empty when unknown
-	// CommandLine is what the program was called with, without secrets.
+	// CommandLine is the program's command line, without secrets.
 	CommandLine []string
 	// Down names the configured listeners that do not accept connections, in the
 	// words of the health check: server, route, gateway, leafnode, websocket, mqtt.
 	Down func() []string
-	// Described returns how a document describes an account, and false when none does.
+	// Described returns the state of an account's document, and false if it has none.
 	Described func(account string) (Described, bool)
-	// PeerCache returns the figures of the cache of OCSP answers about peers, and false
-	// when nothing is cached; nil is never.
+	// PeerCache returns the statistics of the OCSP peer cache, and false if there is none. It may be nil.
 	PeerCache func() (certs.CacheStatistics, bool)
-	// Stores returns those that are configured, and those that logs lie in although they
-	// are not; nil is none.
+	// Stores returns the configured stores, and missing ones that still hold logs. It may be nil.
 	Stores func() []Store
-	// IndexCache returns the figures of the cache of index pages, or nil without stores. It may be nil.
+	// IndexCache returns the statistics of the cache of index pages, or nil without stores. It may be nil.
 	IndexCache func() *IndexCache
-	// Transforms returns those that are in force, in the order in which messages meet them.
-	// Nil: none.
+	// Transforms returns the active transforms, in the order in which they apply. It may be nil.
 	Transforms func() []Transform
-	// Explain returns those that a message meets, likewise.
+	// Explain returns the transforms that apply to a message, in order. It may be nil.
 	Explain func(TransformzOptions) []Transform
-	// Streams returns what JetStream does, nil while it is off. Nil: it never is on.
+	// Streams returns a snapshot of JetStream, or nil while that is off. It may be nil.
 	Streams func(JszOptions) *Streams
 	// StreamTotals is Streams with only the members of [JetStreamVarz], and visits no stream. Nil: Streams is used.
 	StreamTotals func() *Streams
 	// StreamStats returns every stream with its consumers, ordered by account and name. Nil: none.
 	StreamStats func() []StreamStats
-	// Complaints tells what is wrong with the streams that are asked for, and false while JetStream is off although it is configured. Nil:
-	// it never is on.
+	// Complaints returns the health errors of the requested streams, and false while JetStream is configured but not
+	// running. It may be nil.
 	Complaints func(HealthzOptions) ([]HealthError, bool)
 	// RaftGroups returns this server's groups in an account, by default the system account, or only the named group.
 	// It returns nil unless JetStream is clustered, and may be nil itself.
 	RaftGroups func(account, group string) report.RaftGroups
-	// Queues returns those inside the server, by name. Nil: none.
+	// Queues returns the server's internal queues, by name. It may be nil.
 	Queues func() map[string]IPQueue
-	// Plugins returns those that are open, and Authenticators those that are asked, in order.
-	// Nil: none.
+	// Plugins returns the open plugins, and Authenticators the chain, in order. Both may be nil.
 	Plugins        func() []Plugin
 	Authenticators func() []Authenticator
 	// Gateways returns the state of the gateways, or nil for a server without any. It may be nil.
@@ -79,8 +74,7 @@ type Source struct {
 	Now       func() time.Time
 }
 
-// Monitor answers questions about a server. All methods are safe for concurrent
-// use.
+// Monitor builds the monitoring documents of a server. All methods are safe for concurrent use.
 type Monitor struct {
 	source   Source
 	requests requests
@@ -97,7 +91,7 @@ func New(s Source) *Monitor {
 	return m
 }
 
-// envelope is what documents begin with.
+// envelope holds the common fields of documents.
 type envelope struct {
 	ServerID string    `json:"server_id"`
 	Now      time.Time `json:"now"`

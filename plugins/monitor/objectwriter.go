@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// flushSize is how much is collected before it is handed on.
+// flushSize is the size of the buffer at which it is written out.
 const flushSize = 64 << 10
 
-// objectWriter writes large documents of plain values, byte for byte as
-// encoding/json would, at a tenth of its cost: that encodes a value by looking at
-// its type, and indents by reading everything once more. The first error sticks.
+// objectWriter writes large JSON documents byte for byte as encoding/json would, at a tenth of the cost: it needs
+// neither reflection nor a second pass for indentation. The first error is sticky.
 type objectWriter struct {
 	to     io.Writer
 	indent string // empty: compact
@@ -24,7 +23,7 @@ type objectWriter struct {
 	depth  int
 	bare   bool // the innermost object or list is empty so far
 	err    error
-	// lines are what stands before a member that is not the first, by depth.
+	// lines holds the separator between members, by depth.
 	lines []string
 }
 
@@ -41,12 +40,13 @@ func newObjectWriter(to io.Writer, indent string) *objectWriter {
 func (w *objectWriter) open(bracket byte) {
 	w.buf = append(w.buf, bracket)
 	w.bare = true
-	if w.depth++; w.depth == len(w.lines) {
+	w.depth++
+	if w.depth == len(w.lines) {
 		w.lines = append(w.lines, w.lines[w.depth-1]+w.indent)
 	}
 }
 
-// close ends what open began, with '}' or ']'.
+// close ends an object with '}', or a list with ']'.
 func (w *objectWriter) close(bracket byte) {
 	w.depth--
 	if !w.bare {
@@ -59,7 +59,7 @@ func (w *objectWriter) close(bracket byte) {
 	}
 }
 
-// next goes on to the next member of an object or a list.
+// next starts the next member of an object or a list.
 func (w *objectWriter) next() {
 	line := w.lines[w.depth]
 	if w.bare {
@@ -69,7 +69,7 @@ func (w *objectWriter) next() {
 	w.buf = append(w.buf, line...)
 }
 
-// key begins a member. Keys are plain.
+// key begins a member. The name must need no escaping.
 func (w *objectWriter) key(name string) {
 	w.next()
 	w.buf = append(w.buf, '"')
@@ -121,12 +121,13 @@ func (w *objectWriter) time(key string, value time.Time) {
 	w.buf = append(w.buf, '"')
 }
 
-// appended writes a value by its text, which is plain.
+// appended writes a value's text, which must need no escaping.
 func appended[T encoding.TextAppender](w *objectWriter, key string, value T) {
 	w.key(key)
 	w.buf = append(w.buf, '"')
 	var err error
-	if w.buf, err = value.AppendText(w.buf); err != nil && w.err == nil {
+	w.buf, err = value.AppendText(w.buf)
+	if err != nil && w.err == nil {
 		w.err = err
 	}
 	w.buf = append(w.buf, '"')
@@ -148,7 +149,7 @@ func (w *objectWriter) textsIfAny(key string, values []string) {
 	w.close(']')
 }
 
-// value writes a member the slow way.
+// value writes a member with encoding/json.
 func (w *objectWriter) value(key string, value any) {
 	w.key(key)
 	var text []byte
@@ -164,7 +165,7 @@ func (w *objectWriter) value(key string, value any) {
 	w.buf = append(w.buf, text...)
 }
 
-// quote writes a string; most are plain.
+// quote writes a string. Most need no escaping.
 func (w *objectWriter) quote(s string) {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c >= 0x7f || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
@@ -185,13 +186,13 @@ func (w *objectWriter) escape(s string) {
 	w.buf = append(w.buf, text...)
 }
 
-// bufferPool holds what is collected in between uses.
+// bufferPool holds the buffers of objectWriters.
 var bufferPool = sync.Pool{New: func() any {
 	buf := make([]byte, 0, flushSize+flushSize/4)
 	return &buf
 }}
 
-// end hands on the rest, gives the memory back and returns the first error.
+// end flushes, returns the buffer to the pool, and returns the first error.
 func (w *objectWriter) end() error {
 	err := w.flush()
 	buf := w.buf
@@ -200,7 +201,7 @@ func (w *objectWriter) end() error {
 	return err
 }
 
-// flush hands on what is collected and returns the first error.
+// flush writes the buffer out and returns the first error.
 func (w *objectWriter) flush() error {
 	if w.err == nil {
 		_, w.err = w.to.Write(w.buf)

@@ -2,16 +2,15 @@ package monitor
 
 import "runtime"
 
-// pace interrupts long work, so that those who deliver messages find a processor
-// within a fraction of a millisecond, however few there are and however often
-// somebody asks.
-type pace struct {
-	every int // steps that are a fraction of a millisecond's work
+// pacer yields during long work, so that deliveries get a processor within a fraction of a millisecond, even with few
+// cores and frequent requests.
+type pacer struct {
+	every int // steps between yields
 	steps int
-	alone bool // there is no other thread that runs goroutines
+	alone bool // GOMAXPROCS is 1
 }
 
-// How many steps of a kind that is.
+// The number of steps of each kind that take a fraction of a millisecond.
 const (
 	perConnection = 32
 	perGlance     = 1024
@@ -19,15 +18,15 @@ const (
 	perComparison = 2048
 )
 
-func newPace(every int) *pace {
-	return &pace{every: every, alone: runtime.GOMAXPROCS(0) == 1}
+func newPacer(every int) *pacer {
+	return &pacer{every: every, alone: runtime.GOMAXPROCS(0) == 1}
 }
 
-// step is called for each step of the work. Other goroutines are offered their turn
-// only where no other thread takes them: the offer wakes such a thread each time, and
-// moves the work to it, which disturbs those who deliver more than the work does.
-func (p *pace) step() {
-	if p.steps++; p.steps%p.every != 0 {
+// step is called for each step of the work. It calls runtime.Gosched only with a single thread. With more, each call
+// wakes another thread and moves the work there, which delays deliveries more than the work does.
+func (p *pacer) step() {
+	p.steps++
+	if p.steps%p.every != 0 {
 		return
 	}
 	yieldProcessor()

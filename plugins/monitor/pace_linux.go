@@ -2,10 +2,8 @@ package monitor
 
 import "syscall"
 
-// yieldProcessor lets other threads run that wait for this processor, those of
-// clients on the same machine included. Without it they wait until the kernel
-// thinks that we had our share, some milliseconds; when nobody waits it costs
-// next to nothing.
+// yieldProcessor yields to other threads that wait for this processor, including those of local clients. Otherwise they
+// wait several milliseconds for the kernel to preempt this one. It is nearly free if none is waiting.
 func yieldProcessor() {
 	_, _, _ = syscall.Syscall(syscall.SYS_SCHED_YIELD, 0, 0, 0) // never fails
 }

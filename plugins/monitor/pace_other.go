@@ -2,5 +2,5 @@
 
 package monitor
 
-// yieldProcessor leaves it to the kernel when other threads run.
+// yieldProcessor does nothing, and leaves scheduling to the kernel.
 func yieldProcessor() {}

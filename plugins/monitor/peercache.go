@@ -1,7 +1,6 @@
 package monitor
 
-// PeerCacheVarz is the cache of answers about whether peers' certificates were
-// revoked (monitoring, varz).
+// PeerCacheVarz is the state of the OCSP peer cache (monitoring, varz).
 type PeerCacheVarz struct {
 	Type      string `json:"cache_type,omitempty"`
 	Hits      int64  `json:"cache_hits,omitempty"`
@@ -12,7 +11,7 @@ type PeerCacheVarz struct {
 	Unknown   int64  `json:"cached_unknown_responses,omitempty"`
 }
 
-// peerCache is the cache of the source, nil when there is none.
+// peerCache returns the state of the OCSP peer cache, or nil if there is none.
 func (s *Source) peerCache() *PeerCacheVarz {
 	if s.PeerCache == nil {
 		return nil

@@ -2,7 +2,7 @@ package monitor
 
 import "time"
 
-// Pluginz is the document about plugins, and about what the authenticators do.
+// Pluginz lists the plugins, and the statistics of the authenticators.
 type Pluginz struct {
 	envelope
 	Plugins        []Plugin        `json:"plugins"`
@@ -11,15 +11,15 @@ type Pluginz struct {
 	Mismatches []PluginMismatch `json:"mismatches,omitempty"`
 }
 
-// Plugin is a driver that lives in an artefact, as monitoring shows it.
+// Plugin is the status of a driver that is loaded from an artefact.
 type Plugin struct {
-	Name     string  `json:"name"` // contract and what the configuration calls it
+	Name     string  `json:"name"` // contract and configured name
 	Driver   string  `json:"driver"`
 	Version  string  `json:"version,omitempty"`
 	Runtime  string  `json:"runtime"`
 	Location string  `json:"location"`
 	SHA256   string  `json:"sha256,omitempty"`
-	Optional bool    `json:"optional,omitempty"` // the server does without it where it has to
+	Optional bool    `json:"optional,omitempty"` // the server runs without it if necessary
 	Grants   []Grant `json:"grants,omitempty"`
 
 	State     string    `json:"state"` // starting, running, failing, restarting or stopped
@@ -29,32 +29,32 @@ type Plugin struct {
 	Instances int       `json:"instances"`
 	Restarts  uint64    `json:"restarts"`
 	Memory    uint64    `json:"memory,omitempty"` // bytes
-	// Figures are what it counts by names of its own.
+	// Figures are the plugin's custom counters.
 	Figures map[string]uint64 `json:"figures,omitempty"`
 }
 
-// Grant is something that a plugin may do.
+// Grant is a capability of a plugin.
 type Grant struct {
 	Name string `json:"name"`
-	// Enforced is false for what nothing keeps the plugin from.
+	// Enforced is false if no sandbox enforces the grant.
 	Enforced bool `json:"enforced"`
 }
 
-// pluginRunning is the state in which a plugin answers.
+// pluginRunning is the state of a plugin that responds.
 const pluginRunning = "running"
 
-// pluginFailing is the state of one that is there, but did not answer its last call.
+// pluginFailing is the state of a running plugin whose last call failed.
 const pluginFailing = "failing"
 
-// Authenticator is a link of the chain of authenticators, as monitoring shows it.
+// Authenticator holds the statistics of one entry of the authenticator chain.
 type Authenticator struct {
 	Name     string `json:"name"`
 	Driver   string `json:"driver"`
 	Asked    uint64 `json:"asked"`
 	Accepted uint64 `json:"accepted"`
 	Rejected uint64 `json:"rejected"`
-	Failures uint64 `json:"failures"` // attempts without an answer
-	// CallTime is how long an answer takes on average.
+	Failures uint64 `json:"failures"` // attempts without a verdict
+	// CallTime is the average duration of a call.
 	CallTime time.Duration `json:"call_time"`
 }
 
@@ -67,7 +67,7 @@ func (m *Monitor) Pluginz() *Pluginz {
 
 func answerPluginz(m *Monitor, _ *query) (any, error) { return m.Pluginz(), nil }
 
-// plugins are those of the source.
+// plugins returns the open plugins.
 func (s *Source) plugins() []Plugin {
 	if s.Plugins == nil {
 		return []Plugin{}
@@ -75,7 +75,7 @@ func (s *Source) plugins() []Plugin {
 	return s.Plugins()
 }
 
-// authenticators are those of the source.
+// authenticators returns the entries of the chain.
 func (s *Source) authenticators() []Authenticator {
 	if s.Authenticators == nil {
 		return []Authenticator{}
@@ -83,19 +83,31 @@ func (s *Source) authenticators() []Authenticator {
 	return s.Authenticators()
 }
 
-// pluginMetrics are the figures of a plugin.
+// pluginMetrics are the metrics of a plugin.
 var pluginMetrics = []metric[*Plugin]{
-	{"running", "1 if the plugin is responding, 0 otherwise.", gauge, func(p *Plugin) float64 { return truth(p.State == pluginRunning) }},
-	{"instances", "Processes, or instances of a module.", gauge, func(p *Plugin) float64 { return float64(p.Instances) }},
+	{"running", "1 if the plugin is responding, 0 otherwise.", gauge, func(p *Plugin) float64 {
+		return boolValue(p.State == pluginRunning)
+	}},
+	{"instances", "Processes, or instances of a module.", gauge, func(p *Plugin) float64 {
+		return float64(p.Instances)
+	}},
 	{"restarts", "Restarts after a failure.", counter, func(p *Plugin) float64 { return float64(p.Restarts) }},
-	{"memory_bytes", "Memory used by the plugin, if known.", gauge, func(p *Plugin) float64 { return float64(p.Memory) }},
+	{"memory_bytes", "Memory used by the plugin, if known.", gauge, func(p *Plugin) float64 {
+		return float64(p.Memory)
+	}},
 }
 
-// authenticatorMetrics are the figures of an authenticator.
+// authenticatorMetrics are the metrics of an authenticator.
 var authenticatorMetrics = []metric[*Authenticator]{
-	{"asked", "Login attempts sent to the authenticator.", counter, func(a *Authenticator) float64 { return float64(a.Asked) }},
+	{"asked", "Login attempts sent to the authenticator.", counter, func(a *Authenticator) float64 {
+		return float64(a.Asked)
+	}},
 	{"accepted", "Login attempts accepted.", counter, func(a *Authenticator) float64 { return float64(a.Accepted) }},
 	{"rejected", "Login attempts rejected.", counter, func(a *Authenticator) float64 { return float64(a.Rejected) }},
-	{"failures", "Login attempts that ended in an error or timeout.", counter, func(a *Authenticator) float64 { return float64(a.Failures) }},
-	{"call_seconds", "Average call duration in seconds.", gauge, func(a *Authenticator) float64 { return a.CallTime.Seconds() }},
+	{"failures", "Login attempts that ended in an error or timeout.", counter, func(a *Authenticator) float64 {
+		return float64(a.Failures)
+	}},
+	{"call_seconds", "Average call duration in seconds.", gauge, func(a *Authenticator) float64 {
+		return a.CallTime.Seconds()
+	}},
 }

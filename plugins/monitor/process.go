@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// process measures how much of the machine the server uses.
+// process measures the server's CPU usage.
 type process struct {
 	mu      sync.Mutex
 	at      time.Time     // of the last sample
@@ -14,8 +14,8 @@ type process struct {
 	percent float64       // between the last two samples
 }
 
-// sampleLeast is the shortest time over which processor use is measured.
-const sampleLeast = time.Second
+// minSampleTime is the shortest interval over which CPU usage is measured.
+const minSampleTime = time.Second
 
 func (p *process) start(now time.Time) {
 	p.mu.Lock()
@@ -23,12 +23,12 @@ func (p *process) start(now time.Time) {
 	p.at, p.used = now, processorTime()
 }
 
-// cpu is the use of processors in percent of one, to one decimal, since the last
-// time that it was asked, but over at least a second.
+// cpu returns the CPU usage in percent of one core, to one decimal. It is measured since the previous sample, over at
+// least a second.
 func (p *process) cpu(now time.Time) float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if wall := now.Sub(p.at); wall >= sampleLeast {
+	if wall := now.Sub(p.at); wall >= minSampleTime {
 		used := processorTime()
 		p.percent = math.Round(1000*float64(used-p.used)/float64(wall)) / 10
 		p.at, p.used = now, used

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// processorTime is what the process has used so far, 0 when unknown.
+// processorTime returns the CPU time of the process, or 0 if unknown.
 func processorTime() time.Duration {
 	var created, exited, kernel, user syscall.Filetime
 	self, err := syscall.GetCurrentProcess()
@@ -18,7 +18,7 @@ func processorTime() time.Duration {
 	return span(kernel) + span(user)
 }
 
-// span reads a Filetime that is not a date: units of 100 ns.
+// span converts a Filetime that holds a duration, in units of 100 ns.
 func span(t syscall.Filetime) time.Duration {
 	return time.Duration(int64(t.HighDateTime)<<32|int64(t.LowDateTime)) * 100
 }

@@ -7,16 +7,15 @@ import (
 	"strings"
 )
 
-// ParameterError says that a parameter of a question cannot be understood.
+// ParameterError reports an invalid parameter of a request.
 type ParameterError struct {
-	Text string // what the asker is told
+	Text string // sent to the client
 }
 
 func (e *ParameterError) Error() string { return e.Text }
 
-// query reads the parameters of a request. Those that are absent or empty have
-// their default; of several the first counts. It keeps the first error, and reads
-// on without effect.
+// query reads the parameters of a request. An absent or empty one has its default, and a repeated one its first value.
+// The first error is sticky.
 type query struct {
 	values url.Values
 	err    error
@@ -66,7 +65,7 @@ func (q *query) unsigned(name string) uint64 {
 	return value
 }
 
-// state is that of the connections asked for.
+// state parses a connection state.
 func (q *query) state(name string) ConnState {
 	switch text := q.text(name); strings.ToLower(text) {
 	case "", "open":
@@ -81,7 +80,7 @@ func (q *query) state(name string) ConnState {
 	}
 }
 
-// detail reads whether subscriptions are wanted, and with everything about them.
+// detail parses a parameter that requests subscriptions as a list or in detail.
 func (q *query) detail(name string) (list, detail bool) {
 	if strings.EqualFold(q.text(name), "detail") {
 		return true, true

@@ -9,12 +9,12 @@ import (
 // metaMetrics describe the meta group of a JetStream cluster.
 var metaMetrics = []metric[*report.Meta]{
 	{"has_leader", "1 if the meta group has a leader, otherwise 0.", gauge,
-		func(m *report.Meta) float64 { return truth(m.Leader != "") }},
+		func(m *report.Meta) float64 { return boolValue(m.Leader != "") }},
 	{"cluster_size", "Voting servers of the meta group.", gauge,
 		func(m *report.Meta) float64 { return float64(m.Size) }},
 	{"offline_peers", "Servers of the meta group that are offline.", gauge, func(m *report.Meta) (n float64) {
 		for _, peer := range m.Replicas {
-			n += truth(peer.Offline)
+			n += boolValue(peer.Offline)
 		}
 		return n
 	}},

@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// requests counts what was asked for over HTTP, by path.
+// requests counts HTTP requests by path.
 type requests struct {
 	mu     sync.Mutex
 	byPath map[string]uint64 // guarded by mu
@@ -20,7 +20,7 @@ func (r *requests) add(path string) {
 	r.byPath[path]++
 }
 
-// counts returns those of the paths that were asked for, never nil.
+// counts returns a copy of the counts, never nil.
 func (r *requests) counts() map[string]uint64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

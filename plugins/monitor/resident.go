@@ -2,7 +2,7 @@ package monitor
 
 import "runtime/metrics"
 
-// runtimeMemory is what the Go runtime has of the system and did not give back.
+// runtimeMemory returns the memory that the Go runtime has mapped and not released.
 func runtimeMemory() int64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(sample)

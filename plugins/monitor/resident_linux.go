@@ -6,7 +6,7 @@ import (
 	"strconv"
 )
 
-// residentMemory is how many bytes of memory the process occupies.
+// residentMemory returns the resident set size, in bytes.
 func residentMemory() int64 {
 	text, err := os.ReadFile("/proc/self/statm")
 	if err != nil {

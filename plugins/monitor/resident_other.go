@@ -2,6 +2,5 @@
 
 package monitor
 
-// residentMemory is how many bytes of memory the process occupies, as far as its
-// runtime knows.
+// residentMemory estimates the resident set size from the Go runtime, in bytes.
 func residentMemory() int64 { return runtimeMemory() }

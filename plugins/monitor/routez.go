@@ -66,7 +66,8 @@ type RouteInterest struct {
 
 func answerRoutez(m *Monitor, q *query) (any, error) {
 	var o RoutezOptions
-	if o.Subscriptions, o.SubscriptionsDetail = q.detail("subs"); q.err != nil {
+	o.Subscriptions, o.SubscriptionsDetail = q.detail("subs")
+	if q.err != nil {
 		return nil, q.err
 	}
 	return m.RoutezWith(o), nil
@@ -83,7 +84,9 @@ func (m *Monitor) RoutezWith(o RoutezOptions) *Routez {
 	if c == nil {
 		return z
 	}
-	z.Import, z.Export, z.NumRoutes = c.Import, c.Export, len(c.Routes)
+	z.Import = c.Import
+	z.Export = c.Export
+	z.NumRoutes = len(c.Routes)
 	for _, r := range c.Routes {
 		r.Uptime, r.Idle = Uptime(e.Now.Sub(r.Start)), Uptime(e.Now.Sub(r.LastActivity))
 		z.Routes = append(z.Routes, r)

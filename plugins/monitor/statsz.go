@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Statsz is the figures that the server publishes of itself (system account,
-// statsz). Sent is what connections were sent, Received what came of them.
+// Statsz holds the statistics that the server publishes (system account, statsz). Sent is the traffic to connections,
+// and Received the traffic from them.
 type Statsz struct {
 	Start               time.Time   `json:"start"`
 	Memory              int64       `json:"mem"`
@@ -34,18 +34,29 @@ type Statsz struct {
 	*GatewayStatsz                // nil without gateways
 }
 
-// Statsz returns the figures. activeServers is how many servers there are known to
-// be, this one included.
+// Statsz returns the statistics. activeServers is the number of known servers, including this one.
 func (m *Monitor) Statsz(activeServers int) *Statsz {
 	o := m.source.Broker.Overview()
 	s := &Statsz{
-		Start: o.Start.UTC(), Memory: residentMemory(), Cores: runtime.NumCPU(), CPU: m.process.cpu(m.source.Now()),
-		Connections: o.Connections, TotalConnections: o.Accepted, Subscriptions: uint32(o.Subscriptions),
-		Sent: msgBytes(o.Out), SentToClients: msgBytes(o.ClientOut),
-		Received: msgBytes(o.In), ReceivedFromClients: msgBytes(o.ClientIn),
-		SlowConsumers: o.SlowConsumers, SlowConsumerKind: kindCounts(o.SlowConsumers, 0),
-		StaleConnections: o.StaleConnections, StaleKind: kindCounts(o.StaleConnections, 0),
-		StalledClients: o.Stalls, ActiveServers: activeServers, MemLimit: memoryLimit(), MaxProcs: runtime.GOMAXPROCS(0),
+		Start:               o.Start.UTC(),
+		Memory:              residentMemory(),
+		Cores:               runtime.NumCPU(),
+		CPU:                 m.process.cpu(m.source.Now()),
+		Connections:         o.Connections,
+		TotalConnections:    o.Accepted,
+		Subscriptions:       uint32(o.Subscriptions),
+		Sent:                msgBytes(o.Out),
+		SentToClients:       msgBytes(o.ClientOut),
+		Received:            msgBytes(o.In),
+		ReceivedFromClients: msgBytes(o.ClientIn),
+		SlowConsumers:       o.SlowConsumers,
+		SlowConsumerKind:    kindCounts(o.SlowConsumers, 0),
+		StaleConnections:    o.StaleConnections,
+		StaleKind:           kindCounts(o.StaleConnections, 0),
+		StalledClients:      o.Stalls,
+		ActiveServers:       activeServers,
+		MemLimit:            memoryLimit(),
+		MaxProcs:            runtime.GOMAXPROCS(0),
 	}
 	if c := m.source.cluster(RoutezOptions{}); c != nil {
 		s.addCluster(c, pluginVersions(m.source.plugins()))

@@ -1,6 +1,6 @@
 package monitor
 
-// Store is a store of messages as monitoring shows it.
+// Store is the status of a store.
 type Store struct {
 	Name   string `json:"name"`
 	Driver string `json:"driver,omitempty"` // empty if it is not configured
@@ -11,13 +11,13 @@ type Store struct {
 	Logs   int    `json:"logs"`
 
 	Epoch   uint64 `json:"epoch"`
-	Waiting int    `json:"waiting_bytes"` // bytes of batches on their way
+	Waiting int    `json:"waiting_bytes"` // bytes of batches in flight
 	// These count since the start.
 	Batches  uint64 `json:"batches"`
 	Records  uint64 `json:"records"`
 	Bytes    uint64 `json:"bytes"`
 	Refused  uint64 `json:"refused"`
-	Reopened uint64 `json:"reopened"`       // times it was taken up again after a failure
+	Reopened uint64 `json:"reopened"`       // reopenings after a failure
 	Verified uint64 `json:"verified_bytes"` // bytes read again to look for damage
 	Damaged  uint64 `json:"damaged"`        // findings of damage
 
@@ -35,10 +35,10 @@ func answerStorez(m *Monitor, _ *query) (any, error) {
 	return storez{m.envelope(), append([]Store{}, m.source.stores()...), m.source.indexCache()}, nil
 }
 
-// storeOnline is the state in which a store takes batches.
+// storeOnline is the state in which a store accepts batches.
 const storeOnline = "online"
 
-// stores are those of the source.
+// stores returns the status of each store.
 func (s *Source) stores() []Store {
 	if s.Stores == nil {
 		return nil
@@ -46,12 +46,16 @@ func (s *Source) stores() []Store {
 	return s.Stores()
 }
 
-// storeMetrics are the figures of a store.
+// storeMetrics are the metrics of a store.
 var storeMetrics = []metric[*Store]{
-	{"online", "1 if the store is writable, 0 otherwise.", gauge, func(s *Store) float64 { return truth(s.State == storeOnline) }},
-	{"sealed", "1 if the store is encrypted.", gauge, func(s *Store) float64 { return truth(s.Sealed) }},
+	{"online", "1 if the store is writable, 0 otherwise.", gauge, func(s *Store) float64 {
+		return boolValue(s.State == storeOnline)
+	}},
+	{"sealed", "1 if the store is encrypted.", gauge, func(s *Store) float64 { return boolValue(s.Sealed) }},
 	{"logs", "Logs in the store.", gauge, func(s *Store) float64 { return float64(s.Logs) }},
-	{"epoch", "Times the store has been opened since its creation.", counter, func(s *Store) float64 { return float64(s.Epoch) }},
+	{"epoch", "Times the store has been opened since its creation.", counter, func(s *Store) float64 {
+		return float64(s.Epoch)
+	}},
 	{"waiting_bytes", "Bytes queued for the store.", gauge, func(s *Store) float64 { return float64(s.Waiting) }},
 	{"batches", "Batches committed.", counter, func(s *Store) float64 { return float64(s.Batches) }},
 	{"records", "Records committed.", counter, func(s *Store) float64 { return float64(s.Records) }},
@@ -62,7 +66,7 @@ var storeMetrics = []metric[*Store]{
 	{"damaged", "Damaged items found.", counter, func(s *Store) float64 { return float64(s.Damaged) }},
 }
 
-func truth(holds bool) float64 {
+func boolValue(holds bool) float64 {
 	if holds {
 		return 1
 	}

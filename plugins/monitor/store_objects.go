@@ -41,10 +41,10 @@ func (s *Store) objectWarnings() (warnings []HealthError) {
 	return warnings
 }
 
-// objectMetrics are the figures of a tiered store.
+// objectMetrics are the metrics of a tiered store.
 var objectMetrics = []metric[*StoreObjects]{
 	{"online", "1 if the object store works, 0 if it fails or is slow.", gauge,
-		func(o *StoreObjects) float64 { return truth(o.Online) }},
+		func(o *StoreObjects) float64 { return boolValue(o.Online) }},
 	{"stored", "Objects of the store.", gauge, func(o *StoreObjects) float64 { return float64(o.Objects) }},
 	{"stored_bytes", "Size of the objects.", gauge, func(o *StoreObjects) float64 { return float64(o.StoredBytes) }},
 	{"records", "Messages in objects.", gauge, func(o *StoreObjects) float64 { return float64(o.Records) }},

@@ -69,7 +69,7 @@ func (m *Monitor) handleStreaming(mux *http.ServeMux) {
 	if o, _ := m.source.Options(); path.Clean("/"+o.Monitoring.BasePath) != "/streaming" {
 		mux.HandleFunc("/streaming", func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/html; charset=utf-8")
-			_, _ = io.WriteString(w, streamingIndex) // the reader may be gone
+			_, _ = io.WriteString(w, streamingIndex) // the client may have disconnected
 		})
 	}
 }
@@ -164,7 +164,9 @@ type streamingList struct {
 
 // streamingPageOf cuts the requested page out of a list. Invalid parameters get their defaults.
 func streamingPageOf[T any](all []T, s StreamingServer, q *query, now time.Time) (streamingList, []T) {
-	list := streamingList{streamingIdentity: identityOf(s.Status()), Now: now, Limit: streamingPageSize, Total: len(all)}
+	list := streamingList{
+		streamingIdentity: identityOf(s.Status()), Now: now, Limit: streamingPageSize, Total: len(all),
+	}
 	if offset, err := strconv.Atoi(q.text("offset")); err == nil && offset > 0 {
 		list.Offset = offset
 	}

@@ -123,7 +123,7 @@ var selectionMetrics = []metric[selectionSample]{
 		func(s selectionSample) uint64 { return s.OldestBlockedSeq }),
 	gaugeOf("oldest_blocked_seconds", "Age of the oldest message that blocks a key, or 0.", selectionSample.oldestAge),
 	gaugeOf("stalled", "1 while the consumer cannot deliver, for example because its transform is missing.",
-		func(s selectionSample) float64 { return truth(s.Stalled) }),
+		func(s selectionSample) float64 { return boolValue(s.Stalled) }),
 }
 
 type selectionSample struct {

@@ -80,7 +80,9 @@ func (c *streamCollector) collect(to chan<- prometheus.Metric, id, serverName st
 	}
 	server := []string{id, serverName, "", totals.Config.Domain, "", "true"}
 	if meta := totals.Meta; meta != nil {
-		server[2], server[4], server[5] = meta.Cluster, meta.Leader, strconv.FormatBool(meta.IsLeader)
+		server[2] = meta.Cluster
+		server[4] = meta.Leader
+		server[5] = strconv.FormatBool(meta.IsLeader)
 	}
 	collect(to, c.disabled, !enabled, server...)
 	collect(to, c.server, totals, server...)

@@ -11,15 +11,13 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// SubszOptions say which subscriptions Subsz is about. The zero value asks for the
-// statistics of all accounts.
+// SubszOptions select the subscriptions of a [Subsz]. The zero value selects the statistics of all accounts.
 type SubszOptions struct {
 	Offset        int    `json:"offset"`        // below 0: 0
 	Limit         int    `json:"limit"`         // 0 and below: 1024
 	Subscriptions bool   `json:"subscriptions"` // list them
 	Account       string `json:"account"`       // empty: all
-	// Test is a subject without wildcards; only subscriptions that it would reach
-	// are listed.
+	// Test is a literal subject; only subscriptions that match it are listed.
 	Test string `json:"test"`
 }
 
@@ -29,16 +27,14 @@ type Subsz struct {
 	envelope
 	StatsTime time.Time `json:"stats_time"`
 	SublistStats
-	Total  int         `json:"total"` // subscriptions that are asked for, on all pages
+	Total  int         `json:"total"` // matching subscriptions, on all pages
 	Offset int         `json:"offset"`
 	Limit  int         `json:"limit"`
 	Subs   []SubDetail `json:"subscriptions_list,omitempty"`
 }
 
-// SublistStats are figures about the interest in one account, or in several
-// together. Sources remember where the subjects that they publish go: num_cache
-// is how many subjects are remembered, cache_hit_rate the share of messages whose
-// subject was.
+// SublistStats are the subscription statistics of one or more accounts. Publishers cache the matches of their subjects:
+// num_cache is the number of cached subjects, and cache_hit_rate the share of messages that hit a cache.
 type SublistStats struct {
 	NumSubs      uint32  `json:"num_subscriptions"`
 	NumCache     uint32  `json:"num_cache"`
@@ -73,7 +69,7 @@ func answerSubsz(m *Monitor, q *query) (any, error) {
 	return m.Subsz(o)
 }
 
-// Subsz tells of subscriptions. The error says what is wrong with the options.
+// Subsz returns statistics and details of subscriptions. It returns an error for invalid options.
 func (m *Monitor) Subsz(o SubszOptions) (*Subsz, error) {
 	if o.Test != "" && (!subject.ValidPublish(o.Test) || subject.HasWildcard(o.Test)) {
 		return nil, fmt.Errorf("invalid test subject, must be valid publish subject: %s", o.Test)
@@ -108,11 +104,11 @@ func bySubscriber(a, b broker.Interested) int {
 	)
 }
 
-// numeric is the number that most sids are.
+// numeric parses a sid as a number, which most are.
 func numeric(sid string) uint64 {
 	n, err := strconv.ParseUint(sid, 10, 64)
 	if err != nil {
-		return 0 // the texts decide
+		return 0 // the caller then compares the strings
 	}
 	return n
 }

@@ -2,18 +2,16 @@ package monitor
 
 import "time"
 
-// Transform is a transform of messages as monitoring shows it. The counts are since the
-// program started.
+// Transform holds the statistics of a transform since the program started.
 type Transform struct {
 	Name   string
 	Driver string
-	// Where a message meets it, if that was asked: see TransformInfo.
+	// How it applies to a message, if that was requested: see TransformInfo.
 	On, Subject, DependsOn, Answer string
 	Becomes                        []string
-	// Calls of the transformer, and Messages that it was shown.
+	// Calls and Messages count the transformer's calls and their messages.
 	Calls, Messages uint64
-	// Failures are calls that left messages without an answer, Quarantined messages that
-	// made it fail.
+	// Failures counts calls that left messages without a result, and Quarantined the messages that caused a failure.
 	Failures, Quarantined uint64
 	// Verdicts counts the messages by their result: unchanged, replaced, dropped, rejected or failed.
 	Verdicts Verdicts
@@ -37,7 +35,7 @@ func (v Verdicts) byName() map[string]uint64 {
 	}
 }
 
-// transforms are those of the source.
+// transforms returns the active transforms.
 func (s *Source) transforms() []Transform {
 	if s.Transforms == nil {
 		return nil
@@ -45,12 +43,22 @@ func (s *Source) transforms() []Transform {
 	return s.Transforms()
 }
 
-// transformMetrics are the figures of a transform.
+// transformMetrics are the metrics of a transform.
 var transformMetrics = []metric[*Transform]{
 	{"calls", "Calls of the transform.", counter, func(t *Transform) float64 { return float64(t.Calls) }},
-	{"messages", "Messages passed to the transform.", counter, func(t *Transform) float64 { return float64(t.Messages) }},
-	{"failures", "Calls that left messages without a result.", counter, func(t *Transform) float64 { return float64(t.Failures) }},
-	{"quarantined", "Messages on which the transform failed.", counter, func(t *Transform) float64 { return float64(t.Quarantined) }},
-	{"call_seconds", "Average call duration in seconds.", gauge, func(t *Transform) float64 { return t.CallTime.Seconds() }},
-	{"message_seconds", "Average time per message in seconds.", gauge, func(t *Transform) float64 { return t.MessageTime.Seconds() }},
+	{"messages", "Messages passed to the transform.", counter, func(t *Transform) float64 {
+		return float64(t.Messages)
+	}},
+	{"failures", "Calls that left messages without a result.", counter, func(t *Transform) float64 {
+		return float64(t.Failures)
+	}},
+	{"quarantined", "Messages on which the transform failed.", counter, func(t *Transform) float64 {
+		return float64(t.Quarantined)
+	}},
+	{"call_seconds", "Average call duration in seconds.", gauge, func(t *Transform) float64 {
+		return t.CallTime.Seconds()
+	}},
+	{"message_seconds", "Average time per message in seconds.", gauge, func(t *Transform) float64 {
+		return t.MessageTime.Seconds()
+	}},
 }

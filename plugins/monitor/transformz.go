@@ -6,30 +6,28 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// TransformzOptions select what Transformz tells.
+// TransformzOptions select the transforms of a [Transformz].
 type TransformzOptions struct {
-	// Subject of a message, for the transforms that it meets; empty for all.
+	// Subject selects the transforms that apply to a message; empty selects all.
 	Subject string `json:"subject"`
-	// Account that the message is in, the default one when empty.
+	// Account is the message's account; empty means the default one.
 	Account string `json:"account"`
-	// Kind of the connection that it comes by, or goes to; STANDARD when empty.
+	// Kind is the type of the sending or receiving connection; empty means STANDARD.
 	Kind string `json:"kind"`
 }
 
-// Transformz are transforms, in the order in which messages meet them. It is a document of
-// Trellis only.
+// Transformz lists transforms in the order in which they apply. nats-server has no such endpoint.
 type Transformz struct {
 	envelope
 	Transforms []TransformInfo `json:"transforms"`
 }
 
-// TransformInfo is a transform, at a place where a message meets it if that was asked for.
+// TransformInfo describes a transform and, if requested, how it applies to a message.
 type TransformInfo struct {
 	Name   string `json:"name"`
 	Driver string `json:"driver"`
-	// On is the place, Subject what the message has there, DependsOn what the answer does. For
-	// an answer that depends on the subject Answer tells it, and Becomes the subjects that take
-	// its place.
+	// On is the hook, Subject the message's subject at that hook, and DependsOn what the result depends on. If that is
+	// only the subject, Answer is the result and Becomes lists the resulting subjects.
 	On        string   `json:"on,omitempty"`
 	Subject   string   `json:"subject,omitempty"`
 	DependsOn string   `json:"depends_on,omitempty"`
@@ -48,9 +46,20 @@ type TransformInfo struct {
 
 func (t *Transform) info() TransformInfo {
 	return TransformInfo{
-		Name: t.Name, Driver: t.Driver, On: t.On, Subject: t.Subject, DependsOn: t.DependsOn, Answer: t.Answer, Becomes: t.Becomes,
-		Calls: t.Calls, Messages: t.Messages, Failures: t.Failures, Quarantined: t.Quarantined, Verdicts: t.Verdicts,
-		CallTime: t.CallTime.Nanoseconds(), MessageTime: t.MessageTime.Nanoseconds(),
+		Name:        t.Name,
+		Driver:      t.Driver,
+		On:          t.On,
+		Subject:     t.Subject,
+		DependsOn:   t.DependsOn,
+		Answer:      t.Answer,
+		Becomes:     t.Becomes,
+		Calls:       t.Calls,
+		Messages:    t.Messages,
+		Failures:    t.Failures,
+		Quarantined: t.Quarantined,
+		Verdicts:    t.Verdicts,
+		CallTime:    t.CallTime.Nanoseconds(),
+		MessageTime: t.MessageTime.Nanoseconds(),
 	}
 }
 
@@ -62,7 +71,7 @@ func answerTransformz(m *Monitor, q *query) (any, error) {
 	return m.Transformz(o)
 }
 
-// Transformz tells of transforms. The error says what is wrong with the options.
+// Transformz lists transforms. It returns an error for invalid options.
 func (m *Monitor) Transformz(o TransformzOptions) (*Transformz, error) {
 	if o.Subject != "" && !subject.ValidPublish(o.Subject) {
 		return nil, fmt.Errorf("not a valid publish subject: %q", o.Subject)

@@ -23,7 +23,8 @@ func (u Uptime) AppendText(dst []byte) ([]byte, error) {
 	}{{year, 'y'}, {day, 'd'}, {time.Hour, 'h'}, {time.Minute, 'm'}, {time.Second, 's'}} {
 		n := rest / unit.of
 		rest -= n * unit.of
-		if started = started || n > 0 || unit.of == time.Second; started {
+		started = started || n > 0 || unit.of == time.Second
+		if started {
 			dst = append(strconv.AppendInt(dst, int64(n), 10), unit.letter)
 		}
 	}

@@ -12,9 +12,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/report"
 )
 
-// Varz is the state of the server and the configuration it runs with (monitoring,
-// varz). The names are those of nats-server; ssl_required and ssl_timeout are of
-// older readers.
+// Varz is the state and configuration of the server (monitoring, varz). The names are those of nats-server;
+// ssl_required and ssl_timeout are for older tools.
 type Varz struct {
 	ServerID   string `json:"server_id"`
 	ServerName string `json:"server_name"`
@@ -159,7 +158,7 @@ type KindCounts struct {
 	Leafs    uint64 `json:"leafs"`
 }
 
-// DiskWaits is how operations waited for the disk; all zero without storage.
+// DiskWaits counts the waits for the disk; all zero without storage.
 type DiskWaits struct {
 	Waiters     int           `json:"waiters"`
 	Waits       uint64        `json:"waits"`
@@ -167,7 +166,7 @@ type DiskWaits struct {
 	MaxWaitTime time.Duration `json:"max_wait_time"`
 }
 
-// ProxiesVarz is which proxies are trusted to vouch for connections.
+// ProxiesVarz lists the trusted proxies.
 type ProxiesVarz struct {
 	Trusted []ProxyVarz `json:"trusted,omitempty"`
 }
@@ -214,24 +213,36 @@ func (m *Monitor) Varz() *Varz {
 	return v
 }
 
-// count fills in what the broker counts.
+// count fills in the broker's counters.
 func (v *Varz) count(o broker.Overview) {
-	v.Start, v.Port, v.ConnectURLs, v.AuthRequired = o.Start.UTC(), o.Port, o.ConnectURLs, o.AuthRequired
-	v.Connections, v.TotalConnections, v.Subscriptions = o.Connections, o.Accepted, uint32(o.Subscriptions)
-	v.InMsgs, v.InBytes, v.OutMsgs, v.OutBytes = o.In.Messages, o.In.Bytes, o.Out.Messages, o.Out.Bytes
+	v.Start = o.Start.UTC()
+	v.Port = o.Port
+	v.ConnectURLs = o.ConnectURLs
+	v.AuthRequired = o.AuthRequired
+	v.Connections = o.Connections
+	v.TotalConnections = o.Accepted
+	v.Subscriptions = uint32(o.Subscriptions)
+	v.InMsgs = o.In.Messages
+	v.InBytes = o.In.Bytes
+	v.OutMsgs = o.Out.Messages
+	v.OutBytes = o.Out.Bytes
 	v.InClientMsgs, v.InClientBytes = o.ClientIn.Messages, o.ClientIn.Bytes
 	v.OutClientMsgs, v.OutClientBytes = o.ClientOut.Messages, o.ClientOut.Bytes
-	v.SlowConsumers, v.StaleConnections, v.StalledClients = o.SlowConsumers, o.StaleConnections, o.Stalls
+	v.SlowConsumers = o.SlowConsumers
+	v.StaleConnections = o.StaleConnections
+	v.StalledClients = o.Stalls
 	v.SlowConsumerKind.Clients, v.StaleKind.Clients = uint64(o.SlowConsumers), uint64(o.StaleConnections)
 }
 
-// configure fills in what was configured.
+// configure fills in the options.
 func (v *Varz) configure(o *config.Options) {
 	l, web := &o.Limits, &o.Monitoring
 	v.Host = o.Client.Host
 	v.MaxConnections, v.MaxSubscriptions = int(l.MaxConnections), int(max(l.MaxSubscriptions, 0))
 	v.PingInterval, v.PingMax = l.PingInterval, int(l.PingMax)
-	v.MaxControlLine, v.MaxPayload, v.MaxPending = int(l.MaxControlLine), int(l.MaxPayload), l.MaxPending
+	v.MaxControlLine = int(l.MaxControlLine)
+	v.MaxPayload = int(l.MaxPayload)
+	v.MaxPending = l.MaxPending
 	v.WriteDeadline = l.WriteDeadline
 	if l.WriteTimeout == config.WriteTimeoutClose || l.WriteTimeout == config.WriteTimeoutRetry {
 		v.WriteTimeout = string(l.WriteTimeout)
@@ -244,7 +255,9 @@ func (v *Varz) configure(o *config.Options) {
 	v.AuthTimeout, v.TLSTimeout = o.AuthTimeout().Seconds(), defaultTLSTimeout.Seconds()
 	v.configureTLS(&o.Client)
 	v.SSLRequired, v.SSLTimeout = v.TLSRequired, v.TLSTimeout
-	v.ConfigDigest, v.Tags, v.Metadata = o.Digest, o.Identity.Tags, o.Identity.Metadata
+	v.ConfigDigest = o.Digest
+	v.Tags = o.Identity.Tags
+	v.Metadata = o.Identity.Metadata
 	v.FeatureFlags = maps.Clone(config.KnownFeatureFlags)
 	for name := range config.KnownFeatureFlags {
 		if value, set := o.Identity.FeatureFlags[name]; set {
@@ -259,7 +272,7 @@ func (v *Varz) configure(o *config.Options) {
 	}
 }
 
-// defaultTLSTimeout is what holds, and shows, without TLS.
+// defaultTLSTimeout is the value that is reported without TLS.
 const defaultTLSTimeout = 2 * time.Second
 
 func (v *Varz) configureTLS(l *config.Listener) {
@@ -276,7 +289,7 @@ func (v *Varz) configureTLS(l *config.Listener) {
 	}
 }
 
-// memoryLimit is the bound of the runtime's memory, 0 when there is none.
+// memoryLimit returns the runtime's memory limit, or 0 if there is none.
 func memoryLimit() int64 {
 	if limit := memlimit.Runtime(); limit != memlimit.None {
 		return limit

@@ -19,14 +19,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// Addresses is the runtime of plugins that somebody else runs. It is safe for concurrent use.
-type Addresses struct{ pace pace }
+// Addresses is the runtime of plugins that run externally and are reached by address. It is safe for concurrent use.
+type Addresses struct{ timing timing }
 
 // NewAddresses makes the runtime.
 func NewAddresses() *Addresses {
-	p := defaultPace
-	p.starts = math.MaxInt // it is not ours to give up
-	return &Addresses{pace: p}
+	p := defaultTiming
+	p.starts = math.MaxInt // never stop reconnecting to an external plugin
+	return &Addresses{timing: p}
 }
 
 var (
@@ -44,13 +44,13 @@ var (
 	addressTable = option.NewTable(tlsOption, startOption)
 )
 
-// Name is the key in configurations.
+// Name returns the configuration key.
 func (*Addresses) Name() string { return "address" }
 
-// Options describes what can stand beside that key.
+// Options returns the options of such a plugin in the configuration.
 func (*Addresses) Options() *option.Table { return addressTable }
 
-// Inspect knows nothing without asking the plugin.
+// Inspect validates the address and returns artefact.ErrNoManifest: only Load can describe the plugin.
 func (*Addresses) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 	if _, err := newServer(a); err != nil {
 		return artefact.Manifest{}, err
@@ -58,34 +58,34 @@ func (*Addresses) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 	return artefact.Manifest{}, artefact.ErrNoManifest
 }
 
-// Load asks the plugin at an address what it is.
+// Load requests the manifest from the plugin at an address.
 func (r *Addresses) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
 	where, err := newServer(a)
 	if err != nil {
 		return nil, err
 	}
-	p := &source{place: where, pace: r.pace, log: a.Log}
-	p.pace.start = startOption.Get(a.Settings)
-	m, err := ask(ctx, where, p.pace)
+	p := &source{endpoint: where, timing: r.timing, log: a.Log}
+	p.timing.start = startOption.Get(a.Settings)
+	m, err := ask(ctx, where, p.timing)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}
 	return p.load(m, artefact.Sum{}), nil
 }
 
-// server is a plugin that runs already.
+// server is an external plugin.
 type server struct {
 	address     string // as configured
-	target      string // as gRPC has it
+	target      string // the gRPC target
 	credentials credentials.TransportCredentials
 }
 
-var _ place = (*server)(nil)
+var _ endpoint = (*server)(nil)
 
 // socketPrefix begins the address of a socket in the file system.
 const socketPrefix = "unix:"
 
-// errNoTLS is why a plugin is not asked over a network.
+// errNoTLS refuses a network address without TLS.
 var errNoTLS = errors.New(`a plugin on the network requires mutual TLS: the "tls" block is missing`)
 
 func newServer(a *artefact.Artefact) (*server, error) {
@@ -111,7 +111,12 @@ func newServer(a *artefact.Artefact) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(), ServerName: serverOption.Get(settings), MinVersion: tls.VersionTLS12}
+	config := &tls.Config{
+		Certificates: []tls.Certificate{pair},
+		RootCAs:      x509.NewCertPool(),
+		ServerName:   serverOption.Get(settings),
+		MinVersion:   tls.VersionTLS12,
+	}
 	if !config.RootCAs.AppendCertsFromPEM(authorities) {
 		return nil, fmt.Errorf("%s contains no certificate", caOption.Get(settings))
 	}
@@ -119,12 +124,12 @@ func newServer(a *artefact.Artefact) (*server, error) {
 	return s, nil
 }
 
-// grants are whatever its owner allows it.
+// grants returns nil: the broker does not control an external plugin's rights.
 func (*server) grants() []artefact.Grant { return nil }
 
 func (s *server) String() string { return s.address }
 
-// connect makes a connection, which the first call over it establishes.
+// connect creates a connection, which is established by the first call.
 func (s *server) connect(context.Context) (*connection, error) {
 	conn, err := grpc.NewClient(s.target, append(dialOptions(), grpc.WithTransportCredentials(s.credentials))...)
 	if err != nil {

@@ -9,44 +9,47 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ahead are the pages behind those that were read last. Whoever reads a log from one end to the other does not wait for each
-// page: the one behind the second, and every one after it, is asked for before it is wanted.
-type ahead struct {
-	fetching wait.Group // pages that are asked for
+// readAhead prefetches pages for sequential readers. From a reader's third page on, each page is requested before it is
+// needed.
+type readAhead struct {
+	fetching wait.Group // running prefetches
 
 	mu    sync.Mutex // guards pages
-	pages map[stretch]*page
+	pages map[pageKey]*page
 }
 
-// maxAhead is how many readers have a page kept for them.
+// maxAhead limits the readers for which a page is kept.
 const maxAhead = 16
 
-// stretch is what somebody asks for who reads on.
-type stretch struct {
+// pageKey identifies the next query of a sequential reader.
+type pageKey struct {
 	log            storage.LogID
 	from, to       uint64
 	fields         storage.Fields
 	records, bytes int
 }
 
-// page is the one that a reader is expected to want next.
+// page is the expected next page of a reader.
 type page struct {
 	frame   storage.Frame
 	err     error
-	fetched chan struct{} // closed when the frame is there; nil when nobody has asked for it
+	fetched chan struct{} // closed when the frame is ready; nil if it is not prefetched
 }
 
-// stretchOf is false for queries that are not for one record after the other.
-func stretchOf(q *storage.Query) (stretch, bool) {
-	return stretch{q.Log, q.From, q.To, q.Fields, q.MaxRecords, q.MaxBytes}, !q.Reverse && len(q.Seqs) == 0 && len(q.Subjects) == 0
+// pageKeyOf reports false for a query that is not a sequential scan.
+func pageKeyOf(q *storage.Query) (pageKey, bool) {
+	return pageKey{q.Log, q.From, q.To, q.Fields, q.MaxRecords, q.MaxBytes}, !q.Reverse && len(q.Seqs) == 0 &&
+		len(q.Subjects) == 0
 }
 
-func (s *stretch) query() *storage.Query {
-	return &storage.Query{Log: s.log, From: s.from, To: s.to, Fields: s.fields, MaxRecords: s.records, MaxBytes: s.bytes}
+func (s *pageKey) query() *storage.Query {
+	return &storage.Query{
+		Log: s.log, From: s.from, To: s.to, Fields: s.fields, MaxRecords: s.records, MaxBytes: s.bytes,
+	}
 }
 
-// take hands out what is kept for a stretch, nil for nothing.
-func (a *ahead) take(s stretch) *page {
+// take removes and returns the page for a key, or nil.
+func (a *readAhead) take(s pageKey) *page {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.pages[s]
@@ -54,8 +57,8 @@ func (a *ahead) take(s stretch) *page {
 	return p
 }
 
-// expect keeps a place for the page that is wanted next, and fetches it if read is not nil.
-func (a *ahead) expect(s stretch, p *page, read func(*storage.Query, *storage.Frame) error) {
+// expect records the expected next page, and prefetches it if read is not nil.
+func (a *readAhead) expect(s pageKey, p *page, read func(*storage.Query, *storage.Frame) error) {
 	if read != nil {
 		p.fetched = make(chan struct{})
 		a.fetching.Go(func() {
@@ -72,22 +75,23 @@ func (a *ahead) expect(s stretch, p *page, read func(*storage.Query, *storage.Fr
 		delete(a.pages, other)
 	}
 	if a.pages == nil {
-		a.pages = make(map[stretch]*page)
+		a.pages = make(map[pageKey]*page)
 	}
 	a.pages[s] = p
 }
 
-// changed forgets the pages of logs of which a batch has changed more than the end. It is called before anybody hears that it is done.
-func (a *ahead) changed(batch *storage.Batch) {
+// changed drops the pages of logs that a batch has changed other than by appending. It is called before the batch is
+// reported as done.
+func (a *readAhead) changed(batch *storage.Batch) {
 	for i := range batch.Ops {
 		switch op := &batch.Ops[i]; op.Kind {
 		case storage.Drop, storage.Remove, storage.TruncateBefore, storage.TruncateAfter, storage.Repair:
-			a.forget(func(s stretch) bool { return s.log == op.Log })
+			a.forget(func(s pageKey) bool { return s.log == op.Log })
 		}
 	}
 }
 
-func (a *ahead) forget(which func(stretch) bool) {
+func (a *readAhead) forget(which func(pageKey) bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for s := range a.pages {
@@ -99,12 +103,12 @@ func (a *ahead) forget(which func(stretch) bool) {
 
 // Read implements storage.Store.
 func (s *store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	at, onward := stretchOf(q)
+	at, onward := pageKeyOf(q)
 	if !onward {
 		return s.read(ctx, q, f)
 	}
-	kept := s.ahead.take(at)
-	follows := kept != nil // the page before was read in the same way
+	kept := s.readAhead.take(at)
+	follows := kept != nil // the previous page was read in the same way
 	if !follows {
 		kept = new(page)
 	}
@@ -117,7 +121,7 @@ func (s *store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	}
 	if kept.fetched != nil && kept.err == nil && kept.frame.More {
 		*f, kept.frame = kept.frame, *f
-	} else if err := s.read(ctx, q, f); err != nil { // the last page is read when it is wanted: there may be more by now
+	} else if err := s.read(ctx, q, f); err != nil { // reread the last page: the log may have grown
 		return err
 	}
 	if !f.More {
@@ -125,14 +129,14 @@ func (s *store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	}
 	at.from = f.Next
 	if follows {
-		s.ahead.expect(at, &page{frame: kept.frame}, s.fetch)
+		s.readAhead.expect(at, &page{frame: kept.frame}, s.fetch)
 	} else {
-		s.ahead.expect(at, new(page), nil)
+		s.readAhead.expect(at, new(page), nil)
 	}
 	return nil
 }
 
-// fetchTime is how long a page may take that nobody wants yet. Closing the store waits for it.
+// fetchTime limits a prefetch. Closing the store waits for it.
 const fetchTime = 5 * time.Second
 
 func (s *store) fetch(q *storage.Query, f *storage.Frame) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
-// authDriver is an authenticator driver that lives in a plugin.
+// authDriver is an authenticator driver in a plugin.
 type authDriver struct {
 	*source
 	description auth.Description
@@ -29,7 +29,7 @@ func (d *authDriver) Open(ctx context.Context, settings *option.Settings, h host
 	return &authenticator{s, scoped}, nil
 }
 
-// authenticator is an authenticator that lives in a plugin.
+// authenticator is an authenticator in a plugin.
 type authenticator struct {
 	*supervisor
 	scoped *authHost
@@ -78,7 +78,9 @@ func (a *authenticator) Document(ctx context.Context, account string) ([]byte, e
 // Save implements auth.Accounts.
 func (a *authenticator) Save(ctx context.Context, account string, document []byte, by auth.Origin) (auth.Saved, error) {
 	answer, err := call(ctx, a.supervisor, func(ctx context.Context, s *session) (*pluginpb.SaveResponse, error) {
-		return s.auth().Save(ctx, &pluginpb.SaveRequest{Account: account, Document: document, Copied: by == auth.Copied})
+		return s.auth().Save(ctx, &pluginpb.SaveRequest{
+			Account: account, Document: document, Copied: by == auth.Copied,
+		})
 	})
 	if err != nil {
 		return auth.Saved{}, err

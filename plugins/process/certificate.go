@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// name is what the certificates of both sides are for.
+// name is the host name in both certificates.
 const name = "localhost"
 
-// identity is a certificate that signs itself, and its key, made for one process.
+// identity is a self-signed certificate and its key, made for one process.
 type identity struct{ certificate, key []byte } // PEM
 
-// newIdentity makes an identity. It is on a curve that every TLS library knows.
+// newIdentity makes an identity on P-256, which every TLS library supports.
 func newIdentity() (identity, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -45,8 +45,7 @@ func newIdentity() (identity, error) {
 	}, nil
 }
 
-// client is how the broker shows itself with the identity to a plugin that has that of
-// plugin.
+// client returns the broker's TLS configuration, which presents c and trusts only plugin.
 func (c identity) client(plugin identity) (*tls.Config, error) {
 	pair, err := tls.X509KeyPair(c.certificate, c.key)
 	if err != nil {
@@ -54,5 +53,7 @@ func (c identity) client(plugin identity) (*tls.Config, error) {
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(plugin.certificate)
-	return &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: name, MinVersion: tls.VersionTLS12}, nil
+	return &tls.Config{
+		Certificates: []tls.Certificate{pair}, RootCAs: roots, ServerName: name, MinVersion: tls.VersionTLS12,
+	}, nil
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/go-plugin/runner"
 )
 
-// child is a process of ours. It is how go-plugin starts one.
+// child is a plugin's process. It implements go-plugin's runner.
 type child struct {
 	command *exec.Cmd
 	limits  limits
@@ -29,11 +29,11 @@ type child struct {
 	sockets string // folder
 
 	start   context.Context // while the plugin starts
-	started func() bool     // makes the end of start mean nothing any more
+	started func() bool     // detaches the process from start
 	group   group
 	exited  chan struct{} // closed when the process has ended
-	err     error         // why; written before exited is closed
-	killed  atomic.Bool   // by us
+	err     error         // the exit error; written before exited is closed
+	killed  atomic.Bool   // by the broker
 	ending  sync.Once
 }
 
@@ -50,7 +50,7 @@ func newChild(start context.Context, p *program, environment []string, sockets s
 	c.stdout = &handshake{to: write, rest: p.newOutput()}
 	c.command.Env = environment
 	c.command.Stdout, c.command.Stderr = c.stdout, c.stderr
-	c.command.WaitDelay = time.Second // for what its own children hold open
+	c.command.WaitDelay = time.Second // its own children may hold the pipes open
 	c.command.SysProcAttr = attributes()
 	stdin, err := c.command.StdinPipe()
 	c.stdin = stdin
@@ -93,17 +93,17 @@ func (c *child) Kill(context.Context) error {
 	return nil
 }
 
-// patience is how long a process may take to end once it was asked to.
-const patience = 3 * time.Second
+// exitTimeout is how long a process may take to exit after it was asked to.
+const exitTimeout = 3 * time.Second
 
-// end asks the process to end, and waits until it has, by force if need be.
+// end asks the process to exit and waits for it, killing it if necessary.
 func (c *child) end() {
 	c.ending.Do(func() {
 		_ = c.stdin.Close()
 		c.group.terminate()
 		select {
 		case <-c.exited:
-		case <-time.After(patience):
+		case <-time.After(exitTimeout):
 			c.log.Warn("Plugin did not exit, killing it", "pid", c.ID())
 			c.group.kill()
 		}
@@ -111,10 +111,10 @@ func (c *child) end() {
 	<-c.exited
 }
 
-// Stdout implements runner.Runner: it is the line about where the plugin listens.
+// Stdout implements runner.Runner. It yields only the handshake line.
 func (c *child) Stdout() io.ReadCloser { return c.line }
 
-// Stderr implements runner.Runner: there is nothing in it for go-plugin.
+// Stderr implements runner.Runner. It is empty, because the broker logs that output itself.
 func (*child) Stderr() io.ReadCloser { return io.NopCloser(strings.NewReader("")) }
 
 // Name implements runner.Runner.
@@ -141,10 +141,10 @@ func (*child) HostToPlugin(network, address string) (string, string, error) {
 	return network, address, nil
 }
 
-// errExited is why a process is not there any more that ended without an error.
+// errExited is the reason for a process that exited with status 0.
 var errExited = errors.New("process exited")
 
-// reason says why a process that has ended did.
+// reason waits for the process to exit, and returns why it did.
 func (c *child) reason() error {
 	<-c.exited
 	err := c.err
@@ -157,5 +157,5 @@ func (c *child) reason() error {
 	return err
 }
 
-// forget removes what the process has left in the file system.
+// forget removes the process's socket directory.
 func (c *child) forget() { _ = os.RemoveAll(c.sockets) }

@@ -8,35 +8,35 @@ import (
 	"google.golang.org/grpc"
 )
 
-// place is where a plugin is to be had.
-type place interface {
-	// connect starts the plugin if that is ours to do, and connects to it. ctx is for
-	// connecting only.
+// endpoint is a program or an address at which a plugin is reached.
+type endpoint interface {
+	// connect starts the plugin if it is a program, and connects to it. ctx applies only to connecting.
 	connect(ctx context.Context) (*connection, error)
-	// grants are what a plugin there may do.
+	// grants returns the plugin's capabilities.
 	grants() []artefact.Grant
-	// String names the place for messages.
+	// String names the endpoint in messages.
 	String() string
 }
 
-// connection is a way to a plugin that runs.
+// connection is a connection to a running plugin.
 type connection struct {
 	conn *grpc.ClientConn
-	pid  int // 0 when the process is not ours
-	// ended is closed when the process has ended; nil when nobody can know.
+	pid  int // 0 for an external plugin
+	// ended is closed when the process has exited; nil for an external plugin.
 	ended <-chan struct{}
-	// reason says why it has; to be called after ended was closed.
+	// reason returns why it has. Call it after ended is closed.
 	reason func() error
-	// close gives up the connection, and ends the process if it is ours.
+	// close closes the connection, and stops a process that the broker started.
 	close func()
-	// kill ends the process at once; nil if it is not ours.
+	// kill kills the process; nil for an external plugin.
 	kill func()
 }
 
-// dialOptions are what connections to plugins have in common.
+// dialOptions returns the options of all connections to plugins.
 func dialOptions() []grpc.DialOption {
 	return append(proto.DialOptions(),
 		grpc.WithInitialWindowSize(proto.Window), grpc.WithInitialConnWindowSize(proto.Window),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(proto.MaxMessage), grpc.MaxCallSendMsgSize(proto.MaxMessage)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(proto.MaxMessage),
+			grpc.MaxCallSendMsgSize(proto.MaxMessage)),
 		grpc.WithDisableServiceConfig())
 }

@@ -19,7 +19,7 @@ func frozen(t *testing.T) transform.Transformer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &loaded.Transform.(*transformDriver).pace
+	p := &loaded.Transform.(*transformDriver).timing
 	p.check, p.close = time.Hour, patienceOfTests
 	opened := openTransform(t, loaded)
 	if err := syscall.Kill(loaded.Status().PID, syscall.SIGSTOP); err != nil {

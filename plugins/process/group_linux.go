@@ -13,15 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// attributes make a process the leader of a group of its own, which gets a signal when the
-// broker has ended, even if that was killed.
+// attributes makes a process the leader of its own group, and has it killed when the broker exits.
 func attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// starts are processes to start. The kernel sends the signal of Pdeathsig when the thread ends
-// that has started the process, so all of them are started by one that lasts as long as the
-// broker.
+// starts runs the starts of processes. The kernel sends Pdeathsig when the parent thread exits, so one thread that
+// lives as long as the broker starts them all.
 var starts = sync.OnceValue(func() chan<- func() {
 	work := make(chan func())
 	go func() {
@@ -39,7 +37,7 @@ func startOnLastingThread(c *exec.Cmd) error {
 	return <-result
 }
 
-// group is the group of a process and of all that it starts.
+// group is a process and its descendants.
 type group struct {
 	leader int
 	tether []int // descriptors
@@ -53,8 +51,8 @@ func newGroup(p *os.Process, log *slog.Logger) group {
 	return g
 }
 
-// tie has the kernel kill all of the group when the broker is gone: Pdeathsig reaches the leader only. The broker holds both ends
-// of a pipe. Whichever is closed first is an event for the other, whose signal is SIGKILL and goes to the group.
+// tie makes the kernel kill the whole group when the broker exits; Pdeathsig reaches only the leader. The broker holds
+// both ends of a pipe. Closing either raises an I/O signal on the other, which is set to send SIGKILL to the group.
 func (g *group) tie() error {
 	ends := make([]int, 2)
 	if err := unix.Pipe2(ends, unix.O_CLOEXEC); err != nil {
@@ -62,7 +60,9 @@ func (g *group) tie() error {
 	}
 	g.tether = ends
 	for _, end := range ends {
-		for _, set := range [][2]int{{unix.F_SETOWN, -g.leader}, {unix.F_SETSIG, int(unix.SIGKILL)}, {unix.F_SETFL, unix.O_ASYNC}} {
+		for _, set := range [][2]int{
+			{unix.F_SETOWN, -g.leader}, {unix.F_SETSIG, int(unix.SIGKILL)}, {unix.F_SETFL, unix.O_ASYNC},
+		} {
 			if _, err := unix.FcntlInt(uintptr(end), set[0], set[1]); err != nil {
 				return err
 			}
@@ -71,8 +71,8 @@ func (g *group) tie() error {
 	return nil
 }
 
-// wait returns when the leader has ended, and ends what it has left behind. That is done before
-// the leader is reaped, because its number is that of the group only until then.
+// wait waits for the leader to exit, and kills the rest of the group. It does so before reaping the leader, because the
+// group's ID could be reused after that.
 func (g group) wait(c *exec.Cmd) error {
 	for errors.Is(unix.Waitid(unix.P_PID, g.leader, nil, unix.WEXITED|unix.WNOWAIT, nil), unix.EINTR) {
 	}
@@ -87,18 +87,19 @@ func (g group) terminate() { _ = syscall.Kill(-g.leader, syscall.SIGTERM) }
 
 func (g group) kill() { _ = syscall.Kill(-g.leader, syscall.SIGKILL) }
 
-// apply sets the limits of a process that runs.
+// apply sets the limits of a running process.
 func (l limits) apply(pid int) error {
 	var failed []error
 	for resource, limit := range map[int]int64{unix.RLIMIT_DATA: l.memory, unix.RLIMIT_NOFILE: l.files} {
 		if limit > 0 {
-			failed = append(failed, unix.Prlimit(pid, resource, &unix.Rlimit{Cur: uint64(limit), Max: uint64(limit)}, nil))
+			failed = append(failed,
+				unix.Prlimit(pid, resource, &unix.Rlimit{Cur: uint64(limit), Max: uint64(limit)}, nil))
 		}
 	}
 	return errors.Join(failed...)
 }
 
-// resident is how many bytes of memory a process has, 0 when nobody can tell.
+// resident returns the resident memory of a process in bytes, or 0 if unknown.
 func resident(pid int) uint64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {

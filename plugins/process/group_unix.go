@@ -10,13 +10,13 @@ import (
 	"syscall"
 )
 
-// attributes make a process the leader of a group of its own. There is no signal here when the
-// broker has ended: the process notices that its standard input is closed.
+// attributes makes a process the leader of its own group. There is no parent-death signal here: the process detects
+// that its standard input is closed.
 func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 func startOnLastingThread(c *exec.Cmd) error { return c.Start() }
 
-// group is the group of a process and of all that it starts.
+// group is a process and its descendants.
 type group struct{ leader int }
 
 func newGroup(p *os.Process, _ *slog.Logger) group { return group{p.Pid} }
@@ -36,5 +36,5 @@ func (l limits) apply(int) error {
 	return errNoLimits
 }
 
-// resident is how many bytes of memory a process has: nobody can tell here.
+// resident returns 0: a process's memory is unknown on this system.
 func resident(int) uint64 { return 0 }

@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// attributes keep a process from getting the broker's interrupts.
+// attributes keeps a process from receiving the broker's interrupts.
 func attributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 }
 
 func startOnLastingThread(c *exec.Cmd) error { return c.Start() }
 
-// group is a job that a process and all that it starts belong to. They end when its handle is
-// closed, which the system does when the broker has ended.
+// group is a job object with a process and its descendants. They are killed when its handle closes, which the system
+// does when the broker exits.
 type group struct{ job windows.Handle }
 
 func newGroup(p *os.Process, log *slog.Logger) group {
@@ -36,9 +36,12 @@ func newGroup(p *os.Process, log *slog.Logger) group {
 // join puts a process into a job that ends with its handle.
 func join(job windows.Handle, pid int) error {
 	info := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{
-		BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE},
+		BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{
+			LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE,
+		},
 	}
-	_, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation, uintptr(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)))
+	_, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
+		uintptr(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info)))
 	if err != nil {
 		return err
 	}
@@ -70,5 +73,5 @@ func (l limits) apply(int) error {
 	return errNoLimits
 }
 
-// resident is how many bytes of memory a process has: nobody can tell here.
+// resident returns 0: a process's memory is unknown on this system.
 func resident(int) uint64 { return 0 }

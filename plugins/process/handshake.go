@@ -10,16 +10,16 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 )
 
-// HandshakeError says that a program is no plugin, or none for this broker.
+// HandshakeError means that a program is not a plugin, or is incompatible with this broker.
 type HandshakeError struct{ Reason string }
 
 func (e *HandshakeError) Error() string { return "not a usable plugin: " + e.Reason }
 
-// maxHandshake is how long the line may be: it may hold a certificate.
+// maxHandshake limits the handshake line, which may hold a certificate.
 const maxHandshake = 16 << 10
 
-// handshake is the standard output of a process. Its first line says where the plugin
-// listens, and is handed on once it is found right; what follows is output like any other.
+// handshake is the standard output of a process. Its first line gives the plugin's address, and is validated and passed
+// to go-plugin. The rest is ordinary output.
 type handshake struct {
 	to     *io.PipeWriter // go-plugin reads the line there
 	rest   *output
@@ -39,16 +39,17 @@ func (h *handshake) Write(text []byte) (int, error) {
 		return len(text), nil
 	}
 	h.said = true
-	if h.failed = check(string(h.line)); h.failed == nil {
-		_, _ = h.to.Write(append(h.line, '\n')) // nobody reads after the time to start is over
+	h.failed = check(string(h.line))
+	if h.failed == nil {
+		_, _ = h.to.Write(append(h.line, '\n')) // has no reader after the start has timed out
 	}
 	_ = h.to.CloseWithError(io.EOF)
 	_, _ = h.rest.Write(rest)
 	return len(text), nil
 }
 
-// check returns a *HandshakeError for a line that does not say where a plugin listens which
-// this broker understands: core version, version, network, address, protocol, certificate.
+// check returns a *HandshakeError unless line is a compatible handshake: core version, version, network, address,
+// protocol, certificate.
 func check(line string) error {
 	line = strings.TrimSpace(line)
 	parts := strings.Split(line, "|")
@@ -58,7 +59,8 @@ func check(line string) error {
 	version, err := strconv.Atoi(parts[1])
 	if err != nil || version != proto.Version {
 		return &HandshakeError{fmt.Sprintf(
-			"plugin uses protocol version %s, this broker uses version %d: rebuild it with a matching SDK", parts[1], proto.Version)}
+			"plugin uses protocol version %s, this broker uses version %d: rebuild it with a matching SDK",
+			parts[1], proto.Version)}
 	}
 	if parts[4] != "grpc" {
 		return &HandshakeError{fmt.Sprintf("plugin uses %q, this broker requires grpc", parts[4])}

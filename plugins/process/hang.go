@@ -35,7 +35,7 @@ const (
 
 // Outage returns why the plugin is not running, or nil.
 func (t *transformer) Outage() error {
-	status := t.how()
+	status := t.currentStatus()
 	if status.State == artefact.Restarting || status.State == artefact.Stopped {
 		return fmt.Errorf("the plugin is not running: %w", status.Reason)
 	}

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// lane is a call in which many frames are asked and answered, in any order.
+// lane is a gRPC stream that multiplexes requests and responses.
 type lane struct {
 	stream     grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]
 	cancel     context.CancelFunc // of the stream
@@ -20,18 +20,18 @@ type lane struct {
 
 	mu      sync.Mutex // guards all below
 	last    uint64
-	waiting map[uint64]chan []byte // by the id of the question
-	broken  error                  // why there are no more answers
+	waiting map[uint64]chan []byte // by request ID
+	broken  error                  // why the stream has ended
 }
 
-// openLane begins to listen on a call.
+// openLane starts receiving on a stream.
 func openLane(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], cancel context.CancelFunc) *lane {
 	l := &lane{stream: stream, cancel: cancel, waiting: make(map[uint64]chan []byte)}
 	go l.listen()
 	return l
 }
 
-// listen hands answers to whoever waits for them, until there are no more.
+// listen passes responses to their callers until the stream ends.
 func (l *lane) listen() {
 	defer l.cancel()
 	for {
@@ -47,7 +47,7 @@ func (l *lane) listen() {
 			return
 		}
 		l.unanswered.Add(-1)
-		answer := l.waiting[m.GetId()] // nil for one that came too late, or was never asked
+		answer := l.waiting[m.GetId()] // nil for a late or unsolicited response
 		delete(l.waiting, m.GetId())
 		l.mu.Unlock()
 		if answer != nil {
@@ -56,7 +56,7 @@ func (l *lane) listen() {
 	}
 }
 
-// ask sends a frame and returns the answer to it. It waits for grace beyond the deadline of ctx, and an answer in that
+// ask sends a frame and returns its response. It waits for grace beyond the deadline of ctx, and a response in that
 // time gives errLate.
 func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]byte, error) {
 	question := &pluginpb.Frame{Frame: frame}
@@ -86,7 +86,7 @@ func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]by
 	case <-ctx.Done():
 	}
 	defer l.forget(question.Id)
-	if grace > 0 && passed(ctx) {
+	if grace > 0 && deadlinePassed(ctx) {
 		select {
 		case _, ok := <-answer:
 			if ok {
@@ -98,18 +98,18 @@ func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]by
 	return nil, context.Cause(ctx)
 }
 
-// send can have to wait behind frames that the plugin has not taken. If the deadline passes meanwhile the lane is given up: nothing else
-// ends that wait.
+// send may block behind frames that the plugin has not read. If the deadline passes meanwhile, it cancels the lane,
+// which is the only way to unblock it.
 func (l *lane) send(ctx context.Context, question *pluginpb.Frame) error {
 	l.sending.Lock()
 	defer l.sending.Unlock()
 	if deadline, ok := ctx.Deadline(); l.unanswered.Add(1) != 1 && ok {
-		defer time.AfterFunc(max(time.Until(deadline), ending), l.cancel).Stop()
+		defer time.AfterFunc(max(time.Until(deadline), exitGrace), l.cancel).Stop()
 	}
 	return l.stream.Send(question)
 }
 
-// ended reports whether there are no more answers.
+// ended reports whether the stream has ended.
 func (l *lane) ended() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -122,10 +122,10 @@ func (l *lane) forget(id uint64) {
 	delete(l.waiting, id)
 }
 
-// errLaneEnded is why nothing comes over a lane that the plugin has ended without an error.
+// errLaneEnded is the error of a lane that the plugin has closed without an error.
 var errLaneEnded = errors.New("the plugin stopped responding")
 
-// why says why there is no answer: what sending says is less than what listening does.
+// why returns the reason for a missing response. The receive error is more specific than the send error.
 func (l *lane) why(sent error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -203,7 +203,7 @@ func (nonsense) Transform(stream grpc.BidiStreamingServer[pluginpb.Frame, plugin
 }
 
 // quick is a pace for tests.
-var quick = pace{
+var quick = timing{
 	first: time.Millisecond, longest: 20 * time.Millisecond, starts: 4,
 	check: 50 * time.Millisecond, answer: 2 * time.Second, start: 20 * time.Second, close: time.Second,
 }
@@ -223,7 +223,7 @@ type plugins struct{ log *conformance.Host }
 
 func loadFile(t *testing.T, program, settings string) (*artefact.Plugin, *plugins, error) {
 	t.Helper()
-	runtime := &Programs{pace: quick}
+	runtime := &Programs{timing: quick}
 	read, err := conformance.Settings(t, runtime.Options(), settings)
 	if err != nil {
 		t.Fatal(err)

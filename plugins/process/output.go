@@ -11,20 +11,19 @@ import (
 	"github.com/trellismq/trellis/sdk/artefact"
 )
 
-// maxLine is how many bytes of a line are logged.
+// maxLine limits a logged line, in bytes.
 const maxLine = 8 << 10
 
-// output is what a process prints on one of its streams: a line in the log for each line,
-// with its level and attributes if it is one of JSON.
+// output logs one output stream of a process, line by line. A JSON line keeps its level and attributes.
 type output struct {
 	log     *slog.Logger
 	privacy *privacy // may be nil
 
 	mu      sync.Mutex // guards all below
-	begun   []byte     // a line without its end
+	begun   []byte     // the incomplete line
 	dying   bool       // what follows is the trace of a panic
 	quoting bool       // what follows is the text of a transform's panic
-	remark  string     // the line that says best why the process ended
+	remark  string     // the line that best explains the process's exit
 }
 
 // Write implements io.Writer.
@@ -42,7 +41,7 @@ func (o *output) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// last returns the line that says best why the process ended, empty when there was none.
+// last returns the line that best explains the process's exit, or "".
 func (o *output) last() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -52,7 +51,7 @@ func (o *output) last() string {
 	return o.remark
 }
 
-// line logs a line that is complete.
+// line logs a complete line.
 func (o *output) line() {
 	line := strings.TrimRight(string(o.begun), "\r \t")
 	o.begun = o.begun[:0]

@@ -7,10 +7,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
-// privacy says what a process's output must not show. A nil privacy hides nothing.
+// privacy defines what a process's output must not reveal. A nil privacy hides nothing.
 type privacy struct {
 	redactors []*strings.Replacer
-	// messages is set once a transform has been shown messages.
+	// messages is set once a transform has received messages.
 	messages atomic.Bool
 }
 
@@ -24,7 +24,7 @@ func (p *privacy) redact(text string) string {
 	return text
 }
 
-// hide removes the secrets from an error of the plugin's, which may be nil.
+// hide removes the secrets from a plugin's error, which may be nil.
 func (p *privacy) hide(err error) error {
 	if p == nil {
 		return err
@@ -37,8 +37,8 @@ func (p *privacy) hide(err error) error {
 
 func (p *privacy) hasMessages() bool { return p != nil && p.messages.Load() }
 
-// forDriver returns the place at which a driver with some settings runs, and its privacy.
-func forDriver(where place, settings *strings.Replacer) (place, *privacy) {
+// forDriver returns the endpoint and the privacy for a driver with the given secret settings.
+func forDriver(where endpoint, settings *strings.Replacer) (endpoint, *privacy) {
 	private := &privacy{redactors: []*strings.Replacer{settings}}
 	shared, isProgram := where.(*program)
 	if !isProgram {

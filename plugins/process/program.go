@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc"
 )
 
-// program is what processes are started from.
+// program is a plugin's executable with its settings.
 type program struct {
 	path    string
-	check   func() error // whether the file is the one meant
+	check   func() error // verifies the file
 	args    []string
 	env     map[string]string
 	limits  limits
@@ -36,10 +36,10 @@ func (p *program) newOutput() *output { return &output{log: p.log, privacy: p.pr
 // limits of one process; zero is none.
 type limits struct {
 	memory int64 // bytes of data
-	files  int64 // open at a time
+	files  int64 // open files
 }
 
-var _ place = (*program)(nil)
+var _ endpoint = (*program)(nil)
 
 // connect starts a process and connects to it.
 func (p *program) connect(ctx context.Context) (*connection, error) {
@@ -79,19 +79,19 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 		client.Kill()
 		return nil, p.explain(ctx, process, err)
 	}
-	// The one connection that a process gets is made. A broker that is killed could not remove the socket later.
+	// The process's only connection is established, so remove the socket now: a killed broker could not.
 	process.forget()
 	return &connection{
 		conn: conn, pid: process.command.Process.Pid, ended: process.exited, reason: process.reason,
-		kill: func() { _ = process.Kill(context.Background()) }, // it has no error
+		kill: func() { _ = process.Kill(context.Background()) }, // never fails
 		close: func() {
 			process.end()
-			client.Kill() // which has its own things to tidy up
+			client.Kill() // releases go-plugin's resources
 		},
 	}, nil
 }
 
-// dispensed is the name under which connections are to be had from go-plugin.
+// dispensed is the plugin name under which go-plugin dispenses connections.
 const dispensed = "trellis"
 
 // dispense starts the process of a client and returns the connection to it.
@@ -107,14 +107,14 @@ func dispense(client *goplugin.Client) (*grpc.ClientConn, error) {
 	return conn.(*grpc.ClientConn), nil
 }
 
-// explain finds out why a process did not start.
+// explain returns the cause of a failed start.
 func (p *program) explain(ctx context.Context, process *child, err error) error {
 	if process == nil {
 		return err
 	}
 	defer process.forget()
 	if process.command.Process == nil {
-		return err // it says that the file is missing, or is no program
+		return err // the file is missing or not executable
 	}
 	process.end()
 	switch {
@@ -130,8 +130,8 @@ func (p *program) explain(ctx context.Context, process *child, err error) error 
 	return errors.Join(err, process.reason())
 }
 
-// environment is all that a process gets to see of one: what go-plugin tells it, the
-// certificates, and what the configuration gives.
+// environment returns a process's whole environment: go-plugin's variables, the certificates, and the configured
+// variables.
 func (p *program) environment(prepared []string, ours, its identity) []string {
 	environment := append(prepared,
 		proto.ClientVariable+"="+string(ours.certificate),
@@ -143,8 +143,8 @@ func (p *program) environment(prepared []string, ours, its identity) []string {
 	return environment
 }
 
-// grants are the variables that it has, and all that the broker's user may do: nothing keeps a
-// process from files and the network.
+// grants returns the configured variables, and unenforced grants for files and the network: a process has the rights of
+// the broker's user.
 func (p *program) grants() []artefact.Grant {
 	all := []artefact.Grant{{Name: "files"}, {Name: "network"}}
 	for _, name := range slices.Sorted(maps.Keys(p.env)) {
@@ -155,7 +155,7 @@ func (p *program) grants() []artefact.Grant {
 
 func (p *program) String() string { return strings.Join(append([]string{p.path}, p.args...), " ") }
 
-// connections gives out the connection itself: what is spoken over it is sdk/proto.
+// connections is a go-plugin plugin that dispenses the gRPC connection itself, for use with sdk/proto.
 type connections struct {
 	goplugin.NetRPCUnsupportedPlugin
 }

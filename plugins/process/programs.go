@@ -13,13 +13,13 @@ import (
 
 // Programs is the runtime of programs that the broker starts. It is safe for concurrent use.
 type Programs struct {
-	pace  pace
-	mu    sync.Mutex                   // guards known
-	known map[string]artefact.Manifest // what programs without a manifest have said, by what was started
+	timing timing
+	mu     sync.Mutex                   // guards known
+	known  map[string]artefact.Manifest // manifests requested from programs, by digest and command line
 }
 
 // NewPrograms makes the runtime.
-func NewPrograms() *Programs { return &Programs{pace: defaultPace} }
+func NewPrograms() *Programs { return &Programs{timing: defaultTiming} }
 
 var (
 	argsOption = option.Texts("args").
@@ -32,28 +32,28 @@ var (
 			Doc("Maximum open file descriptors.")
 	limitsOption = option.Block("limits", option.NewTable(memoryOption, filesOption)).
 			Doc("Resource limits, enforced on Linux.")
-	startOption = option.Duration("start_timeout").Default(defaultPace.start).
+	startOption = option.Duration("start_timeout").Default(defaultTiming.start).
 			Doc("Timeout for starting the process and opening the driver.")
 
 	programTable = option.NewTable(artefact.SumOption, argsOption, envOption, limitsOption, startOption)
 )
 
-// Name is the key in configurations.
+// Name returns the configuration key.
 func (*Programs) Name() string { return "process" }
 
-// Options describes what can stand beside that key.
+// Options returns the options of a program in the configuration.
 func (*Programs) Options() *option.Table { return programTable }
 
 // Inspect reads the manifest beside a program.
 func (*Programs) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
-	if _, err := located(a); err != nil {
+	if _, err := locate(a); err != nil {
 		return artefact.Manifest{}, err
 	}
 	return artefact.ReadManifest(a.Location)
 }
 
-// located finds the program as a shell would, and checks what it is.
-func located(a *artefact.Artefact) (artefact.Sum, error) {
+// locate finds the program as a shell would, and returns its checksum.
+func locate(a *artefact.Artefact) (artefact.Sum, error) {
 	path, err := exec.LookPath(a.Location)
 	if err != nil {
 		return artefact.Sum{}, err
@@ -62,34 +62,34 @@ func located(a *artefact.Artefact) (artefact.Sum, error) {
 	return a.Digest()
 }
 
-// Load makes a plugin of a program. One that has no manifest is started to say what it is,
-// once for each version of its file.
+// Load loads a program as a plugin. One without a manifest is started to describe itself, once for each version of its
+// file.
 func (r *Programs) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
-	sum, err := located(a)
+	sum, err := locate(a)
 	if err != nil {
 		return nil, err
 	}
-	p := &source{place: newProgram(a), pace: r.pace, log: a.Log}
-	p.pace.start = startOption.Get(a.Settings)
+	p := &source{endpoint: newProgram(a), timing: r.timing, log: a.Log}
+	p.timing.start = startOption.Get(a.Settings)
 	m, err := artefact.ReadManifest(a.Location)
 	if err == artefact.ErrNoManifest {
 		m, err = r.ask(ctx, p, sum)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.place, err)
+		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
 	return p.load(m, sum), nil
 }
 
-// ask returns what a program without a manifest says of itself.
+// ask returns the description of a program that has no manifest.
 func (r *Programs) ask(ctx context.Context, p *source, sum artefact.Sum) (artefact.Manifest, error) {
-	key := sum.String() + " " + strings.Join(p.place.(*program).args, "\x00")
+	key := sum.String() + " " + strings.Join(p.endpoint.(*program).args, "\x00")
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m, known := r.known[key]; known {
 		return m, nil
 	}
-	m, err := ask(ctx, p.place, p.pace)
+	m, err := ask(ctx, p.endpoint, p.timing)
 	if err == nil {
 		if r.known == nil {
 			r.known = make(map[string]artefact.Manifest)

@@ -9,11 +9,10 @@ import (
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 )
 
-// maxRequests is how many requests of one driver are served at a time. What it says beyond
-// them waits.
+// maxRequests limits the concurrent requests of one driver. Further messages wait.
 const maxRequests = 1024
 
-// serve answers what the driver asks of the broker, if it asks for something.
+// serve handles a request of the driver, which may be nil.
 func (s *session) serve(request *pluginpb.Request) {
 	if request == nil {
 		return
@@ -26,7 +25,7 @@ func (s *session) serve(request *pluginpb.Request) {
 			answer = new(pluginpb.Answer)
 		}
 		answer.Id, answer.Failure = request.GetId(), proto.EncodeFailure(err)
-		_ = s.send(&pluginpb.FromBroker{Message: &pluginpb.FromBroker_Answer{Answer: answer}}) // to a plugin that is gone at worst
+		_ = s.send(&pluginpb.FromBroker{Message: &pluginpb.FromBroker_Answer{Answer: answer}}) // may have exited
 	}()
 }
 
@@ -37,7 +36,13 @@ func (s *session) answer(request *pluginpb.Request) (*pluginpb.Answer, error) {
 	case *pluginpb.Request_Server:
 		server, err := s.host.Server()
 		return &pluginpb.Answer{Server: &pluginpb.Server{
-			Id: server.ID, Name: server.Name, Version: server.Version, Host: server.Host, Cluster: server.Cluster, Tags: server.Tags, Xkey: server.XKey,
+			Id:      server.ID,
+			Name:    server.Name,
+			Version: server.Version,
+			Host:    server.Host,
+			Cluster: server.Cluster,
+			Tags:    server.Tags,
+			Xkey:    server.XKey,
 		}}, err
 	case *pluginpb.Request_Ask:
 		return s.ask(r.Ask)
@@ -61,7 +66,7 @@ func data(bytes []byte, err error) (*pluginpb.Answer, error) {
 	return &pluginpb.Answer{Data: bytes}, err
 }
 
-// ask makes a request in the name of the driver. It ends with the session.
+// ask sends a request on behalf of the driver. It ends with the session.
 func (s *session) ask(m *pluginpb.Ask) (*pluginpb.Answer, error) {
 	ctx := s.stream.Context()
 	if m.GetTimeout() != nil {
@@ -69,7 +74,9 @@ func (s *session) ask(m *pluginpb.Ask) (*pluginpb.Answer, error) {
 		ctx, cancel = context.WithTimeout(ctx, m.GetTimeout().AsDuration())
 		defer cancel()
 	}
-	return data(s.host.Ask(ctx, host.Request{Account: m.GetAccount(), Subject: m.GetSubject(), Header: m.GetHeader(), Body: m.GetBody()}))
+	return data(s.host.Ask(ctx, host.Request{
+		Account: m.GetAccount(), Subject: m.GetSubject(), Header: m.GetHeader(), Body: m.GetBody(),
+	}))
 }
 
 func (s *session) lookup(m *pluginpb.Lookup) (*pluginpb.Answer, error) {

@@ -23,7 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// opening is what a driver is opened with, every time.
+// opening holds the arguments with which a driver is opened, and reopened.
 type opening struct {
 	contract string
 	settings option.JSON
@@ -34,27 +34,27 @@ type opening struct {
 // session is a driver that is open in a plugin.
 type session struct {
 	*connection
-	instance string // its number, as calls name it
+	instance string // its ID in calls
 	opened   *pluginpb.Opened
 	stream   grpc.BidiStreamingClient[pluginpb.FromBroker, pluginpb.ToBroker]
 	cancel   context.CancelFunc // of the stream
 	host     host.Host
 	sending  sync.Mutex    // held while something is sent
 	requests chan struct{} // one for each that is being served
-	served   atomic.Bool   // set when a call was answered
+	served   atomic.Bool   // set after a successful call
 
 	stuck     chan struct{} // closed when a call has outlasted its deadline
 	stuckOnce sync.Once
 
-	over   chan struct{}    // closed when the plugin says nothing more
-	closed *pluginpb.Closed // what it said at the end, nil when it did not; written before over is closed
-	broken error            // why it says nothing more; likewise
+	over   chan struct{}    // closed when the plugin's stream has ended
+	closed *pluginpb.Closed // its final message, or nil; written before over is closed
+	broken error            // why the stream has ended; likewise
 }
 
-// errMute is the error for a plugin that does not answer as it has to.
-var errMute = errors.New("the plugin did not respond to Open")
+// errNoOpenResponse means that the plugin did not respond to Open as the protocol requires.
+var errNoOpenResponse = errors.New("the plugin did not respond to Open")
 
-// openSession opens the driver over a connection, which then is the session's to close.
+// openSession opens the driver over a connection, which the session then owns.
 func openSession(ctx context.Context, c *connection, o *opening) (*session, error) {
 	s := &session{connection: c, host: o.host, requests: make(chan struct{}, maxRequests), over: make(chan struct{})}
 	s.stuck = make(chan struct{})
@@ -62,7 +62,8 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 	s.cancel = cancel
 	defer context.AfterFunc(ctx, cancel)()
 	var err error
-	if s.stream, err = pluginpb.NewPluginClient(c.conn).Open(lasting); err != nil {
+	s.stream, err = pluginpb.NewPluginClient(c.conn).Open(lasting)
+	if err != nil {
 		return nil, s.failed(ctx, err)
 	}
 	err = s.send(&pluginpb.FromBroker{Message: &pluginpb.FromBroker_Open{Open: &pluginpb.OpenRequest{
@@ -70,7 +71,8 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 	}}})
 	for err == nil && s.opened == nil {
 		var m *pluginpb.ToBroker
-		if m, err = s.stream.Recv(); err == nil {
+		m, err = s.stream.Recv()
+		if err == nil {
 			s.opened = m.GetOpened()
 			s.serve(m.GetRequest())
 		}
@@ -87,16 +89,16 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 	return s, nil
 }
 
-// failed says why nothing was opened.
+// failed cancels the stream and returns the cause of a failed Open.
 func (s *session) failed(ctx context.Context, err error) error {
 	s.cancel()
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return fmt.Errorf("%w: %w", errMute, err)
+	return fmt.Errorf("%w: %w", errNoOpenResponse, err)
 }
 
-// RefusedError says why a driver did not open although its plugin is well.
+// RefusedError is the error of a driver that did not open although its plugin works.
 type RefusedError struct{ Err error }
 
 func (e *RefusedError) Error() string { return e.Err.Error() }
@@ -104,7 +106,7 @@ func (e *RefusedError) Error() string { return e.Err.Error() }
 // Unwrap returns the reason.
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// refused is the error of a driver that did not open, with complaints where the settings were written.
+// refused returns the error of a driver that did not open, with the positions of invalid settings.
 func (o *opening) refused(opened *pluginpb.Opened) error {
 	if len(opened.GetComplaints()) > 0 {
 		var report option.Report
@@ -115,7 +117,8 @@ func (o *opening) refused(opened *pluginpb.Opened) error {
 		return &RefusedError{report.Err()}
 	}
 	var found frame.Reply
-	if len(opened.GetOpening()) > 0 && frame.ReadReply(opened.GetOpening(), frame.Open, &found) == nil && found.Failure != nil {
+	if len(opened.GetOpening()) > 0 && frame.ReadReply(opened.GetOpening(), frame.Open, &found) == nil &&
+		found.Failure != nil {
 		return &RefusedError{o.privacy.hide(found.Failure)}
 	}
 	return &RefusedError{o.decodeFailure(opened.GetFailure())}
@@ -132,7 +135,7 @@ func (s *session) send(m *pluginpb.FromBroker) error {
 	return s.stream.Send(m)
 }
 
-// listen takes what the plugin says until it says nothing more.
+// listen receives the plugin's messages until the stream ends.
 func (s *session) listen() {
 	defer close(s.over)
 	for {
@@ -141,22 +144,23 @@ func (s *session) listen() {
 			s.broken = err
 			return
 		}
-		if s.closed = m.GetClosed(); s.closed != nil {
+		s.closed = m.GetClosed()
+		if s.closed != nil {
 			return
 		}
 		s.serve(m.GetRequest())
 	}
 }
 
-// context is ctx for calls into the driver.
+// context adds the session's ID to ctx, for calls into the driver.
 func (s *session) context(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, proto.InstanceHeader, s.instance)
 }
 
-// ending is how long a process may take to end after it has closed its side.
-const ending = 100 * time.Millisecond
+// exitGrace is how long a process may take to exit after it has closed its stream.
+const exitGrace = 100 * time.Millisecond
 
-// reason says why the plugin is gone, after over was closed.
+// why returns why the plugin is gone. Call it after over is closed.
 func (s *session) why() error {
 	if s.ended == nil {
 		return s.broken
@@ -164,21 +168,21 @@ func (s *session) why() error {
 	select {
 	case <-s.ended:
 		return s.connection.reason()
-	case <-time.After(ending):
+	case <-time.After(exitGrace):
 		return s.broken
 	}
 }
 
-// errNotClosed is why a driver is not known to have closed properly.
+// errNotClosed means that the driver did not confirm Close.
 var errNotClosed = errors.New("the plugin exited before Close completed")
 
-// end closes the driver, and the connection. It returns what the driver said at the end.
+// end closes the driver and the connection. It returns the driver's final message.
 func (s *session) end(ctx context.Context) (*pluginpb.Closed, error) {
 	defer s.connection.close()
 	return s.finish(ctx)
 }
 
-// finish closes the driver and leaves its plugin alone.
+// finish closes the driver and leaves its plugin running.
 func (s *session) finish(ctx context.Context) (*pluginpb.Closed, error) {
 	defer s.cancel()
 	request := new(pluginpb.CloseRequest)
@@ -199,13 +203,13 @@ func (s *session) finish(ctx context.Context) (*pluginpb.Closed, error) {
 	return s.closed, proto.DecodeFailure(s.closed.GetFailure())
 }
 
-// abandon gives up a session whose plugin is gone, or is to be.
+// abandon closes a session without closing its driver.
 func (s *session) abandon() {
 	s.cancel()
 	s.connection.close()
 }
 
-// gone reports whether the plugin says nothing more.
+// gone reports whether the plugin's stream has ended.
 func (s *session) gone() bool {
 	select {
 	case <-s.over:
@@ -215,17 +219,18 @@ func (s *session) gone() bool {
 	}
 }
 
-// lost reports whether a call failed because the plugin is gone, not because it said so.
+// lost reports whether a call failed because the plugin is gone, as opposed to an error that it returned.
 func (s *session) lost(err error) bool {
-	if code := status.Code(err); code != codes.Unavailable && code != codes.Canceled && code != codes.FailedPrecondition &&
-		!errors.Is(err, io.EOF) { // which is all that sending says of a call that has ended
+	if code := status.Code(err); code != codes.Unavailable && code != codes.Canceled &&
+		code != codes.FailedPrecondition &&
+		!errors.Is(err, io.EOF) { // Send reports only io.EOF for an ended stream
 		return false
 	}
-	if s.endsWithin(ending) {
+	if s.endsWithin(exitGrace) {
 		return true
 	}
 	// A broken connection ends the session too, but on a busy machine listen can be late to notice.
-	return s.conn.GetState() != connectivity.Ready && s.endsWithin(patience)
+	return s.conn.GetState() != connectivity.Ready && s.endsWithin(exitTimeout)
 }
 
 // endsWithin waits for the session to be over, and reports whether it is.

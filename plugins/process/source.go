@@ -20,18 +20,18 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// source is an artefact that drivers are opened of, each in a process or a call of its own.
+// source is a loaded artefact. Each driver opened from it has its own process or stream.
 type source struct {
-	place place
-	pace  pace
-	log   *slog.Logger
+	endpoint endpoint
+	timing   timing
+	log      *slog.Logger
 
 	mu      sync.Mutex    // guards drivers
-	drivers []*supervisor // that are open, the last one opened at the end
+	drivers []*supervisor // the open ones, in order of opening
 }
 
-// ask finds out what the plugin at a place says of itself.
-func ask(ctx context.Context, where place, p pace) (artefact.Manifest, error) {
+// ask requests the manifest of the plugin at an endpoint.
+func ask(ctx context.Context, where endpoint, p timing) (artefact.Manifest, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, p.start, fmt.Errorf("no response within %v", p.start))
 	defer cancel()
 	c, err := where.connect(ctx)
@@ -40,19 +40,21 @@ func ask(ctx context.Context, where place, p pace) (artefact.Manifest, error) {
 	}
 	defer c.close()
 	answer, err := pluginpb.NewPluginClient(c.conn).Describe(ctx, new(pluginpb.DescribeRequest))
-	if status.Code(err) == codes.Unimplemented { // one that is reached by address has printed no version
-		return artefact.Manifest{}, &HandshakeError{fmt.Sprintf("plugin does not support protocol version %d", proto.Version)}
+	if status.Code(err) == codes.Unimplemented { // an external plugin has no handshake with its version
+		return artefact.Manifest{}, &HandshakeError{
+			fmt.Sprintf("plugin does not support protocol version %d", proto.Version),
+		}
 	}
 	if err != nil {
-		return artefact.Manifest{}, told(ctx, err)
+		return artefact.Manifest{}, callError(ctx, err)
 	}
 	var m artefact.Manifest
 	return m, json.Unmarshal([]byte(answer.GetManifest()), &m)
 }
 
-// load makes what the broker uses of a plugin that has said what it is.
+// load returns the drivers of a plugin with the given manifest.
 func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
-	loaded := &artefact.Plugin{Manifest: m, Sum: sum, Status: p.status, Restart: p.restart, Grants: p.place.grants()}
+	loaded := &artefact.Plugin{Manifest: m, Sum: sum, Status: p.status, Restart: p.restart, Grants: p.endpoint.grants()}
 	if m.Auth != nil {
 		loaded.Auth = &authDriver{p, *m.Auth}
 	}
@@ -62,22 +64,24 @@ func (p *source) load(m artefact.Manifest, sum artefact.Sum) *artefact.Plugin {
 	if m.Storage != nil {
 		loaded.Storage = &storageDriver{p, *m.Storage}
 		if m.Storage.Capabilities&storage.Persistent == 0 {
-			loaded.Restart = func(context.Context) error { return errForgets }
+			loaded.Restart = func(context.Context) error { return errVolatile }
 		}
 	}
 	return loaded
 }
 
 // open opens a driver of the plugin.
-func (p *source) open(ctx context.Context, contract string, settings *option.Settings, h host.Host) (*supervisor, error) {
-	where, private := forDriver(p.place, settings.Redactor())
+func (p *source) open(
+	ctx context.Context, contract string, settings *option.Settings, h host.Host,
+) (*supervisor, error) {
+	where, private := forDriver(p.endpoint, settings.Redactor())
 	o := &opening{contract: contract, settings: option.WriteJSON(settings.Written()), host: h, privacy: private}
 	if !utf8.Valid(o.settings.Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
-	s, err := supervise(ctx, where, o, p.pace, p.log)
+	s, err := supervise(ctx, where, o, p.timing, p.log)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.place, err)
+		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,13 +94,13 @@ func (p *source) open(ctx context.Context, contract string, settings *option.Set
 	return s, nil
 }
 
-// status is how the plugin is: the driver opened last says most.
+// status returns the plugin's status, in which the most recently opened driver takes precedence.
 func (p *source) status() artefact.Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var all artefact.Status
 	for _, s := range p.drivers {
-		one := s.how()
+		one := s.currentStatus()
 		one.Restarts += all.Restarts
 		one.Instances += all.Instances
 		one.Memory = all.Memory + resident(one.PID)
@@ -108,7 +112,7 @@ func (p *source) status() artefact.Status {
 	return all
 }
 
-// restart exchanges the processes of all drivers that are open.
+// restart replaces the processes of all open drivers.
 func (p *source) restart(ctx context.Context) error {
 	p.mu.Lock()
 	drivers := slices.Clone(p.drivers)

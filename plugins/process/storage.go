@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// storageDriver is a storage driver that lives in a plugin.
+// storageDriver is a storage driver in a plugin.
 type storageDriver struct {
 	*source
 	description storage.Description
@@ -25,7 +25,9 @@ type storageDriver struct {
 func (d *storageDriver) Describe() storage.Description { return d.description }
 
 // Open implements storage.Driver.
-func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+func (d *storageDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
 	s, err := d.open(ctx, proto.Storage, settings, h)
 	if err != nil {
 		return nil, storage.Opening{}, err
@@ -33,38 +35,39 @@ func (d *storageDriver) Open(ctx context.Context, settings *option.Settings, h h
 	opened := &store{supervisor: s}
 	opening, err := opened.begin(ctx)
 	if err != nil {
-		_, _ = s.close(ctx) // what kept it from beginning says more
+		_, _ = s.close(ctx) // err is the more useful error
 		return nil, storage.Opening{}, err
 	}
 	return opened, opening, nil
 }
 
-// errForgets is why a store is not exchanged that keeps everything in its process.
-var errForgets = errors.New("the store is volatile, replacing its plugin would lose all data")
+// errVolatile refuses to replace a plugin whose store is only in its memory.
+var errVolatile = errors.New("the store is volatile, replacing its plugin would lose all data")
 
-// unchanged holds what a store said when it was opened against what the plugin before it had said at the end.
+// unchanged checks that a reopened store has the final state that the previous plugin reported.
 func unchanged(closed *pluginpb.Closed, opened *pluginpb.Opened) error {
 	var before, after frame.Reply
-	err := cmp.Or(frame.ReadReply(closed.GetState(), frame.Close, &before), frame.ReadReply(opened.GetOpening(), frame.Open, &after))
+	err := cmp.Or(frame.ReadReply(closed.GetState(), frame.Close, &before),
+		frame.ReadReply(opened.GetOpening(), frame.Open, &after))
 	if err == nil && before.State != after.Opening.Previous {
-		err = fmt.Errorf("the new plugin found a different store state: %+v, expected %+v", after.Opening.Previous, before.State)
+		err = fmt.Errorf("the new plugin found a different store state: %+v, expected %+v",
+			after.Opening.Previous, before.State)
 	}
 	return err
 }
 
-// store is a store that lives in a plugin. When the plugin has ended, the next one opens the
-// store anew, which begins an epoch of which nobody knows yet: it can be read at once, and is
-// written when Reopen has told of it.
+// store is a store in a plugin. After the plugin exits, the next one reopens the store in a new epoch. The store is
+// then readable at once, and writable after Reopen has reported that epoch.
 type store struct {
 	*supervisor
-	ahead ahead
+	readAhead readAhead
 
 	mu     sync.Mutex // guards all below
-	of     *session   // whose epoch is written
+	of     *session   // the session whose epoch is written
 	writer *writer
 }
 
-// begin takes up the epoch that began when the session was opened.
+// begin adopts the epoch that started when the session was opened.
 func (s *store) begin(ctx context.Context) (storage.Opening, error) {
 	current, err := s.session(ctx)
 	if err != nil {
@@ -77,7 +80,7 @@ func (s *store) begin(ctx context.Context) (storage.Opening, error) {
 	return reply.Opening, s.write(current, &reply.Opening)
 }
 
-// write begins to write an epoch.
+// write starts the writer of an epoch.
 func (s *store) write(current *session, opening *storage.Opening) error {
 	stream, err := pluginpb.NewStoreClient(current.conn).Submit(current.context(current.stream.Context()))
 	if err != nil {
@@ -85,9 +88,9 @@ func (s *store) write(current *session, opening *storage.Opening) error {
 	}
 	fresh := newWriter(stream, opening, func(batch *storage.Batch) {
 		current.served.Store(true)
-		s.ahead.changed(batch)
+		s.readAhead.changed(batch)
 	})
-	s.ahead.forget(func(stretch) bool { return true })
+	s.readAhead.forget(func(pageKey) bool { return true })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writer != nil {
@@ -121,7 +124,7 @@ func (s *store) Sync(ctx context.Context) error {
 	}
 	reply, err := s.askIn(ctx, of, &frame.Question{Call: frame.Sync})
 	if err != nil {
-		return stoppedBy(told(ctx, err))
+		return stoppedBy(callError(ctx, err))
 	}
 	return s.opening.privacy.hide(reply.Failure)
 }
@@ -145,7 +148,7 @@ func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {
 	if err != nil && current.lost(err) { // the writer was the first to notice
 		return s.begin(ctx)
 	}
-	err = told(ctx, err)
+	err = callError(ctx, err)
 	if err == nil {
 		err = s.opening.privacy.hide(reply.Failure)
 	}
@@ -173,7 +176,9 @@ func (s *store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.
 // Documents implements storage.Store.
 func (s *store) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
 	var reply frame.Reply
-	err := s.ask(ctx, &frame.Question{Call: frame.Documents, From: from, To: to, Bounded: to != nil, Count: int64(n)}, &reply)
+	err := s.ask(ctx, &frame.Question{
+		Call: frame.Documents, From: from, To: to, Bounded: to != nil, Count: int64(n),
+	}, &reply)
 	return reply.Documents, err
 }
 
@@ -189,7 +194,7 @@ func (s *store) Close(ctx context.Context) (storage.State, error) {
 	w, _ := s.current()
 	w.pause(true)
 	settled := w.settle(ctx)
-	s.ahead.fetching.Wait()
+	s.readAhead.fetching.Wait()
 	closed, err := s.close(ctx)
 	w.retire()
 	if len(closed.GetState()) == 0 {
@@ -200,7 +205,7 @@ func (s *store) Close(ctx context.Context) (storage.State, error) {
 	return reply.State, cmp.Or(broken, reply.Failure, err, settled)
 }
 
-// ask asks the store, wherever it lives by now.
+// ask sends a request to the store's current session.
 func (s *store) ask(ctx context.Context, question *frame.Question, reply *frame.Reply) error {
 	text := frame.AppendQuestion(nil, question)
 	answer, err := call(ctx, s.supervisor, func(ctx context.Context, current *session) (*pluginpb.Frame, error) {
@@ -215,9 +220,10 @@ func (s *store) ask(ctx context.Context, question *frame.Question, reply *frame.
 	return s.opening.privacy.hide(reply.Failure)
 }
 
-// askIn asks the store in one session only. Errors are as gRPC has them.
+// askIn sends a request to one session only. It returns gRPC's errors unchanged.
 func (s *store) askIn(ctx context.Context, current *session, question *frame.Question) (*frame.Reply, error) {
-	answer, err := pluginpb.NewStoreClient(current.conn).Ask(current.context(ctx), &pluginpb.Frame{Frame: frame.AppendQuestion(nil, question)})
+	answer, err := pluginpb.NewStoreClient(current.conn).Ask(current.context(ctx),
+		&pluginpb.Frame{Frame: frame.AppendQuestion(nil, question)})
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func TestReopenedWhileThePluginEnds(t *testing.T) {
 	conn, err := grpc.NewClient("unix:/nowhere", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithUnaryInterceptor(func(context.Context, string, any, any, *grpc.ClientConn, grpc.UnaryInvoker, ...grpc.CallOption) error {
 			close(dying.over)
-			s.turn(artefact.Stopped, nil, next)
+			s.setState(artefact.Stopped, nil, next)
 			return status.Error(codes.Unavailable, "connection refused")
 		}))
 	if err != nil {

@@ -16,40 +16,46 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// ErrStopped is the error of calls into a plugin that failed so often that it is not started
-// again.
+// ErrStopped is the error of calls into a plugin that has failed too often to be restarted.
 var ErrStopped = errors.New("the plugin failed too often and will not be restarted")
 
 // errClosed is the error of calls into a driver that is closed.
 var errClosed = errors.New("the driver is closed")
 
-// supervisor keeps a driver open: when its plugin has ended, or does not answer, it opens the
-// driver anew.
+// supervisor keeps a driver open, and reopens it when its plugin exits or stops responding.
 type supervisor struct {
-	place   place
-	opening *opening
-	pace    pace
-	log     *slog.Logger
-	cancel  context.CancelFunc
-	ended   chan struct{}   // closed when keep has returned
-	forget  func()          // called when the driver is closed
-	renew   chan chan error // takes demands for another session, each with where to say what came of it
+	endpoint endpoint
+	opening  *opening
+	timing   timing
+	log      *slog.Logger
+	cancel   context.CancelFunc
+	ended    chan struct{}   // closed when keep has returned
+	forget   func()          // called when the driver is closed
+	renew    chan chan error // restart requests, each with a channel for its result
 
 	mu      sync.Mutex    // guards all below
 	current *session      // nil while none is open
-	changed chan struct{} // closed, and made anew, when anything of this changes
+	changed chan struct{} // closed and replaced on every change of these fields
 	status  artefact.Status
 }
 
 // supervise opens the driver and keeps it open until close.
-func supervise(ctx context.Context, where place, o *opening, p pace, log *slog.Logger) (*supervisor, error) {
-	s := &supervisor{place: where, opening: o, pace: p, log: log, ended: make(chan struct{}), changed: make(chan struct{}), renew: make(chan chan error)}
-	s.turn(artefact.Starting, nil, nil)
+func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *slog.Logger) (*supervisor, error) {
+	s := &supervisor{
+		endpoint: where,
+		opening:  o,
+		timing:   p,
+		log:      log,
+		ended:    make(chan struct{}),
+		changed:  make(chan struct{}),
+		renew:    make(chan chan error),
+	}
+	s.setState(artefact.Starting, nil, nil)
 	first, err := s.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.turn(artefact.Running, first, nil)
+	s.setState(artefact.Running, first, nil)
 	ctx, s.cancel = context.WithCancel(context.Background())
 	go s.keep(ctx, first)
 	return s, nil
@@ -57,9 +63,9 @@ func supervise(ctx context.Context, where place, o *opening, p pace, log *slog.L
 
 // open starts the plugin and opens the driver in it.
 func (s *supervisor) open(ctx context.Context) (*session, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.pace.start, fmt.Errorf("not ready within %v", s.pace.start))
+	ctx, cancel := context.WithTimeoutCause(ctx, s.timing.start, fmt.Errorf("not ready within %v", s.timing.start))
 	defer cancel()
-	c, err := s.place.connect(ctx)
+	c, err := s.endpoint.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -71,12 +77,14 @@ func (s *supervisor) open(ctx context.Context) (*session, error) {
 	return opened, nil
 }
 
-// turn goes over to a state.
-func (s *supervisor) turn(state artefact.State, current *session, reason error) {
+// setState records a new state.
+func (s *supervisor) setState(state artefact.State, current *session, reason error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current = current
-	s.status.State, s.status.Since, s.status.Reason = state, time.Now(), reason
+	s.status.State = state
+	s.status.Since = time.Now()
+	s.status.Reason = reason
 	s.status.Instances, s.status.PID = 0, 0
 	if current != nil {
 		s.status.Instances, s.status.PID = 1, current.pid
@@ -90,79 +98,82 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 	defer close(s.ended)
 	failures := 0 // in a row
 	for {
-		told, reason := s.watch(ctx, current)
+		result, reason := s.watch(ctx, current)
 		if ctx.Err() != nil {
 			return
 		}
 		if current.served.Load() {
 			failures = 0
 		}
-		s.turn(artefact.Restarting, nil, reason)
-		if told == nil {
+		s.setState(artefact.Restarting, nil, reason)
+		if result == nil {
 			current.abandon()
 			current = nil
 		} else {
-			if current, reason = s.exchange(ctx, current); current != nil {
-				s.turn(artefact.Running, current, nil)
+			current, reason = s.exchange(ctx, current)
+			if current != nil {
+				s.setState(artefact.Running, current, nil)
 			}
-			told <- reason
+			result <- reason
 			if current != nil {
 				continue
 			}
 		}
-		if current = s.revive(ctx, &failures, reason); current == nil {
+		current = s.revive(ctx, &failures, reason)
+		if current == nil {
 			return
 		}
 	}
 }
 
-// revive starts a plugin that is gone until it serves, and counts the failures. It returns nil when ctx ends first.
+// revive restarts a plugin until it opens, and counts the failures. It returns nil if ctx ends first.
 func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (current *session) {
 	for current == nil {
 		*failures++
-		var told chan error
+		var result chan error
 		select {
 		case <-s.due(*failures, reason):
-		case told = <-s.renew:
+		case result = <-s.renew:
 			*failures = 0
 		case <-ctx.Done():
 			return nil
 		}
-		if current, reason = s.open(ctx); reason != nil {
-			s.turn(artefact.Restarting, nil, reason)
+		current, reason = s.open(ctx)
+		if reason != nil {
+			s.setState(artefact.Restarting, nil, reason)
 		} else {
 			s.mu.Lock()
 			s.status.Restarts++
 			s.mu.Unlock()
-			s.turn(artefact.Running, current, nil)
+			s.setState(artefact.Running, current, nil)
 			s.log.Info("Plugin recovered", "pid", current.pid)
 		}
-		if told != nil {
-			told <- reason
+		if result != nil {
+			result <- reason
 		}
 		if refused := new(RefusedError); errors.As(reason, &refused) {
-			*failures = min(*failures, s.pace.starts-1) // the plugin is well, and may change its mind
+			*failures = min(*failures, s.timing.starts-1) // the plugin works, and may accept a later Open
 		}
 	}
 	return current
 }
 
-// due tells when it is time for another start; after too many failures it never is.
+// due returns a channel that fires at the next restart, or never after too many failures.
 func (s *supervisor) due(failures int, reason error) <-chan time.Time {
-	if failures > s.pace.starts {
+	if failures > s.timing.starts {
 		s.log.Error("Plugin failed too often and will not be restarted", "failures", failures, "error", reason)
-		s.turn(artefact.Stopped, nil, reason)
+		s.setState(artefact.Stopped, nil, reason)
 		return nil
 	}
-	wait := s.pace.wait(failures)
+	wait := s.timing.wait(failures)
 	s.log.Error("Plugin is down, restarting it", "error", reason, "in", wait.Round(time.Millisecond))
 	return time.After(wait)
 }
 
-// watch returns when the session is over or ctx ends, and says why. If another is to take its place it also returns whom to
-// tell what came of that.
-func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- error, reason error) {
-	checks := time.NewTicker(s.pace.check)
+// watch waits until the session or ctx ends, and returns the reason. For a restart request it also returns the channel
+// for the result.
+func (s *supervisor) watch(ctx context.Context, current *session) (result chan<- error, reason error) {
+	checks := time.NewTicker(s.timing.check)
 	defer checks.Stop()
 	for {
 		select {
@@ -176,8 +187,8 @@ func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- e
 				current.kill()
 			}
 			return nil, errStuck
-		case told := <-s.renew:
-			return told, errRenewed
+		case result := <-s.renew:
+			return result, errRenewed
 		case <-checks.C:
 			if err := s.check(ctx, current); err != nil {
 				return nil, err
@@ -187,13 +198,14 @@ func (s *supervisor) watch(ctx context.Context, current *session) (told chan<- e
 	}
 }
 
-// errRenewed is why a plugin is closed that is well.
+// errRenewed is the reason for closing a healthy plugin.
 var errRenewed = errors.New("the plugin is being replaced")
 
-// exchange has another plugin take the place of one that is well. That one stays until the driver is open in the other, and a
-// store there holds what it held here; else the driver is opened in the old plugin again, which is returned with the reason.
+// exchange replaces a healthy plugin. The old one keeps running until the driver is open in the new one and, for a
+// store, has the same state. Otherwise the driver is reopened in the old plugin, whose session is returned with the
+// error.
 func (s *supervisor) exchange(ctx context.Context, old *session) (*session, error) {
-	closing, cancel := context.WithTimeout(ctx, s.pace.close)
+	closing, cancel := context.WithTimeout(ctx, s.timing.close)
 	defer cancel()
 	closed, err := s.finish(closing, old)
 	if err != nil {
@@ -204,14 +216,14 @@ func (s *supervisor) exchange(ctx context.Context, old *session) (*session, erro
 	next, err := s.open(ctx)
 	if err == nil && s.opening.contract == proto.Storage {
 		if err = unchanged(closed, next.opened); err != nil {
-			_, _ = next.end(closing) // it is of no use however it ends
+			_, _ = next.end(closing) // it is discarded in any case
 		}
 	}
 	if err == nil {
 		old.connection.close()
 		return next, nil
 	}
-	reopening, cancel := context.WithTimeout(ctx, s.pace.start)
+	reopening, cancel := context.WithTimeout(ctx, s.timing.start)
 	defer cancel()
 	again, failed := openSession(reopening, old.connection, s.opening)
 	if failed != nil {
@@ -222,11 +234,11 @@ func (s *supervisor) exchange(ctx context.Context, old *session) (*session, erro
 	return again, err
 }
 
-// finish closes the driver of a session. The time that this may take is not spent on a plugin that hangs.
+// finish closes the driver of a session, without waiting out the timeout for a plugin that hangs.
 func (s *supervisor) finish(ctx context.Context, current *session) (*pluginpb.Closed, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer time.AfterFunc(ending, func() {
+	defer time.AfterFunc(exitGrace, func() {
 		if err := s.check(context.WithoutCancel(ctx), current); err != nil {
 			cancel(err)
 		}
@@ -234,44 +246,46 @@ func (s *supervisor) finish(ctx context.Context, current *session) (*pluginpb.Cl
 	return current.finish(ctx)
 }
 
-// restart has the session exchanged, and returns when another is open, or why the old plugin goes on.
+// restart replaces the session, and waits until the new one is open. After an error the old plugin continues.
 func (s *supervisor) restart(ctx context.Context) error {
-	told := make(chan error, 1)
+	result := make(chan error, 1)
 	select {
-	case s.renew <- told:
+	case s.renew <- result:
 	case <-s.ended:
 		return errClosed
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	select {
-	case err := <-told:
+	case err := <-result:
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 }
 
-// errHangs is why a plugin is killed that lives.
+// errHangs is the reason for killing an unresponsive plugin.
 var errHangs = errors.New("plugin is not responding")
 
-// check asks the plugin whether it still answers.
+// check runs a health check.
 func (s *supervisor) check(ctx context.Context, current *session) error {
-	ctx, cancel := context.WithTimeout(ctx, s.pace.answer)
+	ctx, cancel := context.WithTimeout(ctx, s.timing.answer)
 	defer cancel()
 	_, err := grpc_health_v1.NewHealthClient(current.conn).Check(ctx, new(grpc_health_v1.HealthCheckRequest))
 	if status.Code(err) == codes.DeadlineExceeded {
 		return errHangs
 	}
-	return nil // any other answer is one; that the connection is gone is noticed otherwise
+	return nil // any other response counts; a lost connection is detected elsewhere
 }
 
-// session returns the session that is open, and waits for it while the plugin is about to be
-// started again.
+// session returns the open session, and waits for one while the plugin restarts.
 func (s *supervisor) session(ctx context.Context) (*session, error) {
 	for {
 		s.mu.Lock()
-		current, changed, state, reason := s.current, s.changed, s.status.State, s.status.Reason
+		current := s.current
+		changed := s.changed
+		state := s.status.State
+		reason := s.status.Reason
 		s.mu.Unlock()
 		switch {
 		case current != nil && !current.gone() && !current.isStuck():
@@ -289,37 +303,39 @@ func (s *supervisor) session(ctx context.Context) (*session, error) {
 	}
 }
 
-// close closes the driver and ends its plugin. It returns what the driver said at the end.
+// close closes the driver and stops its plugin. It returns the driver's final message.
 func (s *supervisor) close(ctx context.Context) (*pluginpb.Closed, error) {
 	s.cancel()
 	<-s.ended
 	s.mu.Lock()
 	current := s.current
 	s.mu.Unlock()
-	s.turn(artefact.Idle, nil, nil)
+	s.setState(artefact.Idle, nil, nil)
 	defer s.forget()
 	if current == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, s.pace.close, errNotClosed)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.timing.close, errNotClosed)
 	defer cancel()
 	defer current.connection.close()
 	return s.finish(ctx, current)
 }
 
-// how returns the state of the plugin.
-func (s *supervisor) how() artefact.Status {
+// currentStatus returns the status of the plugin.
+func (s *supervisor) currentStatus() artefact.Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.status
 }
 
-// call makes a call into the driver. When the plugin ends meanwhile the call is made once more,
-// into the one that takes its place.
-func call[T any](ctx context.Context, s *supervisor, made func(context.Context, *session) (T, error)) (answer T, err error) {
+// call calls the driver. If the plugin exits meanwhile, it repeats the call once in the restarted plugin.
+func call[T any](
+	ctx context.Context, s *supervisor, made func(context.Context, *session) (T, error),
+) (answer T, err error) {
 	for range 2 {
 		var current *session
-		if current, err = s.session(ctx); err != nil {
+		current, err = s.session(ctx)
+		if err != nil {
 			return answer, err
 		}
 		answer, err = made(current.context(ctx), current)
@@ -331,23 +347,23 @@ func call[T any](ctx context.Context, s *supervisor, made func(context.Context, 
 			break
 		}
 	}
-	return answer, s.opening.privacy.hide(told(ctx, err))
+	return answer, s.opening.privacy.hide(callError(ctx, err))
 }
 
-// passed reports whether the deadline of a context is over, which the context itself may not have noticed yet.
-func passed(ctx context.Context) bool {
+// deadlinePassed reports whether the deadline of ctx has passed, even if its timer has not fired yet.
+func deadlinePassed(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ok && !time.Now().Before(deadline)
 }
 
-// told is an error of a call without what gRPC says around it.
-func told(ctx context.Context, err error) error {
+// callError returns the error of a call without gRPC's wrapping.
+func callError(ctx context.Context, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case status.Code(err) == codes.Canceled, passed(ctx): // nobody here has: the deadline, which the plugin is told, has come there first
+	case status.Code(err) == codes.Canceled, deadlinePassed(ctx): // the deadline expired in the plugin first
 		return context.DeadlineExceeded
 	}
 	if s, ok := status.FromError(err); ok {

@@ -20,13 +20,13 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// transformDriver is a transform driver that lives in a plugin.
+// transformDriver is a transform driver in a plugin.
 type transformDriver struct {
 	*source
 	description transform.Description
 }
 
-// Describe implements transform.Driver. Whatever the driver says, asking it takes a while.
+// Describe implements transform.Driver. It adds Waits, since every call leaves the process.
 func (d *transformDriver) Describe() transform.Description {
 	description := d.description
 	description.Capabilities |= transform.Waits
@@ -34,7 +34,9 @@ func (d *transformDriver) Describe() transform.Description {
 }
 
 // Open implements transform.Driver.
-func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
+func (d *transformDriver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (transform.Transformer, error) {
 	scoped := newTransformHost(h)
 	s, err := d.open(ctx, proto.Transform, settings, scoped)
 	if err != nil {
@@ -44,29 +46,29 @@ func (d *transformDriver) Open(ctx context.Context, settings *option.Settings, h
 	return &transformer{supervisor: s, scoped: scoped, effects: effects, repeating: make(chan struct{}, 1)}, nil
 }
 
-// lanes is over how many calls the batches of a transformer are spread.
+// lanes is the number of streams over which a transformer's batches are spread.
 const lanes = 4
 
-// transformer is a transformer that lives in a plugin.
+// transformer is a transformer in a plugin.
 type transformer struct {
 	*supervisor
 	scoped  *transformHost
-	effects bool // a batch is never shown twice
+	effects bool // a batch is never sent twice
 	next    atomic.Uint64
 	// repeating is held while a batch is repeated after a hang.
 	repeating chan struct{}
 
 	mu    sync.Mutex // guards all below
-	of    *session   // that the lanes belong to
+	of    *session   // the session of the lanes
 	lanes [lanes]*lane
 }
 
-// questions is memory for frames on their way to plugins.
+// questions pools the buffers of request frames.
 var questions = sync.Pool{New: func() any { return new([]byte) }}
 
-// Transform implements transform.Transformer. When the plugin ends meanwhile, nobody can tell
-// whether the messages are to blame: it is an error, after which they are shown again in smaller
-// batches. A single one is shown to the next plugin at once.
+// Transform implements transform.Transformer. If the plugin exits meanwhile, the messages may be the cause, so it
+// returns an error and the host retries them in smaller batches. A single message is sent to the restarted plugin at
+// once.
 func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
 	lost, err := t.ask(ctx, batch, answer)
 	if lost && !t.effects && len(batch.Messages) == 1 {
@@ -75,8 +77,10 @@ func (t *transformer) Transform(ctx context.Context, batch *transform.Batch, ans
 	return err
 }
 
-// ask shows the plugin a batch. lost is set when it ended meanwhile.
-func (t *transformer) ask(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (lost bool, err error) {
+// ask sends a batch to the plugin. lost is set if the plugin exited meanwhile.
+func (t *transformer) ask(
+	ctx context.Context, batch *transform.Batch, answer *transform.Answer,
+) (lost bool, err error) {
 	current, err := t.session(ctx)
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
@@ -104,7 +108,7 @@ func (t *transformer) askSession(
 		private.messages.Store(true)
 	}
 	reply, err := l.ask(ctx, *question, grace)
-	if grace > 0 && err != nil && passed(ctx) && !errors.Is(err, errLate) {
+	if grace > 0 && err != nil && deadlinePassed(ctx) && !errors.Is(err, errLate) {
 		return false, errStuck
 	}
 	if err != nil {
@@ -122,7 +126,7 @@ func (s *session) failure(ctx context.Context, err error) (lost bool, reported e
 	if lost && status.Code(err) == codes.Canceled {
 		return true, errExited
 	}
-	reported = told(ctx, err)
+	reported = callError(ctx, err)
 	if _, fromPlugin := status.FromError(err); fromPlugin && !lost && !errors.Is(reported, context.DeadlineExceeded) {
 		reported = redact.Quoting(reported, "the call has failed")
 	}
@@ -136,17 +140,17 @@ func (t *transformer) lane(current *session) (*lane, error) {
 	if t.of != current {
 		t.of, t.lanes = current, [lanes]*lane{}
 	}
-	place := &t.lanes[t.next.Add(1)%lanes]
-	if *place == nil || (*place).ended() {
+	endpoint := &t.lanes[t.next.Add(1)%lanes]
+	if *endpoint == nil || (*endpoint).ended() {
 		ctx, cancel := context.WithCancel(current.stream.Context())
 		stream, err := pluginpb.NewTransformerClient(current.conn).Transform(current.context(ctx))
 		if err != nil {
 			cancel()
 			return nil, err
 		}
-		*place = openLane(stream, cancel)
+		*endpoint = openLane(stream, cancel)
 	}
-	return *place, nil
+	return *endpoint, nil
 }
 
 // Close implements transform.Transformer.

@@ -31,7 +31,7 @@ func TestCallOnABrokenConnectionIsLostAlthoughTheEndIsNoticedLate(t *testing.T) 
 	}
 	defer conn.Close()
 	dying := &session{connection: &connection{conn: conn}, over: make(chan struct{})}
-	time.AfterFunc(2*ending, func() { close(dying.over) })
+	time.AfterFunc(2*exitGrace, func() { close(dying.over) })
 	if !dying.lost(status.Error(codes.Unavailable, "error reading from server: EOF")) {
 		t.Error("the call is not repeated")
 	}

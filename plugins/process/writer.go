@@ -12,31 +12,31 @@ import (
 	"google.golang.org/grpc"
 )
 
-// writer takes the batches of one epoch to a store in a plugin. They wait in a queue while
-// earlier ones are sent, and then go together.
+// writer sends the batches of one epoch to a store in a plugin. Batches queue while earlier ones are sent, and are then
+// sent together.
 type writer struct {
 	stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]
 	epoch  uint64
 	budget int
-	// applied is called for each batch that is done, before anybody else hears of it.
+	// applied is called for each completed batch, before its callback.
 	applied func(*storage.Batch)
 
-	telling sync.Mutex // held while callbacks are called; taken before mu
+	notifying sync.Mutex // held while callbacks are called; taken before mu
 
-	mu       sync.Mutex // guards all below
-	changed  sync.Cond  // of what follows
-	number   uint64     // of the last batch taken
-	done     uint64     // of the last batch that is done
-	bytes    int        // of all batches not done
-	waiting  []flight   // taken, not yet sent
-	flying   []flight   // sent, not done; before those that wait
-	encoding bool       // batches that fly are being read
-	stopped  error      // why nothing is taken
-	paused   bool       // nothing is taken while the store is reopened
-	untold   int        // flights whose callbacks are still to be called
+	mu         sync.Mutex // guards all below
+	changed    sync.Cond  // signals changes of the fields below
+	number     uint64     // of the last batch accepted
+	done       uint64     // of the last batch that is done
+	bytes      int        // of all batches not done
+	waiting    []flight   // accepted, not yet sent
+	flying     []flight   // sent, not done; these precede the waiting ones
+	encoding   bool       // the batches in flight are being encoded
+	stopped    error      // why no batch is accepted
+	paused     bool       // no batch is accepted while the store is reopened
+	unnotified int        // batches whose callbacks have not returned
 }
 
-// flight is a batch on its way.
+// flight is an accepted batch that is not done.
 type flight struct {
 	batch *storage.Batch
 	size  int
@@ -44,24 +44,29 @@ type flight struct {
 }
 
 const (
-	// batchOverhead is what a batch counts for besides its bytes.
+	// batchOverhead is the size of a batch besides its data.
 	batchOverhead = 256
-	// budget is how many bytes of batches may be on their way.
+	// budget limits the batches in flight, in bytes.
 	budget = 64 << 20
-	// together is how many bytes of batches are sent at a time, unless one has more.
-	together = 1 << 20
+	// maxSendBytes limits the batches that are sent together. A larger batch is sent alone.
+	maxSendBytes = 1 << 20
 )
 
-// newWriter begins an epoch. stopped is why nothing can be written, nil if it can.
-func newWriter(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], opening *storage.Opening, applied func(*storage.Batch)) *writer {
-	w := &writer{stream: stream, epoch: opening.Epoch, budget: budget, applied: applied, stopped: stoppedBy(opening.Unwritable)}
+// newWriter starts the writer of an epoch. stopped, if not nil, is why it cannot write.
+func newWriter(
+	stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], opening *storage.Opening,
+	applied func(*storage.Batch),
+) *writer {
+	w := &writer{
+		stream: stream, epoch: opening.Epoch, budget: budget, applied: applied, stopped: stoppedBy(opening.Unwritable),
+	}
 	w.changed.L = &w.mu
 	go w.listen()
 	go w.send()
 	return w
 }
 
-// stoppedBy is what is answered after a cause.
+// stoppedBy wraps a cause in storage.ErrStopped.
 func stoppedBy(cause error) error {
 	if cause == nil || errors.Is(cause, storage.ErrStopped) {
 		return cause
@@ -69,7 +74,7 @@ func stoppedBy(cause error) error {
 	return fmt.Errorf("%w: %w", storage.ErrStopped, cause)
 }
 
-// submit takes a batch.
+// submit queues a batch.
 func (w *writer) submit(batch *storage.Batch, done func(error)) error {
 	size := batch.Size() + batchOverhead
 	w.mu.Lock()
@@ -88,13 +93,13 @@ func (w *writer) submit(batch *storage.Batch, done func(error)) error {
 	}
 	w.number++
 	w.bytes += size
-	w.untold++
+	w.unnotified++
 	w.waiting = append(w.waiting, flight{batch, size, done})
 	w.changed.Broadcast()
 	return nil
 }
 
-// send sends what waits until the writer stops.
+// send sends queued batches until the writer stops.
 func (w *writer) send() {
 	var batches []storage.Batch
 	var text []byte
@@ -105,11 +110,11 @@ func (w *writer) send() {
 		}
 		if w.stopped != nil {
 			w.mu.Unlock()
-			_ = w.stream.CloseSend() // nothing is lost by it
+			_ = w.stream.CloseSend() // an error loses nothing
 			return
 		}
 		batches = batches[:0]
-		for size := 0; len(w.waiting) > 0 && (size == 0 || size+w.waiting[0].size <= together); {
+		for size := 0; len(w.waiting) > 0 && (size == 0 || size+w.waiting[0].size <= maxSendBytes); {
 			next := w.waiting[0]
 			w.waiting = w.waiting[1:]
 			w.flying = append(w.flying, next)
@@ -124,11 +129,11 @@ func (w *writer) send() {
 		w.encoding = false
 		w.changed.Broadcast()
 		w.mu.Unlock()
-		_ = w.stream.Send(&pluginpb.Frame{Frame: text}) // if it fails, listen knows why
+		_ = w.stream.Send(&pluginpb.Frame{Frame: text}) // listen reports a failure
 	}
 }
 
-// listen hears which batches are done, until one has failed or the plugin is gone.
+// listen receives completions until a batch fails or the plugin is gone.
 func (w *writer) listen() {
 	for {
 		var reply frame.Reply
@@ -148,10 +153,10 @@ func (w *writer) listen() {
 	}
 }
 
-// finish tells of all batches up to a number that they are done.
+// finish calls the callbacks of all batches up to a number.
 func (w *writer) finish(number uint64) {
-	w.telling.Lock()
-	defer w.telling.Unlock()
+	w.notifying.Lock()
+	defer w.notifying.Unlock()
 	w.mu.Lock()
 	n := int(min(max(number, w.done)-w.done, uint64(len(w.flying))))
 	done := w.flying[:n:n]
@@ -165,14 +170,13 @@ func (w *writer) finish(number uint64) {
 		w.applied(done[i].batch)
 		done[i].done(nil)
 	}
-	w.told(n)
+	w.markNotified(n)
 }
 
-// fail ends the writer: the first batch that is not done has failed by err, and none after it
-// takes effect.
+// fail stops the writer. The first pending batch fails with err, and no later one takes effect.
 func (w *writer) fail(err error) {
-	w.telling.Lock()
-	defer w.telling.Unlock()
+	w.notifying.Lock()
+	defer w.notifying.Unlock()
 	w.mu.Lock()
 	if w.stopped == nil {
 		w.stopped = stoppedBy(err)
@@ -181,7 +185,9 @@ func (w *writer) fail(err error) {
 		w.changed.Wait()
 	}
 	lost := append(w.flying, w.waiting...)
-	w.flying, w.waiting, w.bytes = nil, nil, 0
+	w.flying = nil
+	w.waiting = nil
+	w.bytes = 0
 	stopped := w.stopped
 	w.changed.Broadcast()
 	w.mu.Unlock()
@@ -192,17 +198,17 @@ func (w *writer) fail(err error) {
 			lost[i].done(stopped)
 		}
 	}
-	w.told(len(lost))
+	w.markNotified(len(lost))
 }
 
-func (w *writer) told(n int) {
+func (w *writer) markNotified(n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.untold -= n
+	w.unnotified -= n
 	w.changed.Broadcast()
 }
 
-// settle waits until everything taken is done, or has failed.
+// settle waits until every accepted batch is done or has failed.
 func (w *writer) settle(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		w.mu.Lock()
@@ -211,7 +217,7 @@ func (w *writer) settle(ctx context.Context) error {
 	})()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for goal := w.number; w.number-uint64(w.untold) < goal && ctx.Err() == nil; {
+	for goal := w.number; w.number-uint64(w.unnotified) < goal && ctx.Err() == nil; {
 		w.changed.Wait()
 	}
 	if ctx.Err() != nil {
@@ -220,21 +226,21 @@ func (w *writer) settle(ctx context.Context) error {
 	return nil
 }
 
-// pause says whether nothing is taken for the moment.
+// pause sets whether new batches are refused.
 func (w *writer) pause(paused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = paused
 }
 
-// why returns why nothing is taken, nil when it is.
+// why returns why the writer has stopped, or nil.
 func (w *writer) why() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.stopped
 }
 
-// retire ends a writer with which nothing is on its way any more.
+// retire stops a writer that has no batches in flight.
 func (w *writer) retire() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,13 +8,13 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// A cursor is where the next slice begins: a letter, then a log and a sequence, or a key.
+// A cursor is a kind byte followed by a log and a sequence, or by a key.
 const (
 	atLog      = 'l'
 	atDocument = 'd'
 )
 
-// Check implements [storage.Store]. Memory is damaged by failing hardware, and by programs.
+// Check implements [storage.Store]. Faulty hardware and bugs can damage memory too.
 func (s *store) Check(_ context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -56,8 +56,12 @@ func (s *store) checkLogs(slice *storage.CheckSlice, from storage.LogID, seq uin
 				slice.Bytes += int64(need(&r))
 				if !r.Intact() {
 					slice.Damage = append(slice.Damage, storage.Damage{
-						Log: id, Range: storage.Range{First: r.Seq, Last: r.Seq}, Bytes: uint64(r.Size()), Acknowledged: true,
-						Where: fmt.Sprintf("memory, chunk %d, offset %d", n, c.offset(i)), Why: "its checksum is wrong",
+						Log:          id,
+						Range:        storage.Range{First: r.Seq, Last: r.Seq},
+						Bytes:        uint64(r.Size()),
+						Acknowledged: true,
+						Where:        fmt.Sprintf("memory, chunk %d, offset %d", n, c.offset(i)),
+						Why:          "its checksum is wrong",
 					})
 				}
 			}
@@ -75,7 +79,11 @@ func (s *store) checkDocuments(slice *storage.CheckSlice, from string, budget in
 		slice.Bytes += int64(len(d.Key) + len(d.Value))
 		if !d.Intact() {
 			slice.Damage = append(slice.Damage, storage.Damage{
-				Key: d.Key, Bytes: uint64(len(d.Value)), Acknowledged: true, Where: "memory", Why: "its checksum is wrong",
+				Key:          d.Key,
+				Bytes:        uint64(len(d.Value)),
+				Acknowledged: true,
+				Where:        "memory",
+				Why:          "its checksum is wrong",
 			})
 		}
 		return true

@@ -8,8 +8,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Sizes of chunks in bytes. A log's first chunks are small, so that a store can have many
-// logs; a record that is larger than a chunk has one for itself.
+// Sizes of chunks in bytes. A log's first chunks are small, so that a store can have many logs. A record that is larger
+// than a chunk gets its own.
 const (
 	smallestChunk = 1 << 10
 	largestChunk  = 256 << 10
@@ -22,18 +22,18 @@ const (
 	maxSpan    = 1 << 32 // sequences of a chunk differ by less
 )
 
-// chunk is a row of records in one piece of memory. Records are put in from the front, index entries from the
-// back. A chunk within a log has at least one live record.
+// chunk is a slotted page: records are added from the front, and index entries from the back. A chunk in a log has at
+// least one live record.
 type chunk struct {
 	page    []byte
-	region  *region  // that the page lies in; nil: in the heap
+	region  *region  // holds the page; nil if that is on the heap
 	used    int      // bytes of records, without index
-	first   uint64   // sequence of the first record put in
-	count   int      // records put in
+	first   uint64   // sequence of the first record added
+	count   int      // records added
 	head    int      // index of the first live record; all before it are removed
 	removed []uint64 // a bit for each record, nil if none but those before head was removed
 	live    int      // records not removed
-	taken   int      // bytes of the page that the live ones take, with their index
+	taken   int      // bytes of the live records, with their index
 }
 
 var useRegions = fastpath.Enabled("memory-regions")
@@ -47,7 +47,7 @@ func (rs *regions) newChunk(size int) *chunk {
 	return &chunk{page: make([]byte, size)}
 }
 
-// release gives up the memory of a chunk, which nobody uses any more.
+// release frees the memory of an unused chunk.
 func (rs *regions) release(c *chunk) {
 	if c.region != nil {
 		rs.give(c.page, c.region)
@@ -55,16 +55,16 @@ func (rs *regions) release(c *chunk) {
 	c.page, c.region = nil, nil
 }
 
-// need is how many bytes of a chunk a record takes.
+// need returns the bytes that a record takes in a chunk.
 func need(r *storage.Record) int { return overhead + r.Size() }
 
-// size is what the live records count for, see Record.Size.
+// size returns the total Record.Size of the live records.
 func (c *chunk) size() int { return c.taken - c.live*overhead }
 
-// free is how many bytes of the page are left.
+// free returns the unused bytes of the page.
 func (c *chunk) free() int { return len(c.page) - c.used - c.count*slotSize }
 
-// fits tells whether a record that needs so many bytes can be put in.
+// fits reports whether a record that needs so many bytes can be added.
 func (c *chunk) fits(seq uint64, need int) bool {
 	return need <= c.free() && (c.count == 0 || seq-c.first < maxSpan)
 }
@@ -96,7 +96,7 @@ func (c *chunk) put(r *storage.Record, need int) {
 	}
 }
 
-// offset is where a record begins; that of the record after the last one is where the last one ends.
+// offset returns the start of record i, or the end of the last record for i == count.
 func (c *chunk) offset(i int) int {
 	if i == c.count {
 		return c.used
@@ -108,37 +108,41 @@ func (c *chunk) seq(i int) uint64 {
 	return c.first + uint64(binary.LittleEndian.Uint32(c.page[len(c.page)-(i+1)*slotSize+4:]))
 }
 
-// last is the sequence of the last record put in, removed or not.
+// last returns the sequence of the last record added, removed or not.
 func (c *chunk) last() uint64 { return c.seq(c.count - 1) }
 
-// record is one record, whose slices are the chunk's.
+// record returns record i. Its slices point into the chunk.
 func (c *chunk) record(i int) storage.Record {
 	b := c.page[c.offset(i):c.offset(i+1)]
-	r := storage.Record{Seq: c.seq(i), Time: int64(binary.LittleEndian.Uint64(b)), Sum: binary.LittleEndian.Uint32(b[8:])}
+	r := storage.Record{
+		Seq: c.seq(i), Time: int64(binary.LittleEndian.Uint64(b)), Sum: binary.LittleEndian.Uint32(b[8:]),
+	}
 	subject := headerSize + int(binary.LittleEndian.Uint16(b[12:]))
 	header := subject + int(binary.LittleEndian.Uint32(b[14:]))
-	r.Subject, r.Header, r.Payload = b[headerSize:subject:subject], b[subject:header:header], b[header:]
+	r.Subject = b[headerSize:subject:subject]
+	r.Header = b[subject:header:header]
+	r.Payload = b[header:]
 	return r
 }
 
-// search is the index of the first record, removed or not, whose sequence is at least seq.
+// search returns the index of the first record, removed or not, whose sequence is at least seq.
 func (c *chunk) search(seq uint64) int {
 	if seq <= c.first {
 		return 0
 	}
-	// Without gaps the place is known, and it is never further behind.
-	most := int(min(seq-c.first, uint64(c.count)))
-	if most < c.count && c.seq(most) == seq {
-		return most
+	// Without gaps the index follows from the sequence. With gaps that is an upper bound.
+	limit := int(min(seq-c.first, uint64(c.count)))
+	if limit < c.count && c.seq(limit) == seq {
+		return limit
 	}
-	return sort.Search(most, func(i int) bool { return c.seq(i) >= seq })
+	return sort.Search(limit, func(i int) bool { return c.seq(i) >= seq })
 }
 
 func (c *chunk) isLive(i int) bool {
 	return i >= c.head && (c.removed == nil || c.removed[i/64]&(1<<(i%64)) == 0)
 }
 
-// next is the index of the first live record from i on, or count.
+// next returns the index of the first live record at or after i, or count.
 func (c *chunk) next(i int) int {
 	i = max(i, c.head)
 	for i < c.count && !c.isLive(i) {
@@ -147,7 +151,7 @@ func (c *chunk) next(i int) int {
 	return i
 }
 
-// previous is the index of the last live record up to i, or -1.
+// previous returns the index of the last live record at or before i, or -1.
 func (c *chunk) previous(i int) int {
 	for i >= c.head && !c.isLive(i) {
 		i--
@@ -158,7 +162,7 @@ func (c *chunk) previous(i int) int {
 	return i
 }
 
-// remove takes out the records from index i up to, but without, j.
+// remove removes the records in [i, j).
 func (c *chunk) remove(i, j int) {
 	i = max(i, c.head)
 	if i >= j {
@@ -181,10 +185,10 @@ func (c *chunk) remove(i, j int) {
 	c.head = c.next(c.head)
 }
 
-// span is how many bytes the records from index i up to, but without, j take with their index.
+// span returns the bytes of the records in [i, j), with their index.
 func (c *chunk) span(i, j int) int { return c.offset(j) - c.offset(i) + (j-i)*slotSize }
 
-// erase overwrites the records from index i up to, but without, j.
+// erase overwrites the records in [i, j).
 func (c *chunk) erase(i, j int) {
 	for ; i < j; i++ {
 		r := c.record(i)
@@ -194,7 +198,7 @@ func (c *chunk) erase(i, j int) {
 	}
 }
 
-// cut takes out the records from index i on, as if they had never been put in.
+// cut truncates the chunk to its first i records.
 func (c *chunk) cut(i int) {
 	c.remove(i, c.count)
 	c.used, c.count = c.offset(i), i
@@ -205,8 +209,8 @@ func (c *chunk) cut(i int) {
 	}
 }
 
-// memory is what the chunk takes.
+// memory returns the chunk's memory usage.
 func (c *chunk) memory() int64 { return int64(chunkOverhead + len(c.page) + 8*cap(c.removed)) }
 
-// chunkOverhead is what a chunk takes besides its page.
+// chunkOverhead is the size of a chunk without its page.
 const chunkOverhead = 128

@@ -8,10 +8,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Driver makes stores in memory. Each opening makes another, empty one.
+// Driver makes stores in memory. Each Open returns a new, empty one.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "memory",

@@ -83,7 +83,7 @@ func appended(first uint64, sizes ...int) storage.Op {
 func TestFull(t *testing.T) {
 	for _, size := range []int{0, 100, 5000, 300_000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			const most = 1 << 20
+			const limit = 1 << 20
 			s := opened(t, `{"max_bytes": "1M"}`)
 			s.must(t, created)
 			stored := uint64(0)
@@ -95,11 +95,11 @@ func TestFull(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if stored++; s.memory > most {
+				if stored++; s.memory > limit {
 					t.Fatalf("%d bytes are taken after %d records", s.memory, stored)
 				}
 			}
-			if least := uint64(most / 2 / (size + 100)); stored < least {
+			if least := uint64(limit / 2 / (size + 100)); stored < least {
 				t.Errorf("full after %d records, want %d at least", stored, least)
 			}
 			if err := s.do(created); !errors.Is(err, storage.ErrStopped) {

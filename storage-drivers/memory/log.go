@@ -13,15 +13,15 @@ type log struct {
 	regions *regions // the store's
 	last    uint64
 	count   int   // live records
-	bytes   int   // what they count for
-	memory  int64 // what the chunks take
+	bytes   int   // their total size
+	memory  int64 // memory of the chunks
 	chunks  []*chunk
 }
 
-// logOverhead is what a log takes besides chunks and label.
+// logOverhead is the size of a log without its chunks and label.
 const logOverhead = 256
 
-// room is what a record, or several, that need so many bytes would take beyond the chunks there are.
+// room returns the additional memory for records that need so many bytes.
 func (l *log) room(need int) int64 {
 	if n := len(l.chunks); n > 0 {
 		if need <= l.chunks[n-1].free() {
@@ -31,7 +31,7 @@ func (l *log) room(need int) int64 {
 	return int64(chunkOverhead + max(need, l.chunkSize()))
 }
 
-// chunkSize is how large the log's next chunk should be: as large as the log.
+// chunkSize returns the size of the log's next chunk, which grows with the log.
 func (l *log) chunkSize() int {
 	return min(max(l.bytes, smallestChunk), largestChunk)
 }
@@ -57,11 +57,12 @@ func (l *log) append(records []storage.Record) {
 	l.last = records[len(records)-1].Seq
 }
 
-// grow adds a chunk for records the first of which needs n bytes.
+// grow adds a chunk for records, of which the first needs n bytes.
 func (l *log) grow(records []storage.Record, n int) *chunk {
 	size := max(n, l.chunkSize())
 	for wanted, i := n, 1; i < len(records) && size < largestChunk; i++ {
-		if wanted += need(&records[i]); wanted > size {
+		wanted += need(&records[i])
+		if wanted > size {
 			size = min(wanted, largestChunk)
 		}
 	}
@@ -71,21 +72,23 @@ func (l *log) grow(records []storage.Record, n int) *chunk {
 	return c
 }
 
-// chunkOf is the index of the first chunk that has a record at seq or above.
+// chunkOf returns the index of the first chunk that has a record at seq or above.
 func (l *log) chunkOf(seq uint64) int {
 	return sort.Search(len(l.chunks), func(i int) bool { return l.chunks[i].last() >= seq })
 }
 
-// change runs a change of one chunk and keeps the log's figures in step.
+// change applies a change to one chunk and updates the log's totals.
 func (l *log) change(c *chunk, change func()) {
-	count, bytes, memory := c.live, c.size(), c.memory()
+	count := c.live
+	bytes := c.size()
+	memory := c.memory()
 	change()
 	l.count += c.live - count
 	l.bytes += c.size() - bytes
 	l.memory += c.memory() - memory
 }
 
-// remove takes out the records of a range.
+// remove removes the records of a range.
 func (l *log) remove(r storage.Range, erase bool) {
 	begin := l.chunkOf(r.First)
 	end := begin
@@ -110,7 +113,7 @@ func (l *log) truncateBefore(seq uint64) {
 	if len(l.chunks) > 0 && l.chunks[0].first < seq {
 		c := l.chunks[0]
 		l.change(c, func() { c.remove(0, c.search(seq)) })
-		l.tidy(0, 1, 8) // it will probably go on like this, and the whole chunk with it
+		l.tidy(0, 1, 8) // repack late: further truncations will probably free the whole chunk
 	}
 	if seq > 0 {
 		l.last = max(l.last, seq-1)
@@ -138,7 +141,7 @@ func (l *log) truncateAfter(seq uint64) {
 	l.tidy(i, i+1, 2)
 }
 
-// drop lets go of chunks.
+// drop frees the chunks in [begin, end).
 func (l *log) drop(begin, end int) {
 	for _, c := range l.chunks[begin:end] {
 		l.count -= c.live
@@ -149,8 +152,7 @@ func (l *log) drop(begin, end int) {
 	l.chunks = slices.Delete(l.chunks, begin, end)
 }
 
-// tidy lets go of the chunks of a range that have become empty, and packs those anew of whose bytes
-// less than one in so many is left.
+// tidy frees the empty chunks in [begin, end), and repacks those with less than 1/one of their bytes live.
 func (l *log) tidy(begin, end, one int) {
 	for i := end - 1; i >= begin; i-- {
 		switch c := l.chunks[i]; {
@@ -162,9 +164,8 @@ func (l *log) tidy(begin, end, one int) {
 	}
 }
 
-// pack puts the live records of a chunk into a new one without room to spare. Chunks before it that
-// are not much larger go into the same one, so that scattered remainders do not each keep a chunk. It
-// returns the index of the new one.
+// pack copies the live records of a chunk into a new one of exactly their size. It merges preceding chunks that are not
+// much larger, so that scattered records do not each keep a chunk. It returns the index of the new chunk.
 func (l *log) pack(last int) int {
 	first, size := last, l.chunks[last].taken
 	for first > 0 && l.chunks[first-1].taken <= 2*size && size+l.chunks[first-1].taken <= largestChunk &&
@@ -179,7 +180,7 @@ func (l *log) pack(last int) int {
 			packed.put(&r, need(&r))
 		}
 		l.memory -= c.memory()
-		clear(c.page) // an erased record must not live on in what was copied
+		clear(c.page) // leaves no old copy for a later erasure to miss
 		l.regions.release(c)
 	}
 	l.memory += packed.memory()
@@ -187,7 +188,7 @@ func (l *log) pack(last int) int {
 	return first
 }
 
-// state is the log as it is listed.
+// state returns the log's state for a listing.
 func (l *log) state() storage.LogState {
 	s := storage.LogState{First: l.last + 1, Last: l.last, Count: uint64(l.count), Bytes: uint64(l.bytes)}
 	if len(l.chunks) > 0 {

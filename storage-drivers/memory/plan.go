@@ -6,22 +6,21 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// plan finds out whether a batch can be applied, before anything is. It knows what the operations
-// before the one it looks at would have changed.
+// plan checks a batch before any of it is applied. It tracks the effects of the batch's earlier operations.
 type plan struct {
 	logs      map[storage.LogID]planned
 	revisions map[string]uint64
 	needs     int64 // bytes of memory
 }
 
-// planned is what becomes of a log.
+// planned is the state of a log after the operations so far.
 type planned struct {
 	exists  bool
 	last    uint64
 	pending int // bytes of appended records
 }
 
-// check refuses a batch, or tells that it does not fit.
+// check returns an error if a batch is invalid or does not fit.
 func (p *plan) check(s *store, b *storage.Batch) error {
 	if err := b.Refusal(s.limits); err != nil {
 		return err
@@ -37,8 +36,9 @@ func (p *plan) check(s *store, b *storage.Batch) error {
 			return b.Refuse(i, err)
 		}
 	}
-	if s.most > 0 && p.needs > 0 && s.memory+p.needs > s.most {
-		return fmt.Errorf("%w: %d bytes of %d are taken, %d more are needed", storage.ErrFull, s.memory, s.most, p.needs)
+	if s.limit > 0 && p.needs > 0 && s.memory+p.needs > s.limit {
+		return fmt.Errorf("%w: %d bytes of %d are taken, %d more are needed",
+			storage.ErrFull, s.memory, s.limit, p.needs)
 	}
 	return nil
 }
@@ -69,10 +69,10 @@ func (p *plan) operate(s *store, op *storage.Op) error {
 			return fmt.Errorf("%w: %d, the last is %d", storage.ErrSequence, first, state.last)
 		}
 		state.last = op.Records[len(op.Records)-1].Seq
-		if s.most > 0 {
+		if s.limit > 0 {
 			p.append(l, &state, op.Records)
 		}
-	case storage.Repair: // memory is not damaged, or nobody can tell
+	case storage.Repair: // nothing to repair in memory
 		if last := op.Records[len(op.Records)-1].Seq; last > state.last {
 			return fmt.Errorf("%w: %d was never there", storage.ErrSequence, last)
 		}
@@ -87,7 +87,7 @@ func (p *plan) operate(s *store, op *storage.Op) error {
 	return nil
 }
 
-// append adds up what records need.
+// append adds the memory that records need.
 func (p *plan) append(l *log, state *planned, records []storage.Record) {
 	if l == nil {
 		l = new(log)

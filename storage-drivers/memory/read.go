@@ -6,8 +6,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// pageBytes is where a page ends for whom no limit was given, and how much is copied before
-// a writer has its turn.
+// pageBytes is the default and maximum size of a page. It bounds how long a reader blocks a writer.
 const pageBytes = 256 << 10
 
 // page is a page being filled.
@@ -37,21 +36,21 @@ func (s *store) Read(_ context.Context, q *storage.Query, f *storage.Frame) erro
 	return nil
 }
 
-// add puts a record on the page, or tells that it has no room.
+// add adds a record to the page, and reports false if that is full.
 func (p *page) add(r *storage.Record) bool {
-	most := p.q.MaxBytes
-	if most <= 0 || most > pageBytes {
-		most = pageBytes
+	limit := p.q.MaxBytes
+	if limit <= 0 || limit > pageBytes {
+		limit = pageBytes
 	}
 	p.bytes += r.Size()
-	if n := len(p.f.Records); n > 0 && (n == p.q.MaxRecords || p.bytes > most) {
+	if n := len(p.f.Records); n > 0 && (n == p.q.MaxRecords || p.bytes > limit) {
 		return false
 	}
 	p.f.Add(r, p.q.Fields)
 	return true
 }
 
-// more notes where the next page begins.
+// more records where the next page begins.
 func (p *page) more(next uint64) { p.f.More, p.f.Next = true, next }
 
 func (p *page) up(l *log) {

@@ -2,24 +2,24 @@ package memory
 
 import "slices"
 
-// regionSize is how much memory the system is asked for at a time, in bytes.
+// regionSize is the size of one mapping, in bytes.
 const regionSize = 2 << 20
 
-// region is memory for several chunks of the largest size. It lies outside the heap and was used before a chunk gets it: memory that is used
-// for the first time is slow, and took more of the time of writers than all the rest.
+// region is memory outside the heap for several chunks of the largest size. It is prefaulted, because page faults would
+// otherwise take most of a writer's time.
 type region struct {
 	memory []byte
-	free   [][]byte // pieces of largestChunk bytes, with whatever they held
+	free   [][]byte // pieces of largestChunk bytes, not zeroed
 }
 
-// regions are what a store has of them. The store's lock guards them.
+// regions holds a store's regions. The store's lock guards it.
 type regions struct {
-	open  []*region    // that have free pieces
-	ahead chan *region // brings the region that will be wanted next; nil: nobody prepares one
+	open  []*region    // those with free pieces
+	ahead chan *region // delivers the next region; nil if none is being prepared
 	spent [][]byte     // memory of empty regions, until unmapSpent
 }
 
-// take returns memory for a chunk and the region that it lies in, nil if the system has no regions.
+// take returns memory for a chunk and its region, or nil if the system has no regions.
 func (rs *regions) take() ([]byte, *region) {
 	if len(rs.open) == 0 {
 		r := rs.another()
@@ -31,13 +31,14 @@ func (rs *regions) take() ([]byte, *region) {
 	last := len(rs.open) - 1
 	r := rs.open[last]
 	page := r.free[0]
-	if r.free = r.free[1:]; len(r.free) == 0 {
+	r.free = r.free[1:]
+	if len(r.free) == 0 {
 		rs.open = rs.open[:last]
 	}
 	return page, r
 }
 
-// another returns a new region, and has the one behind it prepared by another goroutine.
+// another returns a new region, and prepares the next one on another goroutine.
 func (rs *regions) another() *region {
 	var r *region
 	if rs.ahead != nil {
@@ -62,10 +63,10 @@ func newRegion() *region {
 	return &region{memory, slices.Collect(slices.Chunk(memory, largestChunk))}
 }
 
-// empty reports whether nothing lies in the region.
+// empty reports whether no chunk uses the region.
 func (r *region) empty() bool { return len(r.free) == regionSize/largestChunk }
 
-// give takes memory back that lay in a region. One region is kept though nothing is in it.
+// give returns a piece to its region. One empty region is kept for reuse.
 func (rs *regions) give(page []byte, r *region) {
 	if len(r.free) == 0 {
 		rs.open = append(rs.open, r)
@@ -78,10 +79,10 @@ func (rs *regions) give(page []byte, r *region) {
 	}
 }
 
-// unmapAtOnce is how many regions are given back while the store waits. Each takes about 0.2 ms.
+// unmapAtOnce is the most regions that are unmapped synchronously. Each takes about 0.2 ms.
 const unmapAtOnce = 4
 
-// unmapSpent gives the system the empty regions back: in the background if they are many, as after a purge.
+// unmapSpent unmaps the empty regions, in the background if there are many, as after a purge.
 func (rs *regions) unmapSpent() {
 	spent := rs.spent
 	if len(spent) == 0 {
@@ -100,7 +101,7 @@ func (rs *regions) unmapSpent() {
 	}
 }
 
-// close gives the system everything back. Nothing may lie in the regions any more.
+// close unmaps all regions. None may be in use.
 func (rs *regions) close() {
 	if rs.ahead != nil {
 		if r := <-rs.ahead; r != nil {

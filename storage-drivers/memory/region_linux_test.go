@@ -20,8 +20,8 @@ func TestRegionsAreUsedAgain(t *testing.T) {
 			}
 		}
 	}
-	if most := 2*kept*size/regionSize + 2; len(used) > most {
-		t.Errorf("%d regions were used, want %d at most", len(used), most)
+	if limit := 2*kept*size/regionSize + 2; len(used) > limit {
+		t.Errorf("%d regions were used, want %d at most", len(used), limit)
 	}
 	s.must(t, storage.Op{Kind: storage.Drop, Log: logID})
 	if len(s.regions.open) > 1 {

@@ -2,7 +2,7 @@
 
 package memory
 
-// mapRegion returns nil: chunks lie in the heap.
+// mapRegion returns nil, so chunks are allocated on the heap.
 func mapRegion() []byte { return nil }
 
 func unmapRegion([]byte) {}

@@ -11,43 +11,43 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What a chunk can hold: offsets in it have four bytes, lengths of subjects two.
+// The limits of a chunk's format: offsets have four bytes, and subject lengths two.
 const (
 	maxBatch   = 1 << 30
 	maxSubject = 1<<16 - 1
 )
 
-// documentOverhead is what a document takes besides key and value.
+// documentOverhead is the size of a document without its key and value.
 const documentOverhead = 128
 
 // store is one open store.
 type store struct {
 	limits storage.Limits
-	most   int64 // bytes of memory, 0 for any
+	limit  int64 // bytes of memory; 0 for no limit
 
-	// submitting is held while a batch is applied and told. It guards the plan, and all below up to mu.
+	// submitting is held while a batch is applied and its callback runs. It guards the fields down to mu.
 	submitting sync.Mutex
 	plan       plan
 	epoch      uint64
-	number     uint64 // of the last batch taken
-	stopped    error  // why nothing is taken
+	number     uint64 // of the last batch accepted
+	stopped    error  // why no batch is accepted
 
 	mu        sync.RWMutex // guards all below
 	logs      map[storage.LogID]*log
 	ids       []storage.LogID // of the logs, sorted
 	regions   regions
 	documents btree.Map[string, *storage.Document]
-	memory    int64         // what everything takes
+	memory    int64         // total memory usage
 	applied   storage.State // epoch and number of the last batch, and all counts
 }
 
 var _ storage.Store = (*store)(nil)
 
-func newStore(most int64) *store {
-	return &store{limits: Driver{}.Describe().Limits, most: most, epoch: 1, logs: make(map[storage.LogID]*log)}
+func newStore(limit int64) *store {
+	return &store{limits: Driver{}.Describe().Limits, limit: limit, epoch: 1, logs: make(map[storage.LogID]*log)}
 }
 
-// opening is how the store stands at the beginning of an epoch.
+// opening returns the store's state at the start of an epoch.
 func (s *store) opening() storage.Opening {
 	return storage.Opening{Epoch: s.epoch, Previous: s.applied, Class: storage.SurvivesNothing}
 }
@@ -75,7 +75,7 @@ func (s *store) Submit(b *storage.Batch, done func(error)) error {
 	return nil
 }
 
-// apply applies a batch that nothing speaks against.
+// apply applies a batch that has passed the plan's check.
 func (s *store) apply(b *storage.Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,9 +97,11 @@ func (s *store) apply(b *storage.Batch) {
 	s.applied.Epoch, s.applied.Number = b.Epoch, b.Number
 }
 
-// change applies an operation within a log, and keeps the store's figures in step.
+// change applies an operation to a log, and updates the store's totals.
 func (s *store) change(l *log, op *storage.Op) {
-	count, bytes, memory := l.count, l.bytes, l.memory
+	count := l.count
+	bytes := l.bytes
+	memory := l.memory
 	switch op.Kind {
 	case storage.Append:
 		l.append(op.Records)
@@ -115,7 +117,7 @@ func (s *store) change(l *log, op *storage.Op) {
 	s.count(l.count-count, l.bytes-bytes, l.memory-memory)
 }
 
-// count takes changes into the store's figures.
+// count adds to the store's totals.
 func (s *store) count(records, bytes int, memory int64) {
 	s.applied.Records += uint64(records)
 	s.applied.Bytes += uint64(bytes)
@@ -154,7 +156,7 @@ func (s *store) delete(key string) {
 	s.exchange(before, nil)
 }
 
-// exchange counts a document that went and one that came; both may be nil.
+// exchange updates the totals for a replaced document. Either may be nil.
 func (s *store) exchange(before, after *storage.Document) {
 	if before != nil {
 		s.applied.Documents--
@@ -170,7 +172,7 @@ func documentMemory(d *storage.Document) int64 {
 	return int64(documentOverhead + 2*len(d.Key) + len(d.Value))
 }
 
-// Sync implements [storage.Store]. What is done is as durable as it will ever be.
+// Sync implements [storage.Store]. It has nothing to do.
 func (s *store) Sync(context.Context) error { return nil }
 
 // Reopen implements [storage.Store].

@@ -1,9 +1,7 @@
-// Package exchange says what accounts offer to each other and what they take.
+// Package exchange resolves the exports and imports between accounts.
 //
-// [Resolve] holds the imports of all accounts against the exports of the others,
-// refuses what is not authorized, runs in a circle or cannot be rewritten, and turns
-// the rest into [Imports], the form in which the broker uses them: a [Stream] brings
-// messages of another account to local subjects, a [Service] takes requests from
-// local subjects to another account. The package decides; moving messages is
-// core/broker's.
+// [Resolve] checks the imports of all accounts against the exports of the others. It refuses those that are not
+// authorized, form a cycle or cannot be rewritten, and compiles the rest into [Imports]. A [Stream] brings messages of
+// another account to local subjects, and a [Service] forwards requests from local subjects to another account.
+// core/broker moves the messages.
 package exchange

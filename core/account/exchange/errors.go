@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Refusals of imports.
+// Errors of imports.
 var (
 	ErrNotAuthorized  = errors.New("import not authorized")
 	ErrExists         = errors.New("stream import already exists")
@@ -15,26 +15,27 @@ var (
 	ErrMissingAccount = errors.New("account not defined")
 )
 
-// ExportError says why an export is refused.
+// ExportError is the reason why an export is refused.
 type ExportError struct {
 	Account string
 	Export  *Export
-	Latency bool // it is about the export's latency
+	Latency bool // the error is in the export's latency settings
 	Err     error
 }
 
 func (e *ExportError) Error() string {
 	if e.Latency {
-		return fmt.Sprintf("Error adding service latency sampling for %q on subject %q: %v", e.Export.Subject, e.Export.Latency.Subject, e.Err)
+		return fmt.Sprintf("Error adding service latency sampling for %q on subject %q: %v",
+			e.Export.Subject, e.Export.Latency.Subject, e.Err)
 	}
 	return fmt.Sprintf("Error adding %s export %q: %v", e.Export.Kind, e.Export.Subject, e.Err)
 }
 
 func (e *ExportError) Unwrap() error { return e.Err }
 
-// ImportError says why an import is refused.
+// ImportError is the reason why an import is refused.
 type ImportError struct {
-	Account string // that imports
+	Account string // the importer
 	Import  *Import
 	Err     error
 }
@@ -51,8 +52,7 @@ func (e *ImportError) Error() string {
 
 func (e *ImportError) Unwrap() error { return e.Err }
 
-// DuplicateError says that two services of one account are imported to the same
-// subject.
+// DuplicateError means that two services of one account are imported to the same subject.
 type DuplicateError struct {
 	Local string
 	First *Import
@@ -63,8 +63,7 @@ func (e *DuplicateError) Error() string {
 		e.Local, e.First.Account, e.First.Subject)
 }
 
-// TransformError says that the local subject of an import does not go with the
-// imported one.
+// TransformError means that the local subject of an import is incompatible with the imported one.
 type TransformError struct {
 	Kind     Kind
 	From, To string
@@ -72,7 +71,8 @@ type TransformError struct {
 }
 
 func (e *TransformError) Error() string {
-	return fmt.Sprintf("failed to create mapping transform for %s import subject from %q to %q: %v", e.Kind, e.From, e.To, e.Err)
+	return fmt.Sprintf("failed to create mapping transform for %s import subject from %q to %q: %v",
+		e.Kind, e.From, e.To, e.Err)
 }
 
 func (e *TransformError) Unwrap() error { return e.Err }

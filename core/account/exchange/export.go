@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// Kind is what is exported and imported.
+// Kind is the kind of an export or import.
 type Kind uint8
 
 // The kinds.
@@ -18,7 +18,7 @@ const (
 	Services             // requests, from importers to the exporter
 )
 
-// String is the kind as configuration calls it.
+// String returns the kind's name in the configuration.
 func (k Kind) String() string {
 	if k == Services {
 		return "service"
@@ -26,70 +26,70 @@ func (k Kind) String() string {
 	return "stream"
 }
 
-// Response says how a service answers.
+// Response is the response type of a service.
 type Response uint8
 
-// The ways a service answers.
+// The response types.
 const (
-	Single  Response = iota // with one message
-	Several                 // with any number of messages, up to an empty one
-	Chunked                 // with a message in pieces, up to an empty one
+	Single  Response = iota // one message
+	Several                 // any number of messages, ended by an empty one
+	Chunked                 // one message in chunks, ended by an empty one
 )
 
-// DefaultThreshold is how long a service may take unless its export says otherwise.
+// DefaultThreshold is the default time that a service has to respond.
 const DefaultThreshold = 2 * time.Minute
 
 // Export offers subjects of an account to others.
 type Export struct {
 	Kind    Kind
-	Subject string // with wildcards or without
+	Subject string // may contain wildcards
 	// Accounts that may import; nil is every account.
 	Accounts []string
 	// TokenPosition is the token of Subject, from 1, that must be the importing
 	// account's name; 0 is none.
 	TokenPosition int
-	// Guard admits only importers that show a token that it knows; nil asks for none.
+	// Guard requires importers to have a valid token; nil requires none.
 	Guard *Guard
 
-	// The rest belongs to services.
+	// The remaining fields apply only to services.
 	Response   Response
 	Threshold  time.Duration // 0 means DefaultThreshold
 	Latency    *Latency
 	AllowTrace bool
 }
 
-// Latency says where the response times of a service are published.
+// Latency configures the publishing of a service's response times.
 type Latency struct {
 	Subject string
 	// Sampling in percent, 1 to 100; 0 when the headers of a request decide.
 	Sampling int
 }
 
-// Refusals of exports.
+// Errors of exports.
 var (
 	ErrTokenPosition  = errors.New("sublist: invalid subject")
 	ErrLatencySubject = errors.New("invalid publish subject")
 	ErrLatencyType    = errors.New("bad service response type")
 )
 
-// check finds what is wrong with an export by itself.
-func (e *Export) check(offering string) error {
+// check validates an export.
+func (e *Export) check(exporter string) error {
 	if e.TokenPosition != 0 && e.tokenOf(e.Subject) != "*" {
-		return &ExportError{Account: offering, Export: e, Err: ErrTokenPosition}
+		return &ExportError{Account: exporter, Export: e, Err: ErrTokenPosition}
 	}
 	if e.Latency == nil {
 		return nil
 	}
 	switch {
 	case !subject.ValidPublish(e.Latency.Subject), subject.Matches(e.Subject, e.Latency.Subject):
-		return &ExportError{Account: offering, Export: e, Latency: true, Err: ErrLatencySubject}
+		return &ExportError{Account: exporter, Export: e, Latency: true, Err: ErrLatencySubject}
 	case e.Response != Single:
-		return &ExportError{Account: offering, Export: e, Latency: true, Err: ErrLatencyType}
+		return &ExportError{Account: exporter, Export: e, Latency: true, Err: ErrLatencyType}
 	}
 	return nil
 }
 
-// tokenOf returns the token of a subject that has to name the importer.
+// tokenOf returns the token of a subject that must name the importer.
 func (e *Export) tokenOf(name string) string {
 	tokens := strings.Split(name, ".")
 	if e.TokenPosition < 1 || e.TokenPosition > len(tokens) {
@@ -98,7 +98,7 @@ func (e *Export) tokenOf(name string) string {
 	return tokens[e.TokenPosition-1]
 }
 
-// allows reports whether an account may import by this export.
+// allows reports whether the export authorizes an account's import.
 func (e *Export) allows(importer string, i *Import) bool {
 	if e.Accounts != nil && !slices.Contains(e.Accounts, importer) {
 		return false

@@ -7,12 +7,11 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// Guard says which tokens open a private export.
+// Guard defines the valid tokens of a private export.
 type Guard struct {
-	// Signers are the keys whose signature counts.
+	// Signers are the keys that may sign tokens.
 	Signers []string
-	// Revoked holds, by importing account, the time up to which tokens do not count any
-	// more; EveryAccount stands for all accounts.
+	// Revoked maps an importing account, or EveryAccount, to a time. Tokens issued up to that time are revoked.
 	Revoked map[string]time.Time
 }
 
@@ -22,11 +21,11 @@ const EveryAccount = "*"
 // Token lets one account import from a private export.
 type Token struct {
 	Signer  string
-	Subject string // that may be imported, with all that it covers
+	Subject string // the import's subject must be a subset of it
 	Issued  time.Time
 }
 
-// admits reports whether an import shows a token that the guard knows.
+// admits reports whether an import has a valid token.
 func (g *Guard) admits(importer string, i *Import) bool {
 	t := i.Token
 	return t != nil && slices.Contains(g.Signers, t.Signer) && subject.SubsetOf(i.Subject, t.Subject) &&

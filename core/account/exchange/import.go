@@ -7,28 +7,27 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 )
 
-// Import takes what another account offers.
+// Import subscribes an account to the export of another.
 type Import struct {
 	Kind    Kind
-	Account string // that exports
-	Subject string // as the exporter knows it
+	Account string // the exporter
+	Subject string // in the exporter's subject space
 	// To is the local subject, in which "*", in order, or $n stands for the n-th
 	// wildcard of Subject; empty means Subject.
 	To string
 	// Prefix is put before Subject instead, for streams only.
 	Prefix string
-	// Share tells a service about the requesting client.
+	// Share passes information about the requesting client to a service.
 	Share bool
-	// AllowTrace belongs to streams.
+	// AllowTrace applies only to streams.
 	AllowTrace bool
-	// Automatic imports are nobody's wish: one that would be refused is left out.
+	// Automatic marks an import that the server adds. If it is refused, it is left out without an error.
 	Automatic bool
-	// Token is what the exporter gave to the importer, nil when it gave nothing, or
-	// when the token's time is over.
+	// Token is the exporter's activation token, or nil if there is none or it has expired.
 	Token *Token
 }
 
-// local is the local subject as it is written.
+// local returns the local subject as configured.
 func (i *Import) local() string {
 	switch {
 	case i.To != "":
@@ -39,19 +38,17 @@ func (i *Import) local() string {
 	return i.Subject
 }
 
-// Rewriting goes between the subject of an exporter and that of an importer.
+// Rewriting translates between the exporter's and the importer's subjects.
 type Rewriting struct {
 	Remote, Local string             // patterns
-	toLocal       *mapping.Transform // nil for services that are asked with one subject
+	toLocal       *mapping.Transform // nil for a service with one fixed subject
 	toRemote      *mapping.Transform // likewise
 }
 
-// AppendLocal appends what the exporter's subject name is called by the importer of
-// a stream.
+// AppendLocal appends the importer's subject for name, a subject of the exporter's stream.
 func (r *Rewriting) AppendLocal(dst, name []byte) []byte { return r.toLocal.Append(dst, name) }
 
-// AppendRemote appends what the importer's subject name is called by the exporter.
-// Name may be a pattern within Local.
+// AppendRemote appends the exporter's subject for name, which may be a pattern within Local.
 func (r *Rewriting) AppendRemote(dst, name []byte) []byte {
 	if r.toRemote == nil {
 		return append(dst, r.Remote...)
@@ -59,7 +56,7 @@ func (r *Rewriting) AppendRemote(dst, name []byte) []byte {
 	return r.toRemote.Append(dst, name)
 }
 
-// rewriting works out how the subjects of an import correspond.
+// rewriting compiles the translation of an import's subjects.
 func (i *Import) rewriting() (*Rewriting, error) {
 	written := i.local()
 	from, to := i.Subject, written
@@ -75,7 +72,8 @@ func (i *Import) rewriting() (*Rewriting, error) {
 		return r, nil
 	}
 	var err error
-	if r.toLocal, err = mapping.CompileImport(i.Subject, destination); err == nil {
+	r.toLocal, err = mapping.CompileImport(i.Subject, destination)
+	if err == nil {
 		r.toRemote, err = mapping.Compile(r.Local, inverse(i.Subject, destination))
 	}
 	if err != nil {
@@ -84,7 +82,7 @@ func (i *Import) rewriting() (*Rewriting, error) {
 	return r, nil
 }
 
-// numbered is a local subject with its wildcards numbered from left to right.
+// numbered returns a local subject with its wildcards numbered from left to right.
 func numbered(local string) string {
 	if !strings.Contains(local, "*") {
 		return local
@@ -100,7 +98,7 @@ func numbered(local string) string {
 	return strings.Join(tokens, ".")
 }
 
-// starred is the pattern of the subjects that a destination makes.
+// starred returns the pattern of the subjects that a destination produces.
 func starred(destination string) string {
 	tokens, some := strings.Split(destination, "."), false
 	for i, token := range tokens {
@@ -114,13 +112,14 @@ func starred(destination string) string {
 	return strings.Join(tokens, ".")
 }
 
-// inverse is the destination that turns what destination makes of source back.
+// inverse returns the destination that reverses the mapping from source to destination.
 func inverse(source, destination string) string {
-	places := make(map[int]int) // wildcard of the source: wildcard of what is made
+	places := make(map[int]int) // source wildcard to destination wildcard
 	made := 0
 	for _, token := range strings.Split(destination, ".") {
 		if n, ok := mapping.WildcardIn(token); ok {
-			if made++; places[n] == 0 {
+			made++
+			if places[n] == 0 {
 				places[n] = made
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// Party is one account with what it offers and what it takes.
+// Party is one account with its exports and imports.
 type Party struct {
 	Name    string
 	Exports []*Export
@@ -24,33 +24,32 @@ type Service struct {
 	Export *Export
 }
 
-// Imports are what one account takes, ready for use. Immutable; nil takes nothing.
+// Imports are the resolved imports of one account. They are immutable; nil means none.
 type Imports struct {
 	Streams  []*Stream
 	Services []*Service
 }
 
-// Resolve holds the imports of all parties against their exports, in the order
-// given, and returns what each takes, by account, and everything that is refused:
-// *ExportError, *ImportError and *DuplicateError values.
+// Resolve checks the imports of all parties against their exports, in the given order. It returns the resolved imports
+// by account, and the refusals as *ExportError, *ImportError and *DuplicateError values.
 func Resolve(parties []*Party) (map[string]*Imports, []error) {
-	return ResolveAmong(parties, nobody{})
+	return ResolveAmong(parties, noOthers{})
 }
 
-// Others are the accounts around those that are resolved.
+// Others are the accounts outside those being resolved.
 type Others interface {
 	// Party returns an account, nil when there is none of that name.
 	Party(name string) *Party
-	// Taken returns what an account takes; nil is nothing.
+	// Taken returns an account's resolved imports, or nil.
 	Taken(name string) *Imports
 }
 
-type nobody struct{}
+type noOthers struct{}
 
-func (nobody) Party(string) *Party   { return nil }
-func (nobody) Taken(string) *Imports { return nil }
+func (noOthers) Party(string) *Party   { return nil }
+func (noOthers) Taken(string) *Imports { return nil }
 
-// ResolveAmong is Resolve for some accounts among others, which stay as they are.
+// ResolveAmong is like Resolve for a subset of the accounts. The others stay unchanged.
 func ResolveAmong(parties []*Party, others Others) (map[string]*Imports, []error) {
 	r := &resolver{others: others, parties: make(map[string]*Party, len(parties)), taken: make(map[string]*Imports)}
 	for _, p := range parties {
@@ -148,8 +147,7 @@ func (r *resolver) add(imports *Imports, importer string, i *Import) error {
 	return nil
 }
 
-// offer returns the export by which an account may import; nil when there is none.
-// An export of exactly that subject decides alone.
+// offer returns the export that authorizes an import, or nil. An export of exactly that subject takes precedence.
 func (p *Party) offer(importer string, i *Import) *Export {
 	var covering *Export
 	for _, e := range p.Exports {
@@ -167,13 +165,12 @@ func (p *Party) offer(importer string, i *Import) *Export {
 	return covering
 }
 
-// mostHops is how far a cycle is searched for.
-const mostHops = 1024
+// maxHops limits the search for a cycle.
+const maxHops = 1024
 
-// cycle follows the imports of an account that a subject comes from, or goes to,
-// and returns ErrCycle when they lead back to the importer.
+// cycle follows the chain of imports for a subject, and returns ErrCycle if it leads back to the importer.
 func (r *resolver) cycle(kind Kind, importer, at, name string, hops int) error {
-	if hops > mostHops {
+	if hops > maxHops {
 		return ErrCycleDepth
 	}
 	for _, next := range r.takenBy(at).hops(kind) {

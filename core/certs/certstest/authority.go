@@ -16,20 +16,20 @@ import (
 	"time"
 )
 
-// year is how long authorities and, by default, leafs are valid, beginning a
-// year before the test: long enough for clocks that tests move.
+// year is how long before and after now authorities and, by default, leaves are valid. That leaves room for tests that
+// move the clock.
 const year = 365 * 24 * time.Hour
 
 // Authority signs certificates. Its methods may be called from any goroutine.
 type Authority struct {
 	Certificate *x509.Certificate
-	// File holds the certificate in PEM, as ca_file wants it.
+	// File is the path of the certificate in PEM, for ca_file.
 	File string
 
 	key     crypto.Signer
 	above   []*x509.Certificate // intermediate authorities up to the root, this one first; empty for a root
 	dir     string
-	serials *atomic.Int64 // shared by a root and what is below it
+	serials *atomic.Int64 // shared by a root and its intermediates
 }
 
 // NewAuthority makes a self-signed authority.
@@ -41,9 +41,8 @@ func NewAuthority(tb testing.TB, commonName string) *Authority {
 	return a
 }
 
-// Below makes an authority that this one has signed. What it issues comes with
-// its certificate, so that peers need to know the root only. A responder other
-// than "" is the URL where its own status can be asked for.
+// Below makes an intermediate authority signed by a. Certificates that it issues include the chain, so peers need only
+// the root. responder, if not empty, is the OCSP URL for the intermediate's own status.
 func (a *Authority) Below(tb testing.TB, commonName, responder string) *Authority {
 	tb.Helper()
 	b := &Authority{dir: tb.TempDir(), serials: a.serials}
@@ -68,8 +67,7 @@ func authorityTemplate(commonName string, serial *big.Int) *x509.Certificate {
 	}
 }
 
-// complete gives the authority its key and certificate; without signer it signs
-// itself.
+// complete creates the authority's key and certificate. Without a signer, it is self-signed.
 func (a *Authority) complete(tb testing.TB, template, issuer *x509.Certificate, signer crypto.Signer) {
 	tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -87,25 +85,29 @@ func (a *Authority) complete(tb testing.TB, template, issuer *x509.Certificate, 
 
 func (a *Authority) serial() *big.Int { return big.NewInt(a.serials.Add(1)) }
 
-// Pair is the authority as what its own issuer has signed, for a Responder.
+// Pair returns the authority's own certificate and key, for a Responder.
 func (a *Authority) Pair() *Pair {
-	return &Pair{Certificate: tls.Certificate{Certificate: [][]byte{a.Certificate.Raw}, PrivateKey: a.key, Leaf: a.Certificate}, CertFile: a.File}
+	return &Pair{
+		Certificate: tls.Certificate{Certificate: [][]byte{a.Certificate.Raw}, PrivateKey: a.key, Leaf: a.Certificate},
+		CertFile:    a.File,
+	}
 }
 
-// Pool holds the authority alone.
+// Pool returns a pool with only this authority.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.Certificate)
 	return pool
 }
 
-// Client is what a client of localhost needs that trusts this authority; pair is
-// the certificate it shows when it is asked for one, whomever the server trusts,
-// nil for none.
+// Client returns the configuration of a client of localhost that trusts this authority. pair, if not nil, is its client
+// certificate, which it presents regardless of the CAs that the server accepts.
 func (a *Authority) Client(pair *Pair) *tls.Config {
 	c := &tls.Config{RootCAs: a.Pool(), ServerName: "localhost"}
 	if pair != nil {
-		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair.Certificate, nil }
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return &pair.Certificate, nil
+		}
 	}
 	return c
 }
@@ -127,7 +129,9 @@ func (a *Authority) Issue(tb testing.TB, l Leaf) *Pair {
 	return pair
 }
 
-func sign(tb testing.TB, template, issuer *x509.Certificate, key crypto.PublicKey, signer crypto.Signer) *x509.Certificate {
+func sign(
+	tb testing.TB, template, issuer *x509.Certificate, key crypto.PublicKey, signer crypto.Signer,
+) *x509.Certificate {
 	tb.Helper()
 	der, err := x509.CreateCertificate(rand.Reader, template, issuer, key, signer)
 	if err != nil {

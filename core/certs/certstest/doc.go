@@ -1,4 +1,3 @@
-// Package certstest makes certificates for tests: authorities, leafs of every kind that a handshake can meet (right, expired, for another
-// name, with any subject and any alternative names), and a responder that says which of them were revoked. Everything is made in memory
-// and in directories that the test removes; nothing is meant to be kept.
+// Package certstest makes certificates for tests: authorities, leaf certificates (valid, expired, or with any subject
+// and alternative names), and an OCSP responder. Its files are in the test's temporary directories.
 package certstest

@@ -15,23 +15,21 @@ import (
 	"time"
 )
 
-// Leaf says what a certificate of a server or a client is to look like. The zero
-// value is valid now and names nobody.
+// Leaf describes a server or client certificate. The zero value is valid now and has no names.
 type Leaf struct {
-	// Subject from the most specific part on, as people write it: "CN=www", "O=Org".
-	// A part of several attributes joins them by "+". See subjectTypes for the types.
+	// Subject lists the parts, most specific first: "CN=www", "O=Org". A multi-valued part joins its attributes with
+	// "+". See subjectTypes for the types.
 	Subject   []string
 	Emails    []string
 	DNS       []string
 	URIs      []string
 	Addresses []string // IP addresses
-	// NotBefore and NotAfter are by default a year from now, back and ahead.
+	// NotBefore and NotAfter default to a year before and after now.
 	NotBefore, NotAfter time.Time
-	// Responder is the URL where it can be asked whether the certificate was revoked,
-	// and MustStaple demands that its owner does.
+	// Responder is the certificate's OCSP URL. MustStaple adds the must-staple extension.
 	Responder  string
 	MustStaple bool
-	// RSA makes the key an RSA key instead of one on an elliptic curve.
+	// RSA selects an RSA key instead of an ECDSA one.
 	RSA bool
 }
 
@@ -40,7 +38,7 @@ func Localhost() Leaf {
 	return Leaf{Subject: []string{"CN=localhost"}, DNS: []string{"localhost"}, Addresses: []string{"127.0.0.1", "::1"}}
 }
 
-// Expired is Localhost of yesterday.
+// Expired is like Localhost, but expired a day ago.
 func Expired() Leaf {
 	l := Localhost()
 	l.NotAfter = time.Now().Add(-24 * time.Hour)
@@ -50,7 +48,7 @@ func Expired() Leaf {
 // Named is the certificate of a client with this subject and nothing else.
 func Named(subject ...string) Leaf { return Leaf{Subject: subject} }
 
-// extensionFeature is the demand for a staple: TLS feature 5 (RFC 7633).
+// extensionFeature is the must-staple extension: TLS feature 5 (RFC 7633).
 var extensionFeature = pkix.Extension{
 	Id:    asn1.ObjectIdentifier{1, 3, 6, 1, 5, 5, 7, 1, 24},
 	Value: []byte{0x30, 0x03, 0x02, 0x01, 0x05},

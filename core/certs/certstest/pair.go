@@ -19,19 +19,18 @@ type Pair struct {
 	KeyFile     string
 }
 
-// Fields are cert_file and key_file as a tls block has them.
+// Fields returns cert_file and key_file in the syntax of a tls block.
 func (p *Pair) Fields() string {
 	return fmt.Sprintf("cert_file: %q, key_file: %q", p.CertFile, p.KeyFile)
 }
 
-// Pin is the sum of the public key as pinned_certs writes it.
+// Pin returns the digest of the public key, for pinned_certs.
 func (p *Pair) Pin() string {
 	sum := sha256.Sum256(p.Certificate.Leaf.RawSubjectPublicKeyInfo)
 	return hex.EncodeToString(sum[:])
 }
 
-// Renew puts another pair into the files of this one, as whoever renews
-// certificates does.
+// Renew overwrites this pair's files with another pair, as a certificate renewal does.
 func (p *Pair) Renew(tb testing.TB, with *Pair) {
 	tb.Helper()
 	with.writeTo(tb, p.CertFile, p.KeyFile)
@@ -56,8 +55,7 @@ func certificatePEM(chain ...[]byte) []byte {
 	return text
 }
 
-// write replaces a file as a whole: a server that reads it at that moment finds
-// the old or the new contents.
+// write replaces a file atomically.
 func write(tb testing.TB, file string, contents []byte) {
 	tb.Helper()
 	if err := fsync.WriteShared(file, contents); err != nil {

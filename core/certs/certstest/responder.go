@@ -14,11 +14,10 @@ import (
 	"golang.org/x/crypto/ocsp"
 )
 
-// Responder answers over HTTP which certificates of an authority were revoked.
-// Without being told otherwise it finds all of them good, for an hour. Its methods
-// may be called from any goroutine.
+// Responder is an OCSP responder for one authority. By default it reports every certificate as good for an hour. It is
+// safe for concurrent use.
 type Responder struct {
-	// URL is where it is asked.
+	// URL is the responder's address.
 	URL string
 
 	authority *Authority
@@ -36,44 +35,44 @@ type Responder struct {
 // test.
 func NewResponder(tb testing.TB, a *Authority) *Responder {
 	tb.Helper()
-	r := &Responder{authority: a, statuses: make(map[string]int), validity: time.Hour, now: time.Now, changed: make(chan struct{})}
+	r := &Responder{
+		authority: a, statuses: make(map[string]int), validity: time.Hour, now: time.Now, changed: make(chan struct{}),
+	}
 	server := httptest.NewServer(r)
 	tb.Cleanup(server.Close)
 	r.URL = server.URL
 	return r
 }
 
-// Set says what is answered about a certificate from now on: ocsp.Good,
-// ocsp.Revoked or ocsp.Unknown.
+// Set sets the status of a certificate: ocsp.Good, ocsp.Revoked or ocsp.Unknown.
 func (r *Responder) Set(p *Pair, status int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.statuses[p.Certificate.Leaf.SerialNumber.String()] = status
 }
 
-// Valid sets how long answers hold; 0 leaves that open.
+// Valid sets the lifetime of responses; 0 omits NextUpdate.
 func (r *Responder) Valid(d time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.validity = d
 }
 
-// Clock sets what the responder takes the time from.
+// Clock sets the responder's clock.
 func (r *Responder) Clock(now func() time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.now = now
 }
 
-// Fail answers every question with an HTTP status, until it is called with 0.
+// Fail makes every request fail with an HTTP status, until it is called with 0.
 func (r *Responder) Fail(code int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failure = code
 }
 
-// Asked returns how many questions were asked, and a channel that is closed with
-// the next one.
+// Asked returns the number of requests so far, and a channel that the next one closes.
 func (r *Responder) Asked() (int, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,7 +92,7 @@ func (r *Responder) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		http.Error(w, "told to fail", r.failure)
 		return
 	}
-	question, err := readQuestion(request)
+	question, err := readRequest(request)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -118,13 +117,12 @@ func (r *Responder) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/ocsp-response")
-	// A caller that has gone needs no answer.
+	// A write error means that the client has disconnected.
 	_, _ = w.Write(answer)
 }
 
-// readQuestion reads a question in either form: as the body, or base64 in the
-// path (RFC 6960, appendix A).
-func readQuestion(request *http.Request) (*ocsp.Request, error) {
+// readRequest reads a request from the body, or from the path in base64 (RFC 6960, appendix A).
+func readRequest(request *http.Request) (*ocsp.Request, error) {
 	if request.Method == http.MethodPost {
 		raw, err := io.ReadAll(request.Body)
 		if err != nil {

@@ -1,6 +1,6 @@
 package api
 
-// AccountInfo is what an account uses of JetStream, and may use.
+// AccountInfo is an account's JetStream usage and limits.
 type AccountInfo struct {
 	Usage
 	Domain string           `json:"domain,omitempty"`
@@ -8,7 +8,7 @@ type AccountInfo struct {
 	Tiers  map[string]Usage `json:"tiers,omitempty"` // by "R" and the number of replicas
 }
 
-// Usage is what an account, or a tier of it, uses and may use. Sizes are in bytes.
+// Usage is the usage and limits of an account or tier. Sizes are in bytes.
 type Usage struct {
 	Memory          uint64 `json:"memory"`
 	Storage         uint64 `json:"storage"`
@@ -19,7 +19,7 @@ type Usage struct {
 	Limits          Limits `json:"limits"`
 }
 
-// Limits bound what an account, or a tier of it, may use. -1 is no limit.
+// Limits are the limits of an account or tier. -1 is no limit.
 type Limits struct {
 	MaxMemory            int64 `json:"max_memory"`
 	MaxStorage           int64 `json:"max_storage"`
@@ -31,7 +31,7 @@ type Limits struct {
 	MaxBytesRequired     bool  `json:"max_bytes_required"`
 }
 
-// Unlimited is what an account may use for which nothing is configured.
+// Unlimited returns the limits of an account that has none configured.
 func Unlimited() Limits {
 	return Limits{
 		MaxMemory: -1, MaxStorage: -1, MaxStreams: -1, MaxConsumers: -1, MaxAckPending: -1,

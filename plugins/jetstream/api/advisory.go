@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// Advisory is what every advisory begins with.
+// Advisory holds the common fields of all advisories.
 type Advisory struct {
 	Type   string    `json:"type"`
 	ID     string    `json:"id"`
@@ -10,14 +10,14 @@ type Advisory struct {
 	Domain string    `json:"domain,omitempty"`
 }
 
-// StreamActionAdvisory tells that a stream was created, updated or deleted.
+// StreamActionAdvisory reports that a stream was created, updated or deleted.
 type StreamActionAdvisory struct {
 	Advisory
 	Stream string `json:"stream"`
 	Action string `json:"action"` // create, modify, delete
 }
 
-// BatchAbandonedAdvisory tells that messages that were to be stored together never will be.
+// BatchAbandonedAdvisory reports that a batch of messages was abandoned.
 type BatchAbandonedAdvisory struct {
 	Advisory
 	Account string `json:"account,omitempty"` // in the system account only
@@ -26,14 +26,14 @@ type BatchAbandonedAdvisory struct {
 	Reason  string `json:"reason"` // timeout, large, incomplete, unsupported
 }
 
-// LimitAdvisory tells that requests to the API were dropped, since too many were waiting.
+// LimitAdvisory reports that API requests were dropped because too many were queued.
 type LimitAdvisory struct {
 	Advisory
 	Server  string `json:"server"`
 	Dropped int    `json:"dropped"`
 }
 
-// AuditAdvisory tells of a request to the API and its answer.
+// AuditAdvisory reports an API request and its response.
 type AuditAdvisory struct {
 	Advisory
 	Server   string      `json:"server"`
@@ -43,13 +43,13 @@ type AuditAdvisory struct {
 	Response string      `json:"response"`
 }
 
-// ClientInfo says who did something.
+// ClientInfo identifies the client that made a request.
 type ClientInfo struct {
 	Start     time.Time     `json:"start,omitzero"`
 	Host      string        `json:"host,omitempty"`
 	ID        uint64        `json:"id,omitempty"`
 	Account   string        `json:"acc,omitempty"`
-	Service   string        `json:"svc,omitempty"` // the account that was asked, if it is another one
+	Service   string        `json:"svc,omitempty"` // the service's account, if it is another one
 	User      string        `json:"user,omitempty"`
 	Name      string        `json:"name,omitempty"`
 	Lang      string        `json:"lang,omitempty"`
@@ -65,7 +65,7 @@ type ClientInfo struct {
 	Type      string        `json:"client_type,omitempty"`
 }
 
-// SnapshotCreateAdvisory tells that somebody begins to copy a stream.
+// SnapshotCreateAdvisory reports the start of a stream's snapshot.
 type SnapshotCreateAdvisory struct {
 	Advisory
 	Stream string      `json:"stream"`
@@ -73,7 +73,7 @@ type SnapshotCreateAdvisory struct {
 	Client *ClientInfo `json:"client"`
 }
 
-// SnapshotCompleteAdvisory tells that this is over.
+// SnapshotCompleteAdvisory reports the end of a stream's snapshot.
 type SnapshotCompleteAdvisory struct {
 	Advisory
 	Stream string      `json:"stream"`
@@ -83,14 +83,14 @@ type SnapshotCompleteAdvisory struct {
 	Error  string      `json:"error,omitempty"`
 }
 
-// RestoreCreateAdvisory tells that somebody begins to bring a copy of a stream.
+// RestoreCreateAdvisory reports the start of a stream's restore.
 type RestoreCreateAdvisory struct {
 	Advisory
 	Stream string      `json:"stream"`
 	Client *ClientInfo `json:"client"`
 }
 
-// RestoreCompleteAdvisory tells that this is over.
+// RestoreCompleteAdvisory reports the end of a stream's restore.
 type RestoreCompleteAdvisory struct {
 	Advisory
 	Stream string      `json:"stream"`

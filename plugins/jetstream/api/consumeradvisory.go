@@ -9,20 +9,20 @@ type ConsumerEvent struct {
 	Consumer string `json:"consumer"`
 }
 
-// ConsumerActionAdvisory tells that a consumer was created or deleted.
+// ConsumerActionAdvisory reports that a consumer was created or deleted.
 type ConsumerActionAdvisory struct {
 	ConsumerEvent
 	Action string `json:"action"`
 }
 
-// ConsumerPauseAdvisory tells that a consumer was paused, or goes on.
+// ConsumerPauseAdvisory reports that a consumer was paused or resumed.
 type ConsumerPauseAdvisory struct {
 	ConsumerEvent
 	Paused     bool      `json:"paused"`
 	PauseUntil time.Time `json:"pause_until"`
 }
 
-// ConsumerPinnedAdvisory tells that all messages go to one client from now on.
+// ConsumerPinnedAdvisory reports that a priority group was pinned to a client.
 type ConsumerPinnedAdvisory struct {
 	ConsumerEvent
 	Account string `json:"account"`
@@ -30,7 +30,7 @@ type ConsumerPinnedAdvisory struct {
 	ID      string `json:"pinned_id"`
 }
 
-// ConsumerUnpinnedAdvisory tells that clients compete again.
+// ConsumerUnpinnedAdvisory reports that a priority group is no longer pinned.
 type ConsumerUnpinnedAdvisory struct {
 	ConsumerEvent
 	Account string `json:"account"`
@@ -38,7 +38,7 @@ type ConsumerUnpinnedAdvisory struct {
 	Reason  string `json:"reason"`
 }
 
-// ConsumerMaxDeliverAdvisory tells that a message was delivered as often as it may be.
+// ConsumerMaxDeliverAdvisory reports that a message has reached its delivery limit.
 type ConsumerMaxDeliverAdvisory struct {
 	ConsumerEvent
 	StreamSeq  uint64 `json:"stream_seq"`
@@ -52,22 +52,22 @@ type ConsumerDelivery struct {
 	Deliveries  uint64 `json:"deliveries"` // so far
 }
 
-// ConsumerNakAdvisory tells that a client wants a message again.
+// ConsumerNakAdvisory reports that a client has asked for a redelivery.
 type ConsumerNakAdvisory struct {
 	ConsumerEvent
 	ConsumerDelivery
 }
 
-// ConsumerTerminatedAdvisory tells that a message is settled though nobody is done with it.
+// ConsumerTerminatedAdvisory reports that a message's delivery was terminated without an acknowledgement.
 type ConsumerTerminatedAdvisory struct {
 	ConsumerEvent
 	ConsumerDelivery
 	Reason string `json:"reason,omitempty"`
 }
 
-// ConsumerAckAdvisory is a sample of how long messages take.
+// ConsumerAckAdvisory is a sample of the time until an acknowledgement.
 type ConsumerAckAdvisory struct {
 	ConsumerEvent
 	ConsumerDelivery
-	Delay time.Duration `json:"ack_time"` // from the delivery on
+	Delay time.Duration `json:"ack_time"` // since the delivery
 }

@@ -9,15 +9,14 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// Bounds of what a configuration says.
+// Limits of a consumer's configuration.
 const (
 	maxPriorityGroup       = 16
 	smallestHeartbeat      = 100 * time.Millisecond
 	smallestRequestExpires = time.Millisecond
 )
 
-// Check tells what is wrong with a configuration that is complete. What comes first in the order of the
-// API is told first.
+// Check validates a completed configuration. It returns the first error, in the order that the API defines.
 func (c *ConsumerConfig) Check(place *ConsumerPlace) error {
 	for _, check := range []func(*ConsumerConfig, *ConsumerPlace) error{
 		(*ConsumerConfig).checkNames,
@@ -75,7 +74,7 @@ func (c *ConsumerConfig) checkTimers(*ConsumerPlace) error {
 	return nil
 }
 
-// checkFlowControlAcks is about consumers whose client acknowledges by answering flow control.
+// checkFlowControlAcks checks consumers whose client acknowledges by responding to flow control.
 func (c *ConsumerConfig) checkFlowControlAcks(*ConsumerPlace) error {
 	switch {
 	case c.AckPolicy != AckFlowControl:
@@ -105,7 +104,7 @@ func (c *ConsumerConfig) checkRetries(*ConsumerPlace) error {
 	return nil
 }
 
-// checkMode is about what only push or only pull consumers may have.
+// checkMode checks the options that only push or only pull consumers may have.
 func (c *ConsumerConfig) checkMode(place *ConsumerPlace) error {
 	if c.Push() {
 		return c.checkPush(place)
@@ -203,11 +202,14 @@ func (c *ConsumerConfig) checkFilters(*ConsumerPlace) error {
 	return nil
 }
 
-// checkStart is about the options that say where delivery begins: exactly those that the policy needs are set.
+// checkStart checks that exactly the start options that the deliver policy needs are set.
 func (c *ConsumerConfig) checkStart(*ConsumerPlace) error {
-	policy := [...]string{"all", "last", "new", "by start sequence", "by start time", "last per subject"}[c.DeliverPolicy]
+	policy := [...]string{
+		"all", "last", "new", "by start sequence", "by start time", "last per subject",
+	}[c.DeliverPolicy]
 	wrong := func(option, state string) error {
-		return ErrConsumerInvalidPolicy.With("consumer delivery policy is deliver " + policy + ", but optional " + option + " is " + state)
+		return ErrConsumerInvalidPolicy.With("consumer delivery policy is deliver " + policy + ", but optional " +
+			option + " is " + state)
 	}
 	const missing, extra = "not set", "also set"
 	switch bySequence, byTime := c.DeliverPolicy == DeliverByStartSequence, c.DeliverPolicy == DeliverByStartTime; {
@@ -216,7 +218,7 @@ func (c *ConsumerConfig) checkStart(*ConsumerPlace) error {
 	case byTime && c.StartTime == nil:
 		return wrong("start time", missing)
 	case byTime && c.StartSequence != 0:
-		return wrong("start start sequence", extra) // sic: clients know it so
+		return wrong("start start sequence", extra) // sic: clients expect this text
 	case !bySequence && c.StartSequence != 0:
 		return wrong("start sequence", extra)
 	case !byTime && c.StartTime != nil:
@@ -246,7 +248,7 @@ func (c *ConsumerConfig) checkRest(*ConsumerPlace) error {
 	return nil
 }
 
-// SampleRate is how many of a hundred acknowledgements are reported.
+// SampleRate returns the percentage of acknowledgements that are reported.
 func (c *ConsumerConfig) SampleRate() (int, error) {
 	if c.SampleFreq == "" {
 		return 0, nil

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Complete fills in what the configuration leaves open and corrects what is out of range. If
-// the client is pedantic it refuses to correct anything that the client has written.
+// Complete fills in defaults and corrects values that are out of range. If pedantic, it returns an error instead of
+// correcting a value that the client has set.
 func (c *ConsumerConfig) Complete(place *ConsumerPlace, pedantic bool) error {
 	correct := correction{pedantic: pedantic}
 	if c.MaxDeliver == 0 {
@@ -45,8 +45,8 @@ func (c *ConsumerConfig) Complete(place *ConsumerPlace, pedantic bool) error {
 	return correct.refused
 }
 
-// completeAcks fills in how long and for how many acknowledgements the consumer waits, and
-// what else the stream wants its consumers to say.
+// completeAcks fills in the ack wait, the limit of pending acknowledgements, and the defaults from the stream's
+// consumer limits.
 func (c *ConsumerConfig) completeAcks(correct *correction, place *ConsumerPlace) {
 	if c.AckWait == 0 && (c.AckPolicy == AckExplicit || c.AckPolicy == AckAll) {
 		c.AckWait = defaultAckWait
@@ -56,10 +56,12 @@ func (c *ConsumerConfig) completeAcks(correct *correction, place *ConsumerPlace)
 	}
 	limits := &place.Stream.ConsumerLimits
 	if c.MaxAckPending == 0 && limits.MaxAckPending > 0 {
-		replace(correct, &c.MaxAckPending, limits.MaxAckPending, "max_ack_pending must be set if it's configured in stream limits")
+		replace(correct, &c.MaxAckPending, limits.MaxAckPending,
+			"max_ack_pending must be set if it's configured in stream limits")
 	}
 	if c.InactiveThreshold == 0 && limits.InactiveThreshold > 0 {
-		replace(correct, &c.InactiveThreshold, limits.InactiveThreshold, "inactive_threshold must be set if it's configured in stream limits")
+		replace(correct, &c.InactiveThreshold, limits.InactiveThreshold,
+			"inactive_threshold must be set if it's configured in stream limits")
 	}
 	if c.MaxAckPending == 0 && c.AckPolicy != AckNone {
 		c.MaxAckPending = defaultMaxAckPending
@@ -69,14 +71,13 @@ func (c *ConsumerConfig) completeAcks(correct *correction, place *ConsumerPlace)
 	}
 }
 
-// correction is the correcting of a configuration. For pedantic clients it ends with the first
-// value that would have to be corrected.
+// correction tracks the correcting of a configuration. In pedantic mode it records the first value that needs one.
 type correction struct {
 	pedantic bool
 	refused  error
 }
 
-// replace puts a better value in place of what the client wrote. The text tells a pedantic one why.
+// replace corrects a field. In pedantic mode it records an error with the text instead.
 func replace[T any](c *correction, field *T, value T, text string) {
 	switch {
 	case !c.pedantic:
@@ -92,7 +93,7 @@ func atLeast[T cmp.Ordered](c *correction, field *T, least T, text string) {
 	}
 }
 
-// inUTC leaves the zero time alone, which stands for none.
+// inUTC converts a time to UTC, and keeps the zero time.
 func inUTC(t time.Time) time.Time {
 	if t.IsZero() {
 		return time.Time{}

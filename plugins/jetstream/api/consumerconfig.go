@@ -2,9 +2,8 @@ package api
 
 import "time"
 
-// ConsumerConfig is how a consumer behaves, as clients write and read it. What the
-// fields default to and which go together: [ConsumerConfig.Complete] and
-// [ConsumerConfig.Check].
+// ConsumerConfig is the configuration of a consumer. [ConsumerConfig.Complete] fills in its defaults, and
+// [ConsumerConfig.Check] validates it.
 type ConsumerConfig struct {
 	Durable     string `json:"durable_name,omitempty"`
 	Name        string `json:"name,omitempty"`
@@ -27,13 +26,13 @@ type ConsumerConfig struct {
 	FlowControl    bool            `json:"flow_control,omitempty"`
 	HeadersOnly    bool            `json:"headers_only,omitempty"`
 
-	// Of pull consumers: how many requests wait, and how large one may be.
+	// For pull consumers: the limits on waiting requests and on each request.
 	MaxWaiting        int           `json:"max_waiting,omitempty"`
 	MaxRequestBatch   int           `json:"max_batch,omitempty"`
 	MaxRequestExpires time.Duration `json:"max_expires,omitempty"`
 	MaxRequestBytes   int           `json:"max_bytes,omitempty"`
 
-	// Of push consumers. One with a deliver subject is a push consumer.
+	// For push consumers, which are those with a deliver subject.
 	DeliverSubject string        `json:"deliver_subject,omitempty"`
 	DeliverGroup   string        `json:"deliver_group,omitempty"`
 	IdleHeartbeat  time.Duration `json:"idle_heartbeat,omitempty"`
@@ -50,14 +49,14 @@ type ConsumerConfig struct {
 
 	PriorityGroups []string       `json:"priority_groups,omitempty"`
 	PriorityPolicy PriorityPolicy `json:"priority_policy,omitempty"`
-	// PriorityTimeout is how long a client stays pinned that asks for nothing.
+	// PriorityTimeout is how long an idle client stays pinned.
 	PriorityTimeout time.Duration `json:"priority_timeout,omitempty"`
 }
 
-// Push reports whether messages are sent without having been asked for.
+// Push reports whether this is a push consumer.
 func (c *ConsumerConfig) Push() bool { return c.DeliverSubject != "" }
 
-// Start is the time from which on messages are wanted, zero if there is none.
+// Start returns the start time, or the zero time if there is none.
 func (c *ConsumerConfig) Start() time.Time {
 	if c.StartTime == nil {
 		return time.Time{}
@@ -65,7 +64,7 @@ func (c *ConsumerConfig) Start() time.Time {
 	return *c.StartTime
 }
 
-// Filters are the subjects that the consumer wants, none if it wants all.
+// Filters returns the filter subjects, or none for an unfiltered consumer.
 func (c *ConsumerConfig) Filters() []string {
 	if c.FilterSubject != "" {
 		return []string{c.FilterSubject}

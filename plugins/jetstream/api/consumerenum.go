@@ -1,6 +1,6 @@
 package api
 
-// DeliverPolicy says with which message a consumer begins.
+// DeliverPolicy selects a consumer's first message.
 type DeliverPolicy uint8
 
 // The deliver policies.
@@ -13,7 +13,7 @@ const (
 	DeliverLastPerSubject
 )
 
-// AckPolicy says what settles a message.
+// AckPolicy defines what acknowledges a message.
 type AckPolicy uint8
 
 // The ack policies.
@@ -21,10 +21,10 @@ const (
 	AckNone        AckPolicy = iota // its delivery
 	AckAll                          // an acknowledgement of it or of a later one
 	AckExplicit                     // an acknowledgement of its own
-	AckFlowControl                  // an answer to flow control that came after it
+	AckFlowControl                  // a response to later flow control
 )
 
-// ReplayPolicy says how fast stored messages are delivered.
+// ReplayPolicy sets the rate at which stored messages are delivered.
 type ReplayPolicy uint8
 
 // The replay policies.
@@ -33,14 +33,14 @@ const (
 	ReplayOriginal              // at the pace at which they were stored
 )
 
-// PriorityPolicy says which of several pull requests is served.
+// PriorityPolicy selects which of several pull requests is served.
 type PriorityPolicy uint8
 
 // The priority policies.
 const (
-	PriorityNone        PriorityPolicy = iota // each in its turn
-	PriorityOverflow                          // those whose conditions hold
-	PriorityPinned                            // those of one client, as long as it keeps asking
+	PriorityNone        PriorityPolicy = iota // round-robin
+	PriorityOverflow                          // those whose thresholds are met
+	PriorityPinned                            // those of one client, while it keeps pulling
 	PriorityPrioritized                       // those with the lowest number
 )
 
@@ -51,7 +51,7 @@ var (
 	priorityPolicies = words{"none", "overflow", "pinned_client", "prioritized"}
 )
 
-// String is the name in the API.
+// String returns the name in the API.
 func (p DeliverPolicy) String() string  { return deliverPolicies[p] }
 func (p AckPolicy) String() string      { return ackPolicies[p] }
 func (p ReplayPolicy) String() string   { return replayPolicies[p] }

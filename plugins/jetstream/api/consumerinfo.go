@@ -2,7 +2,7 @@ package api
 
 import "time"
 
-// ConsumerInfo is what is told about a consumer.
+// ConsumerInfo is the configuration and state of a consumer.
 type ConsumerInfo struct {
 	Stream         string          `json:"stream_name"`
 	Name           string          `json:"name"`
@@ -16,7 +16,7 @@ type ConsumerInfo struct {
 	NumPending     uint64          `json:"num_pending"`       // messages never delivered
 	Cluster        *ClusterInfo    `json:"cluster,omitempty"` // nil on a single server
 
-	PushBound      bool                 `json:"push_bound,omitempty"` // somebody listens at the deliver subject
+	PushBound      bool                 `json:"push_bound,omitempty"` // the deliver subject has a subscriber
 	Paused         bool                 `json:"paused,omitempty"`
 	PauseRemaining time.Duration        `json:"pause_remaining,omitempty"`
 	Time           time.Time            `json:"ts"`
@@ -45,14 +45,14 @@ type SelectionInfo struct {
 	Slowed  string // how the account's budget of memory slows the consumer; empty normally
 }
 
-// SequencePair is a place in the order of a consumer and in that of its stream.
+// SequencePair is a position as a consumer sequence and a stream sequence.
 type SequencePair struct {
 	Consumer   uint64    `json:"consumer_seq"`
 	Stream     uint64    `json:"stream_seq"`
 	LastActive time.Time `json:"last_active,omitzero"`
 }
 
-// PriorityGroupState tells who is pinned in a priority group.
+// PriorityGroupState names the pinned client of a priority group.
 type PriorityGroupState struct {
 	Group          string    `json:"group"`
 	PinnedClientID string    `json:"pinned_client_id,omitempty"`

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// RequiredLevel is the lowest level of the API at which the consumer can be served.
+// RequiredLevel returns the lowest API level that supports the consumer.
 func (c *ConsumerConfig) RequiredLevel() int {
 	switch {
 	case c.AckPolicy == AckFlowControl:
@@ -18,18 +18,18 @@ func (c *ConsumerConfig) RequiredLevel() int {
 	return 0
 }
 
-// Stamp writes into the metadata what the server keeps there.
+// Stamp adds the server's stored keys to the metadata.
 func (c *ConsumerConfig) Stamp() { c.Metadata = stampedMetadata(c.Metadata, c.RequiredLevel()) }
 
-// Described is the configuration as answers about one consumer have it: with version and level of the server.
+// Described returns the configuration for a response, with the server's version and level in its metadata.
 func (c *ConsumerConfig) Described(version string) *ConsumerConfig {
 	described := *c
 	described.Metadata = DescribedMetadata(c.Metadata, version)
 	return &described
 }
 
-// Same reports whether two complete configurations are the same but for the metadata that the server writes, and for
-// how long the consumer is paused, which only a request of its own changes.
+// Same reports whether two completed configurations are equal. It ignores the server's metadata, and PauseUntil, which
+// only a pause request changes.
 func (c *ConsumerConfig) Same(other *ConsumerConfig) bool {
 	return bytes.Equal(c.identity(), other.identity())
 }

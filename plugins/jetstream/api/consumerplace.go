@@ -2,8 +2,8 @@ package api
 
 import "time"
 
-// ConsumerPlace is what the configuration of a consumer has to fit into: its stream, and the limits
-// of the account and the server.
+// ConsumerPlace is the context in which a consumer's configuration is checked: its stream, and the limits of the
+// account and the server.
 type ConsumerPlace struct {
 	Stream *StreamConfig
 	// MaxAckPending is the lower of the limits of account and server, 0 if there is none.

@@ -10,7 +10,7 @@ type ConsumerCreateRequest struct {
 	Pedantic bool           `json:"pedantic,omitempty"` // nothing in the configuration may be corrected
 }
 
-// ConsumerAction says what a create request may do.
+// ConsumerAction restricts a create request to creating or to updating.
 type ConsumerAction uint8
 
 const (
@@ -38,12 +38,12 @@ type ConsumerPauseRequest struct {
 	PauseUntil time.Time `json:"pause_until"`
 }
 
-// ConsumerUnpinRequest takes the pin from the client that has it.
+// ConsumerUnpinRequest unpins the client of a priority group.
 type ConsumerUnpinRequest struct {
 	Group string `json:"group"`
 }
 
-// ConsumerResetRequest moves a consumer to a sequence, with 0 to behind what is settled.
+// ConsumerResetRequest moves a consumer to a sequence; 0 means just after the ack floor.
 type ConsumerResetRequest struct {
 	Sequence uint64 `json:"seq"`
 }

@@ -2,13 +2,13 @@ package api
 
 import "time"
 
-// Most consumers that one answer has.
+// The page sizes of consumer listings.
 const (
 	ConsumerNamesLimit = 1024
 	ConsumerListLimit  = 256
 )
 
-// ConsumerResponse answers with a consumer: that was asked for or created.
+// ConsumerResponse is the response to an info or create request.
 type ConsumerResponse struct {
 	Response
 	*ConsumerInfo

@@ -1,15 +1,15 @@
 package api
 
-// ConsumerTarget is what the subject of a create request says about the consumer.
+// ConsumerTarget holds the fields in the subject of a create request.
 type ConsumerTarget struct {
 	Stream    string
 	Name      string // empty if the subject has none
 	Filter    string // likewise
-	Durable   bool   // the request came by the subject for durable consumers
+	Durable   bool   // the request used the subject for durable consumers
 	Clustered bool   // the consumer may have several replicas
 }
 
-// Apply checks that a request fits the subject that it came by, and names the consumer as the subject does.
+// Apply checks that a request matches its subject, and takes the consumer's name from the subject.
 func (t ConsumerTarget) Apply(r *ConsumerCreateRequest) error {
 	c := &r.Config
 	switch {

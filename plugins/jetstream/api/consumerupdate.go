@@ -1,6 +1,6 @@
 package api
 
-// CheckUpdate tells what of next may not take the place of c: both are complete.
+// CheckUpdate returns an error if c cannot be updated to next. Both must be completed.
 func (c *ConsumerConfig) CheckUpdate(next *ConsumerConfig) error {
 	for _, rule := range []struct {
 		broken bool

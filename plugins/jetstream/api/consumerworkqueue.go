@@ -7,8 +7,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// CheckWorkQueue tells why a work-queue stream does not take a consumer beside others: each message is for one
-// consumer only, which acknowledges it.
+// CheckWorkQueue returns an error if a work-queue stream cannot have this consumer beside others. Each message must go
+// to only one consumer, which acknowledges it.
 func (c *ConsumerConfig) CheckWorkQueue(others iter.Seq[*ConsumerConfig]) error {
 	switch {
 	case c.Direct || c.Sourcing:
@@ -21,7 +21,7 @@ func (c *ConsumerConfig) CheckWorkQueue(others iter.Seq[*ConsumerConfig]) error 
 	return c.CheckUnique(others)
 }
 
-// CheckUnique tells whether a message of a work-queue stream could be for the consumer and for another one.
+// CheckUnique returns an error if a message of a work-queue stream could match both this consumer and another.
 func (c *ConsumerConfig) CheckUnique(others iter.Seq[*ConsumerConfig]) error {
 	for other := range others {
 		if !other.Direct && !other.Sourcing && c.competes(other) {
@@ -34,7 +34,7 @@ func (c *ConsumerConfig) CheckUnique(others iter.Seq[*ConsumerConfig]) error {
 	return nil
 }
 
-// competes reports whether some message could be for both consumers.
+// competes reports whether a message could match both consumers.
 func (c *ConsumerConfig) competes(other *ConsumerConfig) bool {
 	mine, theirs := c.Filters(), other.Filters()
 	if len(mine) == 0 || len(theirs) == 0 {

@@ -1,6 +1,5 @@
-// Package api has what the clients of JetStream send and get as JSON: configurations, requests,
-// answers, and the errors with their numbers and texts. It also knows what a configuration has to be like, what is
-// filled in where it says nothing, and what of it an update may change.
+// Package api defines the JSON types of the JetStream API: configurations, requests, responses, and errors with their
+// codes and texts. It also has the defaults and validation of configurations, and the rules for updating them.
 //
-// It holds values and rules over them; who keeps streams and answers is the package jetstream.
+// It has no state. Package jetstream serves the API.
 package api

@@ -2,17 +2,17 @@ package api
 
 import "fmt"
 
-// Retention says what makes a message leave a stream.
+// Retention defines when a message is removed from a stream.
 type Retention uint8
 
-// The retentions.
+// The retention policies.
 const (
 	LimitsRetention    Retention = iota // limits only
-	InterestRetention                   // also that every interested consumer is done with it
-	WorkQueueRetention                  // also that a consumer is done with it
+	InterestRetention                   // also when all interested consumers have acknowledged it
+	WorkQueueRetention                  // also when a consumer has acknowledged it
 )
 
-// Discard says what happens to a message for which there is no room.
+// Discard defines what happens to a new message when the stream is full.
 type Discard uint8
 
 // The discard policies.
@@ -21,7 +21,7 @@ const (
 	DiscardNew                // it is refused
 )
 
-// Storage is the kind of store that a stream lies in.
+// Storage is a stream's kind of store.
 type Storage uint8
 
 // The kinds of stores.
@@ -30,7 +30,7 @@ const (
 	MemoryStorage
 )
 
-// Compression says how stored messages are compressed.
+// Compression is the compression of stored messages.
 type Compression uint8
 
 // The compressions.
@@ -39,7 +39,7 @@ const (
 	S2Compression
 )
 
-// PersistMode says what an acknowledgement waits for.
+// PersistMode defines what a publish acknowledgement waits for.
 type PersistMode uint8
 
 // The persist modes.
@@ -59,7 +59,7 @@ var (
 // words are the names of an enumeration's values.
 type words []string
 
-// find returns the value of a name. what is said in the error.
+// find returns the value of a name. what names the enumeration in the error.
 func (w words) find(what string, name []byte) (uint8, error) {
 	for i, word := range w {
 		if word == string(name) {
@@ -69,7 +69,7 @@ func (w words) find(what string, name []byte) (uint8, error) {
 	return 0, fmt.Errorf("unknown %s %q", what, name)
 }
 
-// String is the name in the API.
+// String returns the name in the API.
 func (r Retention) String() string   { return retentions[r] }
 func (d Discard) String() string     { return discards[d] }
 func (s Storage) String() string     { return storages[s] }

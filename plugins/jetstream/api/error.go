@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Error is an error as clients are told it. Two of them are the same to errors.Is when they have the same number.
+// Error is an error of the API. errors.Is compares such errors by their Code.
 type Error struct {
 	Status      int    `json:"code"` // as in HTTP
 	Code        int    `json:"err_code,omitempty"`
@@ -26,7 +26,7 @@ func (e *Error) With(details ...any) *Error {
 	return &Error{Status: e.Status, Code: e.Code, Description: fmt.Sprintf(e.Description, details...)}
 }
 
-// AsError returns the error of the API that err is or wraps; any other becomes the detail of the error instead.
+// AsError returns the API error that err is or wraps. Otherwise it returns instead, with err as its detail.
 func AsError(err error, instead *Error) *Error {
 	var known *Error
 	if errors.As(err, &known) {

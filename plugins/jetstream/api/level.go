@@ -9,22 +9,22 @@ import (
 // require one.
 const Level = 5
 
-// RequiredLevelKey is the metadata that says which level of the API a stream or consumer requires.
+// RequiredLevelKey is the metadata key for the API level that a stream or consumer requires.
 const RequiredLevelKey = "_nats.req.level"
 
-// RefusingKey is the metadata with which an answer says why a stream takes no messages for now. It is never stored.
+// RefusingKey is the metadata key for the reason why a stream currently refuses messages. It is never stored.
 const RefusingKey = "_trellis.refusing"
 
-// UnavailableKey is the metadata with which an answer says why messages cannot be read for now. It is never stored.
+// UnavailableKey is the metadata key for the reason why messages currently cannot be read. It is never stored.
 const UnavailableKey = "_trellis.unavailable"
 
-// Metadata that the server adds to answers.
+// Metadata that the server adds to responses.
 const (
-	metadataVersion = "_nats.ver"   // the version of the server that answers
-	metadataLevel   = "_nats.level" // the level of the server that answers
+	metadataVersion = "_nats.ver"   // the version of the responding server
+	metadataLevel   = "_nats.level" // the API level of the responding server
 )
 
-// RequiredLevel is the lowest level of the API at which the stream can be served.
+// RequiredLevel returns the lowest API level that supports the stream.
 func (c *StreamConfig) RequiredLevel() int {
 	switch {
 	case c.AllowBatched:
@@ -37,8 +37,7 @@ func (c *StreamConfig) RequiredLevel() int {
 	return 0
 }
 
-// StampedMetadata returns metadata as it is stored: with the required level, without what is only added to
-// answers.
+// stampedMetadata returns metadata for storing: with the required level, and without the keys that only responses have.
 func stampedMetadata(metadata map[string]string, required int) map[string]string {
 	stamped := make(map[string]string, len(metadata)+1)
 	maps.Copy(stamped, metadata)
@@ -50,7 +49,7 @@ func stampedMetadata(metadata map[string]string, required int) map[string]string
 	return stamped
 }
 
-// DescribedMetadata returns stored metadata as some answers have it: with version and level of the server.
+// DescribedMetadata returns stored metadata with the server's version and level, for a response.
 func DescribedMetadata(stored map[string]string, version string) map[string]string {
 	described := make(map[string]string, len(stored)+2)
 	maps.Copy(described, stored)

@@ -2,14 +2,15 @@ package api
 
 import "github.com/trellismq/trellis/core/subject"
 
-// Selects reports whether the request says which message it wants, or with which one to begin.
+// Selects reports whether the request selects a message or a start position.
 func (r *MsgGetRequest) Selects() bool {
 	return r.Seq != 0 || r.LastFor != "" || r.NextFor != "" || r.StartTime != nil
 }
 
 // Conflicting reports whether the request selects one message in two ways.
 func (r *MsgGetRequest) Conflicting() bool {
-	return r.Seq != 0 && (r.LastFor != "" || r.StartTime != nil) || r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
+	return r.Seq != 0 && (r.LastFor != "" || r.StartTime != nil) ||
+		r.LastFor != "" && (r.StartTime != nil || r.NextFor != "")
 }
 
 // ConflictingBatch reports whether the request wants several messages in two ways.

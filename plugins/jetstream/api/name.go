@@ -13,7 +13,7 @@ const (
 	maxMetadata    = 128 << 10 // keys and values together
 )
 
-// ValidName reports whether a stream, or a durable consumer, can be called name, its length aside.
+// ValidName reports whether name is valid for a stream or a durable consumer, apart from its length.
 func ValidName(name string) bool {
 	return name != "" && !strings.ContainsAny(name, " \t\r\n\f.*>\\/")
 }

@@ -12,7 +12,7 @@ type PullRequest struct {
 	Batch         int           `json:"batch"`          // messages wanted, at least 1
 	Expires       time.Duration `json:"expires"`        // 0: the request waits until it is satisfied
 	MaxBytes      int           `json:"max_bytes"`      // of all its messages, 0: no limit
-	NoWait        bool          `json:"no_wait"`        // it does not wait for messages that are not there yet
+	NoWait        bool          `json:"no_wait"`        // do not wait for new messages
 	IdleHeartbeat time.Duration `json:"idle_heartbeat"` // 0: none
 
 	// For consumers with a priority policy.
@@ -22,7 +22,7 @@ type PullRequest struct {
 	MinPending    int64  `json:"min_pending"`
 	MinAckPending int64  `json:"min_ack_pending"`
 
-	// Object tells that the request was written as one, and not as a number or not at all.
+	// Object reports that the request's body was a JSON object, not a number or empty.
 	Object bool `json:"-"`
 }
 

@@ -11,7 +11,7 @@ import (
 // StreamsRequest asks for names or infos of streams.
 type StreamsRequest struct {
 	Offset  int    `json:"offset,omitempty"`
-	Subject string `json:"subject,omitempty"` // only streams that capture some of it
+	Subject string `json:"subject,omitempty"` // only streams with an overlapping subject
 }
 
 // StreamInfoRequest asks for a stream.
@@ -21,8 +21,7 @@ type StreamInfoRequest struct {
 	SubjectsFilter string `json:"subjects_filter,omitempty"`
 }
 
-// PurgeRequest says which messages are to go: those below a sequence or all but the newest, of a
-// subject or of all.
+// PurgeRequest selects the messages to purge: those below a sequence, or all but the newest, optionally of one subject.
 type PurgeRequest struct {
 	Seq     uint64 `json:"seq,omitempty"`
 	Subject string `json:"filter,omitempty"`
@@ -49,7 +48,7 @@ type MsgGetRequest struct {
 	NoHeaders bool       `json:"no_hdr,omitempty"`
 }
 
-// SnapshotRequest asks for a copy of a stream.
+// SnapshotRequest asks for a snapshot of a stream.
 type SnapshotRequest struct {
 	DeliverSubject string `json:"deliver_subject"`
 	NoConsumers    bool   `json:"no_consumers,omitempty"`
@@ -58,14 +57,14 @@ type SnapshotRequest struct {
 	Check          bool   `json:"jsck,omitempty"`
 }
 
-// RestoreRequest announces a copy of a stream.
+// RestoreRequest starts the restore of a stream's snapshot.
 type RestoreRequest struct {
 	Config StreamConfig `json:"config"`
 	State  StreamState  `json:"state"`
 }
 
-// Decode reads the body of a request. Strictly, unknown fields are refused. An empty body leaves everything as it
-// is. The error is ErrInvalidJSON with its cause.
+// Decode decodes the body of a request. If strict, it refuses unknown fields. An empty body leaves into unchanged. The
+// error is ErrInvalidJSON with its cause.
 func Decode(body []byte, strict bool, into any) error {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	if strict {
@@ -88,14 +87,14 @@ func Decode(body []byte, strict bool, into any) error {
 
 var errTrailing = errors.New("there is more behind the first value")
 
-// Optional reports whether body is worth reading where options may be left out: whether it begins as an object or
-// an array does.
+// Optional reports whether the body of a request with optional arguments should be decoded: whether it begins like an
+// object or an array.
 func Optional(body []byte) bool {
 	body = bytes.TrimLeft(body, " \t\r\n")
 	return len(body) > 0 && (body[0] == '{' || body[0] == '[')
 }
 
-// Blank reports whether body says nothing: it is empty, or an object without members.
+// Blank reports whether body is empty, or an object without members.
 func Blank(body []byte) bool {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return true

@@ -5,29 +5,29 @@ import (
 	"time"
 )
 
-// typePrefix begins the type of every answer.
+// typePrefix begins the type of every response.
 const typePrefix = "io.nats.jetstream.api.v1."
 
-// Response is what every answer begins with.
+// Response holds the common fields of all responses.
 type Response struct {
 	Type  string `json:"type"`
 	Error *Error `json:"error,omitempty"`
 }
 
-// Head returns the response itself. By it everything that answers can be told its type and error.
+// Head returns r, which gives access to the type and error of any response that embeds it.
 func (r *Response) Head() *Response { return r }
 
-// Name gives the answer its type: that of the API of this version with this name.
+// Name sets the response's type from its short name.
 func (r *Response) Name(name string) { r.Type = typePrefix + name }
 
-// Answer is an answer of the API.
+// Answer is any response of the API.
 type Answer interface{ Head() *Response }
 
-// Page says which part of a list an answer has.
+// Page describes the part of a list that a response contains.
 type Page struct {
 	Total  int `json:"total"`
 	Offset int `json:"offset"`
-	Limit  int `json:"limit"` // most that an answer has
+	Limit  int `json:"limit"` // the page size
 }
 
 // AccountInfoResponse answers INFO.
@@ -36,7 +36,7 @@ type AccountInfoResponse struct {
 	*AccountInfo
 }
 
-// StreamResponse answers with a stream: that was created, updated or restored.
+// StreamResponse is the response to creating, updating or restoring a stream.
 type StreamResponse struct {
 	Response
 	*StreamInfo
@@ -77,7 +77,7 @@ func (l List[T]) MarshalJSON() ([]byte, error) {
 	return json.Marshal([]T(l))
 }
 
-// SuccessResponse answers what has nothing to tell but that it is done.
+// SuccessResponse is the response to a request that has no other result.
 type SuccessResponse struct {
 	Response
 	Success bool `json:"success,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// StreamRules is what the configuration of a stream is judged by besides itself.
+// StreamRules is the context in which a stream's configuration is checked.
 type StreamRules struct {
 	// Pedantic refuses what would otherwise be corrected.
 	Pedantic bool
@@ -29,12 +29,13 @@ func invalid(format string, a ...any) error {
 
 func pedantic(format string, a ...any) error { return ErrPedantic.With(fmt.Sprintf(format, a...)) }
 
-// Complete fills in what the configuration leaves open and checks all of it, as for a stream that is to
-// be created. Its errors are errors of the API. After an error the configuration may be half completed.
+// Complete fills in defaults and validates the configuration of a new stream. It returns API errors. After an error the
+// configuration may be partly completed.
 func (c *StreamConfig) Complete(r *StreamRules) error {
 	steps := []func(*StreamRules) error{
 		c.checkTexts, c.completeLimits, c.completeWindow, c.checkDiscard, c.completeMarkers, c.completeFeatures,
-		c.completeMirror, c.checkSources, c.checkExternals, c.checkCycles, c.completeSubjects, c.completeRepublish, c.checkTransform,
+		c.completeMirror, c.checkSources, c.checkExternals, c.checkCycles, c.completeSubjects, c.completeRepublish,
+		c.checkTransform,
 	}
 	for _, step := range steps {
 		if err := step(r); err != nil {
@@ -73,7 +74,7 @@ func (c *StreamConfig) checkTexts(*StreamRules) error {
 	return nil
 }
 
-// completeLimits makes -1 of what is no limit.
+// completeLimits normalizes unset limits to -1.
 func (c *StreamConfig) completeLimits(r *StreamRules) error {
 	c.Replicas = cmp.Or(c.Replicas, 1)
 	switch {
@@ -101,7 +102,7 @@ func completeLimit[N int | int32 | int64](r *StreamRules, field string, limit *N
 	return nil
 }
 
-// completeWindow settles for how long messages and their ids are kept.
+// completeWindow sets the default duplicate window, and checks it against the maximum age.
 func (c *StreamConfig) completeWindow(r *StreamRules) error {
 	if c.Window == 0 && c.Mirror == nil && len(c.Sources) == 0 {
 		c.Window = defaultWindow
@@ -156,7 +157,7 @@ func (c *StreamConfig) checkDiscard(*StreamRules) error {
 	return nil
 }
 
-// completeMarkers switches on what delete markers need.
+// completeMarkers enables the features that delete markers need.
 func (c *StreamConfig) completeMarkers(r *StreamRules) error {
 	switch {
 	case c.MarkerTTL == 0:
@@ -182,7 +183,7 @@ func (c *StreamConfig) allowRollup() {
 	}
 }
 
-// completeFeatures checks what counters, schedules and asynchronous writes go together with.
+// completeFeatures checks the compatibility of counters, schedules and asynchronous writes with other options.
 func (c *StreamConfig) completeFeatures(r *StreamRules) error {
 	if c.AllowSchedules {
 		switch {

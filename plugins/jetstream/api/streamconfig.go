@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// StreamConfig is the configuration of a stream. In that of a stream that exists, everything that was not
-// asked for has its default: see [StreamConfig.Complete].
+// StreamConfig is the configuration of a stream. That of an existing stream has its defaults filled in; see
+// [StreamConfig.Complete].
 type StreamConfig struct {
 	Name        string    `json:"name"`
 	Description string    `json:"description,omitempty"`
@@ -48,8 +48,9 @@ type StreamConfig struct {
 
 	ConsumerLimits ConsumerLimits `json:"consumer_limits"`
 
-	AllowMsgTTL    bool              `json:"allow_msg_ttl"`
-	MarkerTTL      time.Duration     `json:"subject_delete_marker_ttl,omitempty"` // of the marker where a subject's last message expired; 0: no marker
+	AllowMsgTTL bool `json:"allow_msg_ttl"`
+	// MarkerTTL is the lifetime of the marker that is left when a subject's last message expires; 0 leaves none.
+	MarkerTTL      time.Duration     `json:"subject_delete_marker_ttl,omitempty"`
 	AllowCounter   bool              `json:"allow_msg_counter,omitempty"`
 	AllowAtomic    bool              `json:"allow_atomic,omitempty"`
 	AllowBatched   bool              `json:"allow_batched,omitempty"`
@@ -65,13 +66,13 @@ type StreamRequest struct {
 	Pedantic bool `json:"pedantic,omitempty"`
 }
 
-// ConsumerLimits are what consumers of a stream may ask for; 0 is anything.
+// ConsumerLimits are the limits for a stream's consumers; 0 is no limit.
 type ConsumerLimits struct {
 	InactiveThreshold time.Duration `json:"inactive_threshold,omitempty"`
 	MaxAckPending     int           `json:"max_ack_pending,omitempty"`
 }
 
-// Placement says which servers of a cluster a stream is for.
+// Placement selects the servers of a cluster for a stream.
 type Placement struct {
 	Cluster   string   `json:"cluster,omitempty"`
 	Tags      []string `json:"tags,omitempty"`
@@ -85,7 +86,7 @@ type SubjectTransform struct {
 	Destination string `json:"dest"`
 }
 
-// Republish has what is stored published again under another subject.
+// Republish publishes stored messages again under another subject.
 type Republish struct {
 	Source      string `json:"src,omitempty"`
 	Destination string `json:"dest"`
@@ -103,24 +104,24 @@ type StreamSource struct {
 	Consumer      *SourceConsumer    `json:"consumer,omitempty"`
 }
 
-// External says how a stream of another account or domain is reached.
+// External holds the prefixes that reach a stream in another account or domain.
 type External struct {
 	APIPrefix     string `json:"api"`
 	DeliverPrefix string `json:"deliver"`
 }
 
-// SourceConsumer is a consumer that was made beforehand to copy by.
+// SourceConsumer names an existing consumer to copy through.
 type SourceConsumer struct {
 	Name           string `json:"name,omitempty"`
 	DeliverSubject string `json:"deliver_subject,omitempty"`
 }
 
-// Same reports whether two complete configurations are the same but for the metadata that the server writes.
+// Same reports whether two completed configurations are equal, apart from the server's metadata.
 func (c *StreamConfig) Same(other *StreamConfig) bool {
 	return bytes.Equal(c.identity(), other.identity())
 }
 
-// identity is the configuration as text, without what the server writes.
+// identity returns the configuration as JSON, without the server's metadata.
 func (c *StreamConfig) identity() []byte {
 	own := *c
 	own.Metadata = maps.Clone(c.Metadata)

@@ -36,14 +36,14 @@ type StreamState struct {
 	Consumers   int               `json:"consumer_count"`
 }
 
-// Lost are messages that are gone though nobody removed them.
+// Lost describes messages that were lost, as opposed to deleted.
 type Lost struct {
 	Seqs   []uint64 `json:"msgs"`
 	Bytes  uint64   `json:"bytes"`
-	Reason string   `json:"reason,omitempty"` // nats-server tells none
+	Reason string   `json:"reason,omitempty"` // not in nats-server
 }
 
-// ClusterInfo says who serves a stream or consumer.
+// ClusterInfo names the servers of a stream or consumer.
 type ClusterInfo struct {
 	Name   string `json:"name,omitempty"`
 	Leader string `json:"leader,omitempty"`
@@ -51,13 +51,13 @@ type ClusterInfo struct {
 	*report.Group
 }
 
-// SourceInfo says how far the copying from an origin is.
+// SourceInfo is the progress of a mirror or source.
 type SourceInfo struct {
 	Name          string             `json:"name"`
 	External      *External          `json:"external,omitempty"`
 	Lag           uint64             `json:"lag"`
 	Seq           uint64             `json:"seq,omitempty"`
-	Active        time.Duration      `json:"active"` // since something came; -1: never
+	Active        time.Duration      `json:"active"` // since the last activity; -1: never
 	Error         *Error             `json:"error,omitempty"`
 	FilterSubject string             `json:"filter_subject,omitempty"`
 	Transforms    []SubjectTransform `json:"subject_transforms,omitempty"`

@@ -10,7 +10,7 @@ import (
 // apiPrefix begins the subjects of the API.
 const apiPrefix = "$JS.API"
 
-// completeMirror checks what a mirror can be, and lets it answer direct gets if its origin does.
+// completeMirror validates a mirror, and enables direct gets if its origin has them.
 func (c *StreamConfig) completeMirror(r *StreamRules) error {
 	m := c.Mirror
 	if m == nil {
@@ -53,7 +53,7 @@ func (c *StreamConfig) completeMirror(r *StreamRules) error {
 	return c.followOrigin(r)
 }
 
-// followOrigin settles what depends on a mirror's origin, if that is known already.
+// followOrigin applies the settings that depend on a mirror's origin, if that exists.
 func (c *StreamConfig) followOrigin(r *StreamRules) error {
 	origin := r.Stream(c.Mirror.Name)
 	switch {
@@ -68,7 +68,7 @@ func (c *StreamConfig) followOrigin(r *StreamRules) error {
 	return nil
 }
 
-// smallerThan reports whether an origin takes larger messages.
+// smallerThan reports whether an origin accepts larger messages.
 func (c *StreamConfig) smallerThan(origin *StreamConfig) bool {
 	return c.MaxMsgSize > 0 && origin.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize
 }
@@ -121,7 +121,7 @@ func (c *StreamConfig) checkSource(s *StreamSource, r *StreamRules) error {
 	return nil
 }
 
-// prefix is that of the API by which the origin is reached.
+// prefix returns the API prefix of the origin.
 func (s *StreamSource) prefix() string {
 	if s.External == nil {
 		return apiPrefix
@@ -129,7 +129,7 @@ func (s *StreamSource) prefix() string {
 	return s.External.APIPrefix
 }
 
-// key is the same for two sources that would copy the same.
+// key is equal for two sources that would copy the same messages.
 func (s *StreamSource) key() string {
 	parts := []string{s.Name, s.prefix(), s.FilterSubject}
 	if s.Consumer != nil {
@@ -141,8 +141,8 @@ func (s *StreamSource) key() string {
 	return strings.Join(parts, "\f")
 }
 
-// consumerValid reports whether a consumer that was made beforehand is named properly, and decides alone
-// what is copied.
+// consumerValid reports whether a source's existing consumer, if any, has valid names, and the source has no start or
+// filter of its own.
 func (s *StreamSource) consumerValid() bool {
 	c := s.Consumer
 	return c == nil || ValidName(c.Name) && validLiteral(c.DeliverSubject) &&
@@ -158,7 +158,7 @@ func (s *StreamSource) checkTransforms(source, destination *Error) error {
 	return nil
 }
 
-// overlap reports whether two of the transforms are for the same subjects, as collide sees it.
+// overlap reports whether the sources of two transforms collide.
 func (s *StreamSource) overlap(collide func(a, b string) bool) bool {
 	var earlier subject.Tree[string]
 	for i := range s.Transforms {
@@ -172,8 +172,8 @@ func (s *StreamSource) overlap(collide func(a, b string) bool) bool {
 	return false
 }
 
-// CheckFilters finds filters of origins that are no subjects. It comes last: whether the stream exists
-// already matters more.
+// CheckFilters checks that the filters of origins are valid subjects. Call it last: an existing stream's error takes
+// precedence.
 func (c *StreamConfig) CheckFilters() error {
 	for _, s := range c.Origins() {
 		if s.FilterSubject == "" || validSubject(s.FilterSubject) {
@@ -183,12 +183,13 @@ func (c *StreamConfig) CheckFilters() error {
 		if s == c.Mirror {
 			role = "mirror"
 		}
-		return ErrStreamCreate.With(fmt.Sprintf("subject filter '%s' for the %s invalid subject", s.FilterSubject, role))
+		return ErrStreamCreate.With(fmt.Sprintf("subject filter '%s' for the %s invalid subject",
+			s.FilterSubject, role))
 	}
 	return nil
 }
 
-// Origins are all that the stream copies from.
+// Origins returns the stream's mirror, or its sources.
 func (c *StreamConfig) Origins() []*StreamSource {
 	if c.Mirror != nil {
 		return []*StreamSource{c.Mirror}
@@ -196,7 +197,7 @@ func (c *StreamConfig) Origins() []*StreamSource {
 	return c.Sources
 }
 
-// checkExternals checks the prefixes by which streams elsewhere are reached.
+// checkExternals checks the prefixes of external origins.
 func (c *StreamConfig) checkExternals(r *StreamRules) error {
 	var captured []string // by the origins of this account
 	for _, s := range c.Origins() {
@@ -239,7 +240,7 @@ func (e *External) check(captured []string) error {
 	return nil
 }
 
-// checkCycles refuses a stream that would get back what it gives to others, or to itself, or the same by two ways.
+// checkCycles refuses a stream whose messages would be copied back to it, or reach it by two paths.
 func (c *StreamConfig) checkCycles(r *StreamRules) error {
 	seen := make(map[string]bool)
 	for waiting := []*StreamConfig{c}; len(waiting) > 0; {

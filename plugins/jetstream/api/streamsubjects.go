@@ -10,8 +10,8 @@ import (
 // everything is the subject that matches all others.
 const everything = ">"
 
-// guarded are the subjects that are captured without acknowledgements only: an answer to every request
-// would confuse those who ask.
+// guarded are the subjects that a stream may capture only with no_ack, because its acknowledgements would be taken for
+// responses.
 var guarded = []struct {
 	space  string
 	except string // may be captured nevertheless
@@ -23,7 +23,7 @@ var guarded = []struct {
 	{"$SYS.>", "$SYS.ACCOUNT.>", "system"},
 }
 
-// completeSubjects checks what the stream listens to; without anything to copy from that is at least its name.
+// completeSubjects checks the stream's subjects. A stream without subjects or origins gets its name as its subject.
 func (c *StreamConfig) completeSubjects(*StreamRules) error {
 	if len(c.Subjects) == 0 {
 		c.Subjects = nil
@@ -88,7 +88,7 @@ func (c *StreamConfig) checkSubject(name string) error {
 	return nil
 }
 
-// completeRepublish settles what is published again, and that this does not come back.
+// completeRepublish fills in the republish source, and checks that republished messages do not return to the stream.
 func (c *StreamConfig) completeRepublish(r *StreamRules) error {
 	p := c.Republish
 	if p == nil {
@@ -100,7 +100,8 @@ func (c *StreamConfig) completeRepublish(r *StreamRules) error {
 		}
 		p.Source = everything
 	}
-	if t := c.SubjectTransform; t != nil && p.Source == everything && p.Destination == everything && len(c.Subjects) == 1 && c.Subjects[0] == t.Source {
+	if t := c.SubjectTransform; t != nil && p.Source == everything && p.Destination == everything &&
+		len(c.Subjects) == 1 && c.Subjects[0] == t.Source {
 		if r.Pedantic {
 			return pedantic("implicit republish based on subject transform")
 		}
@@ -115,7 +116,8 @@ func (c *StreamConfig) completeRepublish(r *StreamRules) error {
 		}
 	}
 	if _, err := mapping.Compile(p.Source, p.Destination); err != nil {
-		return invalid("stream configuration for republish with transform from '%s' to '%s' not valid", p.Source, p.Destination)
+		return invalid("stream configuration for republish with transform from '%s' to '%s' not valid",
+			p.Source, p.Destination)
 	}
 	return nil
 }
@@ -127,7 +129,7 @@ func (c *StreamConfig) checkTransform(*StreamRules) error {
 	return c.SubjectTransform.check(ErrStreamTransformInvalidSource, ErrStreamTransformInvalidDestination)
 }
 
-// check finds what is wrong with a transform, and says it as an error for its source or its destination.
+// check validates a transform, and returns the given error for its source or its destination.
 func (t *SubjectTransform) check(source, destination *Error) error {
 	if t.Source != "" && !validSubject(t.Source) {
 		return source.With(mapping.ErrInvalidSubject)
@@ -138,7 +140,7 @@ func (t *SubjectTransform) check(source, destination *Error) error {
 	return nil
 }
 
-// Compile returns what renames subjects, nil when nothing does. The error is one of the package mapping.
+// Compile returns the compiled transform, or nil if it changes nothing. The error is from package mapping.
 func (t *SubjectTransform) Compile() (*mapping.Transform, error) {
 	if t == nil || t.Destination == "" {
 		return nil, nil
@@ -146,7 +148,7 @@ func (t *SubjectTransform) Compile() (*mapping.Transform, error) {
 	return mapping.Compile(t.From(), t.Destination)
 }
 
-// From is the pattern of the subjects that are renamed.
+// From returns the pattern of the subjects that are renamed.
 func (t *SubjectTransform) From() string {
 	if t.Source == "" {
 		return everything

@@ -5,8 +5,7 @@ import (
 	"encoding/json"
 )
 
-// Succeed checks that the configuration, which is complete, may take the place of the one in force, and
-// settles what follows from sealing.
+// Succeed checks that the completed configuration may replace old, and applies the settings that sealing implies.
 func (c *StreamConfig) Succeed(old *StreamConfig) error {
 	switch {
 	case c.Name != old.Name:
@@ -34,7 +33,9 @@ func (c *StreamConfig) Succeed(old *StreamConfig) error {
 	}
 	if c.Sealed {
 		c.MaxAge, c.Discard = 0, DiscardNew
-		c.DenyDelete, c.DenyPurge, c.AllowRollup = true, true, false
+		c.DenyDelete = true
+		c.DenyPurge = true
+		c.AllowRollup = false
 	}
 	return nil
 }

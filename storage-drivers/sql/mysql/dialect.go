@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
-// What a server must be able to do.
+// The minimum requirements of a server.
 const (
 	oldestMySQL   = 8
 	oldestMariaDB = 10
@@ -39,7 +39,7 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 	}
 }
 
-// onDuplicate is what ON CONFLICT is called here.
+// onDuplicate is MySQL's equivalent of ON CONFLICT.
 func onDuplicate(key string, columns []string) string {
 	if len(columns) == 0 {
 		columns = []string{key} // which changes nothing
@@ -61,8 +61,8 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	if err := verifyServer(ctx, conn); err != nil {
 		return 0, err
 	}
-	// A transaction of a broker that cannot be reached any more must not keep others from taking over, even if
-	// they may not end its connection. MySQL has no such setting.
+	// The transaction of an unreachable broker must not block a takeover, even by a user who may not kill its
+	// connection. MySQL has no such setting.
 	_, err := conn.ExecContext(ctx, "SET SESSION idle_transaction_timeout = ?", int64(2*s.timeout/time.Second)+1)
 	if err != nil && number(err) != unknownVariable {
 		return 0, err
@@ -73,7 +73,7 @@ func (s session) prepare(ctx context.Context, conn *sql.Conn) (storage.Class, er
 	return storage.SurvivesPower, verifyDurable(ctx, conn)
 }
 
-// verifyServer refuses a server that is too old, or takes too little at once.
+// verifyServer refuses a server that is too old, or whose max_allowed_packet is too small.
 func verifyServer(ctx context.Context, conn *sql.Conn) error {
 	var version string
 	var most int
@@ -89,15 +89,18 @@ func verifyServer(ctx context.Context, conn *sql.Conn) error {
 		return fmt.Errorf("the server is too old: version %s, and the oldest that works is %d", version, oldest)
 	}
 	if most < packet {
-		return fmt.Errorf("the packet limit is %d bytes, and %d are needed: raise its setting max_allowed_packet", most, packet)
+		return fmt.Errorf("the packet limit is %d bytes, and %d are needed: raise its setting max_allowed_packet",
+			most, packet)
 	}
 	return nil
 }
 
-// verifyDurable refuses a server that loses what it has committed.
+// verifyDurable refuses a server that may lose committed transactions.
 func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	var flush, doublewrite, method, binlog, syncBinlog string
-	err := conn.QueryRowContext(ctx, "SELECT @@innodb_flush_log_at_trx_commit, @@innodb_doublewrite, COALESCE(@@innodb_flush_method, ''), @@log_bin, @@sync_binlog").
+	err := conn.QueryRowContext(ctx,
+		"SELECT @@innodb_flush_log_at_trx_commit, @@innodb_doublewrite, COALESCE(@@innodb_flush_method, ''), "+
+			"@@log_bin, @@sync_binlog").
 		Scan(&flush, &doublewrite, &method, &binlog, &syncBinlog)
 	if err != nil {
 		return err
@@ -120,7 +123,8 @@ func verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		complain("sync_binlog", syncBinlog, "1 while log_bin is on")
 	}
 	if len(wrong) > 0 {
-		return fmt.Errorf("the server may lose what it has committed (set sync: interval if that is wanted): %w", errors.Join(wrong...))
+		return fmt.Errorf("the server may lose what it has committed (set sync: interval if that is wanted): %w",
+			errors.Join(wrong...))
 	}
 	return nil
 }

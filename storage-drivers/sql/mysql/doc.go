@@ -1,5 +1,5 @@
 // Package mysql keeps a store in a database of MariaDB or MySQL.
 //
-// Its tables are InnoDB's, since others have no transactions. What fences is a row that every transaction
-// updates first.
+// It uses InnoDB, since other engines have no transactions. Writers are fenced by a row that every transaction updates
+// first.
 package mysql

@@ -17,18 +17,17 @@ import (
 // Driver makes stores in databases of MariaDB and MySQL.
 type Driver struct{}
 
-// maxRecord is the largest record that fits into what servers take at once by default, with room for the
-// statement around it.
+// maxRecord is the largest record that fits into the default max_allowed_packet, with its statement.
 const maxRecord = 15 << 20
 
-// limits are those of the rows, and of what servers take at once.
+// limits returns the common limits, with maxRecord.
 func limits() storage.Limits {
 	l := rowstore.Limits
 	l.Record = maxRecord
 	return l
 }
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "mysql",
@@ -39,8 +38,10 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// Open connects to the database and takes the store over from whoever had it open.
-func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+// Open connects to the database and takes the store over from its previous holder.
+func (Driver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
 	dsn, err := rowstore.ConnectionString(settings)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("mysql: %w", err)
@@ -56,7 +57,8 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	connect := func(_ context.Context, dsn string) (driver.Connector, error) { return newConnector(dsn, h.Log()) }
 	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
 	if err != nil {
-		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s", connection.DBName, connection.Addr, err, advice(err))
+		return nil, storage.Opening{}, fmt.Errorf("mysql: database %q on %s: %w%s",
+			connection.DBName, connection.Addr, err, advice(err))
 	}
 	return store, opening, nil
 }
@@ -66,8 +68,8 @@ func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
 	}
-	connection.ClientFoundRows = true // an UPDATE that changes nothing has found its row all the same
-	connection.MaxAllowedPacket = 0   // as the server says
+	connection.ClientFoundRows = true // an UPDATE counts matched rows, even unchanged ones
+	connection.MaxAllowedPacket = 0   // use the server's value
 	connection.Logger = logger{log}
 	connector, err := mysql.NewConnector(connection)
 	if err != nil {
@@ -76,7 +78,7 @@ func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
 	return sessionConnector{connector}, nil
 }
 
-// logger takes what the library has to say, which is about connections that ended.
+// logger logs the library's messages, which are about closed connections.
 type logger struct{ log *slog.Logger }
 
 func (l logger) Print(v ...any) { l.log.Debug(fmt.Sprint(v...)) }

@@ -33,7 +33,7 @@ const (
 	queryInterrupted     = 1317
 )
 
-// number is that of an error, 0 if the server did not send it.
+// number returns the server's error number, or 0 for another error.
 func number(err error) uint16 {
 	var e *mysql.MySQLError
 	if errors.As(err, &e) {
@@ -42,7 +42,7 @@ func number(err error) uint16 {
 	return 0
 }
 
-// fault tells what an error means.
+// fault classifies an error.
 func fault(err error) rowstore.Fault {
 	switch number(err) {
 	case diskFull, tableFull:
@@ -63,13 +63,14 @@ func fault(err error) rowstore.Fault {
 	}
 }
 
-// advice says what can be done about an error, after its text.
+// advice returns a remedy to append to an error's text.
 func advice(err error) string {
 	switch number(err) {
 	case databaseMissing:
 		return "; run CREATE DATABASE; the tables are created automatically"
 	case databaseDenied, commandDenied:
-		return "; the user needs CREATE and CREATE VIEW at the first start, and always SELECT, INSERT, UPDATE and DELETE"
+		return "; the user needs CREATE and CREATE VIEW at the first start, and always SELECT, INSERT, UPDATE and " +
+			"DELETE"
 	case accessDenied:
 		return "; check user and password in dsn"
 	}

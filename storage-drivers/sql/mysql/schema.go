@@ -2,8 +2,8 @@ package mysql
 
 import "github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 
-// migrations make the tables, which docs/guides/storage/sql.md describes. Each of their
-// statements is a transaction of its own here, so each finds its work done.
+// migrations make the tables, which docs/guides/storage/sql.md describes. Each statement commits by itself here, so
+// each is idempotent.
 var migrations = []rowstore.Migration{
 	{Name: "tables of a store", Statements: []string{
 		`CREATE TABLE IF NOT EXISTS {store} (
@@ -42,7 +42,8 @@ var migrations = []rowstore.Migration{
 		) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`,
 	}},
 	{Name: "names of documents", Statements: []string{
-		`CREATE TABLE IF NOT EXISTS {document_names} (name VARBINARY(1024) NOT NULL PRIMARY KEY) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`,
+		`CREATE TABLE IF NOT EXISTS {document_names} (name VARBINARY(1024) NOT NULL PRIMARY KEY) ENGINE=InnoDB ` +
+			`ROW_FORMAT=DYNAMIC`,
 		`INSERT IGNORE INTO {document_names} (name) SELECT name FROM {documents}`,
 	}},
 	{Name: "removals in the background", Statements: []string{

@@ -10,7 +10,8 @@ func names(label, part string) string {
 		return "CONVERT(CASE WHEN " + label + " LIKE '% %/% " + part + "' THEN " + bytes + " END USING utf8mb4) " +
 			"COLLATE utf8mb4_bin AS " + name
 	}
-	account := "SUBSTRING(" + label + ", " + blank + " + 1, LENGTH(" + label + ") - LENGTH(" + tail + ") - 1 - " + blank + ")"
+	account := "SUBSTRING(" + label + ", " + blank + " + 1, LENGTH(" + label + ") - LENGTH(" + tail + ") - 1 - " +
+		blank + ")"
 	return column(account, "account") + ", " + column("SUBSTRING_INDEX("+tail+", ' ', 1)", "stream")
 }
 
@@ -26,7 +27,8 @@ var views = []rowstore.View{
 			` + names("label", "%") + `
 		FROM {logs}`),
 	{Create: `CREATE VIEW {document_texts} AS
-		SELECT CONVERT(name USING utf8mb4) AS name, revision, CONVERT(value USING utf8mb4) AS value, LENGTH(value) AS size
+		SELECT CONVERT(name USING utf8mb4) AS name, revision, CONVERT(value USING utf8mb4) AS value,
+				LENGTH(value) AS size
 		FROM {documents}`},
 	view(`{messages} AS
 		SELECT CONVERT(l.label USING utf8mb4) AS log, r.seq AS seq,

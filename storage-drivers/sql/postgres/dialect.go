@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
-// oldest is the first version that works, as server_version_num tells it.
+// oldest is the oldest supported server_version_num.
 const oldest = 12_00_00
 
 // dialect is PostgreSQL's.
@@ -35,7 +35,8 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 		Fault:      fault,
 	}
 	d.Prepare = func(ctx context.Context, conn *sql.Conn) (class storage.Class, err error) {
-		if class, err = s.verify(ctx, conn); err == nil {
+		class, err = s.verify(ctx, conn)
+		if err == nil {
 			d.Begin, err = s.begin(ctx, conn)
 		}
 		return class, err
@@ -65,7 +66,8 @@ func (s session) verify(ctx context.Context, conn *sql.Conn) (storage.Class, err
 		return 0, err
 	}
 	if number, err := strconv.Atoi(version); known && err == nil && number < oldest {
-		return 0, fmt.Errorf("the server is too old: version %d.%d, and the oldest that works is %d", number/10000, number/100%100, oldest/10000)
+		return 0, fmt.Errorf("the server is too old: version %d.%d, and the oldest that works is %d",
+			number/10000, number/100%100, oldest/10000)
 	}
 	if !s.always {
 		return storage.SurvivesProcess, nil
@@ -81,15 +83,14 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 		commit = "SELECT set_config('synchronous_commit', 'on', true) " +
 			"WHERE current_setting('synchronous_commit') = 'off'"
 	}
-	// A transaction of a broker that cannot be reached any more must not keep others from taking over, even if
-	// they may not end its session.
+	// The transaction of an unreachable broker must not block a takeover, even by a user who may not end its session.
 	const idle = "idle_in_transaction_session_timeout"
 	text := "BEGIN ISOLATION LEVEL READ COMMITTED"
 	for _, setting := range []struct{ name, statement string }{
 		{idle, fmt.Sprintf("SET LOCAL %s = %d", idle, min(2*s.timeout.Milliseconds(), math.MaxInt32))},
 		{"synchronous_commit", commit},
-		// Every order that we ask for has an index. With stale statistics, as after a burst of writes, the planner would
-		// rather read and sort a whole log for each step of a purge.
+		// Every order that we ask for has an index. With stale statistics, as after a burst of writes, the planner
+		// would rather read and sort a whole log for each step of a purge.
 		{"enable_sort", "SET LOCAL enable_sort = off"},
 	} {
 		// Servers that only speak the protocol may lack a setting, or the means to change it.
@@ -107,7 +108,7 @@ func (s session) begin(ctx context.Context, conn *sql.Conn) (string, error) {
 	return text, nil
 }
 
-// verifyDurable refuses a server that loses what it has committed.
+// verifyDurable refuses a server that may lose committed transactions.
 func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 	for _, setting := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
 		value, known, err := show(ctx, conn, setting)
@@ -117,13 +118,15 @@ func (s session) verifyDurable(ctx context.Context, conn *sql.Conn) error {
 		case !known:
 			s.log.Warn("The database lacks a durability setting; assuming it is durable", "setting", setting)
 		case value == "off" && setting != "synchronous_commit": // which each transaction turns on
-			return fmt.Errorf("the server may lose what it has committed: its setting %s is off (turn it on, or set sync: interval)", setting)
+			return fmt.Errorf(
+				"the server may lose what it has committed: its setting %s is off (turn it on, or set sync: interval)",
+				setting)
 		}
 	}
 	return nil
 }
 
-// show is the value of a setting, if the server knows it.
+// show returns the value of a setting, if the server has it.
 func show(ctx context.Context, conn *sql.Conn, setting string) (value string, known bool, err error) {
 	err = conn.QueryRowContext(ctx, "SHOW "+setting).Scan(&value)
 	if unknownSetting(err) {

@@ -20,7 +20,7 @@ import (
 // Driver makes stores in databases that speak the PostgreSQL protocol.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "postgres",
@@ -31,8 +31,10 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// Open connects to the database and takes the store over from whoever had it open.
-func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+// Open connects to the database and takes the store over from its previous holder.
+func (Driver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
 	dsn, err := rowstore.ConnectionString(settings)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("postgres: %w", err)
@@ -50,7 +52,8 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	}
 	store, opening, err := rowstore.OpenServer(ctx, dsn, connect, config)
 	if err != nil {
-		return nil, storage.Opening{}, fmt.Errorf("postgres: database %q on %s: %w%s", connection.Database, connection.Host, err, advice(err))
+		return nil, storage.Opening{}, fmt.Errorf("postgres: database %q on %s: %w%s",
+			connection.Database, connection.Host, err, advice(err))
 	}
 	return store, opening, nil
 }
@@ -62,7 +65,7 @@ func parseDSN(dsn string) (*pgx.ConnConfig, error) {
 		return nil, err
 	}
 	if connection.ValidateConnect == nil && !strings.Contains(dsn, "target_session_attrs") {
-		// At a start, nothing tells how far a standby lags.
+		// At startup there is no way to know how far a standby lags.
 		connection.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	return connection, nil

@@ -24,7 +24,7 @@ const (
 	indexCorrupted        = "XX002"
 )
 
-// code is that of an error, "" if the server did not send it.
+// code returns the server's SQLSTATE, or "" for another error.
 func code(err error) string {
 	var e *pgconn.PgError
 	if errors.As(err, &e) {
@@ -33,13 +33,13 @@ func code(err error) string {
 	return ""
 }
 
-// unknownSetting tells whether a server refused a setting that it does not know.
+// unknownSetting reports whether a server refused an unknown setting.
 func unknownSetting(err error) bool {
 	c := code(err)
 	return c == unknownParameter || c == featureMissing
 }
 
-// fault tells what an error means.
+// fault classifies an error.
 func fault(err error) rowstore.Fault {
 	switch c := code(err); c {
 	case "", databaseMissing, invalidPassword, invalidAuthorization:
@@ -62,7 +62,7 @@ func fault(err error) rowstore.Fault {
 	}
 }
 
-// advice says what can be done about an error, after its text.
+// advice returns a remedy to append to an error's text.
 func advice(err error) string {
 	switch code(err) {
 	case databaseMissing:

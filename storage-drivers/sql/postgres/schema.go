@@ -12,7 +12,8 @@ var migrations = []rowstore.Migration{
 			batch BIGINT NOT NULL,
 			holder TEXT NOT NULL
 		)`,
-		`INSERT INTO {store} (one, epoch, batch_epoch, batch, holder) VALUES (1, 0, 0, 0, '') ON CONFLICT (one) DO NOTHING`,
+		`INSERT INTO {store} (one, epoch, batch_epoch, batch, holder) VALUES (1, 0, 0, 0, '') ON CONFLICT (one) DO ` +
+			`NOTHING`,
 		`CREATE TABLE IF NOT EXISTS {logs} (
 			no BIGINT PRIMARY KEY,
 			id BYTEA NOT NULL UNIQUE,

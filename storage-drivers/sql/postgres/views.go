@@ -17,7 +17,8 @@ const tail = `[89ab].`
 func text(column string) string {
 	valid := `current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII') AND encode(` + column + `, 'hex') ~ '` +
 		utf8Hex + `'`
-	return `(CASE WHEN ` + valid + ` THEN convert_from(` + column + `, 'UTF8') ELSE encode(` + column + `, 'escape') END` +
+	return `(CASE WHEN ` + valid + ` THEN convert_from(` + column + `, 'UTF8') ELSE encode(` + column +
+		`, 'escape') END` +
 		` COLLATE "default")`
 }
 
@@ -38,7 +39,8 @@ var views = []rowstore.View{
 		FROM {documents}`},
 	{Create: `CREATE OR REPLACE VIEW {messages} AS
 		SELECT ` + text("l.label") + ` AS log, r.seq AS seq, to_timestamp(r.time / 1000000000.0) AS time,
-			` + text("r.subject") + ` AS subject, ` + text("r.header") + ` AS header, ` + text("r.payload") + ` AS payload,
+			` + text("r.subject") + ` AS subject, ` + text("r.header") + ` AS header, ` + text("r.payload") +
+		` AS payload,
 			r.size AS size, ` + names("l.label", "messages") + `
 		FROM {records} r JOIN {logs} l ON l.no = r.log AND r.seq >= l.first`},
 }

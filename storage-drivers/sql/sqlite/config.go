@@ -23,5 +23,6 @@ var (
 			}
 		})
 
-	table = option.NewTable(fileOption, rowstore.Sync, intervalOption, rowstore.Readers, rowstore.Timeout, rowstore.Pending)
+	table = option.NewTable(fileOption, rowstore.Sync, intervalOption, rowstore.Readers, rowstore.Timeout,
+		rowstore.Pending)
 )

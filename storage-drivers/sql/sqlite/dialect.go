@@ -21,12 +21,12 @@ var prefillLog = fastpath.Enabled("sqlite-wal-prefill")
 func dialect(file string, always bool) *rowstore.Dialect {
 	d := &rowstore.Dialect{
 		Begin:      "BEGIN IMMEDIATE",
-		Insert:     "INSERT OR FAIL", // the transaction is undone anyway: a statement needs no journal of its own
+		Insert:     "INSERT OR FAIL", // the whole transaction is rolled back, so a statement needs no journal
 		Embedded:   true,
 		Upsert:     rowstore.OnConflict,
 		Migrations: migrations,
 		Views:      views,
-		Size:       "length(subject) + length(header) + length(payload)", // the column lies behind the payload's pages
+		Size:       "length(subject) + length(header) + length(payload)", // "size" is stored after the payload
 		Shrink:     new(shrinker).shrink,
 		Prepare: func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
 			prepareEmpty(ctx, conn)
@@ -40,15 +40,15 @@ func dialect(file string, always bool) *rowstore.Dialect {
 	case !always:
 		d.Sync = checkpoint
 	case prefillLog:
-		d.Committing = (&room{path: file + "-wal"}).keep
+		d.Committing = (&prefill{path: file + "-wal"}).keep
 	}
 	return d
 }
 
-// synchronousFull is what the pragma synchronous answers when every commit is synced.
+// synchronousFull is the value of the pragma synchronous when every commit is synced.
 const synchronousFull = 2
 
-// durability verifies what the pragmas of the connection string became.
+// durability verifies that the pragmas of the connection string took effect.
 func durability(ctx context.Context, conn *sql.Conn, always bool) (storage.Class, error) {
 	var mode string
 	if err := conn.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&mode); err != nil {
@@ -71,13 +71,13 @@ func durability(ctx context.Context, conn *sql.Conn, always bool) (storage.Class
 	}
 }
 
-// checkpoint syncs the write-ahead log, and copies it into the database as far as no reader is in the way.
+// checkpoint syncs the write-ahead log, and copies it into the database as far as readers allow.
 func checkpoint(ctx context.Context, conn *sql.Conn) error {
 	_, err := conn.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)")
 	return err
 }
 
-// fault tells what an error code means.
+// fault classifies an error.
 func fault(err error) rowstore.Fault {
 	var e *sqlite.Error
 	if !errors.As(err, &e) {
@@ -90,7 +90,8 @@ func fault(err error) rowstore.Fault {
 		return rowstore.ReadOnly
 	case sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB:
 		return rowstore.Corrupt
-	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_IOERR, sqlite3.SQLITE_INTERRUPT:
+	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_IOERR,
+		sqlite3.SQLITE_INTERRUPT:
 		return rowstore.Unavailable
 	default:
 		return rowstore.Unknown

@@ -23,7 +23,7 @@ import (
 // Driver makes stores that are SQLite databases.
 type Driver struct{}
 
-// Describe tells what the driver is.
+// Describe returns the driver's name, options, capabilities and limits.
 func (Driver) Describe() storage.Description {
 	return storage.Description{
 		Name:         "sqlite",
@@ -34,11 +34,13 @@ func (Driver) Describe() storage.Description {
 	}
 }
 
-// busyTimeout is how long a transaction waits for a person's, who writes to the same file.
+// busyTimeout is how long a transaction waits for another program that writes to the file.
 const busyTimeout = 5 * time.Second
 
 // Open opens or makes the database. It fails with storage.ErrLocked while another broker has it open.
-func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (storage.Store, storage.Opening, error) {
+func (Driver) Open(
+	ctx context.Context, settings *option.Settings, h host.Host,
+) (storage.Store, storage.Opening, error) {
 	file, err := filepath.Abs(fileOption.Get(settings))
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w", err)
@@ -62,7 +64,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	config := rowstore.Configure(settings, dialect(file, always))
 	config.Log = h.Log()
 	config.Limits = rowstore.Limits
-	config.Release = func() { _ = lock.Close() } // it ends with the process at the latest
+	config.Release = func() { _ = lock.Close() } // the exit releases it in any case
 	if !always {
 		config.SyncEvery = intervalOption.Get(settings)
 	}
@@ -73,8 +75,8 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 	return store, opening, nil
 }
 
-// makePrivate makes a database that is not there yet, for its owner alone: SQLite would let everybody read the
-// messages. The write-ahead log gets the same rights. Whatever is in the way is told by SQLite.
+// makePrivate creates a missing database file with access only for its owner; SQLite would make it world-readable. The
+// write-ahead log inherits the mode. SQLite reports any error later.
 func makePrivate(file string) {
 	if made, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); err == nil {
 		_ = made.Close() // nothing was written
@@ -91,10 +93,10 @@ func uri(file string, always bool) string {
 		"busy_timeout(" + strconv.FormatInt(busyTimeout.Milliseconds(), 10) + ")",
 		"journal_mode(WAL)",
 		"synchronous(" + synchronous + ")",
-		// Where a sync does not reach the disk otherwise (macOS); it means nothing elsewhere.
+		// Needed on macOS, where fsync does not reach the disk. They have no effect elsewhere.
 		"fullfsync(1)", "checkpoint_fullfsync(1)",
-		// 64 MiB of write-ahead log between two checkpoints, in place of four: pages that change with every transaction are
-		// copied less often.
+		// Checkpoint every 64 MiB instead of every 4, so that pages that every transaction changes are copied less
+		// often.
 		"wal_autocheckpoint(16000)", "journal_size_limit(" + strconv.Itoa(journalSize) + ")",
 		"trusted_schema(OFF)",
 		"secure_delete(FAST)", // see erase.go

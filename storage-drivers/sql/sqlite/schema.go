@@ -32,7 +32,7 @@ var migrations = []rowstore.Migration{
 			sum INTEGER NOT NULL,
 			size INTEGER NOT NULL,
 			PRIMARY KEY (log, seq)
-		)`, // with rows in the order in which they came: to find a place among keys, SQLite reads all that lies beside them
+		)`, // a rowid table: searching a clustered one would read whole rows
 		`CREATE TABLE IF NOT EXISTS {documents} (
 			name BLOB NOT NULL PRIMARY KEY,
 			revision INTEGER NOT NULL,

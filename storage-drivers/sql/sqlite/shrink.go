@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// incremental is the value of the pragma auto_vacuum with which free pages can be given back a few at a time.
+	// incremental is the value of the pragma auto_vacuum that allows releasing free pages in steps.
 	incremental = 2
-	// vacuumPages is how many are given back in one transaction.
+	// vacuumPages is the number of pages released per transaction.
 	vacuumPages = 512
 	// keptPages stay free, besides a share of the database.
 	keptPages = 256
-	// convertPages is the most pages in use with which a database is rebuilt, which all writers wait for.
+	// convertPages is the largest database, in used pages, that is rebuilt. A rebuild blocks all writers.
 	convertPages = 4096
 )
 
@@ -34,9 +34,9 @@ func prepareEmpty(ctx context.Context, conn *sql.Conn) {
 	}
 }
 
-// shrinker gives the free pages of a database and its write-ahead log back to the file system.
+// shrinker returns the free pages of a database and its write-ahead log to the file system.
 type shrinker struct {
-	vacuuming bool // it goes on until no page is free
+	vacuuming bool // continues until no page is free
 }
 
 // shrink is the dialect's Shrink. A database that is being written keeps more free pages, as it will use them again.
@@ -63,7 +63,7 @@ func (s *shrinker) shrink(ctx context.Context, conn *sql.Conn, quiet bool) (more
 	}
 	s.vacuuming = false
 	if !quiet {
-		return false, checkpoint(ctx, conn) // which is when the file gets shorter
+		return false, checkpoint(ctx, conn) // this shortens the file
 	}
 	return false, truncateLog(ctx, conn)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// attempts at a transaction that the database undoes because of others.
+// attempts limits the retries of a transaction that the database rolls back because of a conflict.
 const attempts = 5
 
 // Apply implements [storage.Applier]: one transaction for all batches, or for those before one that is refused.
@@ -16,9 +16,9 @@ func (s *Store) Apply(ctx context.Context, batches []*storage.Batch) (int, error
 	defer s.acquire()()
 	ctx, cancel := s.writeContext(ctx)
 	defer cancel()
-	s.halted = true // unless all goes well
+	s.halted = true // until the batches have succeeded
 	if err := s.resume(ctx); err != nil {
-		return 0, s.meaning("reconnecting", err)
+		return 0, s.mapError("reconnecting", err)
 	}
 	n, err := s.commit(ctx, batches)
 	var refused *storage.RefusedError
@@ -26,7 +26,7 @@ func (s *Store) Apply(ctx context.Context, batches []*storage.Batch) (int, error
 		s.halted = err != nil
 		return n, err
 	}
-	if n > 0 { // the transaction was undone for the one that is refused; those before it are done again
+	if n > 0 { // the refusal rolled the transaction back, so apply the earlier batches again
 		if n, err := s.commit(ctx, batches[:n]); err != nil {
 			return n, err
 		}
@@ -44,8 +44,8 @@ func (s *Store) writeContext(ctx context.Context) (context.Context, context.Canc
 	return ctx, cancel
 }
 
-// unwatched is a context whose end is seen by those who ask for it only: SQLite's driver starts a goroutine for each
-// statement that it has to give up when a context ends.
+// unwatched is a context without a Done channel, whose end shows only in Err. SQLite's driver would otherwise start a
+// goroutine for each statement.
 type unwatched struct{ context.Context }
 
 func (unwatched) Done() <-chan struct{} { return nil }
@@ -76,11 +76,11 @@ func (s *Store) commit(ctx context.Context, batches []*storage.Batch) (int, erro
 			continue
 		}
 		first, last := batches[0].Number, batches[len(batches)-1].Number
-		return 0, s.meaning(fmt.Sprintf("writing batches %d to %d", first, last), err)
+		return 0, s.mapError(fmt.Sprintf("writing batches %d to %d", first, last), err)
 	}
 }
 
-// takeOver makes the states of a group those of the store: it has been committed.
+// takeOver adopts the state of a committed group.
 func (s *Store) takeOver(g *group) {
 	s.applied, s.next = g.applied, g.next
 	s.commits.Add(1)
@@ -142,7 +142,7 @@ func refuse(why error, format string, args ...any) error {
 	return refusal{fmt.Errorf("%w: "+format, append([]any{why}, args...)...)}
 }
 
-// operate does one operation.
+// operate applies one operation.
 func (g *group) operate(ctx context.Context, op *storage.Op) error {
 	switch op.Kind {
 	case storage.Put, storage.Delete:

@@ -20,7 +20,7 @@ func (t *tables) unnest(into target) string {
 // arrays are rows as an argument per column.
 type arrays []array
 
-// array is a column: one of these.
+// array is one column. Only one of its fields is used.
 type array struct {
 	numbers []int64
 	bytes   [][]byte

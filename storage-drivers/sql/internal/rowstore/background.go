@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	// backgroundTick is how often the database is asked to give space back, and work that failed is tried again.
+	// backgroundTick is the interval for reclaiming space and retrying failed work.
 	backgroundTick = 10 * time.Second
 	// A transaction in the background ends after sliceTime or sliceSteps. Batches wait for no more than one.
 	sliceTime  = 25 * time.Millisecond
@@ -16,13 +16,13 @@ const (
 	quietCommits = 100
 )
 
-// acquire takes the writer's connection, and all that its owner owns. Callers are served in order.
+// acquire locks the writer's connection and its state. Callers are served in order.
 func (s *Store) acquire() (release func()) {
 	s.writing <- struct{}{}
 	return func() { <-s.writing }
 }
 
-// wake has the background goroutine look for tasks.
+// wake makes the background goroutine look for tasks.
 func (s *Store) wake() {
 	select {
 	case s.kick <- struct{}{}:
@@ -30,7 +30,7 @@ func (s *Store) wake() {
 	}
 }
 
-// background deletes hidden rows and gives space back, until the store is closed.
+// background deletes hidden rows and reclaims space, until the store is closed.
 func (s *Store) background() {
 	ticker := time.NewTicker(backgroundTick)
 	defer ticker.Stop()
@@ -105,12 +105,14 @@ func (s *Store) slice(do func(context.Context) (bool, error)) (more bool, took t
 	return more, time.Since(began), err
 }
 
-// reapSome works at the tasks for one transaction.
+// reapSome works on the tasks for one transaction.
 func (s *Store) reapSome(ctx context.Context) (more bool, err error) {
 	if !s.tasks {
 		return false, nil
 	}
-	g, began, steps := newGroup(s), time.Now(), 0
+	g := newGroup(s)
+	began := time.Now()
+	steps := 0
 	err = s.tables.within(ctx, s.writer.conn, func() error {
 		err := g.fence(ctx, s.applied)
 		if err == nil {
@@ -133,8 +135,8 @@ func (s *Store) reapSome(ctx context.Context) (more bool, err error) {
 	return more, nil
 }
 
-// resume finds out, on a new connection, what has become of a transaction in the background that failed: it may have
-// been committed all the same. No batch is affected, so the epoch goes on.
+// resume checks, on a new connection, the outcome of a failed background transaction, which may have been committed
+// anyway. No batch is affected, so the epoch continues.
 func (s *Store) resume(ctx context.Context) error {
 	if !s.unsure {
 		return nil

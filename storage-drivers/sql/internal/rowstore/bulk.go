@@ -15,10 +15,10 @@ type bulk struct {
 // bulkRows are the numbers of rows for which there is a statement. More than fifty at once gain nothing.
 var bulkRows = [...]int{50, 10, 1}
 
-// unnestRows is how many rows go as arrays at most.
+// unnestRows is the most rows in one array insert.
 const unnestRows = 1000
 
-// bulkBytes is what a statement of more than one row holds at most: databases have a limit above it.
+// bulkBytes limits a statement with several rows, to stay below the databases' limits.
 const bulkBytes = 4 << 20
 
 var arrayInsert = fastpath.Enabled("sql-array-insert")
@@ -35,9 +35,10 @@ func (t *tables) bulk(into target) (b bulk) {
 	return b
 }
 
-// insert sends n rows. values appends those of one row; size tells about how many bytes they
-// are, and may be nil if they are few.
-func (b *bulk) insert(ctx context.Context, w *writer, n int, values func(i int, into []any) []any, size func(i int) int) error {
+// insert inserts n rows. values appends the values of one row. size estimates its bytes, and may be nil for small rows.
+func (b *bulk) insert(
+	ctx context.Context, w *writer, n int, values func(i int, into []any) []any, size func(i int) int,
+) error {
 	var args arguments = new(flat)
 	if b.unnest != "" {
 		args = new(arrays)
@@ -57,10 +58,10 @@ func (b *bulk) insert(ctx context.Context, w *writer, n int, values func(i int, 
 	return nil
 }
 
-// arguments collects rows for one statement after the other.
+// arguments collects the rows of one statement at a time.
 type arguments interface {
 	add(row []any)
-	// take returns the arguments, which are valid until the next row is added, and is empty then.
+	// take returns the arguments and resets. They are valid until the next add.
 	take() []any
 }
 
@@ -75,7 +76,8 @@ func (f *flat) take() []any {
 	return args
 }
 
-// next is the statement for the next rows, and how many it takes. left is how many there are; fits tells whether so many are not too large.
+// next returns the statement for the next rows, and their number. left is the number remaining, and fits reports
+// whether that many rows are small enough.
 func (b *bulk) next(left int, fits func(rows int) bool) (text string, rows int) {
 	if b.unnest != "" {
 		rows = min(left, unnestRows)

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// checkpoint is where a check goes on: at a record of a log, or, when all logs are done, at a document.
+// checkpoint is the position of a check: a record of a log or, after all logs, a document.
 type checkpoint struct {
 	Log       storage.LogID
 	Seq       uint64
@@ -17,14 +17,14 @@ type checkpoint struct {
 	Name      []byte
 }
 
-// rowBytes is about what a row costs to read besides its values.
+// rowBytes is the approximate cost of reading a row, besides its values.
 const rowBytes = 32
 
 // checkRows is how many documents one statement of a check reads.
 const checkRows = 256
 
-// Check implements [storage.Applier]: it reads all rows and compares them with their checksums, the
-// rows of each log with what its own says, and the documents with their names.
+// Check implements [storage.Applier]. It verifies the checksums of all rows, each log's counts against its records, and
+// the documents against their names.
 func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage.CheckSlice, error) {
 	c := check{store: s, budget: budget}
 	if cursor != nil {
@@ -37,14 +37,15 @@ func (s *Store) Check(ctx context.Context, cursor []byte, budget int64) (storage
 		return storage.CheckSlice{}, s.failed("checking", err)
 	}
 	if !done {
-		if c.slice.Cursor, err = json.Marshal(c.at); err != nil {
+		c.slice.Cursor, err = json.Marshal(c.at)
+		if err != nil {
 			return storage.CheckSlice{}, fmt.Errorf("checking: %w", err)
 		}
 	}
 	return c.slice, nil
 }
 
-// check is one slice under way.
+// check is the state of one call of Check.
 type check struct {
 	store  *Store
 	at     checkpoint
@@ -53,7 +54,7 @@ type check struct {
 	frame  storage.Frame
 }
 
-// run goes on until the budget is spent, or all is checked.
+// run checks until the budget is spent or everything is checked.
 func (c *check) run(ctx context.Context) (done bool, err error) {
 	for !c.at.Documents && err == nil && c.slice.Bytes < c.budget {
 		err = c.records(ctx)
@@ -94,7 +95,7 @@ func (c *check) records(ctx context.Context) error {
 	return c.next(id)
 }
 
-// next goes on with the log after one.
+// next moves the cursor to the log after id.
 func (c *check) next(id storage.LogID) error {
 	c.at.Log, c.at.Seq = id.Next(), 0
 	c.at.Documents = c.at.Log == storage.LogID{}
@@ -119,7 +120,7 @@ func (c *check) someRecords(ctx context.Context, log *logRow) (more bool, err er
 	return c.frame.More, nil
 }
 
-// compare holds the row of a log against its records. One statement sees both as they are at one moment.
+// compare checks a log's row against its records. One statement reads both from the same snapshot.
 func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 	var last, count, found, highest uint64
 	rows, err := c.store.queryInTransaction(ctx, c.store.texts.reality, no)
@@ -138,7 +139,8 @@ func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 		c.slice.Damage = append(c.slice.Damage, storage.Damage{
 			Log: id, Acknowledged: true,
 			Where: fmt.Sprintf("table %slogs, no = %d", c.store.config.Prefix, no),
-			Why:   fmt.Sprintf("the log has %d records up to %d in its row, but %d up to %d in the table %srecords", count, last, found, highest, c.store.config.Prefix),
+			Why: fmt.Sprintf("the log has %d records up to %d in its row, but %d up to %d in the table %srecords",
+				count, last, found, highest, c.store.config.Prefix),
 		})
 	}
 	return nil
@@ -146,7 +148,7 @@ func (c *check) compare(ctx context.Context, id storage.LogID, no int64) error {
 
 // documents checks some documents from the cursor on.
 func (c *check) documents(ctx context.Context) (done bool, err error) {
-	rows, err := c.store.query(ctx, c.store.texts.documents, solid(c.at.Name), checkRows)
+	rows, err := c.store.query(ctx, c.store.texts.documents, notNull(c.at.Name), checkRows)
 	if err != nil {
 		return false, err
 	}
@@ -167,7 +169,7 @@ func (c *check) documents(ctx context.Context) (done bool, err error) {
 	return n < checkRows && c.slice.Bytes < c.budget, rows.Err()
 }
 
-// missing finds the documents of which only the names are left. One statement sees both as they are at one moment.
+// missing finds the documents of which only the names are left. One statement reads both tables from the same snapshot.
 func (c *check) missing(ctx context.Context) error {
 	rows, err := c.store.queryInTransaction(ctx, c.store.texts.missing)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// damagedRecord remembers that a record is not what was written, and describes it.
+// damagedRecord records and describes a record with a wrong checksum.
 func (s *Store) damagedRecord(log storage.LogID, r *storage.Record) storage.Damage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,7 +23,7 @@ func (s *Store) damagedRecord(log storage.LogID, r *storage.Record) storage.Dama
 	}
 }
 
-// damagedDocument describes a document that is not what was written.
+// damagedDocument describes a document with a wrong checksum.
 func (s *Store) damagedDocument(d *storage.Document) storage.Damage {
 	return storage.Damage{
 		Key: d.Key, Bytes: uint64(len(d.Value)), Acknowledged: true,
@@ -41,15 +41,16 @@ func (s *Store) damaged(log storage.LogID) []storage.Range {
 
 // heal forgets damage in a range. The caller holds mu.
 func (s *Store) heal(log storage.LogID, r storage.Range) {
-	if s.damage[log] = s.damage[log].without(r); len(s.damage[log]) == 0 {
+	s.damage[log] = s.damage[log].without(r)
+	if len(s.damage[log]) == 0 {
 		delete(s.damage, log)
 	}
 }
 
-// failed wraps an error of a reader. A database that finds its own files damaged is damage.
+// failed wraps a reader's error. Corruption that the database reports becomes a damage error.
 func (s *Store) failed(doing string, err error) error {
 	if err != nil && s.tables.Fault(err) == Corrupt {
 		return &storage.DamageError{Damage: storage.Damage{Where: "the database", Why: err.Error(), Acknowledged: true}}
 	}
-	return s.meaning(doing, err)
+	return s.mapError(doing, err)
 }

@@ -11,23 +11,23 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Dialect is what one kind of database has of its own.
+// Dialect holds what differs between kinds of database.
 type Dialect struct {
 	// Begin starts a transaction that is going to write. Prepare may change it.
 	Begin string
-	// Insert is how a statement that inserts rows begins, if not with INSERT.
+	// Insert replaces the keyword INSERT, if set.
 	Insert string
-	// Embedded: the database is part of this process, and nothing is waited for during a statement that could be given up.
-	// Whether the time is over is looked at before a transaction is committed.
+	// Embedded means that the database runs in this process, so statements need no cancellation. The timeout is checked
+	// before a commit.
 	Embedded bool
-	// Unprepared: statements are passed as text, and the database's driver decides whether to prepare them.
+	// Unprepared means that statements are passed as text, and the database's driver decides whether to prepare them.
 	Unprepared bool
-	// Numbered: parameters are written $1, $2, and so on, instead of ?.
+	// Numbered means that parameters are written $1, $2, and so on, instead of ?.
 	Numbered bool
 	// Upsert is the end of an INSERT that overwrites the columns, which may be none, if there is a row with that key.
 	Upsert func(key string, columns []string) string
-	// Arrays is the type of an array of bytes or of numbers, if rows can be inserted as one array per column by
-	// the function unnest, which is faster than a parameter per value; else nil.
+	// Arrays returns the type of an array of bytes or numbers, for inserting one array per column with unnest. That is
+	// faster than a parameter per value. It is nil if the database cannot do that.
 	Arrays func(bytes bool) string
 	// Migrations make the tables, in order. See [Migration].
 	Migrations []Migration
@@ -35,16 +35,16 @@ type Dialect struct {
 	Views []View
 	// Size is an expression for the size of a record, if that is cheaper to read than the column "size".
 	Size string
-	// Shrink gives a bounded piece of free space back to the file system, outside a transaction, and reports whether there
-	// is more. quiet says that little has been written lately. It is nil if the database is left to itself.
+	// Shrink returns a bounded amount of free space to the file system, outside a transaction, and reports whether
+	// there is more. quiet means that little was written recently. It is nil if the database manages its own space.
 	Shrink func(ctx context.Context, conn *sql.Conn, quiet bool) (more bool, err error)
 	// BeginErasure makes the database overwrite the rows that are deleted from now on. It is called in a transaction.
 	// FinishErasure removes a bounded part of their earlier copies, outside a transaction, and reports whether there is
 	// more. Both are nil if the database cannot erase.
 	BeginErasure  func(ctx context.Context, conn *sql.Conn) error
 	FinishErasure func(ctx context.Context, conn *sql.Conn) (more bool, err error)
-	// Prepare makes a connection ready to write, and tells how durable what it commits will
-	// be. It fails if the database is too old or less durable than the settings ask for.
+	// Prepare sets a connection up for writing, and returns the durability of its commits. It fails if the database is
+	// too old, or less durable than the settings require.
 	Prepare func(ctx context.Context, conn *sql.Conn) (storage.Class, error)
 	// Label marks the connection with which a holder of the store writes, so that Evict finds it; may be nil.
 	Label func(ctx context.Context, conn *sql.Conn, holder string) error
@@ -53,28 +53,28 @@ type Dialect struct {
 	Evict func(ctx context.Context, db *sql.DB, table, holder string) (ended bool, err error)
 	// Committing is called in each transaction that writes batches, before it is committed; may be nil.
 	Committing func()
-	// Fault tells what an error of the database means.
+	// Fault classifies an error of the database.
 	Fault func(err error) Fault
-	// Sync makes what was committed durable, if commits themselves do not; nil if they do, or if the
-	// settings leave it to the database.
+	// Sync makes committed transactions durable. It is nil if commits are durable themselves, or if the settings leave
+	// syncing to the database.
 	Sync func(ctx context.Context, conn *sql.Conn) error
 }
 
-// Fault is what an error means for the store.
+// Fault is the class of a database error.
 type Fault uint8
 
 // The faults.
 const (
 	Unknown     Fault = iota
-	Full              // there is no room
+	Full              // no space left
 	ReadOnly          // nothing can be written
-	RolledBack        // the transaction was undone because of another one: try again
-	Corrupt           // the database finds its own files damaged
-	Unavailable       // it cannot be reached, or not now
-	Exists            // the table or view to be created is there already
+	RolledBack        // rolled back because of a conflict: retry
+	Corrupt           // the database reports corruption
+	Unavailable       // unreachable, perhaps temporarily
+	Exists            // the table or view already exists
 )
 
-// Tables writes SQL for one dialect, with the names that the tables of one store have.
+// tables generates SQL for one dialect and one store's table names.
 type tables struct {
 	prefix string
 	*Dialect
@@ -99,12 +99,12 @@ func (t *tables) sql(text string) string {
 	return b.String()
 }
 
-// named puts the prefix before the names of tables and views, which stand in braces.
+// named adds the prefix to the names of tables and views, which are in braces.
 func named(text, prefix string) string {
 	return strings.NewReplacer("{", prefix, "}", "").Replace(text)
 }
 
-// insert is a statement that inserts rows.
+// insert returns a statement that inserts rows.
 func (t *tables) insert(into target, rows int) string {
 	row := "(" + list("?", len(into.columns)) + ")"
 	return t.sql(t.insertInto(into) + " VALUES " + list(row, rows) + t.overwrite(into))
@@ -114,8 +114,8 @@ func (t *tables) insert(into target, rows int) string {
 type target struct {
 	table   string
 	columns []string
-	key     string   // column that tells whether a row is there already; empty if none can be
-	changes []string // columns that are overwritten then
+	key     string   // the conflict column of an upsert; empty for a plain insert
+	changes []string // the columns that an upsert overwrites
 }
 
 // insertInto begins a statement that inserts rows.
@@ -123,7 +123,7 @@ func (t *tables) insertInto(into target) string {
 	return fmt.Sprintf("%s INTO {%s} (%s)", cmp.Or(t.Insert, "INSERT"), into.table, strings.Join(into.columns, ", "))
 }
 
-// overwrite ends one.
+// overwrite returns the upsert clause of such a statement, if it has one.
 func (t *tables) overwrite(into target) string {
 	if into.key == "" {
 		return ""

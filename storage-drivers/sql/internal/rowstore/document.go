@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// document notes that a document is to be written or deleted.
+// document queues a document to be written or deleted.
 func (g *group) document(ctx context.Context, op *storage.Op) error {
 	name := string(op.Document.Key)
 	if op.Conditional {
@@ -31,7 +31,7 @@ func (g *group) document(ctx context.Context, op *storage.Op) error {
 	return nil
 }
 
-// revision is that of a document as it will be, 0 if there is none.
+// revision returns a document's revision within the transaction, or 0 if there is none.
 func (g *group) revision(ctx context.Context, name string) (uint64, error) {
 	if document, changed := g.puts[name]; changed {
 		if document == nil {
@@ -47,7 +47,8 @@ func (g *group) revision(ctx context.Context, name string) (uint64, error) {
 	return uint64(revision), err
 }
 
-// writeDocuments sends the documents that wait. Their names go to a table of their own too, by which a check misses them.
+// writeDocuments writes the queued documents. Their names also go to a separate table, so that a check can detect a
+// missing one.
 func (g *group) writeDocuments(ctx context.Context) error {
 	texts := &g.store.texts
 	var written []*storage.Document
@@ -62,21 +63,22 @@ func (g *group) writeDocuments(ctx context.Context) error {
 			}
 		}
 	}
-	err := texts.writeNames.insert(ctx, g.writer, len(written), func(i int, into []any) []any { return append(into, written[i].Key) }, nil)
+	err := texts.writeNames.insert(ctx, g.writer, len(written),
+		func(i int, into []any) []any { return append(into, written[i].Key) }, nil)
 	if err != nil {
 		return err
 	}
 	return texts.writeDocuments.insert(ctx, g.writer, len(written), func(i int, into []any) []any {
 		d := written[i]
-		return append(into, d.Key, int64(d.Revision), solid(d.Value), int64(d.Sum))
+		return append(into, d.Key, int64(d.Revision), notNull(d.Value), int64(d.Sum))
 	}, func(i int) int { return len(written[i].Value) })
 }
 
 // Documents implements [storage.Applier].
 func (s *Store) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	text, args := s.texts.documents, []any{solid(from), n}
+	text, args := s.texts.documents, []any{notNull(from), n}
 	if to != nil {
-		text, args = s.texts.documentsTo, []any{solid(from), to, n}
+		text, args = s.texts.documentsTo, []any{notNull(from), to, n}
 	}
 	ctx, cancel := s.bounded(ctx)
 	defer cancel()
@@ -106,6 +108,8 @@ func scanDocument(rows *sql.Rows) (storage.Document, error) {
 		revision   int64
 	)
 	err := rows.Scan(&key, &revision, &value, &d.Sum)
-	d.Key, d.Value, d.Revision = bytes.Clone(key), bytes.Clone(value), uint64(revision)
+	d.Key = bytes.Clone(key)
+	d.Value = bytes.Clone(value)
+	d.Revision = uint64(revision)
 	return d, err
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// EvictAfter is how long a takeover waits for a transaction of the earlier holder before it has that one ended.
+// EvictAfter is how long a takeover waits for the previous holder's transaction before ending it.
 const EvictAfter = time.Second
 
 // lockRow locks the store's row until the end of the transaction. A holder that is frozen or cut off would keep the

@@ -10,21 +10,21 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// group is a transaction under way: the states of the logs as they will be, and the rows that
-// have not been sent yet. Rows wait so that those of many batches share a statement.
+// group is a running transaction: the new states of the logs, and the rows that are not yet sent. Rows are queued so
+// that many batches share a statement.
 type group struct {
 	store   *Store
 	writer  *writer
 	applied position
 	next    int64                        // number for the next log or task
 	logs    map[storage.LogID]*logRow    // changed; nil: dropped
-	stale   map[storage.LogID]*logRow    // whose first record is gone
+	stale   map[storage.LogID]*logRow    // logs whose first record was removed
 	records []pendingRecord              // to be inserted
 	gone    []removal                    // to be removed, after records were inserted
 	puts    map[string]*storage.Document // to be written by name; nil: deleted
-	healed  []removal                    // what is no damage any more
+	healed  []removal                    // ranges that are no longer damaged
 
-	allowance int64 // work that deleting rows may still take
+	allowance int64 // remaining budget for deleting rows
 	scheduled bool  // tasks were written
 	erases    bool  // a removal erases
 }
@@ -49,7 +49,7 @@ func newGroup(s *Store) *group {
 	}
 }
 
-// log is a log's row, to be changed.
+// log returns a log's row for modification.
 func (g *group) log(id storage.LogID) (*logRow, error) {
 	log, changed := g.logs[id]
 	if !changed {
@@ -101,7 +101,7 @@ func (g *group) append(log *logRow, records []storage.Record) error {
 	return nil
 }
 
-// remove notes what is to be removed.
+// remove queues ranges for removal.
 func (g *group) remove(log *logRow, list []storage.Range) {
 	for _, r := range list {
 		r.First, r.Last = max(r.First, log.first), min(r.Last, log.last)
@@ -175,11 +175,12 @@ func (g *group) repairOne(ctx context.Context, log *logRow, r *storage.Record) e
 		return err
 	}
 	g.healed = append(g.healed, removal{log, storage.Range{First: r.Seq, Last: r.Seq}})
-	_, err = g.writer.exec(ctx, texts.repair, r.Time, solid(r.Subject), solid(r.Header), solid(r.Payload), int64(r.Sum), int64(r.Size()), log.no, int64(r.Seq))
+	_, err = g.writer.exec(ctx, texts.repair, r.Time, notNull(r.Subject), notNull(r.Header), notNull(r.Payload),
+		int64(r.Sum), int64(r.Size()), log.no, int64(r.Seq))
 	return err
 }
 
-// flush sends what is waiting for the table of records.
+// flush sends the queued inserts and removals of records.
 func (g *group) flush(ctx context.Context) error {
 	if err := g.insertRecords(ctx); err != nil {
 		return err
@@ -187,7 +188,7 @@ func (g *group) flush(ctx context.Context) error {
 	return g.removeRecords(ctx)
 }
 
-// finish sends all that is waiting, and the rows of the logs.
+// finish sends everything queued, and the rows of the logs.
 func (g *group) finish(ctx context.Context) error {
 	if err := g.flush(ctx); err != nil {
 		return err
@@ -228,5 +229,6 @@ func (g *group) writeLogs(ctx context.Context) error {
 		}
 	}
 	slices.SortFunc(changed, func(a, b *logRow) int { return cmp.Compare(a.no, b.no) })
-	return g.store.texts.writeLogs.insert(ctx, g.writer, len(changed), func(i int, into []any) []any { return changed[i].values(into) }, nil)
+	return g.store.texts.writeLogs.insert(ctx, g.writer, len(changed),
+		func(i int, into []any) []any { return changed[i].values(into) }, nil)
 }

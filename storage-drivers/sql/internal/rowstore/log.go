@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// logRow is the row of a log. Its number stands for the log in the table of records.
+// logRow is the row of a log. Its number identifies the log in the table of records.
 type logRow struct {
 	no    int64
 	id    storage.LogID
@@ -20,10 +20,10 @@ type logRow struct {
 	hidden ranges // removed, but their rows may not be deleted yet; replaced, never changed
 }
 
-// meanSize is that of the log's records in bytes, at least 1.
+// meanSize returns the mean size of the log's records in bytes, at least 1.
 func (l *logRow) meanSize() int { return int(min(max(l.bytes/max(l.count, 1), 1), 1<<30)) }
 
-// The columns of a log's row, and those that change while it is there.
+// The columns of a log's row, and the mutable ones among them.
 var (
 	logColumns = []string{"no", "id", "label", "first", "last", "count", "bytes"}
 	logChanges = logColumns[3:]
@@ -31,14 +31,14 @@ var (
 
 // values are the row's columns, for an INSERT.
 func (l *logRow) values(into []any) []any {
-	return append(into, l.no, l.id[:], solid(l.label), int64(l.first), int64(l.last), int64(l.count), int64(l.bytes))
+	return append(into, l.no, l.id[:], notNull(l.label), int64(l.first), int64(l.last), int64(l.count), int64(l.bytes))
 }
 
-// scan reads the row that logs are selected by.
+// scan reads a selected row of a log.
 func (l *logRow) scan(rows *sql.Rows) error {
 	var (
 		id    []byte
-		first int64 // one more than fits, if the last is the highest sequence there is
+		first int64 // overflows if last is the highest possible sequence
 	)
 	if err := rows.Scan(&l.no, &id, &l.label, &first, &l.last, &l.count, &l.bytes); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (l *logRow) scan(rows *sql.Rows) error {
 	return nil
 }
 
-// subtract counts records that are gone. Rows that somebody changed by hand may count for more than was added.
+// subtract deducts removed records. It stops at zero, since manually edited rows may be larger than what was added.
 func (l *logRow) subtract(count, bytes uint64) {
 	l.count -= min(l.count, count)
 	l.bytes -= min(l.bytes, bytes)
@@ -106,15 +106,16 @@ func (s *Store) loadLogs(ctx context.Context, w *writer) error {
 func (s *Store) Logs(ctx context.Context, from storage.LogID, n int) ([]storage.LogInfo, error) {
 	rows, hiding, err := s.listLogs(ctx, from, n)
 	if err != nil {
-		return nil, s.meaning("listing logs", err)
+		return nil, s.mapError("listing logs", err)
 	}
 	list := make([]storage.LogInfo, 0, len(rows))
 	for _, log := range rows {
 		if hiding[log.id] {
-			if log, err = s.readVisible(ctx, log.id); err != nil {
-				return nil, s.meaning("listing logs", err)
+			log, err = s.readVisible(ctx, log.id)
+			if err != nil {
+				return nil, s.mapError("listing logs", err)
 			}
-			if log == nil { // a shorter list would say that there are no more
+			if log == nil { // a shorter list would signal the end
 				return s.Logs(ctx, from, n)
 			}
 		}

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// Migration is one step from a database without tables to the newest ones. What was released is
-// never changed: another step is added. {name} in a statement is the name of a table or view. Databases that cannot
-// undo such statements may run one twice, so each must be able to find its work done, or fail with the fault Exists.
+// Migration is one step of the schema. A released step never changes; add another instead. {name} in a statement is the
+// name of a table or view. A database without transactional DDL may run a statement twice, so each must be idempotent
+// or fail with the fault Exists.
 type Migration struct {
 	Name       string
 	Statements []string
 }
 
-// attempts at a migration. Two programs that meet an empty database are in each other's way once.
+// migrationAttempts limits the attempts at a migration. Two programs that open an empty database conflict once.
 const migrationAttempts = 3
 
 // migrate brings the tables up to date. Databases of a newer program are refused.
@@ -23,11 +23,13 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 	var err error
 	for range migrationAttempts {
 		var version int
-		if version, err = t.version(ctx, conn); err != nil {
+		version, err = t.version(ctx, conn)
+		if err != nil {
 			continue
 		}
 		if version > len(t.Migrations) {
-			return fmt.Errorf("schema version %d is from a newer program: this one supports %d", version, len(t.Migrations))
+			return fmt.Errorf("schema version %d is from a newer program: this one supports %d",
+				version, len(t.Migrations))
 		}
 		for err == nil && version < len(t.Migrations) {
 			err = t.step(ctx, conn, version)
@@ -40,8 +42,8 @@ func (t *tables) migrate(ctx context.Context, conn *sql.Conn) error {
 	return fmt.Errorf("migrating the schema: %w", err)
 }
 
-// version is the number of steps done. The table that counts them is made if it is not there, but
-// not otherwise: the right to make tables is needed only once.
+// version returns the number of applied migrations. It creates their table only if that is missing, so the privilege to
+// create tables is needed only once.
 func (t *tables) version(ctx context.Context, conn *sql.Conn) (int, error) {
 	var version int
 	query := t.sql("SELECT COALESCE(MAX(version), 0) FROM {migrations}")
@@ -52,11 +54,12 @@ func (t *tables) version(ctx context.Context, conn *sql.Conn) (int, error) {
 	if t.Fault(err) != Unknown {
 		return 0, err
 	}
-	_, err = conn.ExecContext(ctx, t.sql("CREATE TABLE IF NOT EXISTS {migrations} (version INTEGER PRIMARY KEY, name VARCHAR(255) NOT NULL)"))
+	_, err = conn.ExecContext(ctx,
+		t.sql("CREATE TABLE IF NOT EXISTS {migrations} (version INTEGER PRIMARY KEY, name VARCHAR(255) NOT NULL)"))
 	return 0, err
 }
 
-// step does the one after a version.
+// step applies the migration after a version.
 func (t *tables) step(ctx context.Context, conn *sql.Conn, version int) (err error) {
 	migration := t.Migrations[version]
 	return t.within(ctx, conn, func() error {
@@ -65,13 +68,13 @@ func (t *tables) step(ctx context.Context, conn *sql.Conn, version int) (err err
 				return fmt.Errorf("%s: %w", migration.Name, err)
 			}
 		}
-		_, err := conn.ExecContext(ctx, t.sql("INSERT INTO {migrations} (version, name) VALUES (?, ?)"), version+1, migration.Name)
+		_, err := conn.ExecContext(ctx, t.sql("INSERT INTO {migrations} (version, name) VALUES (?, ?)"), version+1,
+			migration.Name)
 		return err
 	})
 }
 
-// rollbackTimeout limits the wait for a server that has stopped answering. It undoes the transaction by itself when
-// the connection ends.
+// rollbackTimeout limits the wait for an unresponsive server, which rolls back by itself when the connection ends.
 const rollbackTimeout = 30 * time.Second
 
 // within runs a function in a transaction of a connection.

@@ -39,7 +39,7 @@ var (
 		Check(atLeast(int64(1)))
 )
 
-// atLeast is the check of an option that has a smallest value.
+// atLeast returns the check of an option with a minimum value.
 func atLeast[V int64 | time.Duration](least V) func(*option.Node, V) {
 	return func(n *option.Node, v V) {
 		if v < least {
@@ -48,7 +48,7 @@ func atLeast[V int64 | time.Duration](least V) func(*option.Node, V) {
 	}
 }
 
-// Limits of what a row can hold, on every database: a record is sent with one statement.
+// Limits are the limits of a row on every database. A record must fit into one statement.
 var Limits = storage.Limits{Record: 256 << 20, Subject: 1<<16 - 1, Label: 1<<16 - 1}
 
 // Options of the drivers that connect to a server.
@@ -61,14 +61,16 @@ var (
 		Doc("Prefix of all table and view names, so that several stores can share a database.").
 		Check(func(n *option.Node, prefix string) {
 			if !prefixForm.MatchString(prefix) {
-				n.Errorf("%s must be at most 32 lower-case letters, digits and underscores, with a letter first, not %q", n.Key, prefix)
+				n.Errorf(
+					"%s must be at most 32 lower-case letters, digits and underscores, with a letter first, not %q",
+					n.Key, prefix)
 			}
 		})
 )
 
 var prefixForm = regexp.MustCompile(`^([a-z][a-z0-9_]{0,31})?$`)
 
-// ConnectionString is what dsn says, or the file in its place.
+// ConnectionString returns the value of dsn, or the contents of dsn_file.
 func ConnectionString(settings *option.Settings) (string, error) {
 	dsn, file := DSN.Get(settings), DSNFile.Get(settings)
 	if (dsn == "") == (file == "") {
@@ -88,7 +90,7 @@ func ConnectionString(settings *option.Settings) (string, error) {
 	return dsn, nil
 }
 
-// Configure is the part of a configuration that the common options make.
+// Configure returns the Config for the common options.
 func Configure(settings *option.Settings, dialect *Dialect) Config {
 	return Config{
 		Dialect: dialect,

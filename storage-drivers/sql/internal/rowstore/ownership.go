@@ -66,8 +66,8 @@ func (r *storeRow) notAfter(other *storeRow) bool {
 		(a.epoch < b.epoch || a.epoch == b.epoch && a.number <= b.number)
 }
 
-// begin starts a new epoch. Its first statement waits for a transaction that an earlier holder has under way, so
-// what is read after it is final.
+// begin starts a new epoch. Its first statement waits for a running transaction of the previous holder, so later reads
+// are final.
 func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
 	conn := w.conn
 	result, err := s.lockRow(ctx, conn)

@@ -10,10 +10,10 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// ranges of sequences, rising, with gaps between them.
+// ranges is a sorted list of disjoint, non-adjacent ranges of sequences.
 type ranges []storage.Range
 
-// from is the ranges that end at or above a sequence.
+// from returns the ranges that end at or above a sequence.
 func (list ranges) from(seq uint64) ranges {
 	return list[sort.Search(len(list), func(i int) bool { return list[i].Last >= seq }):]
 }
@@ -25,7 +25,7 @@ func (list ranges) overlaps(first, last uint64) bool {
 	return len(rest) > 0 && rest[0].First <= last
 }
 
-// above is the first sequence from seq up that is in no range.
+// above returns the first sequence at or above seq that is in no range.
 func (list ranges) above(seq uint64) uint64 {
 	if rest := list.from(seq); len(rest) > 0 && rest[0].First <= seq {
 		return rest[0].Last + 1
@@ -33,7 +33,7 @@ func (list ranges) above(seq uint64) uint64 {
 	return seq
 }
 
-// below is the first sequence from seq down that is in no range.
+// below returns the last sequence at or below seq that is in no range.
 func (list ranges) below(seq uint64) uint64 {
 	if rest := list.from(seq); len(rest) > 0 && rest[0].First <= seq {
 		return rest[0].First - 1
@@ -41,8 +41,7 @@ func (list ranges) below(seq uint64) uint64 {
 	return seq
 }
 
-// union returns the sequences of both lists. The other one may be in any order, and is sorted. The first, which
-// readers may have, does not change.
+// union returns the union of both lists. It sorts other in place, and does not modify list, which readers may share.
 func (list ranges) union(other []storage.Range) ranges {
 	slices.SortFunc(other, func(a, b storage.Range) int { return cmp.Compare(a.First, b.First) })
 	var all ranges
@@ -115,7 +114,7 @@ func (list ranges) with(seq uint64) ranges {
 	return list
 }
 
-// without takes a range out.
+// without removes a range.
 func (list ranges) without(gone storage.Range) ranges {
 	var kept ranges
 	for _, r := range list {

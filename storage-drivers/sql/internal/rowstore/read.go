@@ -10,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// What a page holds at most if the reader does not say.
+// The default limits of a page.
 const (
 	pageRecords = 512
 	pageBytes   = 1 << 20
@@ -19,8 +19,8 @@ const (
 // bytesPerProbe is the part of a page's bytes for which one more row may be probed in vain.
 const bytesPerProbe = 2 << 10
 
-// Read implements [storage.Applier]. All of a record is read, whatever is wanted of it: there is no other way to know
-// that it is not damaged.
+// Read implements [storage.Applier]. It reads whole records, whichever fields are requested, because the checksum
+// covers them all.
 func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	f.Reset()
 	log := s.row(q.Log)
@@ -36,7 +36,8 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 		r := &f.Records[i]
 		if !r.Intact() {
 			damage := s.damagedRecord(q.Log, r)
-			if f.Records = f.Records[:i]; i == 0 {
+			f.Records = f.Records[:i]
+			if i == 0 {
 				return &storage.DamageError{Damage: damage}
 			}
 			f.More, f.Next = true, p.rows[i].next
@@ -47,7 +48,7 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	return nil
 }
 
-// blank takes out the fields that are not wanted.
+// blank clears the fields that were not requested.
 func blank(r *storage.Record, wanted storage.Fields) {
 	if wanted&storage.Subject == 0 {
 		r.Subject = nil
@@ -79,15 +80,15 @@ type page struct {
 	frame *storage.Frame
 
 	rows    []pageRow // for each record of the frame
-	records int       // room for so many more
-	bytes   int       // and so many more bytes, but for the first
+	records int       // remaining records
+	bytes   int       // remaining bytes; the first record may exceed them
 }
 
 // pageRow is what the probe has found of a record.
 type pageRow struct {
 	size   int
 	absent bool   // its contents are still to be fetched
-	next   uint64 // where the query goes on if the page ends before it
+	next   uint64 // where the query resumes if the page ends before it
 }
 
 // fill fills the page with at least one record, unless the query has no more.
@@ -104,10 +105,12 @@ func (p *page) fill(ctx context.Context) error {
 		} else {
 			err = p.readRange(ctx)
 		}
-		if cancel(); err != nil || len(f.Records) > 0 || !f.More {
+		cancel()
+		if err != nil || len(f.Records) > 0 || !f.More {
 			return err
 		}
-		switch next = f.Next; { // all that was found is removed
+		next = f.Next
+		switch { // all that was found is removed
 		case len(q.Seqs) > 0:
 		case q.Reverse:
 			q.To = next
@@ -119,17 +122,23 @@ func (p *page) fill(ctx context.Context) error {
 
 // readRange reads a page of a range.
 func (p *page) readRange(ctx context.Context) error {
-	q, f, log, texts := &p.query, p.frame, p.log, &p.store.texts
+	q := &p.query
+	f := p.frame
+	log := p.log
+	texts := &p.store.texts
 	from, to := log.hidden.above(max(q.From, log.first, 1)), log.last
 	if q.To > 0 {
 		to = min(to, q.To)
 	}
-	if to = log.hidden.below(to); from > to {
+	to = log.hidden.below(to)
+	if from > to {
 		return nil
 	}
 	limit := min(p.records, max(p.bytes/log.meanSize()+2, p.bytes/bytesPerProbe))
 	limit = int(min(uint64(limit-1), to-from)) + 1
-	selection, end, hiding := &texts.forward, to, log.hidden.overlaps(from, to)
+	selection := &texts.forward
+	end := to
+	hiding := log.hidden.overlaps(from, to)
 	if q.Reverse {
 		selection, end = &texts.backward, from
 	}
@@ -140,14 +149,17 @@ func (p *page) readRange(ctx context.Context) error {
 	seen, last := 0, uint64(0)
 	err := p.probe(ctx, selection, inline, []any{log.no, int64(from), int64(to), limit},
 		func(r *storage.Record, row pageRow) bool {
-			seen, last, row.next = seen+1, r.Seq, r.Seq
+			seen++
+			last = r.Seq
+			row.next = r.Seq
 			return hiding && log.hidden.contains(r.Seq) || p.add(r, row)
 		})
 	if err != nil {
 		return err
 	}
 	if !f.More && seen == limit && last != end {
-		if f.More, f.Next = true, last+1; q.Reverse {
+		f.More, f.Next = true, last+1
+		if q.Reverse {
 			f.Next = last - 1
 		}
 	}
@@ -159,7 +171,7 @@ func (p *page) readRange(ctx context.Context) error {
 	return p.fetch(ctx, texts.larger, args)
 }
 
-// readListed reads a page of the records listed, from an index on, as many at a time as one statement can name.
+// readListed reads a page of the listed records, starting at an index, as many per statement as it can name.
 func (p *page) readListed(ctx context.Context, at int) error {
 	all, f := p.query.Seqs, p.frame
 	var copies storage.Frame
@@ -174,7 +186,8 @@ func (p *page) readListed(ctx context.Context, at int) error {
 		asked := slices.DeleteFunc(slices.Clone(some), p.log.hidden.contains)
 		copies.Reset()
 		clear(found)
-		if rows = rows[:0]; len(asked) > 0 {
+		rows = rows[:0]
+		if len(asked) > 0 {
 			err := p.probe(ctx, &p.store.texts.listed, p.inline(len(asked)), listArgs(p.log.no, asked),
 				func(r *storage.Record, row pageRow) bool {
 					found[r.Seq], rows = len(rows), append(rows, row)
@@ -187,7 +200,8 @@ func (p *page) readListed(ctx context.Context, at int) error {
 		}
 		for _, seq := range some {
 			if i, ok := found[seq]; ok {
-				if rows[i].next = uint64(at); !p.add(&copies.Records[i], rows[i]) {
+				rows[i].next = uint64(at)
+				if !p.add(&copies.Records[i], rows[i]) {
 					break
 				}
 			}
@@ -306,7 +320,7 @@ func (p *page) fetch(ctx context.Context, text string, arguments ...[]any) error
 	return nil
 }
 
-// recordScan reads the rows that records are selected by.
+// recordScan scans the selected rows of records.
 type recordScan struct {
 	record                   storage.Record
 	subject, header, payload sql.RawBytes
@@ -318,11 +332,14 @@ type recordScan struct {
 func (s *recordScan) next(rows *sql.Rows, probe bool) (*storage.Record, error) {
 	r := &s.record
 	if s.into == nil {
-		if s.into = []any{&r.Seq, &r.Time, &s.subject, &s.header, &s.payload, &r.Sum}; probe {
+		s.into = []any{&r.Seq, &r.Time, &s.subject, &s.header, &s.payload, &r.Sum}
+		if probe {
 			s.into = append(s.into, &s.size)
 		}
 	}
 	err := rows.Scan(s.into...)
-	r.Subject, r.Header, r.Payload = s.subject, s.header, s.payload
+	r.Subject = s.subject
+	r.Header = s.header
+	r.Payload = s.payload
 	return r, err
 }

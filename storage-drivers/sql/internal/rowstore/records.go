@@ -8,31 +8,33 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// insertRecords sends the records that wait, in the order of their keys.
+// insertRecords inserts the queued records in key order.
 func (g *group) insertRecords(ctx context.Context) error {
 	slices.SortStableFunc(g.records, func(a, b pendingRecord) int { return cmp.Compare(a.log, b.log) })
 	err := g.store.texts.insertRecords.insert(ctx, g.writer, len(g.records), func(i int, into []any) []any {
 		r := g.records[i].record
-		return append(into, g.records[i].log, int64(r.Seq), r.Time, solid(r.Subject), solid(r.Header), solid(r.Payload), int64(r.Sum), int64(r.Size()))
+		return append(into, g.records[i].log, int64(r.Seq), r.Time, notNull(r.Subject), notNull(r.Header),
+			notNull(r.Payload), int64(r.Sum), int64(r.Size()))
 	}, func(i int) int { return g.records[i].record.Size() })
 	g.records = g.records[:0]
 	return err
 }
 
-// solid is a value for a column that is never NULL.
-func solid(b []byte) []byte {
+// notNull returns b, or an empty slice for nil, for a column that is never NULL.
+func notNull(b []byte) []byte {
 	if b == nil {
 		return []byte{}
 	}
 	return b
 }
 
-// removeRecords removes what waits to be removed.
+// removeRecords applies the queued removals.
 func (g *group) removeRecords(ctx context.Context) error {
 	slices.SortFunc(g.gone, func(a, b removal) int { return cmp.Compare(a.log.no, b.log.no) })
 	var list []storage.Range
 	for i, r := range g.gone {
-		if list = append(list, r.Range); i+1 < len(g.gone) && g.gone[i+1].log == r.log {
+		list = append(list, r.Range)
+		if i+1 < len(g.gone) && g.gone[i+1].log == r.log {
 			continue
 		}
 		if err := g.removeFrom(ctx, r.log, ranges(nil).union(list)); err != nil {
@@ -103,7 +105,7 @@ func (g *group) deleteRange(ctx context.Context, r removal, count, bytes uint64)
 	return nil
 }
 
-// removeSingle removes records that do not lie beside each other.
+// removeSingle removes records that are not adjacent.
 func (g *group) removeSingle(ctx context.Context, log *logRow, seqs []uint64) error {
 	switch len(seqs) {
 	case 0:
@@ -123,8 +125,7 @@ func (g *group) removeSingle(ctx context.Context, log *logRow, seqs []uint64) er
 	return nil
 }
 
-// listArgs are the arguments of a statement that names at most so many sequences as listed says. The last one is
-// repeated to fill it up.
+// listArgs returns the arguments of a statement with listed sequences. It repeats the last one as padding.
 func listArgs(log int64, seqs []uint64) []any {
 	args := make([]any, 0, 1+listed)
 	args = append(args, log)
@@ -134,10 +135,10 @@ func listArgs(log int64, seqs []uint64) []any {
 	return args
 }
 
-// bound is a sequence as the databases know them.
+// bound clamps a sequence to the databases' signed range.
 func bound(seq uint64) int64 { return int64(min(seq, storage.MaxSequence)) }
 
-// subtract counts records that are gone from within a range.
+// subtract deducts the records that were removed from a range.
 func (g *group) subtract(log *logRow, r storage.Range, count, bytes uint64) {
 	log.subtract(count, bytes)
 	if r.Contains(log.first) {

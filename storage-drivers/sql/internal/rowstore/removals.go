@@ -31,12 +31,12 @@ const taskRanges = 1024
 
 var removalColumns = []string{"log", "no", "ranges", "sum"}
 
-// everything is all sequences that a record can have.
+// everything is the range of all valid sequences.
 var everything = storage.Range{First: 1, Last: storage.MaxSequence}
 
 func work(rows, bytes uint64) int64 { return int64(min(rows+bytes/workBytes, 1<<50)) }
 
-// affords tells whether the transaction may do so much more work, and counts it if so.
+// affords reports whether the transaction's budget allows more work, and charges it if so.
 func (g *group) affords(work int64) bool {
 	if work > g.allowance {
 		return false
@@ -74,7 +74,8 @@ func (s *Store) readTasks(ctx context.Context, from *statements, text string, ar
 		if err := rows.Scan(&t.log, &t.no, &encoded, &sum); err != nil {
 			return nil, err
 		}
-		if t.ranges, err = decodeRanges(encoded); err != nil || sum != t.sum(encoded) {
+		t.ranges, err = decodeRanges(encoded)
+		if err != nil || sum != t.sum(encoded) {
 			return nil, &storage.DamageError{Damage: storage.Damage{
 				Where: fmt.Sprintf("table %sremovals, log = %d and no = %d", s.config.Prefix, t.log, t.no),
 				Why:   "the row does not match its checksum; deleting it brings removed records back",
@@ -85,7 +86,7 @@ func (s *Store) readTasks(ctx context.Context, from *statements, text string, ar
 	return tasks, rows.Err()
 }
 
-// hiddenBy is what tasks hide, by the number of the log.
+// hiddenBy returns the ranges that tasks hide, by log number.
 func hiddenBy(tasks []task) map[int64]ranges {
 	hidden := make(map[int64]ranges)
 	for _, t := range tasks {
@@ -114,7 +115,8 @@ func (g *group) postpone(ctx context.Context, log *logRow, list ranges) error {
 	if len(list) == 0 {
 		return nil
 	}
-	if log.hidden = log.hidden.union(list); log.hidden.contains(log.first) {
+	log.hidden = log.hidden.union(list)
+	if log.hidden.contains(log.first) {
 		g.stale[log.id] = log
 	}
 	return g.schedule(ctx, log.no, list)
@@ -126,8 +128,12 @@ func (g *group) empty(ctx context.Context, log *logRow) error {
 		return err
 	}
 	texts := &g.store.texts
-	rows, bytes, hidden := log.count, log.bytes, log.hidden
-	log.count, log.bytes, log.hidden = 0, 0, nil
+	rows := log.count
+	bytes := log.bytes
+	hidden := log.hidden
+	log.count = 0
+	log.bytes = 0
+	log.hidden = nil
 	delete(g.stale, log.id)
 	g.healed = append(g.healed, removal{log, everything})
 	if cost := work(rows, bytes); len(hidden) == 0 && (cost <= 4*statementWork || g.affords(cost)) {
@@ -161,8 +167,8 @@ func (g *group) unhideAbove(ctx context.Context, log *logRow, seq uint64) error 
 	return g.schedule(ctx, log.no, log.hidden)
 }
 
-// sizes visits sequence and size of up to limit rows of a range, until visit returns false. It returns the sequence to
-// go on with, 0 at the end of the range.
+// sizes visits the sequence and size of up to limit rows of a range, until visit returns false. It returns the next
+// sequence, or 0 at the end of the range.
 func (s *Store) sizes(
 	ctx context.Context, from *statements, log int64, r storage.Range, limit int, visit func(seq, size uint64) bool,
 ) (next uint64, err error) {
@@ -239,7 +245,7 @@ const (
 	stepBytes = 4 << 20
 )
 
-// reap works at tasks until enough returns true, and reports whether any may be left.
+// reap works on tasks until enough returns true, and reports whether any may be left.
 func (g *group) reap(ctx context.Context, enough func() bool) (more bool, err error) {
 	s := g.store
 	for over := false; !over; {
@@ -262,7 +268,7 @@ func (g *group) reap(ctx context.Context, enough func() bool) (more bool, err er
 	return true, nil
 }
 
-// numbered is the row of the log with a number, to be changed. For a number that no log has, it is one that is not kept.
+// numbered returns the row of the log with a number, for modification. For an unused number it returns a temporary row.
 func (g *group) numbered(no int64) *logRow {
 	for id, log := range g.store.logs {
 		if log.no == no {

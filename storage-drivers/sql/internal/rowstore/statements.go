@@ -32,7 +32,8 @@ func (s *statements) get(ctx context.Context, text string) (*sql.Stmt, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if statement = s.prepared[text]; statement != nil {
+	statement = s.prepared[text]
+	if statement != nil {
 		return statement, nil
 	}
 	statement, err := s.PrepareContext(ctx, text)
@@ -74,7 +75,7 @@ func (s *statements) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, statement := range s.prepared {
-		_ = statement.Close() // the connection goes, too
+		_ = statement.Close() // the connection is closed too
 	}
 	s.prepared = nil
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Config is how a store is opened.
+// Config holds the settings of a store.
 type Config struct {
 	Dialect *Dialect
 	Prefix  string         // before the names of tables and views
@@ -22,7 +22,7 @@ type Config struct {
 	Readers int            // connections for reading; one more writes
 	// Timeout of a transaction, and of making the tables. The store stops when it has passed.
 	Timeout time.Duration
-	// SyncEvery is the interval at which Dialect.Sync is called by itself; 0 for never.
+	// SyncEvery is the interval of automatic calls of Dialect.Sync; 0 for never.
 	SyncEvery time.Duration
 	Release   func()       // called when the store is closed, after the database; may be nil
 	Log       *slog.Logger // may be nil
@@ -44,8 +44,8 @@ type Store struct {
 	writer    *writer       // nil if there is none
 	epoch     uint64        // of the opening
 	applied   position
-	synced    position  // as far as Dialect.Sync made durable
-	fenced    error     // why the store is over
+	synced    position  // the last position that Dialect.Sync made durable
+	fenced    error     // set once another server has taken the store over
 	inherited *storeRow // the row as Open found it
 	next      int64     // number for the next log or task
 	tasks     bool      // the table "removals" may have rows
@@ -61,11 +61,11 @@ type Store struct {
 	unhidden  uint64   // counts the times that a log has ceased to have hidden rows
 }
 
-// position is a batch: the last one applied, or the one under way.
+// position identifies a batch.
 type position struct{ epoch, number uint64 }
 
-// Open takes up the store in a database, makes its tables if they are not there, and begins an epoch. The
-// database belongs to the store, also if it cannot be opened.
+// Open opens the store in a database, creates missing tables, and starts an epoch. It takes ownership of db, even if it
+// fails.
 func Open(ctx context.Context, db *sql.DB, config Config) (storage.Store, storage.Opening, error) {
 	serial, opening, err := open(ctx, db, config)
 	if err != nil {
@@ -104,7 +104,7 @@ func open(ctx context.Context, db *sql.DB, config Config) (*storage.Serial, stor
 	return serial, opening, nil
 }
 
-// keepSyncing syncs at an interval until the store is closed. An error stops the store, which tells of it.
+// keepSyncing syncs periodically until the store is closed. An error stops the store, which reports it.
 func (s *Store) keepSyncing(serial *storage.Serial) {
 	ticker := time.NewTicker(s.config.SyncEvery)
 	defer ticker.Stop()
@@ -129,7 +129,7 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	defer cancel()
 	w, err := s.connect(short)
 	if err != nil {
-		return storage.Opening{}, s.meaning("connecting", err)
+		return storage.Opening{}, s.mapError("connecting", err)
 	}
 	opening, err := s.take(short, w)
 	if err == nil {
@@ -137,7 +137,7 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 	}
 	if err != nil {
 		w.discard()
-		return storage.Opening{}, s.meaning("opening the store", err)
+		return storage.Opening{}, s.mapError("opening the store", err)
 	}
 	s.writer, s.halted = w, opening.Unwritable != nil
 	s.wake()
@@ -148,7 +148,7 @@ func (s *Store) Reopen(ctx context.Context) (storage.Opening, error) {
 func (s *Store) connect(ctx context.Context) (*writer, error) {
 	s.writer.discard()
 	s.writer = nil
-	// A connection that has been idle may lead to a server that is no more, or has been told otherwise since.
+	// An idle connection may lead to a server that is gone or has been reconfigured.
 	s.closeIdle()
 	conn, err := s.db.Conn(ctx)
 	if err != nil {
@@ -157,7 +157,7 @@ func (s *Store) connect(ctx context.Context) (*writer, error) {
 	return newWriter(conn, s.tables.Unprepared), nil
 }
 
-// take begins an epoch. A database that can be read but not written is taken as it is.
+// take starts an epoch. A read-only database is opened without one.
 func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 	class, err := s.tables.Prepare(ctx, w.conn)
 	if err != nil {
@@ -165,7 +165,8 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 	}
 	var opening storage.Opening
 	err = s.tables.migrate(ctx, w.conn)
-	if s.outdated = err != nil; err == nil {
+	s.outdated = err != nil
+	if err == nil {
 		err = s.tables.within(ctx, w.conn, func() (err error) {
 			opening, err = s.begin(ctx, w)
 			return err
@@ -175,7 +176,7 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 		s.setLastCommit(storeRow{s.epoch, s.applied, s.holder})
 	}
 	if fault := s.tables.Fault(err); err != nil && (fault == Full || fault == ReadOnly) {
-		unwritable := s.meaning("opening the store", err)
+		unwritable := s.mapError("opening the store", err)
 		opening, err = s.loadUnwritable(ctx, w)
 		if err == nil {
 			opening.Unwritable = unwritable
@@ -242,10 +243,10 @@ func (s *Store) sync(ctx context.Context) error {
 		return nil
 	}
 	if err := s.resume(ctx); err != nil || s.writer == nil {
-		return s.meaning("reconnecting", err)
+		return s.mapError("reconnecting", err)
 	}
 	if err := s.tables.Sync(ctx, s.writer.conn); err != nil {
-		return s.meaning("syncing", err)
+		return s.mapError("syncing", err)
 	}
 	s.synced = s.applied
 	return nil
@@ -268,7 +269,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	}
 	s.writer.close()
 	s.writer = nil
-	return state, s.meaning("closing the store", errors.Join(syncErr, err))
+	return state, s.mapError("closing the store", errors.Join(syncErr, err))
 }
 
 // bounded limits the wait for a database server, which may stop answering without closing the connection.
@@ -289,8 +290,8 @@ func (s *Store) release() {
 	}
 }
 
-// meaning wraps an error of the database by what the contract calls it.
-func (s *Store) meaning(doing string, err error) error {
+// mapError wraps a database error in the matching error of package storage.
+func (s *Store) mapError(doing string, err error) error {
 	switch {
 	case err == nil:
 		return nil

@@ -11,7 +11,7 @@ var (
 	documentColumns = []string{"name", "revision", "value", "sum"}
 )
 
-// listed is how many sequences one statement asks for by name.
+// listed is the number of sequences in a statement with a list.
 const listed = 16
 
 // texts are the statements of one store. Statements that insert are made for several numbers of rows; see bulk.
@@ -28,7 +28,7 @@ type texts struct {
 	firstFrom, record, repair                        string
 	revision, deleteDocument, documents, documentsTo string
 	deleteName, missing                              string // of documents
-	reality                                          string // of a log: what its row should say
+	reality                                          string // a log's row and its actual counts
 	insertRecords, writeLogs, writeDocuments         bulk
 	writeNames, insertTasks                          bulk
 }
@@ -47,7 +47,8 @@ func (t *tables) texts() texts {
 	selectRecords := "SELECT seq, time, subject, header, payload, sum" + " FROM {records}"
 	recordSize := cmp.Or(t.Size, "size")
 	small := func(column string) string { return "CASE WHEN " + recordSize + " <= ? THEN " + column + " END, " }
-	probeRecords := "SELECT seq, time, " + small("subject") + small("header") + small("payload") + "sum, " + recordSize +
+	probeRecords := "SELECT seq, time, " + small("subject") + small("header") + small("payload") + "sum, " +
+		recordSize +
 		" FROM {records}"
 	selecting := func(where string) selection {
 		return selection{t.sql(selectRecords + where), t.sql(probeRecords + where)}
@@ -56,37 +57,41 @@ func (t *tables) texts() texts {
 	selectDocuments := "SELECT " + strings.Join(documentColumns, ", ") + " FROM {documents}"
 	const unchanged = " WHERE epoch = ? AND holder = ? AND batch_epoch = ? AND batch = ?"
 	return texts{
-		fence:          t.sql("UPDATE {store} SET batch_epoch = ?, batch = ?" + unchanged),
-		storeRow:       t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
-		allLogs:        t.sql(selectLogs),
-		logs:           t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
-		dropLog:        t.sql("DELETE FROM {logs} WHERE no = ?"),
-		forward:        selecting(between + " ORDER BY seq LIMIT ?"),
-		backward:       selecting(between + " ORDER BY seq DESC LIMIT ?"),
-		listed:         selecting(among),
-		larger:         t.sql(selectRecords + between + " AND " + recordSize + " > ?"),
-		sizes:          t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
-		allTasks:       t.sql(selectTasks),
-		tasksOf:        t.sql(selectTasks + " WHERE log = ?"),
-		firstTask:      t.sql(selectTasks + " ORDER BY log, no LIMIT 1"),
-		anyTask:        t.sql("SELECT no FROM {removals} WHERE log = ? LIMIT 1"),
-		updateTask:     t.sql("UPDATE {removals} SET ranges = ?, sum = ? WHERE log = ? AND no = ?"),
-		dropTask:       t.sql("DELETE FROM {removals} WHERE log = ? AND no = ?"),
-		dropTasks:      t.sql("DELETE FROM {removals} WHERE log = ?"),
-		insertTasks:    t.bulk(target{table: "removals", columns: removalColumns}),
-		measure:        t.sql("SELECT " + size + between),
-		measureListed:  t.sql("SELECT " + size + among),
-		remove:         t.sql("DELETE FROM {records}" + between),
-		removeListed:   t.sql("DELETE FROM {records}" + among),
-		firstFrom:      t.sql("SELECT seq FROM {records} WHERE log = ? AND seq >= ? ORDER BY seq LIMIT 1"),
-		record:         t.sql(selectRecords + " WHERE log = ? AND seq = ?"),
-		repair:         t.sql("UPDATE {records} SET time = ?, subject = ?, header = ?, payload = ?, sum = ?, size = ? WHERE log = ? AND seq = ?"),
+		fence:         t.sql("UPDATE {store} SET batch_epoch = ?, batch = ?" + unchanged),
+		storeRow:      t.sql("SELECT epoch, batch_epoch, batch, holder FROM {store}"),
+		allLogs:       t.sql(selectLogs),
+		logs:          t.sql(selectLogs + " WHERE id >= ? ORDER BY id LIMIT ?"),
+		dropLog:       t.sql("DELETE FROM {logs} WHERE no = ?"),
+		forward:       selecting(between + " ORDER BY seq LIMIT ?"),
+		backward:      selecting(between + " ORDER BY seq DESC LIMIT ?"),
+		listed:        selecting(among),
+		larger:        t.sql(selectRecords + between + " AND " + recordSize + " > ?"),
+		sizes:         t.sql("SELECT seq, size FROM {records}" + between + " ORDER BY seq LIMIT ?"),
+		allTasks:      t.sql(selectTasks),
+		tasksOf:       t.sql(selectTasks + " WHERE log = ?"),
+		firstTask:     t.sql(selectTasks + " ORDER BY log, no LIMIT 1"),
+		anyTask:       t.sql("SELECT no FROM {removals} WHERE log = ? LIMIT 1"),
+		updateTask:    t.sql("UPDATE {removals} SET ranges = ?, sum = ? WHERE log = ? AND no = ?"),
+		dropTask:      t.sql("DELETE FROM {removals} WHERE log = ? AND no = ?"),
+		dropTasks:     t.sql("DELETE FROM {removals} WHERE log = ?"),
+		insertTasks:   t.bulk(target{table: "removals", columns: removalColumns}),
+		measure:       t.sql("SELECT " + size + between),
+		measureListed: t.sql("SELECT " + size + among),
+		remove:        t.sql("DELETE FROM {records}" + between),
+		removeListed:  t.sql("DELETE FROM {records}" + among),
+		firstFrom:     t.sql("SELECT seq FROM {records} WHERE log = ? AND seq >= ? ORDER BY seq LIMIT 1"),
+		record:        t.sql(selectRecords + " WHERE log = ? AND seq = ?"),
+		repair: t.sql(
+			"UPDATE {records} SET time = ?, subject = ?, header = ?, payload = ?, sum = ?, size = ? WHERE log = ? " +
+				"AND seq = ?"),
 		revision:       t.sql("SELECT revision FROM {documents} WHERE name = ?"),
 		deleteDocument: t.sql("DELETE FROM {documents} WHERE name = ?"),
 		documents:      t.sql(selectDocuments + " WHERE name >= ? ORDER BY name LIMIT ?"),
 		documentsTo:    t.sql(selectDocuments + " WHERE name >= ? AND name < ? ORDER BY name LIMIT ?"),
 		deleteName:     t.sql("DELETE FROM {document_names} WHERE name = ?"),
-		missing:        t.sql("SELECT n.name FROM {document_names} n WHERE NOT EXISTS (SELECT 1 FROM {documents} d WHERE d.name = n.name) ORDER BY n.name"),
+		missing: t.sql(
+			"SELECT n.name FROM {document_names} n WHERE NOT EXISTS (SELECT 1 FROM {documents} d WHERE d.name = " +
+				"n.name) ORDER BY n.name"),
 		insertRecords:  t.bulk(target{table: "records", columns: recordColumns}),
 		writeLogs:      t.bulk(target{"logs", logColumns, "no", logChanges}),
 		writeDocuments: t.bulk(target{"documents", documentColumns, "name", documentColumns[1:]}),

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// View is a view for people, in its current form. The store itself reads none, so views are no part of the migrations,
-// and a user who may not replace them keeps the old ones.
+// View is the current definition of a view for users' queries. The store itself reads none, so views are not part of
+// the migrations, and a user who may not replace them keeps the old ones.
 type View struct {
 	Create  string
 	Replace string // run if Create fails with the fault Exists

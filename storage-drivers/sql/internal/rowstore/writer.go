@@ -21,9 +21,9 @@ func newWriter(conn *sql.Conn, unprepared bool) *writer {
 	}
 }
 
-// exec runs a statement that changes rows, and tells how many it touched. It asks the database's driver itself:
-// database/sql would look at each argument, and copy it, which costs a quarter of inserting a row in SQLite. So the
-// arguments must be of types that the driver takes as they are, int64, string and []byte for all of them.
+// exec runs a statement that changes rows, and returns their number. It calls the database's driver directly, because
+// database/sql converts and copies each argument, which is a quarter of the cost of an insert in SQLite. So arguments
+// must be int64, string or []byte, which every driver accepts.
 func (w *writer) exec(ctx context.Context, text string, args ...any) (int64, error) {
 	w.args = w.args[:0]
 	for i, arg := range args {
@@ -62,13 +62,13 @@ func (w *writer) change(ctx context.Context, conn any, text string) (driver.Stmt
 	return statement, nil
 }
 
-// close gives the connection back.
+// close returns the connection to the pool.
 func (w *writer) close() {
 	w.forget()
-	_ = w.conn.Close() // it was of use until now, and all is committed
+	_ = w.conn.Close() // everything is committed
 }
 
-// discard ends the connection, in whatever state it is. There may be none.
+// discard closes the connection, whatever its state. w may be nil.
 func (w *writer) discard() {
 	if w == nil {
 		return
@@ -83,7 +83,7 @@ func (w *writer) forget() {
 	w.statements.close()
 	_ = w.conn.Raw(func(any) error {
 		for _, statement := range w.changes {
-			_ = statement.(driver.Stmt).Close() // the connection goes, too
+			_ = statement.(driver.Stmt).Close() // the connection is closed too
 		}
 		return nil
 	})

@@ -12,7 +12,7 @@ import (
 // rowSize is the size of payloads in benchmarks.
 const rowSize = 128
 
-// Benchmark measures appending in batches of several sizes, many publishers who wait for each record, and reading.
+// Benchmark measures appends in batches of several sizes, many synchronous publishers, and reads.
 func (s Subject) Benchmark(b *testing.B) {
 	for _, rows := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprintf("append/batch=%d", rows), func(b *testing.B) { s.append(b, rows) })
@@ -42,7 +42,7 @@ func closeStore(b *testing.B, store storage.Store) {
 	}
 }
 
-// lockStep has publishers who each wait for their record before the next, spread over logs.
+// lockStep runs publishers, spread over logs, that each wait for one record before sending the next.
 func (s Subject) lockStep(b *testing.B, publishers, logs int) {
 	store, opening := s.Open(b, s.Settings(b))
 	w := NewWriter(store, opening, 0)
@@ -56,7 +56,11 @@ func (s Subject) lockStep(b *testing.B, publishers, logs int) {
 		done := make(chan error, 1)
 		mu.Lock()
 		w.Number++
-		batch := &storage.Batch{Epoch: w.Epoch, Number: w.Number, Ops: []storage.Op{writers[log].Append(storage.LogID{15: byte(log)}, 1, rowSize)}}
+		batch := &storage.Batch{
+			Epoch:  w.Epoch,
+			Number: w.Number,
+			Ops:    []storage.Op{writers[log].Append(storage.LogID{15: byte(log)}, 1, rowSize)},
+		}
 		err := store.Submit(batch, func(err error) { done <- err })
 		mu.Unlock()
 		if err != nil {

@@ -18,8 +18,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// patience is how long the background may take.
-const patience = 5 * time.Minute
+// backgroundTimeout is how long background work may take.
+const backgroundTimeout = 5 * time.Minute
 
 // Removals tests removals that are too large for one transaction. Five rounds of history include every kind.
 func (s Subject) Removals(t *testing.T, rounds int) {
@@ -31,7 +31,8 @@ func (s Subject) Removals(t *testing.T, rounds int) {
 // awaitRows waits until the background has left only so many rows in the table of records.
 func (s Subject) awaitRows(t testing.TB, settings string, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); s.Count(t, settings, "{removals}") > 0; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(backgroundTimeout); s.Count(t, settings,
+		"{removals}") > 0; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the removals do not finish")
 		}
@@ -74,14 +75,15 @@ func (m *modelled) compare() {
 	}
 }
 
-// restart closes and opens the store, and compares what it says that it holds.
+// restart closes and reopens the store, and compares its reported state.
 func (m *modelled) restart() {
 	m.t.Helper()
 	closed, err := m.Store.Close(m.t.Context())
 	store, opening := m.Open(m.t, m.settings)
 	m.Writer = NewWriter(store, opening, m.Seq)
 	want := m.model.State()
-	if want.Epoch, want.Number = closed.Epoch, closed.Number; err != nil || closed != want || opening.Previous != want {
+	want.Epoch, want.Number = closed.Epoch, closed.Number
+	if err != nil || closed != want || opening.Previous != want {
 		m.t.Fatalf("closed with %+v (%v) and opened with %+v, want %+v", closed, err, opening.Previous, want)
 	}
 }
@@ -279,7 +281,8 @@ func (s Subject) Transfers(t *testing.T, socket string) {
 			for range max(1, 20_000/sizes[0]) {
 				size := sizes[len(every)%len(sizes)]
 				op.Records = append(op.Records, w.Append(log, 1, size).Records...)
-				if every, total = append(every, w.Seq), total+size; len(every)%2 == 1 {
+				every, total = append(every, w.Seq), total+size
+				if len(every)%2 == 1 {
 					second = append(second, w.Seq)
 				}
 			}
@@ -297,7 +300,8 @@ func (s Subject) Transfers(t *testing.T, socket string) {
 				delivered += records[k].Size()
 			}
 			what := fmt.Sprintf("sizes %v, %s: %d bytes sent for %d", sizes, name, received.Load()-before, delivered)
-			if t.Log(what); err != nil || received.Load()-before > 2*int64(delivered) {
+			t.Log(what)
+			if err != nil || received.Load()-before > 2*int64(delivered) {
 				t.Errorf("%s (%v)", what, err)
 			}
 		}

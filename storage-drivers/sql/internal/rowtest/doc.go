@@ -1,3 +1,3 @@
-// Package rowtest holds the tests and benchmarks that all SQL drivers share, beside the kit of the contract: what a second
-// writer, a person at the tables, or a server that dies does to a store. The drivers' tests call it.
+// Package rowtest holds the tests and benchmarks that all SQL drivers share, beyond the conformance suite: a second
+// writer, manual changes to the tables, and a crashing server. The drivers' tests call it.
 package rowtest

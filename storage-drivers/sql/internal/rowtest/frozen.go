@@ -17,7 +17,8 @@ import (
 // Frozen takes a store from an owner that has stopped in the middle of a transaction. connect returns what the driver
 // would open the store with.
 func (s Subject) Frozen(t *testing.T, connect func(*option.Settings) (*sql.DB, *rowstore.Dialect)) {
-	// The takeover fails at this timeout if it waits for the owner, whose transaction the database allows twice as long.
+	// The takeover fails at this timeout if it waits for the owner, whose transaction the database allows twice as
+	// long.
 	settings := strings.Replace(s.Settings(t), "{", `{"timeout": "20s", `, 1)
 	parsed, err := conformance.Settings(t, s.Driver.Describe().Options, settings)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Killed kills the database server in the middle of commits, several times: what was done is there, what the
-// store says was applied is there, and nothing else.
+// Killed repeatedly kills the database server during commits. The store must hold every completed batch, and exactly
+// the batches that it reports as applied.
 func (s Subject) Killed(t *testing.T, kind dbserver.Kind) {
 	const rounds, before = 3, 40
 	server := kind.Start(t)
@@ -34,7 +34,8 @@ func (s Subject) Killed(t *testing.T, kind dbserver.Kind) {
 			t.Fatalf("round %d: %v", round, err)
 		}
 		if opening.Previous.Epoch != w.Epoch || opening.Previous.Number < done {
-			t.Fatalf("round %d: %d batches were done in epoch %d, the store knows of %+v", round, done, w.Epoch, opening.Previous)
+			t.Fatalf("round %d: %d batches were done in epoch %d, the store knows of %+v",
+				round, done, w.Epoch, opening.Previous)
 		}
 		seq := verifyRow(t, store)
 		if seq != opening.Previous.Records {
@@ -81,7 +82,7 @@ func flood(t testing.TB, w *Writer, before uint64, strike func()) (done uint64) 
 	return done
 }
 
-// verifyRow reads a log, whose records must be a row from 1 on, and returns the last.
+// verifyRow checks that a log's records are consecutive from 1, and returns the last.
 func verifyRow(t testing.TB, store storage.Store) (seq uint64) {
 	t.Helper()
 	var frame storage.Frame
@@ -91,7 +92,8 @@ func verifyRow(t testing.TB, store storage.Store) (seq uint64) {
 			t.Fatal(err)
 		}
 		for i := range frame.Records {
-			if seq++; frame.Records[i].Seq != seq {
+			seq++
+			if frame.Records[i].Seq != seq {
 				t.Fatalf("record %d comes where %d should", frame.Records[i].Seq, seq)
 			}
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Subject is a driver, and what a test needs to work behind its back.
+// Subject is a driver, with direct access to its database for tests.
 type Subject struct {
 	Driver storage.Driver
 	// Settings are those of a fresh store, as a JSON object.
 	Settings func(t testing.TB) string
-	// Execute runs statements on the database of a store as a person would. {name} in them is the name of a table.
+	// Execute runs statements directly on a store's database. {name} in them is the name of a table.
 	Execute func(t testing.TB, settings string, statements ...string)
 	// Count is the number of rows that SELECT COUNT(*) FROM finds.
 	Count func(t testing.TB, settings, from string) int
@@ -29,7 +29,7 @@ type Subject struct {
 	KeepRows, FreeRows []string
 }
 
-// Suite is the subject for the kit of the contract.
+// Suite returns the conformance suite for the subject.
 func (s Subject) Suite() storagetest.Suite {
 	return storagetest.Suite{
 		Driver:   s.Driver,
@@ -38,7 +38,10 @@ func (s Subject) Suite() storagetest.Suite {
 		Slow:     true,
 		Workers:  4,
 		Damage: func(t testing.TB, settings string, log storage.LogID, seq uint64) {
-			s.Execute(t, settings, fmt.Sprintf("UPDATE {records} SET payload = subject WHERE seq = %d AND log = (SELECT no FROM {log_states} WHERE id = '%v')", seq, log))
+			s.Execute(t, settings,
+				fmt.Sprintf(
+					"UPDATE {records} SET payload = subject WHERE seq = %d AND log = (SELECT no FROM {log_states} "+
+						"WHERE id = '%v')", seq, log))
 		},
 		Break: func(t testing.TB, settings string) func() {
 			s.Execute(t, settings, s.Break...)
@@ -66,7 +69,7 @@ func (s Subject) open(t testing.TB, settings string) (storage.Store, storage.Ope
 	return s.Driver.Open(context.Background(), parsed, new(conformance.Host))
 }
 
-// Served is the subject for a driver of a server. There is none if the server is nil.
+// Served returns the subject for a driver of a database server. Its tests are skipped if the server is nil.
 func Served(driver storage.Driver, server func() *dbserver.Server) Subject {
 	return Subject{
 		Driver: driver,
@@ -106,7 +109,9 @@ func freshSettings(t testing.TB, server *dbserver.Server) string {
 			for _, view := range []string{"messages", "log_states", "document_texts"} {
 				drop = append(drop, "DROP VIEW IF EXISTS "+prefix+view)
 			}
-			for _, table := range []string{"store", "logs", "records", "documents", "document_names", "removals", "migrations"} {
+			for _, table := range []string{
+				"store", "logs", "records", "documents", "document_names", "removals", "migrations",
+			} {
 				drop = append(drop, "DROP TABLE IF EXISTS "+prefix+table)
 			}
 			if err := server.Execute(context.Background(), drop...); err != nil {

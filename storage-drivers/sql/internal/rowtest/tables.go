@@ -13,7 +13,7 @@ import (
 
 var logA = storage.LogID{15: 1}
 
-// Tables tests what becomes of a store when somebody works at its tables.
+// Tables tests a store whose tables are changed directly.
 func (s Subject) Tables(t *testing.T) {
 	t.Run("the epoch in the row fences", s.fencedByRow)
 	t.Run("reopening does not take the store back", s.reopenAfterTakeover)
@@ -32,7 +32,7 @@ func (s Subject) Tables(t *testing.T) {
 	t.Run("what is not in order is refused with the batches before it done", s.refusedInGroup)
 }
 
-// fencedByRow takes the store away in the table itself: whatever locks there are, that row decides.
+// fencedByRow takes the store over in the table itself. That row decides, regardless of locks.
 func (s Subject) fencedByRow(t *testing.T) {
 	settings := s.Settings(t)
 	store, opening := s.Open(t, settings)
@@ -63,12 +63,13 @@ func (s Subject) newerTables(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Execute(t, settings, "INSERT INTO {migrations} (version, name) VALUES (99, 'of next year')")
-	if _, _, err := s.open(t, settings); err == nil || !strings.Contains(err.Error(), "version 99 is from a newer program") {
+	if _, _, err := s.open(t, settings); err == nil ||
+		!strings.Contains(err.Error(), "version 99 is from a newer program") {
 		t.Errorf("opened: %v", err)
 	}
 }
 
-// deletedRow deletes a record behind the store's back. Nobody can tell by reading, so Check has to.
+// deletedRow deletes a record directly. Reads cannot detect that, so Check must.
 func (s Subject) deletedRow(t *testing.T) {
 	settings := s.Settings(t)
 	store, opening := s.Open(t, settings)
@@ -99,7 +100,7 @@ func (s Subject) damagedDocument(t *testing.T) {
 	expectDamaged(t, store, "c")
 }
 
-// deletedDocument deletes documents behind the store's back. They are damage until they are written again or given up.
+// deletedDocument deletes documents directly. They count as damage until they are rewritten or deleted.
 func (s Subject) deletedDocument(t *testing.T) {
 	settings := s.Settings(t)
 	store, opening := s.Open(t, settings)
@@ -143,18 +144,25 @@ func putDocuments(t *testing.T, w *Writer, keys ...string) {
 func expectDamaged(t *testing.T, store storage.Store, keys ...string) {
 	t.Helper()
 	slice, err := store.Check(context.Background(), nil, 1<<20)
-	if err != nil || !slices.EqualFunc(slice.Damage, keys, func(d storage.Damage, key string) bool { return string(d.Key) == key }) {
+	if err != nil ||
+		!slices.EqualFunc(slice.Damage, keys, func(d storage.Damage, key string) bool { return string(d.Key) == key }) {
 		t.Errorf("check found %+v (%v), want %q", slice, err, keys)
 	}
 }
 
-// views looks at a store as a person does.
+// views queries the views.
 func (s Subject) views(t *testing.T) {
 	settings := s.Settings(t)
 	store, opening := s.Open(t, settings)
 	defer store.Close(context.Background())
 	w := NewWriter(store, opening, 0)
-	r := storage.Record{Seq: 1, Time: time.Date(2026, 1, 5, 12, 0, 0, 1500, time.UTC).UnixNano(), Subject: []byte("orders.new"), Header: []byte("h"), Payload: []byte("größe")}
+	r := storage.Record{
+		Seq:     1,
+		Time:    time.Date(2026, 1, 5, 12, 0, 0, 1500, time.UTC).UnixNano(),
+		Subject: []byte("orders.new"),
+		Header:  []byte("h"),
+		Payload: []byte("größe"),
+	}
 	r.Sum = storage.RecordSum(&r)
 	w.Must(t, Create(logA), storage.Op{Kind: storage.Append, Log: logA, Records: []storage.Record{r}})
 	d := storage.Document{Key: []byte("consumers/a"), Value: []byte("state"), Revision: 1}
@@ -200,7 +208,7 @@ func (s Subject) namesInViews(t *testing.T) {
 	}
 }
 
-// refusedInGroup submits batches at once, with one in their midst that is refused: those before it are done.
+// refusedInGroup submits several batches at once, of which one is refused. The earlier ones must succeed.
 func (s Subject) refusedInGroup(t *testing.T) {
 	store, opening := s.Open(t, s.Settings(t))
 	defer store.Close(context.Background())
@@ -214,7 +222,9 @@ func (s Subject) refusedInGroup(t *testing.T) {
 			op = storage.Op{Kind: storage.Create, Log: logA}
 		}
 		// Nothing has been written while the first ones are being committed, so some share a transaction.
-		err := store.Submit(&storage.Batch{Epoch: opening.Epoch, Number: 2 + i, Ops: []storage.Op{op}}, func(err error) { results <- err })
+		err := store.Submit(&storage.Batch{
+			Epoch: opening.Epoch, Number: 2 + i, Ops: []storage.Op{op},
+		}, func(err error) { results <- err })
 		if errors.Is(err, storage.ErrStopped) && i > wrong {
 			results <- err
 		} else if err != nil {

@@ -15,7 +15,7 @@ type Writer struct {
 	done   chan error
 }
 
-// NewWriter writes to a store that has just been opened, on from a sequence.
+// NewWriter returns a writer for a newly opened store, which continues after a sequence.
 func NewWriter(store storage.Store, opening storage.Opening, seq uint64) *Writer {
 	return &Writer{Store: store, Epoch: opening.Epoch, Seq: seq, done: make(chan error, 1)}
 }
@@ -30,7 +30,7 @@ func (w *Writer) Try(ops ...storage.Op) error {
 	return <-w.done
 }
 
-// Must submits a batch that is done.
+// Must submits a batch, and fails the test on an error.
 func (w *Writer) Must(t testing.TB, ops ...storage.Op) {
 	t.Helper()
 	if err := w.Try(ops...); err != nil {
@@ -38,7 +38,7 @@ func (w *Writer) Must(t testing.TB, ops ...storage.Op) {
 	}
 }
 
-// Append is an operation that adds the next records to a log. They all are as long.
+// Append returns an operation that adds the next n records to a log, all of the same size.
 func (w *Writer) Append(log storage.LogID, n, size int) storage.Op {
 	op := storage.Op{Kind: storage.Append, Log: log, Records: make([]storage.Record, n)}
 	payload := make([]byte, size)

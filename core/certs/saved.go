@@ -10,21 +10,20 @@ import (
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
-// readKept reads an answer that keep has written.
-func readKept(file string, leaf, issuer *x509.Certificate) (*answer, error) {
+// readSaved reads a response that saveResponse has written.
+func readSaved(file string, leaf, issuer *x509.Certificate) (*ocspResponse, error) {
 	if file == "" {
 		return nil, fs.ErrNotExist
 	}
-	raw, err := textfile.ReadRaw(file, longestAnswer)
+	raw, err := textfile.ReadRaw(file, maxResponseSize)
 	if err != nil {
 		return nil, err
 	}
-	return readAnswer(raw, leaf, issuer)
+	return parseResponse(raw, leaf, issuer)
 }
 
-// keep writes an answer to a file, for the next start; without a file it does
-// nothing.
-func keep(file string, a *answer) error {
+// saveResponse writes a response to a file, for the next start. An empty path does nothing.
+func saveResponse(file string, a *ocspResponse) error {
 	if file == "" {
 		return nil
 	}

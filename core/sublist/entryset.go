@@ -2,12 +2,11 @@ package sublist
 
 import "slices"
 
-// maxScan is up to how many elements of a slice a search goes through them;
-// beyond, it uses an index.
+// maxScan is the longest slice that is searched linearly. Longer ones get an index.
 const maxScan = 32
 
-// crowd is the entries of one subject when there are several.
-type crowd[E Entry] struct {
+// entrySet holds the entries of a subject that has several.
+type entrySet[E Entry] struct {
 	plain  bag[E]
 	groups []*group[E]
 	index  map[string]*group[E] // by name, once there are more than maxScan
@@ -16,12 +15,12 @@ type crowd[E Entry] struct {
 // group is the entries of one queue group on one subject.
 type group[E Entry] struct {
 	queue   string
-	at      int // where in the crowd's groups
+	at      int // position in the entry set's groups
 	members bag[E]
-	weighty int // members that weigh more than 1
+	weighty int // number of members with a weight above 1
 }
 
-func (c *crowd[E]) group(queue string) *group[E] {
+func (c *entrySet[E]) group(queue string) *group[E] {
 	if c.index != nil {
 		return c.index[queue]
 	}
@@ -33,7 +32,7 @@ func (c *crowd[E]) group(queue string) *group[E] {
 	return nil
 }
 
-func (c *crowd[E]) found(queue string) *group[E] {
+func (c *entrySet[E]) addGroup(queue string) *group[E] {
 	g := &group[E]{queue: queue, at: len(c.groups)}
 	c.groups = append(c.groups, g)
 	switch {
@@ -48,7 +47,7 @@ func (c *crowd[E]) found(queue string) *group[E] {
 	return g
 }
 
-func (c *crowd[E]) disband(g *group[E]) {
+func (c *entrySet[E]) removeGroup(g *group[E]) {
 	last := len(c.groups) - 1
 	c.groups[g.at] = c.groups[last]
 	c.groups[g.at].at = g.at
@@ -62,8 +61,8 @@ func (c *crowd[E]) disband(g *group[E]) {
 	}
 }
 
-// add takes e in and reports whether it is the first of its queue.
-func (c *crowd[E]) add(e E) (first, ok bool) {
+// add adds e and reports whether it is the first of its queue.
+func (c *entrySet[E]) add(e E) (first, ok bool) {
 	queue := e.Queue()
 	if queue == "" {
 		ok = c.plain.add(e)
@@ -71,7 +70,7 @@ func (c *crowd[E]) add(e E) (first, ok bool) {
 	}
 	g := c.group(queue)
 	if g == nil {
-		g = c.found(queue)
+		g = c.addGroup(queue)
 	}
 	if !g.members.add(e) {
 		return false, false
@@ -82,8 +81,8 @@ func (c *crowd[E]) add(e E) (first, ok bool) {
 	return len(g.members.members) == 1, true
 }
 
-// remove lets e go and reports whether it was the last of its queue.
-func (c *crowd[E]) remove(e E) (last, ok bool) {
+// remove removes e and reports whether it was the last of its queue.
+func (c *entrySet[E]) remove(e E) (last, ok bool) {
 	queue := e.Queue()
 	if queue == "" {
 		ok = c.plain.remove(e)
@@ -99,12 +98,12 @@ func (c *crowd[E]) remove(e E) (last, ok bool) {
 	if len(g.members.members) > 0 {
 		return false, true
 	}
-	c.disband(g)
+	c.removeGroup(g)
 	return true, true
 }
 
 // single returns the only entry if there is no other.
-func (c *crowd[E]) single() (e E, ok bool) {
+func (c *entrySet[E]) single() (e E, ok bool) {
 	switch {
 	case len(c.groups) == 0 && len(c.plain.members) == 1:
 		return c.plain.members[0], true
@@ -114,7 +113,7 @@ func (c *crowd[E]) single() (e E, ok bool) {
 	return e, false
 }
 
-func (c *crowd[E]) collect(r *Result[E]) {
+func (c *entrySet[E]) collect(r *Result[E]) {
 	r.Plain = append(r.Plain, c.plain.members...)
 	for _, g := range c.groups {
 		to := r.group(g.queue)
@@ -128,7 +127,7 @@ func (c *crowd[E]) collect(r *Result[E]) {
 	}
 }
 
-// bag is a set of entries that is quick to copy. Its order means nothing.
+// bag is an unordered set of entries that is fast to copy.
 type bag[E Entry] struct {
 	members []E
 	index   map[E]int // where each member is, once there are more than maxScan
@@ -181,7 +180,7 @@ func (b *bag[E]) remove(e E) bool {
 	return true
 }
 
-// shrink gives memory back when three quarters of it are unused.
+// shrink reallocates a slice when three quarters of its capacity are unused.
 func shrink[T any](s []T) []T {
 	if cap(s) > maxScan && len(s) <= cap(s)/4 {
 		return slices.Clone(s)

@@ -9,24 +9,23 @@ import (
 	"github.com/trellismq/trellis/core/subject/mapping"
 )
 
-// arrivals are the accounts that were defined while the broker ran. They stay until
-// it ends; what becomes of their users is for others to say.
-type arrivals struct {
+// dynamicAccounts are the accounts that were defined at run time, outside the configuration. They stay until the broker
+// stops. The authenticator decides what happens to their users.
+type dynamicAccounts struct {
 	mu     sync.RWMutex
 	byName map[string]*Account
-	// importers are the accounts that name an account in their imports, whether it is
-	// there or not.
+	// importers maps an account's name, even an undefined one, to the accounts that import from it.
 	importers map[string]map[string]bool
 }
 
-func (r *arrivals) lookup(name string) (*Account, bool) {
+func (r *dynamicAccounts) lookup(name string) (*Account, bool) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	a, ok := r.byName[name]
 	return a, ok
 }
 
-func (r *arrivals) all() []*Account {
+func (r *dynamicAccounts) all() []*Account {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	all := make([]*Account, 0, len(r.byName))
@@ -36,13 +35,10 @@ func (r *arrivals) all() []*Account {
 	return all
 }
 
-// Define puts definitions of accounts that no configuration defines into force, for
-// accounts that are there and for new ones, and returns all accounts that became
-// something else by that: also those that import from them. What an account takes of
-// others and may not, or cannot because the other is not there, is left out and
-// returned as errors of the package exchange; it is taken once the other account is
-// defined so that it may. An error stands for a definition that cannot be at all;
-// nothing has happened then.
+// Define adds or updates accounts that the configuration does not define. It returns all affected accounts, including
+// their importers. An import that is not authorized, or whose exporter is missing, is left out and returned in refused
+// as an error of package exchange; it takes effect once the exporter's definition allows it. A non-nil err means that a
+// definition is invalid, and nothing has changed.
 func (s *Set) Define(definitions ...Definition) (affected []*Account, refused []error, err error) {
 	for i := range definitions {
 		if err := check(&definitions[i]); err != nil {
@@ -50,7 +46,7 @@ func (s *Set) Define(definitions ...Definition) (affected []*Account, refused []
 		}
 	}
 	cluster := s.current.Load().cluster
-	r := &s.arrived
+	r := &s.dynamic
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	next := make(map[string]*Definition, len(definitions))
@@ -59,7 +55,7 @@ func (s *Set) Define(definitions ...Definition) (affected []*Account, refused []
 			d.rules = mapping.NewRules(d.Mappings, cluster)
 		}
 		next[d.Name] = &d
-		r.knowLocked(&d)
+		r.indexImportsLocked(&d)
 	}
 	for _, d := range definitions {
 		for name := range r.importers[d.Name] {
@@ -83,15 +79,15 @@ func (s *Set) Define(definitions ...Definition) (affected []*Account, refused []
 	return affected, refused, nil
 }
 
-func (r *arrivals) putLocked(a *Account) {
+func (r *dynamicAccounts) putLocked(a *Account) {
 	if r.byName == nil {
 		r.byName = make(map[string]*Account)
 	}
 	r.byName[a.name] = a
 }
 
-// knowLocked remembers of whom an account imports.
-func (r *arrivals) knowLocked(d *Definition) {
+// indexImportsLocked updates importers for a definition.
+func (r *dynamicAccounts) indexImportsLocked(d *Definition) {
 	if before := r.byName[d.Name]; before != nil {
 		for _, i := range before.definition.Load().Imports {
 			delete(r.importers[i.Account], d.Name)
@@ -111,15 +107,15 @@ func (r *arrivals) knowLocked(d *Definition) {
 	}
 }
 
-// exchangeLocked resolves what accounts take, among all others that arrived.
-func (r *arrivals) exchangeLocked(next map[string]*Definition) []error {
+// exchangeLocked resolves the imports of next against all dynamic accounts.
+func (r *dynamicAccounts) exchangeLocked(next map[string]*Definition) []error {
 	parties := make([]*exchange.Party, 0, len(next))
 	for _, d := range next {
 		parties = append(parties, d.party())
 	}
-	// Of two imports that exclude each other, it is always the same that is refused.
+	// Sorting makes it deterministic which of two conflicting imports is refused.
 	slices.SortFunc(parties, func(a, b *exchange.Party) int { return strings.Compare(a.Name, b.Name) })
-	taken, refused := exchange.ResolveAmong(parties, around{r})
+	taken, refused := exchange.ResolveAmong(parties, dynamicOthers{r})
 	for name, d := range next {
 		d.imports = taken[name]
 	}
@@ -130,11 +126,11 @@ func (d *Definition) party() *exchange.Party {
 	return &exchange.Party{Name: d.Name, Exports: d.Exports, Imports: d.Imports}
 }
 
-// around shows the accounts that arrived to those that are resolved. The lock is held.
-type around struct{ *arrivals }
+// dynamicOthers exposes the dynamic accounts to the resolver. The lock is held.
+type dynamicOthers struct{ *dynamicAccounts }
 
 // Party implements exchange.Others.
-func (r around) Party(name string) *exchange.Party {
+func (r dynamicOthers) Party(name string) *exchange.Party {
 	if a := r.byName[name]; a != nil {
 		return a.definition.Load().party()
 	}
@@ -142,7 +138,7 @@ func (r around) Party(name string) *exchange.Party {
 }
 
 // Taken implements exchange.Others.
-func (r around) Taken(name string) *exchange.Imports {
+func (r dynamicOthers) Taken(name string) *exchange.Imports {
 	if a := r.byName[name]; a != nil {
 		return a.definition.Load().imports
 	}
