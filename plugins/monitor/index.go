@@ -12,7 +12,8 @@ import (
 
 // listed are the pages that the index links to.
 var listed = []string{
-	"varz", "jsz", "connz", "accountz", "accstatz", "subsz", "routez", "leafz", "gatewayz", "raftz", "ipqueuesz", "transformz", "pluginz", "healthz",
+	"varz", "jsz", "connz", "accountz", "accstatz", "subsz", "routez", "leafz", "gatewayz", "raftz", "ipqueuesz",
+	"transformz", "pluginz", "healthz",
 	"streamz", "consumerz", "storez", "stacksz", "debug/vars", "metrics",
 }
 

@@ -27,9 +27,9 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 406},
-	{"assignments of three or more values", countWideAssignments, 227},
-	{"lines over 120 columns", countLongLines, 686},
+	{"changes of state inside an if or switch", countHiddenChanges, 293},
+	{"assignments of three or more values", countWideAssignments, 170},
+	{"lines over 120 columns", countLongLines, 159},
 }
 
 // plainFolders are free of all habits. An entry may also be the start of a file's name.
@@ -39,6 +39,15 @@ var plainFolders = []string{
 	"internal/configured/", "internal/provided/", "internal/streamhost/", "internal/wiring/", "plugins/module/",
 	"plugins/engine/replica", "plugins/host/", "plugins/jetstream/cluster", "plugins/store/", "plugins/system/",
 	"plugins/transforms/", "sdk/", "storage-drivers/file/",
+	"auth-drivers/", "storage-drivers/memory/", "storage-drivers/sql/", "wasm/",
+	"core/account/", "core/certs/", "core/sublist/",
+	"plugins/accounts/", "plugins/jetstream/api/", "plugins/monitor/", "plugins/process/",
+	"cmd/accountserver/", "cmd/daemon/", "cmd/program/", "cmd/trellis",
+	"cmd/commands/accounts/", "cmd/commands/bench/", "cmd/commands/configuration/", "cmd/commands/connect/",
+	"cmd/commands/internal/", "cmd/commands/message/", "cmd/commands/nkey/", "cmd/commands/passwd/",
+	"cmd/commands/plugin/", "cmd/commands/store/", "cmd/commands/terminal/", "cmd/commands/top/", "cmd/commands/usage/",
+	"examples/auth-", "examples/cluster/", "examples/embedded/", "examples/pipeline/",
+	"examples/roundtrip/", "examples/sources.go", "examples/storage-", "examples/transform-",
 }
 
 func TestHabitsOnlyBecomeRarer(t *testing.T) {
