@@ -207,11 +207,12 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		console.Module(), mqtt.Module(), streaming.Module(), migration.Module(), deployments.Module(),
 		jetstream.Module(), streams.Module(),
 	}
-	const want = "logging, certificates, identity, auth, changeover check, stores, broker, budgets, transforms, " +
-		"plugins, resolver, configuration, monitor, changeover, admin, clients, leafnodes, websocket, cluster, " +
-		"gateway, system, replication, deployment policy, deployed transforms, deployed transforms, " +
-		"deployment service, cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, " +
-		"mqtt, console listener, console, store move"
+	const want = "logging, certificates, identity, auth, import check, changeover check, stores, broker, budgets, " +
+		"transforms, plugins, resolver, configuration, missing modules, monitor, changeover, admin, clients, " +
+		"leafnodes, websocket, cluster, gateway, system, replication, stored deployments, cluster deployments, " +
+		"cluster import check, deployment policy, deployed transforms, deployed transforms, deployment service, " +
+		"cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, mqtt, " +
+		"console listener, console, store move"
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 50 {
 		random.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
