@@ -194,7 +194,7 @@ var refusals = []struct {
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a..b} ]", []string{`1:48: "a..b" is not a valid subject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a, kinds: [x], on_error: y, timeout: \"-1s\"} ]", []string{
 		"1:14: timeout of a transform must not be negative",
-		`1:61: unknown connection type "X", want one of: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS`,
+		`1:61: unknown connection type "X", want one of: STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS, IN_PROCESS, MODULE`,
 		`1:73: unknown choice "y", want one of: pass, drop, reject`}},
 	{"", "transforms: [ {name: a, driver: b, on: publish, subjects: a}, {name: a, driver: b, on: publish, subjects: a} ]", []string{`1:62: two transforms are named "a"`}},
 	{"", "auth: [ {driver: a, args: []} ]", []string{`1:20: unknown field "args"`}},
