@@ -135,7 +135,7 @@ func TestMetricCountsLines(t *testing.T) {
 func TestCommandPublishesOrSaysWhyNot(t *testing.T) {
 	t.Parallel()
 	s, run := start(t, users), Module().Commands[0].Run
-	subscriber, ann := s.dial().exchange("login cy secret\nsub >\n", "ok", "ok"), "ann:open%20sesame@"+s.address
+	subscriber, ann := s.dial().exchange("login cy secret\nsub ok.>\n", "ok", "ok"), "ann:open%20sesame@"+s.address
 	for want, args := range map[string][]string{
 		"usage":           {ann, "ok.a"},
 		"authentication":  {s.address, "ok.a", "text"},
