@@ -9,9 +9,9 @@
 //
 // # Size
 //
-// No single part explains the size of the binary. Summed by go tool nm -size, the machine code is 7.1 MB of Trellis,
-// 5.8 MB of Go's runtime and standard library, 4.0 MB of SQL drivers, 2.0 MB of gRPC and protobuf, 1.2 MB of wazero,
-// 0.6 MB of conformance suites and 2.8 MB of other libraries. Function tables, types and constants take the rest. About
-// a tenth of the binary is methods that are never called. The linker must keep them, because net/rpc (in go-plugin) and
-// text/template (in rapid and others) look up methods by reflection.
+// No single part explains the size of the binary. Summed by go tool nm -size, Trellis is a third of the machine code.
+// The largest libraries are esbuild, SQLite and CEL, with 2 to 2.5 MB each. Function tables, types and constants take
+// more than the code. The linker must also keep methods that are never called, because net/rpc (in go-plugin) and
+// text/template (in gRPC, rapid and others) look up methods by reflection. A program from `trellis build` without the
+// process runtime can avoid both. docs/reference/performance.md has the sizes of such programs.
 package main
