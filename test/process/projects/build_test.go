@@ -120,6 +120,19 @@ func TestBuildForAConfigurationHasOnlyWhatItNeeds(t *testing.T) {
 	w.build([]string{"--with", "mqtt", "--keep", "my project"}, false, "main.go exists, and is not overwritten")
 }
 
+func TestBuildAddsAnOutsideModuleToJetStream(t *testing.T) {
+	w := newWorkshop(t, map[string]string{"line.conf": `modules { line { listen: "127.0.0.1:4333" } }`})
+	line, err := filepath.Rel(w.dir, filepath.Join(w.source, "examples", "module-line"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.build([]string{"-c", "line.conf"}, false, `module "line" is not built in`, "--with")
+	w.build([]string{"--with", "jetstream", "--with", "example.com/line=" + line}, true, "example.com/line=", "it runs")
+	w.run(w.path("broker"), []string{"version"}, true, "modules: drivers, jetstream, line, streams\n")
+	w.run(w.path("broker"), []string{"-t", "-c", "line.conf"}, true, "is valid")
+	w.expectStreams("jetstream { store_dir: store }\nauthorization { token: secret, timeout: 30 }", "secret")
+}
+
 func TestBuildOfEveryPartCompiles(t *testing.T) {
 	w := newWorkshop(t, nil)
 	var args []string
