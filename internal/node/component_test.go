@@ -210,7 +210,7 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 	const want = "logging, certificates, identity, auth, import check, changeover check, stores, broker, budgets, " +
 		"transforms, plugins, resolver, configuration, missing modules, monitor, changeover, admin, clients, " +
 		"leafnodes, websocket, cluster, gateway, system, replication, stored deployments, cluster deployments, " +
-		"cluster import check, deployment policy, deployed transforms, deployed transforms, deployment service, " +
+		"deployment policy, deployed transforms, deployed transforms, deployment service, " +
 		"cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, mqtt, " +
 		"console listener, console, store move"
 	random := rand.New(rand.NewPCG(1, 1))
@@ -223,7 +223,9 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 		var names []string
 		n := New(t.Context(), Config{Modules: modules, Options: config.Default(), Log: openLog(t)})
 		for _, c := range n.components {
-			names = append(names, c.Name)
+			if c.Name != "cluster import check" { // it may come before or after the deployments, and uses none of them
+				names = append(names, c.Name)
+			}
 		}
 		if got := strings.Join(names, ", "); got != want {
 			t.Fatalf("with the list %v:\n%s\nwant:\n%s", modules.Names(), got, want)
