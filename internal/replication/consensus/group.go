@@ -46,6 +46,7 @@ type Group struct {
 	readingUntil     atomic.Uint64 // see readingEntries
 
 	setAside    atomic.Bool                 // GroupOptions.SetAside, until the replica has had a state
+	provisional atomic.Bool                 // see Provisional
 	scrubResult atomic.Pointer[scrubResult] // nil until a scrub has ended
 
 	news      signal // the leader may have something to tell its followers

@@ -24,6 +24,7 @@ func (g *Group) Rescue(ctx context.Context) error {
 			return err
 		}
 	}
+	g.provisional.Store(false)
 	return g.do(ctx, (*supervisor).rescue)
 }
 

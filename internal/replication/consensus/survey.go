@@ -33,6 +33,21 @@ func (g *Group) SetHolders(servers []string) {
 	g.poke()
 }
 
+// Provisional reports whether an automatic rescue has left the group with fewer voters than a majority of its members.
+// It commits without them, so it must not take writes until they have rejoined.
+func (g *Group) Provisional() bool {
+	if !g.provisional.Load() {
+		return false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	leading := g.proposer != nil // until then, the position may have the members from before the rescue
+	if leading && 2*g.position.members.voters() > len(g.wanted) {
+		g.provisional.Store(false)
+	}
+	return g.provisional.Load()
+}
+
 // survey is the supervisor's state for the automatic rescue.
 type survey struct {
 	running  atomic.Bool
@@ -139,7 +154,9 @@ func (s *supervisor) endSurvey(self Member, holders []holder) {
 	if unverified != nil || s.survey.verdicts < needed {
 		return
 	}
+	s.provisional.Store(true)
 	if err := s.rescue(); err != nil {
+		s.provisional.Store(false)
 		s.logger.Error("Failed to restart a group that has lost most of its members", "error", err)
 		s.survey.verdicts = 0
 	}

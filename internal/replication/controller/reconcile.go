@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
 )
 
 // shrinkTimeout is how long the last replica of a stream waits to become its leader before it restarts the group.
@@ -126,6 +127,7 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 		return false, c.create(ctx, a)
 	case Serve:
 		c.controller.options.Engine.ForgetSetAside(c.id)
+		c.provisional.Store(false)
 		c.leading.Store(true)
 		c.active.Store(true)
 		return true, c.service.Maintain(ctx)
@@ -169,6 +171,7 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	r.Group().SetMembers(a.Members)
 	c.active.Store(true)
 	r.Start()
+	c.endProvisional(r)
 	status := r.Group().Status()
 	c.watchFreshness(&status)
 	err := c.service.Maintain(ctx)
@@ -181,6 +184,14 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	return err
 }
 
+// endProvisional starts the service once enough members have rejoined a rescued group.
+func (c *Copy) endProvisional(r *replica.Replica) {
+	if c.provisional.Load() && !r.Group().Provisional() {
+		c.provisional.Store(false)
+		c.service.Sync()
+	}
+}
+
 // shrink makes the replica the only member of its group. It goes on serving meanwhile if it may.
 func (c *Copy) shrink(ctx context.Context) error {
 	r, alone := c.Replica(), []string{c.controller.server}
@@ -188,6 +199,7 @@ func (c *Copy) shrink(ctx context.Context) error {
 	r.Group().SetMembers(alone)
 	c.active.Store(true)
 	r.Start()
+	c.endProvisional(r)
 	if c.shrinking.IsZero() {
 		c.shrinking = time.Now()
 	}

@@ -1,0 +1,49 @@
+package jscluster
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+func TestARescuedStreamAcknowledgesNothingUntilAMajorityVotes(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, _, survivor := startReplicated(t)
+		app := connect(t, survivor, "app")
+		const stored = 8
+		for range stored {
+			_, err := app.nc.Request("S.x", make([]byte, 512<<10), time.Minute)
+			check(t, err)
+		}
+		for _, s := range c.except(survivor.Name) {
+			s.Stop()
+			check(t, os.RemoveAll(directoryOf(s)))
+			c.Link(survivor, s).Narrow(2 << 20) // so that the copy takes seconds
+		}
+		for _, s := range c.except(survivor.Name) {
+			s.Start()
+		}
+		poll.Until(t, func() error {
+			response, err := app.nc.Request("S.x", nil, time.Second)
+			if err == nil && bytes.Contains(response.Data, []byte("error")) {
+				err = errors.New(string(response.Data))
+			}
+			return err
+		})
+		replication := survivor.Replication()
+		id := consensus.GroupID(replication.Meta.Lookup("APP", "S").ID)
+		groups := replication.Node.Groups()
+		status := groups[slices.IndexFunc(groups, func(g *consensus.Group) bool { return g.ID() == id })].Status()
+		voters := slices.DeleteFunc(status.Members, func(m consensus.MemberStatus) bool { return !m.Voter })
+		if status.Generation == 0 || len(voters) < 2 {
+			t.Errorf("a publish is acknowledged in generation %d with the voters %+v", status.Generation, voters)
+		}
+	})
+}
