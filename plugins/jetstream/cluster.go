@@ -144,6 +144,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 	stream := delivery.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
+		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Dormant = bytes.Contains(a.Config, []byte(transfer.OriginKey)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)

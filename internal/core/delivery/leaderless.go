@@ -17,6 +17,9 @@ const (
 	// maxLeaderWait is how long clients wait in one outage of a stream. It covers an election, and is shorter than the
 	// flush timeout of client libraries.
 	maxLeaderWait = 5 * time.Second
+	// leaderWaitWindow is how long a client must not have waited before it may wait for maxLeaderWait again. Otherwise
+	// the waits for the streams of one dead server would add up.
+	leaderWaitWindow = 30 * time.Second
 	// leaderPoll is how often a waiting client checks for a leader.
 	leaderPoll = 10 * time.Millisecond
 	// maxInFlight is how long messages for a stream may still arrive at its former leader.
@@ -34,7 +37,7 @@ func (e *matchEntry) findLeaderless(s *Source, a *Account, matches []*Subscripti
 	}
 	stream := index.find(subject.View(e.subject))
 	switch {
-	case stream == nil:
+	case stream == nil, subject.HasWildcard(subject.View(e.subject)): // which the index would take for a pattern
 		return nil
 	case !e.forwarded(s) && slices.ContainsFunc(matches, stream.mayBeServedBy):
 		stream.noteLeader()
@@ -96,7 +99,7 @@ func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
 
 // pauseFor holds a client for one polling interval. It reports false if the client cannot wait any longer.
 func (s *Source) pauseFor(stream *streamSubject) bool {
-	if s.sender.IsClosed() {
+	if s.sender.IsClosed() || stream.alone.Load() {
 		return false
 	}
 	clock := s.dispatcher.config.Clock
@@ -105,9 +108,31 @@ func (s *Source) pauseFor(stream *streamSubject) bool {
 	if since := stream.leaderlessSince.Load(); since != 0 && now-since >= int64(maxLeaderWait) {
 		return false
 	}
+	if !s.leaderWait.add(now) {
+		return false
+	}
 	s.output.endRun()
 	s.output.writeStaged()
 	awaitFor(clock, leaderPoll, nil, (*inboxWaiter)(&s.output).Done())
+	return true
+}
+
+// leaderWait is how long a client has recently waited for leaders.
+type leaderWait struct {
+	total time.Duration
+	last  int64 // in Unix nanoseconds
+}
+
+// add counts one polling interval. It reports false if the client has waited enough.
+func (w *leaderWait) add(now int64) bool {
+	if now-w.last > int64(leaderWaitWindow) {
+		w.total = 0
+	}
+	if w.total >= maxLeaderWait {
+		return false
+	}
+	w.total += leaderPoll
+	w.last = now
 	return true
 }
 

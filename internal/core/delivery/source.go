@@ -56,6 +56,8 @@ type Source struct {
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
+	leaderWait leaderWait
+
 	split      *splitMessage            // whose parts are being delivered, or nil
 	openSplits map[uint64]*splitMessage // the peer's incomplete messages, by ID
 	heldParts  int                      // bytes in the bundles of all those

@@ -44,3 +44,12 @@ func (o *output) wait(done <-chan struct{}, limit time.Duration) {
 	release()
 	o.stalled += clock.Now().Sub(start)
 }
+
+// Hold implements outbox.Producer.
+func (o *output) Hold(gate <-chan struct{}) {
+	o.source.link.Detach()
+	awaitFor(o.source.dispatcher.config.Clock, holdPoll, gate, nil)
+}
+
+// holdPoll is how often a held source checks the receiver's queue.
+const holdPoll = 5 * time.Millisecond

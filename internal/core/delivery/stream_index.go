@@ -15,6 +15,8 @@ type ClusterStream struct {
 	Subjects      []string // empty for a deleted stream
 	// Dormant says that the stream may be closed on purpose. It then needs no leader until it has been seen with one.
 	Dormant bool
+	// Alone says that the stream has one replica and is not moving, so that no other server can take over.
+	Alone bool
 }
 
 // streamIndex holds the subjects of one account's streams in a cluster.
@@ -29,7 +31,7 @@ type streamSubject struct {
 	stream, pattern string
 	number          uint64 // identifies it in the drop log
 
-	dormant         atomic.Bool
+	dormant, alone  atomic.Bool
 	leaderlessSince atomic.Int64 // when a client began to wait for a leader; 0 once one is found
 	resignedAt      atomic.Int64 // when the stream last unsubscribed on this server, or 0
 }
@@ -86,6 +88,7 @@ func (x *streamIndex) set(c ClusterStream) (changed []string) {
 			x.bySubject.Add(s, pattern)
 			changed = append(changed, pattern)
 		}
+		s.alone.Store(c.Alone)
 		next = append(next, s)
 	}
 	for pattern, s := range old {

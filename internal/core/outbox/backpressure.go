@@ -1,6 +1,10 @@
 package outbox
 
-import "github.com/trellismq/trellis/internal/base/fastpath"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/fastpath"
+)
 
 const (
 	// pauseMark is the queue size in bytes above which producers pause for a receiver that is still reading. Direct
@@ -10,17 +14,31 @@ const (
 	maxPauses = 8
 )
 
-// The levels of Limits.SlowPool, in percent, at which a queue above an equal share stalls producers, and overflows.
-const stallLevel, overflowLevel = 50, 100
+// The levels of Limits.SlowPool, in percent, at which a queue above an equal share stalls producers briefly, holds them
+// while its receiver reads, and overflows.
+const (
+	stallLevel    = 50
+	holdLevel     = 75
+	overflowLevel = 100
+)
+
+// A receiver holds producers only if it has read within maxSilence, and is less than maxLag behind. The kernel reports
+// room in a socket in steps of up to a megabyte.
+const (
+	maxSilence = time.Second
+	maxLag     = 10 * time.Second
+)
 
 var producerPause = fastpath.Enabled("producer-pause")
 
-// Producer is a sender that can be slowed down. Both methods must return after a bounded time.
+// Producer is a sender that can be slowed down. The methods must return after a bounded time.
 type Producer interface {
 	// Stall waits for gate to close while the queue is above its high-water mark, or full.
 	Stall(gate <-chan struct{}, full bool)
 	// Pause waits for drained to close while the queue is short and the receiver may only lack a processor.
 	Pause(drained <-chan struct{})
+	// Hold waits a moment, or until gate closes, however long the producer has waited already.
+	Hold(gate <-chan struct{})
 }
 
 // highWater is the queue size in bytes above which producers are stalled.
@@ -33,7 +51,14 @@ func (o *Outbox) aboveHighWaterLocked() bool {
 // exceedsShareLocked reports whether SlowPool is above a level, and the queue above an equal share of that. Whatever
 // the pool's size, the queues together may reach MaxPending.
 func (o *Outbox) exceedsShareLocked(level int64) bool {
-	return o.mu.pending > chunkSize && o.excess.Overflows(level) && o.excess.Pool.Used() > o.limits.MaxPending
+	if o.mu.pending <= chunkSize || !o.excess.Overflows(level) {
+		return false
+	}
+	used, allowed := o.excess.Pool.Used(), o.limits.MaxPending
+	if used > o.mu.pending { // a queue alone is bounded by MaxPending and its high-water mark
+		allowed = allowed / 100 * level
+	}
+	return used > allowed
 }
 
 // OverBudget reports whether the queue exceeds its share of Limits.SlowPool.
@@ -59,6 +84,12 @@ func (o *Outbox) Congested() bool { return o.gated.Load() }
 
 // throttleLocked stalls or pauses the producer, with the lock released.
 func (o *Outbox) throttleLocked(p Producer) {
+	for o.mustHoldLocked() {
+		gate := o.mu.gate
+		o.mu.Unlock()
+		p.Hold(gate)
+		o.mu.Lock()
+	}
 	if gate := o.mu.gate; gate != nil {
 		full := o.mu.pending >= o.limits.MaxPending
 		o.mu.Unlock()
@@ -79,6 +110,16 @@ func (o *Outbox) throttleLocked(p Producer) {
 	if o.mu.drained == drained {
 		o.mu.pauses++
 	}
+}
+
+// mustHoldLocked reports whether a receiver that is reading would soon be closed for the sake of SlowPool.
+func (o *Outbox) mustHoldLocked() bool {
+	if o.mu.gate == nil || len(o.mu.queue) == 0 || !o.exceedsShareLocked(holdLevel) {
+		return false
+	}
+	now := o.clock.Now()
+	lag := now.Sub(o.mu.queue[0].queued)
+	return lag < maxLag && min(lag, now.Sub(o.mu.lastWrite)) < maxSilence
 }
 
 func (o *Outbox) updateGateLocked() {

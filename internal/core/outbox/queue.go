@@ -80,6 +80,9 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	head.off += n
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
+	if o.mu.gate != nil && n > 0 {
+		o.mu.lastWrite = o.clock.Now()
+	}
 	o.shrunkLocked()
 	if o.mu.gate != nil && !o.aboveHighWaterLocked() {
 		o.openGateLocked()

@@ -118,3 +118,37 @@ func TestTheSubjectsOfADeletedStreamNeedNoLeader(t *testing.T) {
 		}
 	})
 }
+
+func TestTheWaitsForManyStreamsWithoutLeadersDoNotAddUp(t *testing.T) {
+	for replicas, limit := range map[int]time.Duration{1: 100 * time.Millisecond, 3: 6 * time.Second} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				const streams = 9
+				c := startCluster(t, 3)
+				s := c.Servers[0]
+				app, publisher := connect(t, s, "app"), rawClient(t, s)
+				var remote []string
+				for i := range streams {
+					name := fmt.Sprint("S", i)
+					app.create(name, replicas, "")
+					if app.settled(name).Cluster.Leader != s.Name {
+						remote = append(remote, name)
+					}
+				}
+				c.isolate(s)
+				for _, name := range remote {
+					s.AwaitInterest("APP", name+".>", 0)
+				}
+				began := time.Now()
+				for _, name := range remote {
+					publisher.Send(wire.Pub(name+".x", ""))
+				}
+				publisher.Sync()
+				waited, n := time.Since(began), dropped(s, drops.NoLeader)
+				if waited > limit || n < 2 || n != int64(len(remote)) {
+					t.Errorf("the client has waited %v, and %d of %d messages are counted", waited, n, len(remote))
+				}
+			})
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
@@ -202,5 +203,36 @@ func TestSlowSubscribersTogetherStayWithinTheBudget(t *testing.T) {
 			}
 			return nil
 		})
+	})
+}
+
+func TestReadingSubscribersSurviveABurstOverARoute(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const readers, messages = 4, 330 // together more than their part of the budget
+		c := testcluster.Start(t, testcluster.Options{})
+		settings := testcluster.Settings{Config: "max_pending: 16MB\n" + smallBudget}
+		near := c.Add(settings)
+		settings.Routes = []string{near.RouteURL()}
+		far := c.Add(settings)
+		c.AwaitMesh()
+		var clients sync.WaitGroup
+		for range readers {
+			subscriber := wire.Ready(t, near.Addr)
+			subscriber.Send("SUB core 1\r\n")
+			subscriber.Sync()
+			clients.Go(func() {
+				delivery := make([]byte, len(wire.Msg("core", "1", strings.Repeat("x", 32<<10))))
+				for n := range messages {
+					if _, err := io.ReadFull(subscriber.Raw(), delivery); err != nil {
+						t.Errorf("after %d messages: %v", n, err)
+						return
+					}
+					time.Sleep(5 * time.Millisecond)
+				}
+			})
+		}
+		far.AwaitInterest(account.Default, "core", 1)
+		flood(t, wire.Ready(t, far.Addr).Raw(), coreMessage, messages, &clients)
+		clients.Wait()
 	})
 }
