@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
@@ -123,7 +122,7 @@ func (l *loader) checkCount(messages *storage.LogState) error {
 // classifyDamage reads the ranges that the store lists as damaged, since only a read tells whether they are lost.
 func (l *loader) classifyDamage(ctx context.Context, damage []storage.Range) {
 	s := l.stream
-	local := remotewait.With(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
+	local := storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
 	var f storage.Frame
 	for _, r := range damage {
 		q := storage.Query{

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -112,10 +111,9 @@ type uploadingStore struct {
 
 func (s uploadingStore) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	if s.stores.away.Load() {
-		if err := remotewait.Announce(ctx, s.stores.back); err != nil {
+		if err := storage.AwaitDownload(ctx, s.stores.back); err != nil {
 			return err
 		}
-		<-s.stores.back
 	}
 	return s.Store.Read(ctx, q, f)
 }

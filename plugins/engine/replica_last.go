@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -22,7 +21,7 @@ import (
 func (r *Replica) ScrubState(ctx context.Context) error {
 	id := r.stream.id
 	for _, log := range [...]layout.Log{layout.Consumers, layout.Metadata} {
-		if err := r.scrubLog(uncached.With(ctx), log); err != nil {
+		if err := r.scrubLog(storage.WithUncachedPass(ctx), log); err != nil {
 			return err
 		}
 	}

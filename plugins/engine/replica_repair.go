@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
@@ -181,7 +180,7 @@ func (r *Replica) Restore(ctx context.Context) error {
 // Scrub reads all messages, and so repairs those that another replica has. It fails if any is unavailable. It is safe
 // for concurrent use.
 func (r *Replica) Scrub(ctx context.Context) error {
-	ctx = uncached.With(ctx)
+	ctx = storage.WithUncachedPass(ctx)
 	if err := cmp.Or(r.readAll(ctx, storage.Range{First: 1, Last: storage.MaxSequence}), r.Repair(ctx)); err != nil {
 		return fmt.Errorf("%w; %s", err, Remedy)
 	}

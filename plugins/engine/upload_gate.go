@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -80,7 +79,7 @@ func (r *Replica) holdsUpUploads() bool {
 
 // withoutDownloads returns a context in which a read that needs an object store fails with storage.ErrRemote.
 func withoutDownloads(ctx context.Context) context.Context {
-	return remotewait.With(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
+	return storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
 }
 
 // skipUploaded returns the sequence from which to read messages, given the one that the checkpoint asks for. It skips

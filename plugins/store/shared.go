@@ -8,7 +8,6 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -61,7 +60,8 @@ func (s *Stores) Acquire(ctx context.Context, name string) (dataID string, err e
 		return "", fmt.Errorf("store %q is not a closed, shared store", name)
 	}
 	// It gets no catalogue, because other servers create and drop its logs too.
-	store, err := planned.open(pagecache.With(storelimit.With(ctx, s.limit.Load), s.cache), s.clock, s.log, nil)
+	ctx = storage.WithSpace(ctx, storage.Space{Limit: s.limit.Load})
+	store, err := planned.open(pagecache.With(ctx, s.cache), s.clock, s.log, nil)
 	if err != nil {
 		return "", err
 	}

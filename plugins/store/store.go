@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
@@ -125,7 +124,8 @@ type Counts struct {
 // Open opens a store with a driver.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	heldBytes := new(atomic.Int64)
-	inner, opening, err := o.Driver.Open(storelimit.WithBacklog(ctx, heldBytes), o.Settings, o.Host)
+	openCtx := storage.WithSpace(ctx, storage.Space{Backlog: heldBytes.Load})
+	inner, opening, err := o.Driver.Open(openCtx, o.Settings, o.Host)
 	if err != nil {
 		return nil, fmt.Errorf("store %q: %w", o.Name, err)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -115,7 +114,8 @@ func (c *change) limit() int64 {
 
 // openNew opens the stores that are not open yet, and lists their logs.
 func (c *change) openNew(ctx context.Context) error {
-	ctx = pagecache.With(storelimit.With(ctx, c.limit), c.stores.cache)
+	ctx = storage.WithSpace(ctx, storage.Space{Limit: c.limit})
+	ctx = pagecache.With(ctx, c.stores.cache)
 	for _, planned := range c.plan.Stores {
 		managed := c.stores.open[planned.Name]
 		switch {

@@ -4,7 +4,6 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/storage-drivers/file/frame"
 	"github.com/trellismq/trellis/storage-drivers/file/image"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
@@ -28,8 +27,8 @@ const (
 
 // limiter is the state of a store's size limit.
 type limiter struct {
-	limit storelimit.Limit
-	waste int64 // see storelimit.WithWaste; 0 if there is no such limit
+	limit func() int64
+	waste int64 // see storage.Space.MaxWaste; 0 if there is no such limit
 
 	checkpoint atomic.Int64 // size of the last checkpoint in bytes
 	// pinned is the waste, in bytes, that the maintainer could not reclaim, such as that of damaged segments. It raises

@@ -18,7 +18,7 @@ const (
 type gauge struct {
 	space     func() (capacity, free int64) // both 0 if unknown
 	allowance atomic.Int64                  // bytes that may be submitted before space is called again
-	backlog   *atomic.Int64                 // see storelimit.WithBacklog
+	backlog   func() int64                  // see storage.Space
 
 	mu     sync.Mutex
 	logged time.Time // when the nearly full disk was last logged
@@ -27,7 +27,7 @@ type gauge struct {
 // Crowded is the store's [storage.Gauge].
 func (s *Store) Crowded() bool {
 	g := &s.gauge
-	if g.allowance.Load() > g.backlog.Load() {
+	if g.allowance.Load() > g.backlog() {
 		return false
 	}
 	g.mu.Lock()
@@ -37,7 +37,7 @@ func (s *Store) Crowded() bool {
 		s.files.Shrink()
 		headroom = s.headroom()
 	}
-	g.allowance.Store(min(headroom, s.journal) + g.backlog.Load())
+	g.allowance.Store(min(headroom, s.journal) + g.backlog())
 	if headroom <= 0 && time.Since(g.logged) >= time.Minute {
 		g.logged = time.Now()
 		s.log.Error("Storage is nearly full: the remaining space is reserved for removals", "dir", s.disk.Place(""))
@@ -51,7 +51,7 @@ func (s *Store) headroom() int64 {
 	waiting := int64(s.waiting)
 	s.mu.Unlock()
 	im := s.image.Load()
-	pending := waiting + s.gauge.backlog.Load() + im.Unwritten()
+	pending := waiting + s.gauge.backlog() + im.Unwritten()
 	capacity, free := s.gauge.space()
 	if capacity == 0 {
 		return s.journal

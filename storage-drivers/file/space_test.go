@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -111,7 +110,7 @@ func (s *sized) open() {
 	thresholds := tuning.From(s.t.Context())
 	thresholds.MinOverhead, thresholds.InlineFrom = thresholds.MinOverhead/scale, thresholds.InlineFrom/scale
 	ctx := tuning.With(s.t.Context(), thresholds)
-	ctx = storelimit.With(ctx, func() int64 { return s.limit })
+	ctx = storage.WithSpace(ctx, storage.Space{Limit: func() int64 { return s.limit }})
 	store, opening, err := Driver{Disk: s.disk}.Open(ctx, read, new(conformance.Host))
 	if err != nil || opening.Unwritable != nil {
 		s.t.Fatal(err, opening.Unwritable)

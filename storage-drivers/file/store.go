@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/pagecache"
-	"github.com/trellismq/trellis/internal/base/storelimit"
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/checkpoint"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -89,14 +87,15 @@ type Store struct {
 }
 
 func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Store {
+	space := storage.SpaceFrom(ctx)
 	s := &Store{
 		config: c, disk: d, log: log,
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
 		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
 		packer:  packer{lock: make(chan struct{}, 1)},
-		limiter: limiter{limit: storelimit.From(ctx), waste: storelimit.Waste(ctx), progress: make(chan struct{}, 1)},
+		limiter: limiter{limit: space.Limit, waste: space.MaxWaste, progress: make(chan struct{}, 1)},
 	}
-	s.gauge.backlog = storelimit.Backlog(ctx)
+	s.gauge.backlog = space.Backlog
 	s.effective = s.budget(nil).sizes
 	s.committing = s.commitHere
 	return s
@@ -145,7 +144,7 @@ func (s *Store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) er
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if uncached.Wanted(ctx) {
+	if storage.UncachedPass(ctx) != nil {
 		return s.readImage(func(im *image.Image) error { return im.ReadByName(q, f) })
 	}
 	return s.readImage(func(im *image.Image) error { return im.Read(q, f) })

@@ -10,7 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -137,7 +136,7 @@ func TestUncachedReadFindsThatAnOpenFileIsGoneAndARepairHelps(t *testing.T) {
 		s := startWith(t, d, pagedSettings)
 		s.holds(t, pagedRecords)
 		check(t, spoil(path))
-		ctx, q := uncached.With(t.Context()), &storage.Query{Log: pagedLog, From: 1, To: 1}
+		ctx, q := storage.WithUncachedPass(t.Context()), &storage.Query{Log: pagedLog, From: 1, To: 1}
 		wantMissing(t, s.Read(ctx, q, new(storage.Frame)))
 		s.must(t, storage.Op{Kind: storage.Repair, Log: pagedLog, Records: one(pagedLog, 1).Records})
 		check(t, s.Read(ctx, q, new(storage.Frame)))

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -74,7 +73,7 @@ func (k keep) limitWaste(ctx context.Context) context.Context {
 	if k.size == 0 {
 		return ctx
 	}
-	return storelimit.WithWaste(ctx, max(k.size/wastePart, minWaste))
+	return storage.WithSpace(ctx, storage.Space{MaxWaste: max(k.size/wastePart, minWaste)})
 }
 
 // readKeep reads a size, a duration, or both: as a list, a block or a string with a comma.

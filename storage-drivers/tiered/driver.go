@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -104,7 +103,7 @@ func (d *Driver) Describe() storage.Description { return d.description }
 func (d *Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
 ) (storage.Store, storage.Opening, error) {
-	s := newStore(d, settings, h, storelimit.From(ctx))
+	s := newStore(d, settings, h, storage.SpaceFrom(ctx).Limit)
 	local := d.localOption.Get(settings)
 	if err := refuseHardLinks(local.path()); err != nil {
 		return nil, storage.Opening{}, err

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
 )
@@ -109,20 +108,10 @@ func (s *store) block(ctx context.Context, ref blockRef, a access) (*format.Bloc
 
 // wait returns the item's block once it is downloaded.
 func (it *item) wait(ctx context.Context) (*format.Block, error) {
-	select {
-	case <-it.ready:
-		return it.block, it.err
-	default:
-	}
-	if err := remotewait.Announce(ctx, it.ready); err != nil {
+	if err := storage.AwaitDownload(ctx, it.ready); err != nil {
 		return nil, err
 	}
-	select {
-	case <-it.ready:
-		return it.block, it.err
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+	return it.block, it.err
 }
 
 func (s *store) recentlyDamaged(ref blockRef) bool {

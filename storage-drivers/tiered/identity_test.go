@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -155,7 +154,7 @@ func TestAnUncachedReadFindsThatADownloadedObjectIsGone(t *testing.T) {
 			r.check(r.objects.Delete(t.Context(), key))
 		}
 		r.check(r.readOne(logA, 1))
-		err := r.Read(uncached.With(t.Context()), &storage.Query{Log: logA}, new(storage.Frame))
+		err := r.Read(storage.WithUncachedPass(t.Context()), &storage.Query{Log: logA}, new(storage.Frame))
 		if damage, ok := errors.AsType[*storage.DamageError](err); !ok || !damage.Missing {
 			t.Errorf("reading: %v", err)
 		}

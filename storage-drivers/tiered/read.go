@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
 )
@@ -66,9 +65,11 @@ func (p *pager) read(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	uncached.Once(ctx, func() {
-		p.store.cache.removeIf(func(it *item) bool { return it.key.extent.Log == p.query.Log })
-	})
+	if pass := storage.UncachedPass(ctx); pass != nil {
+		pass.Do(func() {
+			p.store.cache.removeIf(func(it *item) bool { return it.key.extent.Log == p.query.Log })
+		})
+	}
 	p.frame.Reset()
 	if len(p.query.Seqs) > 0 {
 		return p.readListed(ctx)

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -24,7 +23,7 @@ type store struct {
 	objectSize int64
 	limits     storage.Limits
 	movable    func(storage.LogID) bool
-	maxFile    storelimit.Limit
+	maxFile    func() int64
 	basePrefix string // from the configuration; empty or with a final slash
 	place      string // see placeOf
 	mount      string // see mountOf
@@ -58,7 +57,7 @@ type store struct {
 	gates     map[storage.LogID]storage.UploadGate // nil for a log that stays local
 }
 
-func newStore(d *Driver, settings *option.Settings, h host.Host, maxFile storelimit.Limit) *store {
+func newStore(d *Driver, settings *option.Settings, h host.Host, maxFile func() int64) *store {
 	s := &store{
 		tuning: d.tuning, keep: keepOption.Get(settings), objectSize: objectSizeOption.Get(settings),
 		limits: d.description.Limits, movable: d.Movable, maxFile: maxFile, host: h, log: h.Log(),

@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/storelimit"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -20,7 +19,7 @@ func reclaiming(s sizes, inlineFrom int, limit int64) Opener {
 	ctx := tuning.With(context.Background(), tuning.Thresholds{
 		MinOverhead: 48 << 10, InlineFrom: inlineFrom, RestingJournal: 16 << 10, CachedOffsets: uint32(inlineFrom),
 	})
-	return driverWith(storelimit.With(ctx, func() int64 { return limit }), s)
+	return driverWith(storage.WithSpace(ctx, storage.Space{Limit: func() int64 { return limit }}), s)
 }
 
 // reclaimSteps counts the files that were removed or truncated, by directory.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/uncached"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -60,7 +59,7 @@ func (s *Source) Answer(ctx context.Context, encoded []byte) ([]byte, error) {
 		return s.appendNewest(ctx, response, q.span)
 	case askRecords:
 		if q.copied == asProof {
-			ctx = uncached.With(ctx)
+			ctx = storage.WithUncachedPass(ctx)
 		}
 		page, next, err := readPage(ctx, s.Store, s.ID.Log(q.log), q.span)
 		if err != nil {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -67,7 +66,7 @@ func (h *Handle) Read(ctx context.Context, q *storage.Query, f *storage.Frame) e
 		return nil
 	case errors.Is(err, storage.ErrNoLog):
 		h.OnMissingLog()
-	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, remotewait.ErrDeclined):
+	case errors.Is(ctx.Err(), context.Canceled), errors.Is(err, storage.ErrWaitDeclined):
 	case errors.Is(err, storage.ErrClosed):
 	case log == layout.Messages:
 		return h.Losses.Classify(h.failure(q, err))

@@ -11,7 +11,6 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
@@ -19,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Consumer delivers the messages of a stream to clients. Its exported methods are safe for concurrent use. All times
@@ -86,7 +86,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.ackPrefix, c.flowPrefix = wire.AckPrefix+path, wire.FlowPrefix+path
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
-	c.fetchCtx = remotewait.With(budget.With(c.ctx, c.buffer), c.awaitDownload)
+	c.fetchCtx = storage.WithDownloadHook(budget.With(c.ctx, c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(nanotime.From(e.Settings().KeptUntil))
 	c.deadLetters.consumer = c

@@ -11,7 +11,7 @@ const downloadSlice = 100 * time.Millisecond
 // errDownloading ends a fetch whose messages are still on their way from an object store.
 var errDownloading = errors.New("the messages are being downloaded")
 
-// awaitDownload is the remotewait.Hook of a consumer's fetches. Other consumers can use its buffer meanwhile.
+// awaitDownload is the download hook of a consumer's fetches. Other consumers can use its buffer meanwhile.
 func (c *Consumer) awaitDownload(ready <-chan struct{}) error {
 	c.buffer.Release()
 	timer := time.NewTimer(downloadSlice)

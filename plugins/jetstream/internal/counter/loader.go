@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -58,7 +57,7 @@ func NewLoader(cache *Cache, submit func(*engine.Batch)) *Loader {
 // Prepare reads the totals for a batch that is about to be appended. It rejects the increments whose total cannot be
 // read. Those that it holds back stay in the batch as rejected messages without a reply subject.
 func (l *Loader) Prepare(ctx context.Context, b *engine.Batch) {
-	ctx = remotewait.With(ctx, l.awaitBriefly)
+	ctx = storage.WithDownloadHook(ctx, l.awaitBriefly)
 	for i := range b.Messages {
 		m := &b.Messages[i]
 		if m.Deriver == nil || cmp.Or(m.Refusals[:]...) != nil {
@@ -85,7 +84,7 @@ func (l *Loader) downloading(name []byte) bool {
 	return l.downloads[string(name)] != nil
 }
 
-// awaitBriefly is a remotewait.Hook. It does not wait at all while the object store is known to be slow.
+// awaitBriefly is a download hook. It does not wait at all while the object store is known to be slow.
 func (l *Loader) awaitBriefly(ready <-chan struct{}) error {
 	l.mu.Lock()
 	slow := len(l.downloads) > 0

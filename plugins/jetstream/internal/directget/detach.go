@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // maxDetached is how many gets of one stream wait for an object store on goroutines of their own. Any more wait on the
@@ -19,7 +19,7 @@ var errWouldWait = errors.New("the message must be downloaded")
 
 // impatient returns a context in which such a read fails with errWouldWait.
 func impatient(ctx context.Context) context.Context {
-	return remotewait.With(ctx, func(<-chan struct{}) error { return errWouldWait })
+	return storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return errWouldWait })
 }
 
 // detachedGets tracks the gets that have left the service goroutine.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/base/remotewait"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // maxWorkers is the default of Queue.MaxWorkers.
@@ -102,7 +102,7 @@ func (q *Queue) run(t task) bool {
 		return false
 	}
 	detached := false
-	t.run(remotewait.With(q.ctx, func(<-chan struct{}) error {
+	t.run(storage.WithDownloadHook(q.ctx, func(<-chan struct{}) error {
 		if !detached && q.detach(t) {
 			detached = true
 			t.release()
