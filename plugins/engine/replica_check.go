@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/catchup"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/internal/base/varint"
 )
 
 // ErrCorrupt reports stored changes that cannot be decoded, or that are impossible in the state they apply to.

@@ -3,9 +3,9 @@ package catchup
 import (
 	"context"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

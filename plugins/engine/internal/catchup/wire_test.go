@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

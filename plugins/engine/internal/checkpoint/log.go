@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

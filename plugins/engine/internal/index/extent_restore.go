@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/internal/base/varint"
 )
 
 // StoredExtent is what a checkpoint has of an extent.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/internal/base/varint"
 )
 
 // Filter is the set of subjects that match any of some patterns. It stays current while subjects come and go. The nil

@@ -6,7 +6,7 @@ import (
 	"math"
 	"math/bits"
 
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
+	"github.com/trellismq/trellis/internal/base/varint"
 )
 
 // A page is its first sequence and its number of messages as varints, and one byte for the width of each field. Then

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
-	"github.com/trellismq/trellis/plugins/engine/internal/varint"
 )
 
 // ErrMalformed reports a record that cannot be decoded.

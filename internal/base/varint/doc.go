@@ -1,0 +1,2 @@
+// Package varint decodes binary records that consist of varints and length-prefixed byte strings.
+package varint

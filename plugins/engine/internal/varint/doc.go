@@ -1,2 +1,0 @@
-// Package varint decodes the engine's binary records, which consist of varints and length-prefixed byte strings.
-package varint
