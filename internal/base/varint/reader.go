@@ -2,8 +2,8 @@ package varint
 
 import "encoding/binary"
 
-// Reader consumes values from a record. A read past the end returns zeros and marks the reader as failed, so a
-// decoder needs to check for errors only once per entry.
+// Reader consumes values from a record. A read past the end, or of a varint that overflows, returns zeros and marks
+// the reader as failed. A failed reader has no more input, so a decoder needs to check for errors only once per entry.
 type Reader struct {
 	rest   []byte
 	failed bool
@@ -19,13 +19,13 @@ func (r *Reader) Rest() []byte { return r.rest }
 func (r *Reader) Failed() bool { return r.failed }
 
 // Fail marks the record as malformed.
-func (r *Reader) Fail() { r.failed = true }
+func (r *Reader) Fail() { *r = Reader{failed: true} }
 
 // Bytes returns the next n bytes without copying them. Past the end it returns up to 16 zero bytes, which covers
 // every fixed-size field.
 func (r *Reader) Bytes(n uint64) []byte {
 	if n > uint64(len(r.rest)) {
-		r.failed = true
+		r.Fail()
 		return make([]byte, min(n, 16))
 	}
 	b := r.rest[:n:n]
@@ -35,6 +35,12 @@ func (r *Reader) Bytes(n uint64) []byte {
 
 // Byte returns the next byte.
 func (r *Reader) Byte() byte { return r.Bytes(1)[0] }
+
+// Fixed32 returns the next four bytes as a little-endian number.
+func (r *Reader) Fixed32() uint32 { return binary.LittleEndian.Uint32(r.Bytes(4)) }
+
+// Fixed64 returns the next eight bytes as a little-endian number.
+func (r *Reader) Fixed64() uint64 { return binary.LittleEndian.Uint64(r.Bytes(8)) }
 
 // Prefixed returns the next length-prefixed byte string without copying it.
 func (r *Reader) Prefixed() []byte { return r.Bytes(r.Uint()) }
@@ -56,7 +62,7 @@ func (r *Reader) Int() int64 {
 // skip consumes a varint whose size was reported by encoding/binary.
 func (r *Reader) skip(n int) {
 	if n <= 0 {
-		r.failed = true
+		r.Fail()
 		return
 	}
 	r.rest = r.rest[n:]

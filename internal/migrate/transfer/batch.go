@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"github.com/trellismq/trellis/internal/base/varint"
 )
 
 // Message is a stored message. Its time is in Unix nanoseconds, and its header is the whole block.
@@ -81,63 +83,37 @@ func (e *Encoder) Bytes() []byte { return e.data }
 
 var errTruncated = errors.New("the batch is truncated")
 
-// decoder reads from data. After a failure it returns zeros.
-type decoder struct {
-	data []byte
-	err  error
-}
-
-func (d *decoder) number() uint64 {
-	n, size := binary.Uvarint(d.data)
-	if size <= 0 {
-		d.err = errTruncated
-		return 0
-	}
-	d.data = d.data[size:]
-	return n
-}
-
-func (d *decoder) bytes(size uint64) []byte {
-	if size > uint64(len(d.data)) {
-		d.err = errTruncated
-		return nil
-	}
-	taken := d.data[:size:size]
-	d.data = d.data[size:]
-	return taken
-}
-
-func (d *decoder) message() Message {
-	m := Message{Seq: d.number(), Time: int64(d.number())}
-	sizes := [...]uint64{d.number(), d.number(), d.number()}
-	m.Subject = d.bytes(sizes[0])
-	m.Header = d.bytes(sizes[1])
-	m.Payload = d.bytes(sizes[2])
+func readMessage(d *varint.Reader) Message {
+	m := Message{Seq: d.Uint(), Time: int64(d.Uint())}
+	sizes := [...]uint64{d.Uint(), d.Uint(), d.Uint()}
+	m.Subject = d.Bytes(sizes[0])
+	m.Header = d.Bytes(sizes[1])
+	m.Payload = d.Bytes(sizes[2])
 	return m
 }
 
 // Decode decodes a batch. Its messages refer to data.
 func Decode(data []byte) (*Batch, error) {
-	d := decoder{data: data}
-	b := &Batch{After: d.number()}
-	for len(d.data) > 0 && d.err == nil {
-		switch kind := d.number(); kind {
+	d := varint.NewReader(data)
+	b := &Batch{After: d.Uint()}
+	for len(d.Rest()) > 0 {
+		switch kind := d.Uint(); kind {
 		case kindMessage:
-			b.Messages = append(b.Messages, d.message())
+			b.Messages = append(b.Messages, readMessage(&d))
 		case kindRemoval:
-			b.Removals = append(b.Removals, Range{d.number(), d.number()})
+			b.Removals = append(b.Removals, Range{d.Uint(), d.Uint()})
 		case kindEnd:
-			b.End = d.number()
-			b.EndTime = int64(d.number())
+			b.End = d.Uint()
+			b.EndTime = int64(d.Uint())
 		case kindCommit:
 			b.Commit = true
-			b.Verify = Range{d.number(), d.number()}
+			b.Verify = Range{d.Uint(), d.Uint()}
 		default:
 			return nil, fmt.Errorf("the batch has a record of the unknown kind %d", kind)
 		}
 	}
-	if d.err != nil {
-		return nil, d.err
+	if d.Failed() {
+		return nil, errTruncated
 	}
 	last := b.After
 	for i := range b.Messages {

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
 	"github.com/trellismq/trellis/storage-drivers/file/segment"
@@ -196,26 +197,26 @@ var errCheckpoint = errors.New("malformed checkpoint")
 // Load builds the image of a checkpoint. The image records any damage that is found.
 func Load(settings Settings, files *segment.Files, content []byte) (*Image, error) {
 	im := New(settings, files)
-	d := decoder{b: content}
+	d := varint.NewReader(content)
 	im.mark = Mark{
-		Epoch:   d.uvarint(),
-		Applied: Applied{d.uvarint(), d.uvarint()},
+		Epoch:   d.Uint(),
+		Applied: Applied{d.Uint(), d.Uint()},
 		Position: journal.Position{
-			File: d.uvarint(), Offset: int64(d.uvarint()), Epoch: d.uvarint(), Number: d.uvarint(),
-			Entry: d.uvarint(), Previous: uint32(d.uvarint()),
+			File: d.Uint(), Offset: int64(d.Uint()), Epoch: d.Uint(), Number: d.Uint(),
+			Entry: d.Uint(), Previous: uint32(d.Uint()),
 		},
-		Closed: d.uvarint() == 1,
+		Closed: d.Uint() == 1,
 	}
 	im.settings.Seal = im.settings.Seal || !im.mark.Closed
-	for range d.uvarint() {
-		e := erasure{generation: d.u64(), file: d.uvarint(), from: uint32(d.uvarint()), to: uint32(d.uvarint())}
-		if d.bad || e.to < e.from {
+	for range d.Uint() {
+		e := erasure{generation: d.Fixed64(), file: d.Uint(), from: uint32(d.Uint()), to: uint32(d.Uint())}
+		if d.Failed() || e.to < e.from {
 			return nil, errCheckpoint
 		}
 		im.erasures = append(im.erasures, e)
 	}
-	for range d.uvarint() {
-		if d.bad {
+	for range d.Uint() {
+		if d.Failed() {
 			return nil, errCheckpoint
 		}
 		l, err := im.loadLog(&d)
@@ -225,55 +226,56 @@ func Load(settings Settings, files *segment.Files, content []byte) (*Image, erro
 		im.insert(l)
 		im.recount(l)
 	}
-	for range d.uvarint() {
-		doc := &storage.Document{Revision: d.uvarint(), Sum: d.u32(), Key: d.bytes(), Value: d.bytes()}
-		if d.bad {
+	for range d.Uint() {
+		doc := &storage.Document{Revision: d.Uint(), Sum: d.Fixed32(), Key: d.Prefixed(), Value: d.Prefixed()}
+		if d.Failed() {
 			return nil, errCheckpoint
 		}
 		im.keep(doc)
 	}
-	if d.bad || len(d.b) > 0 {
+	if d.Failed() || len(d.Rest()) > 0 {
 		return nil, errCheckpoint
 	}
 	return im, nil
 }
 
-func (im *Image) loadLog(d *decoder) (*log, error) {
+func (im *Image) loadLog(d *varint.Reader) (*log, error) {
 	l := &log{}
-	copy(l.id[:], d.take(uint64(len(l.id))))
-	l.label = string(d.bytes())
-	l.last = d.uvarint()
-	flags := d.uvarint()
+	copy(l.id[:], d.Bytes(uint64(len(l.id))))
+	l.label = string(d.Prefixed())
+	l.last = d.Uint()
+	flags := d.Uint()
 	l.compress = flags&logCompress != 0
 	if flags&(logCut|logCutAcknowledged) != 0 {
-		l.cut = &storage.Cut{After: d.uvarint(), Bytes: d.uvarint(), Acknowledged: flags&logCutAcknowledged != 0}
+		l.cut = &storage.Cut{After: d.Uint(), Bytes: d.Uint(), Acknowledged: flags&logCutAcknowledged != 0}
 	}
-	for range d.uvarint() {
-		r := storage.Range{First: d.uvarint(), Last: d.uvarint()}
-		if d.bad || r.Last < r.First {
+	for range d.Uint() {
+		r := storage.Range{First: d.Uint(), Last: d.Uint()}
+		if d.Failed() || r.Last < r.First {
 			return nil, errCheckpoint
 		}
 		l.damage = l.damage.add(r)
 	}
-	for range d.uvarint() {
+	for range d.Uint() {
 		if l.patches == nil {
 			l.patches = make(map[uint64][]byte)
 		}
-		seq := d.uvarint()
-		l.patches[seq] = d.bytes()
-		if d.bad {
+		seq := d.Uint()
+		l.patches[seq] = d.Prefixed()
+		if d.Failed() {
 			return nil, errCheckpoint
 		}
 	}
-	for range d.uvarint() {
-		if d.bad {
+	for range d.Uint() {
+		if d.Failed() {
 			return nil, errCheckpoint
 		}
-		s, rest, err := segment.Restore(segment.Head{Store: im.settings.Store, Log: l.id}, im.settings.SegmentSize, d.b)
+		head := segment.Head{Store: im.settings.Store, Log: l.id}
+		s, rest, err := segment.Restore(head, im.settings.SegmentSize, d.Rest())
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errCheckpoint, err)
 		}
-		d.b = rest
+		*d = varint.NewReader(rest)
 		if open := l.open(); open != nil && open.File == 0 {
 			im.seal(l, open, open.Tail()) // a version without inline segments has appended another segment
 		}
@@ -336,47 +338,3 @@ func (im *Image) noteDamage(l *log, s *segment.Segment, err error) storage.Damag
 	im.damage = append(im.damage, segmentDamage{found, s})
 	return found
 }
-
-// decoder reads a checkpoint. After a missing field, all later ones are empty.
-type decoder struct {
-	b   []byte
-	bad bool
-}
-
-func (d *decoder) take(n uint64) []byte {
-	if d.bad || n > uint64(len(d.b)) {
-		d.bad = true
-		d.b = nil
-		return nil
-	}
-	b := d.b[:n:n]
-	d.b = d.b[n:]
-	return b
-}
-
-func (d *decoder) uvarint() uint64 {
-	v, n := binary.Uvarint(d.b)
-	if n <= 0 {
-		d.bad = true
-		d.b = nil
-		return 0
-	}
-	d.b = d.b[n:]
-	return v
-}
-
-func (d *decoder) u32() uint32 {
-	if b := d.take(4); b != nil {
-		return binary.LittleEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (d *decoder) u64() uint64 {
-	if b := d.take(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (d *decoder) bytes() []byte { return d.take(d.uvarint()) }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -38,9 +39,9 @@ func (w *blockWriter) add(r *storage.Record) {
 	b = binary.AppendUvarint(b, r.Seq-w.last)
 	b = binary.AppendVarint(b, r.Time-w.time)
 	b = binary.LittleEndian.AppendUint32(b, r.Sum)
-	b = appendBytes(b, r.Subject)
-	b = appendBytes(b, r.Header)
-	w.raw = appendBytes(b, r.Payload)
+	b = varint.AppendPrefixed(b, r.Subject)
+	b = varint.AppendPrefixed(b, r.Header)
+	w.raw = varint.AppendPrefixed(b, r.Payload)
 	w.last = r.Seq
 }
 
@@ -60,14 +61,14 @@ func DecodeBlock(stored []byte, count int) (*Block, error) {
 		return nil, err
 	}
 	count = min(count, len(raw))
-	d := decoder{rest: raw}
-	b := &Block{raw: raw, time: d.int(), seqs: make([]uint64, 0, count), offsets: make([]uint32, 0, count)}
-	for seq := uint64(0); len(d.rest) > 0; {
-		step := d.uint()
+	d := newDecoder(raw)
+	b := &Block{raw: raw, time: d.Int(), seqs: make([]uint64, 0, count), offsets: make([]uint32, 0, count)}
+	for seq := uint64(0); len(d.Rest()) > 0; {
+		step := d.Uint()
 		d.require(step > 0)
 		seq = d.seqAfter(seq, step)
 		b.seqs = append(b.seqs, seq)
-		b.offsets = append(b.offsets, uint32(len(raw)-len(d.rest)))
+		b.offsets = append(b.offsets, uint32(len(raw)-len(d.Rest())))
 		d.record(new(storage.Record))
 	}
 	return b, d.finish()
@@ -75,11 +76,11 @@ func DecodeBlock(stored []byte, count int) (*Block, error) {
 
 // record reads the fields that follow a record's sequence. The time is relative.
 func (d *decoder) record(r *storage.Record) {
-	r.Time = d.int()
-	r.Sum = d.sum()
-	r.Subject = d.bytes()
-	r.Header = d.bytes()
-	r.Payload = d.bytes()
+	r.Time = d.Int()
+	r.Sum = d.Fixed32()
+	r.Subject = d.Prefixed()
+	r.Header = d.Prefixed()
+	r.Payload = d.Prefixed()
 }
 
 // Seqs returns the sequences of the records.
@@ -88,7 +89,7 @@ func (b *Block) Seqs() []uint64 { return b.seqs }
 // Record returns the record at an index. It points into the block.
 func (b *Block) Record(i int) storage.Record {
 	r := storage.Record{Seq: b.seqs[i]}
-	d := decoder{rest: b.raw[b.offsets[i]:]}
+	d := newDecoder(b.raw[b.offsets[i]:])
 	d.record(&r)
 	r.Time += b.time
 	return r

@@ -8,6 +8,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -59,10 +60,6 @@ func appendUints(b []byte, values ...uint64) []byte {
 	return b
 }
 
-func appendBytes[T string | []byte](b []byte, value T) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(value))), value...)
-}
-
 func appendRange(b []byte, r storage.Range) []byte { return appendUints(b, r.First, r.Last-r.First) }
 
 func appendRanges(b []byte, ranges Ranges) []byte {
@@ -87,63 +84,26 @@ func flag(set bool) uint64 {
 }
 
 // decoder reads fields. After the first invalid one, it returns zeros and has no more input.
-type decoder struct {
-	rest   []byte
-	failed bool
-}
+type decoder struct{ varint.Reader }
+
+func newDecoder(data []byte) decoder { return decoder{varint.NewReader(data)} }
 
 func (d *decoder) require(holds bool) {
 	if !holds {
-		d.failed = true
-		d.rest = nil
+		d.Fail()
 	}
 }
 
 // finish returns an error unless all input was read and is valid.
 func (d *decoder) finish() error {
-	if d.failed || len(d.rest) > 0 {
+	if d.Failed() || len(d.Rest()) > 0 {
 		return ErrMalformed
 	}
 	return nil
 }
 
-func (d *decoder) uint() uint64 {
-	v, n := binary.Uvarint(d.rest)
-	if n <= 0 {
-		d.require(false)
-		return 0
-	}
-	d.rest = d.rest[n:]
-	return v
-}
-
-func (d *decoder) int() int64 {
-	v := d.uint()
-	return int64(v>>1) ^ -int64(v&1)
-}
-
-func (d *decoder) take(n uint64) []byte {
-	if n > uint64(len(d.rest)) {
-		d.require(false)
-		return nil
-	}
-	b := d.rest[:n:n]
-	d.rest = d.rest[n:]
-	return b
-}
-
-func (d *decoder) bytes() []byte { return d.take(d.uint()) }
-
-func (d *decoder) sum() uint32 {
-	b := d.take(4)
-	if d.failed {
-		return 0
-	}
-	return binary.LittleEndian.Uint32(b)
-}
-
 func (d *decoder) log() (id storage.LogID) {
-	copy(id[:], d.take(uint64(len(id))))
+	copy(id[:], d.Bytes(uint64(len(id))))
 	return id
 }
 
@@ -155,15 +115,15 @@ func (d *decoder) seqAfter(previous, step uint64) uint64 {
 
 // span reads a range that begins above previous.
 func (d *decoder) span(previous uint64) (r storage.Range) {
-	r.First = d.seqAfter(previous, d.uint())
-	r.Last = d.seqAfter(r.First, d.uint())
+	r.First = d.seqAfter(previous, d.Uint())
+	r.Last = d.seqAfter(r.First, d.Uint())
 	d.require(r.First > previous)
 	return r
 }
 
 func (d *decoder) ranges() (ranges Ranges) {
 	previous := uint64(0)
-	for n := d.uint(); n > 0 && !d.failed; n-- {
+	for n := d.Uint(); n > 0 && !d.Failed(); n-- {
 		r := d.span(previous)
 		d.require(previous == 0 || r.First > previous+1)
 		ranges = append(ranges, r)
@@ -173,7 +133,7 @@ func (d *decoder) ranges() (ranges Ranges) {
 }
 
 func (d *decoder) section() Section {
-	s := Section{Offset: d.uint(), Length: d.uint(), Sum: d.sum()}
+	s := Section{Offset: d.Uint(), Length: d.Uint(), Sum: d.Fixed32()}
 	d.require(s.Offset < 1<<40 && s.Length > 0 && s.Length < 2*maxUnpacked)
 	return s
 }

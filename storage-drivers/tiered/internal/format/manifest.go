@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -81,14 +82,14 @@ type Patch struct {
 func (h *Head) Encode() []byte {
 	b := appendUints([]byte{kindHead}, h.Local.Epoch, h.Local.Number, h.Host.Epoch, h.Host.Number)
 	for _, text := range []string{h.Prefix, h.Place, h.Tokens[0], h.Tokens[1]} {
-		b = appendBytes(b, text)
+		b = varint.AppendPrefixed(b, text)
 	}
 	return b
 }
 
 // Encode implements [Entry].
 func (o *Object) Encode() []byte {
-	b := appendBytes(appendUints([]byte{kindObject}, o.ID), o.Prefix)
+	b := varint.AppendPrefixed(appendUints([]byte{kindObject}, o.ID), o.Prefix)
 	return appendUints(b, o.Size, o.Totals.Count, o.Totals.Bytes, flag(o.Erase))
 }
 
@@ -112,26 +113,26 @@ func DecodeEntry(payload []byte) (Entry, error) {
 	if len(payload) == 0 {
 		return nil, ErrMalformed
 	}
-	d := decoder{rest: payload[1:]}
-	text := func() string { return string(d.bytes()) }
+	d := newDecoder(payload[1:])
+	text := func() string { return string(d.Prefixed()) }
 	var entry Entry
 	switch payload[0] {
 	case kindHead:
 		entry = &Head{
-			Local: Position{d.uint(), d.uint()}, Host: Position{d.uint(), d.uint()},
+			Local: Position{d.Uint(), d.Uint()}, Host: Position{d.Uint(), d.Uint()},
 			Owner: Owner{Prefix: text(), Place: text(), Tokens: [2]string{text(), text()}},
 		}
 	case kindObject:
 		entry = &Object{
-			ID: d.uint(), Prefix: text(), Size: d.uint(), Totals: Totals{d.uint(), d.uint()}, Erase: d.uint() != 0,
+			ID: d.Uint(), Prefix: text(), Size: d.Uint(), Totals: Totals{d.Uint(), d.Uint()}, Erase: d.Uint() != 0,
 		}
 	case kindExtent:
 		entry = &Extent{
-			Log: d.log(), ID: d.uint(), Object: d.uint(), Table: d.section(), Range: d.span(0), Dead: d.ranges(),
-			Live: Totals{d.uint(), d.uint()}, First: d.uint(), AsOf: d.uint(),
+			Log: d.log(), ID: d.Uint(), Object: d.Uint(), Table: d.section(), Range: d.span(0), Dead: d.ranges(),
+			Live: Totals{d.Uint(), d.Uint()}, First: d.Uint(), AsOf: d.Uint(),
 		}
 	case kindRemoval:
-		entry = &Removal{Log: d.log(), Ranges: d.ranges(), Erase: d.uint() != 0}
+		entry = &Removal{Log: d.log(), Ranges: d.ranges(), Erase: d.Uint() != 0}
 	case kindPatch:
 		entry = &Patch{Log: d.log(), Range: d.span(0)}
 	default:

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sort"
 
+	"github.com/trellismq/trellis/internal/base/varint"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -54,20 +55,20 @@ func appendRow(b []byte, row, previous Row) []byte {
 }
 
 func (d *decoder) row(previous Row) Row {
-	size := d.uint()
+	size := d.Uint()
 	seq := previous.Seq + 1
 	if size&1 != 0 {
-		seq = d.seqAfter(seq, d.uint())
+		seq = d.seqAfter(seq, d.Uint())
 	}
-	return Row{Seq: seq, Time: previous.Time + d.int(), Size: size >> 1}
+	return Row{Seq: seq, Time: previous.Time + d.Int(), Size: size >> 1}
 }
 
 // Rows yields the rows of the block in ascending order.
 func (b *BlockInfo) Rows(yield func(Row) bool) {
-	d := decoder{rest: b.rows}
-	for row := (Row{Seq: b.First - 1}); len(d.rest) > 0; {
+	d := newDecoder(b.rows)
+	for row := (Row{Seq: b.First - 1}); len(d.Rest()) > 0; {
 		row = d.row(row)
-		if d.failed || !yield(row) {
+		if d.Failed() || !yield(row) {
 			return
 		}
 	}
@@ -75,7 +76,7 @@ func (b *BlockInfo) Rows(yield func(Row) bool) {
 
 func appendBlockInfo(table []byte, b *BlockInfo) []byte {
 	table = appendSection(appendRange(table, b.Range), b.Section)
-	return appendBytes(appendUints(table, b.Count, b.Bytes), b.rows)
+	return varint.AppendPrefixed(appendUints(table, b.Count, b.Bytes), b.rows)
 }
 
 // DecodeTable decompresses a table, which it does not keep.
@@ -86,10 +87,10 @@ func DecodeTable(stored []byte) (*Table, error) {
 	}
 	const infoSize = 88
 	t := &Table{Size: len(raw)}
-	d := decoder{rest: raw}
+	d := newDecoder(raw)
 	var previous BlockInfo
-	for len(d.rest) > 0 {
-		b := BlockInfo{Range: d.span(0), Section: d.section(), Totals: Totals{d.uint(), d.uint()}, rows: d.bytes()}
+	for len(d.Rest()) > 0 {
+		b := BlockInfo{Range: d.span(0), Section: d.section(), Totals: Totals{d.Uint(), d.Uint()}, rows: d.Prefixed()}
 		d.require(b.First > previous.Last && b.Offset >= previous.End())
 		d.require(b.Count <= uint64(len(b.rows)) && b.Bytes <= maxUnpacked)
 		t.Blocks = append(t.Blocks, b)
