@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
+	sdk "github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -97,17 +98,14 @@ func (c control) Serves(id, verb string) bool {
 }
 
 func (c control) Ask(ctx context.Context, id, verb string, body []byte) ([]byte, error) {
-	replies, done, err := pluginControl(c).request([]string{id}, verb, body)
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	select {
-	case reply := <-replies:
-		return reply.body, nil
-	case <-ctx.Done():
+	requests := c.serverRequester()
+	defer requests.Close()
+	request := sdk.Request{Account: c.broker.SystemAccount(), Subject: serverRequest(id, verb), Body: body}
+	reply, err := requests.Request(ctx, &request)
+	if err != nil && ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+	return reply, err
 }
 
 // metaGroup returns the server's part in a JetStream cluster.

@@ -1,19 +1,17 @@
 package node
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/plugins/transforms"
 )
 
@@ -86,12 +84,6 @@ func (n *Node) routedServers() map[string]string {
 	return servers
 }
 
-// peerReply is a response to askPeers.
-type peerReply struct {
-	id   string
-	body []byte
-}
-
 // askPeers returns a report for each of the other servers. It waits for them until ctx ends.
 func (p pluginControl) askPeers(ctx context.Context, verb string, r observe.Request) ([]observe.Report, error) {
 	waiting, account := p.routedServers(), p.broker.SystemAccount()
@@ -107,74 +99,55 @@ func (p pluginControl) askPeers(ctx context.Context, verb string, r observe.Requ
 		reports = append(reports, observe.Report{Server: waiting[id], ID: id, Error: why})
 		delete(waiting, id)
 	}
+	var subjects []string
 	for id := range waiting {
-		if account == "" {
+		switch subject := serverRequest(id, verb); {
+		case account == "":
 			giveUp(id, "cannot be asked without a system account")
-		} else if !p.broker.Interested(account, serverRequest(id, verb)) {
+		case !p.broker.Interested(account, subject):
 			giveUp(id, "does not serve this request; it is starting, or has an older version")
+		default:
+			subjects = append(subjects, subject)
 		}
 	}
-	if len(waiting) == 0 {
+	if len(subjects) == 0 {
 		return reports, nil
 	}
-	replies, done, err := p.request(slices.Collect(maps.Keys(waiting)), verb, body)
+	requests := p.serverRequester()
+	defer requests.Close()
+	replies, err := requests.Gather(ctx, account, subjects, body)
 	if err != nil {
 		return nil, fmt.Errorf("asking the other servers: %w", err)
 	}
-	defer done()
-	for len(waiting) > 0 && ctx.Err() == nil {
-		select {
-		case reply := <-replies:
-			if name, expected := waiting[reply.id]; expected {
-				reports = append(reports, decodeReport(name, reply))
-				delete(waiting, reply.id)
-			}
-		case <-ctx.Done():
+	for id, name := range waiting {
+		if reply, found := replies[serverRequest(id, verb)]; found {
+			reports = append(reports, decodeReport(name, id, reply))
+		} else {
+			giveUp(id, "no response")
 		}
-	}
-	for id := range waiting {
-		giveUp(id, "no response")
 	}
 	return reports, nil
 }
 
 func serverRequest(id, verb string) string { return "$SYS.REQ.SERVER." + id + "." + verb }
 
-// request sends a request to each of the servers. The caller must call done.
-func (p pluginControl) request(ids []string, verb string, body []byte) (_ <-chan peerReply, done func(), _ error) {
-	inbox := "$SYS._INBOX." + rand.Text() + "."
-	replies := make(chan peerReply, len(ids))
-	service, err := p.broker.NewService(broker.ServiceOptions{Name: "plugins", Handle: func(m *broker.Message) {
-		select {
-		case replies <- peerReply{strings.TrimPrefix(string(m.Subject), inbox), bytes.Clone(m.Body())}:
-		default: // more replies than requests
-		}
-	}})
-	if err != nil {
-		return nil, nil, err
+// serverRequester returns a requester for the other servers. The caller must close it.
+func (n *Node) serverRequester() *requester.Requester {
+	return &requester.Requester{
+		Broker: func() *broker.Broker { return n.broker }, Name: "plugins", InboxPrefix: "$SYS._INBOX.",
 	}
-	account := p.broker.SystemAccount()
-	err = service.Subscribe(account, inbox+"*", "")
-	for i := 0; i < len(ids) && err == nil; i++ {
-		err = service.Publish(account, serverRequest(ids[i], verb), inbox+ids[i], nil, body)
-	}
-	if err != nil {
-		service.Close()
-		return nil, nil, err
-	}
-	return replies, service.Close, nil
 }
 
-func decodeReport(server string, reply peerReply) observe.Report {
+func decodeReport(server, id string, body []byte) observe.Report {
 	var response struct {
 		Data  observe.Report
 		Error *struct{ Description string }
 	}
-	if err := json.Unmarshal(reply.body, &response); err != nil {
+	if err := json.Unmarshal(body, &response); err != nil {
 		response.Data = observe.Report{Error: "invalid response: " + err.Error()}
 	} else if response.Error != nil {
 		response.Data.Error = response.Error.Description
 	}
-	response.Data.Server, response.Data.ID = server, reply.id
+	response.Data.Server, response.Data.ID = server, id
 	return response.Data
 }

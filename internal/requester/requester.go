@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -52,10 +53,7 @@ func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, erro
 		return nil, err
 	}
 	inbox := rq.InboxPrefix + rand.Text()
-	replies := make(chan reply, 1)
-	rq.mu.Lock()
-	rq.waiting[inbox] = replies
-	rq.mu.Unlock()
+	replies := rq.expect(inbox)
 	defer rq.forget(inbox)
 	if err := service.Subscribe(r.Account, inbox, ""); err != nil {
 		return nil, driverError(err)
@@ -64,11 +62,53 @@ func (rq *Requester) Request(ctx context.Context, r *host.Request) ([]byte, erro
 	if err := rq.publish(ctx, service, r, inbox); err != nil {
 		return nil, driverError(err)
 	}
+	got := await(ctx, replies)
+	return got.body, got.err
+}
+
+// Gather publishes a request on each subject, and waits for all first replies or until ctx ends. It returns their
+// bodies by subject, without those that are missing or are errors. All replies share one subscription.
+func (rq *Requester) Gather(
+	ctx context.Context, account string, subjects []string, body []byte,
+) (map[string][]byte, error) {
+	service, err := rq.ensureService()
+	if err != nil {
+		return nil, err
+	}
+	prefix := rq.InboxPrefix + rand.Text() + "."
+	if err := service.Subscribe(account, prefix+"*", ""); err != nil {
+		return nil, err
+	}
+	defer service.Unsubscribe(account, prefix+"*", "") // fails only if the broker is shutting down
+	replies := make([]<-chan reply, len(subjects))
+	for i, subject := range subjects {
+		inbox := prefix + strconv.Itoa(i)
+		replies[i] = rq.expect(inbox)
+		defer rq.forget(inbox)
+		request := host.Request{Account: account, Subject: subject, Body: body}
+		if err := rq.publish(ctx, service, &request, inbox); err != nil {
+			return nil, err
+		}
+	}
+	bodies := make(map[string][]byte)
+	for i, subject := range subjects {
+		if got := await(ctx, replies[i]); got.err == nil {
+			bodies[subject] = got.body
+		}
+	}
+	return bodies, nil
+}
+
+// await returns a reply that has arrived, even if ctx has ended. Otherwise it waits for either.
+func await(ctx context.Context, replies <-chan reply) reply {
+	if len(replies) > 0 {
+		return <-replies
+	}
 	select {
 	case got := <-replies:
-		return got.body, got.err
+		return got
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return reply{err: context.Cause(ctx)}
 	}
 }
 
@@ -142,6 +182,15 @@ const serviceErrorCode = "Nats-Service-Error-Code"
 
 func isServiceError(block []byte) bool {
 	return header.Has(block, "Nats-Service-Error") || header.Has(block, serviceErrorCode)
+}
+
+// expect returns the channel of the first reply to an inbox. The caller must call forget.
+func (rq *Requester) expect(inbox string) <-chan reply {
+	replies := make(chan reply, 1)
+	rq.mu.Lock()
+	defer rq.mu.Unlock()
+	rq.waiting[inbox] = replies
+	return replies
 }
 
 func (rq *Requester) forget(inbox string) {
