@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/internal/jsclient/refusal"
 	"github.com/trellismq/trellis/internal/observe"
 )
 
@@ -24,9 +24,9 @@ var ErrNotServed = errors.New("no response: use the admin socket, a user of the 
 // Session sends a series of requests over the admin socket, as a user of the system account, or as a tenant.
 // It is not safe for concurrent use.
 type Session struct {
-	socket string
-	conn   *nats.Conn
-	denied chan error // permission violations
+	socket   string
+	conn     *nats.Conn
+	watchers refusal.Watchers
 	// roles are those that the user may have. The first response leaves one.
 	roles []role
 }
@@ -59,15 +59,8 @@ func open(ctx context.Context, cmd *cli.Command, roles ...role) (*Session, error
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{denied: make(chan error, 8), roles: roles}
-	s.conn, err = dialer.Dial(cmd.FullName(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		if errors.Is(err, nats.ErrPermissionViolation) {
-			select {
-			case s.denied <- err:
-			default:
-			}
-		}
-	}))
+	s := &Session{roles: roles}
+	s.conn, err = dialer.Dial(cmd.FullName(), nats.ErrorHandler(s.watchers.Report))
 	return s, err
 }
 
@@ -108,45 +101,31 @@ func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.
 		err  error
 	}
 	attempts := make(chan attempt, len(s.roles))
-	var subjects []string
 	for _, r := range s.roles {
-		subject := r(s.conn, verb)
-		subjects = append(subjects, subject)
+		request := &nats.Msg{Subject: r(s.conn, verb), Data: body}
 		go func() {
-			m, err := s.conn.RequestWithContext(ctx, subject, body)
+			m, err := s.watchers.Request(ctx, s.conn, request, func(err error) error {
+				if refusal.OfSubscription(err) || refusal.OfPublish(err, request.Subject) {
+					return err
+				}
+				return nil
+			})
 			attempts <- attempt{r, m, err}
 		}()
 	}
 	failure := ErrNotServed
-	for left := len(subjects); left > 0; {
-		select {
-		case a := <-attempts:
-			left--
-			if a.err == nil {
-				s.roles = []role{a.role}
-				return a.m, nil
-			}
-			if !errors.Is(a.err, nats.ErrNoResponders) && !errors.Is(a.err, context.DeadlineExceeded) {
-				return nil, a.err
-			}
-		case err := <-s.denied:
-			if strings.Contains(err.Error(), "Subscription to") {
-				return nil, fmt.Errorf("the user may not receive the response: %w", err)
-			}
-			if mentionsAny(err, subjects) { // or else it is about an earlier request
-				left--
-				failure = err
-			}
+	for range s.roles {
+		switch a := <-attempts; {
+		case a.err == nil:
+			s.roles = []role{a.role}
+			return a.m, nil
+		case refusal.OfSubscription(a.err):
+			return nil, fmt.Errorf("the user may not receive the response: %w", a.err)
+		case errors.Is(a.err, nats.ErrPermissionViolation):
+			failure = a.err
+		case !errors.Is(a.err, nats.ErrNoResponders) && !errors.Is(a.err, context.DeadlineExceeded):
+			return nil, a.err
 		}
 	}
 	return nil, failure
-}
-
-func mentionsAny(err error, subjects []string) bool {
-	for _, subject := range subjects {
-		if strings.Contains(err.Error(), subject) {
-			return true
-		}
-	}
-	return false
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/jsclient/refusal"
 )
 
 const (
@@ -45,17 +46,20 @@ func (e *jetStreamError) Error() string { return e.Description }
 // consumer is refused on a work queue, and counts as interest.
 type streamReader struct {
 	conn       *nats.Conn
+	watchers   refusal.Watchers
 	stream     string
 	next, last uint64
 	readAhead  int
 }
 
-// openStream returns a reader that begins at a sequence, or at the first message after it.
+// openStream returns a reader that begins at a sequence, or at the first message after it. It takes over the
+// connection's error handler.
 func openStream(ctx context.Context, conn *nats.Conn, stream string, from uint64) (*streamReader, error) {
 	if stream == "" || strings.ContainsAny(stream, ".*> \t\r\n") {
 		return nil, usage.Errorf("%q is not a valid stream name", stream)
 	}
 	r := &streamReader{conn: conn, stream: stream, readAhead: 1}
+	conn.SetErrorHandler(r.watchers.Report)
 	var info struct {
 		State struct {
 			First uint64 `json:"first_seq"`
@@ -109,13 +113,17 @@ func (r *streamReader) get(ctx context.Context, sequence uint64) (storedMessage,
 func (r *streamReader) request(ctx context.Context, verb string, body []byte, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	m, err := r.conn.RequestWithContext(ctx, "$JS.API.STREAM."+verb+"."+r.stream, body)
+	request := &nats.Msg{Subject: "$JS.API.STREAM." + verb + "." + r.stream, Data: body}
+	m, err := r.watchers.Request(ctx, r.conn, request, func(err error) error {
+		if errors.Is(err, nats.ErrPermissionViolation) {
+			return err
+		}
+		return nil
+	})
 	var failure struct{ Error *jetStreamError }
-	switch last := r.conn.LastError(); {
+	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		err = errors.New("JetStream is not enabled for the user's account")
-	case err != nil && errors.Is(last, nats.ErrPermissionViolation):
-		err = last
 	case err != nil:
 	case m.Header.Get("Status") != "":
 		err = fmt.Errorf("status %s %s", m.Header.Get("Status"), m.Header.Get("Description"))

@@ -5,15 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/trellismq/trellis/internal/jsclient/refusal"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -43,41 +42,32 @@ type client struct {
 
 	responses      *semaphore.Weighted       // see responseBudget
 	disconnectedAt atomic.Pointer[time.Time] // nil if it has never been
-
-	mu      sync.Mutex
-	waiting map[*nats.Msg]context.CancelCauseFunc
+	watchers       refusal.Watchers
 }
 
 // newClient takes over the handlers of a connection, so that a request fails as soon as it cannot be answered.
 func newClient(conn *nats.Conn, side string) *client {
-	c := &client{conn: conn, side: side, waiting: make(map[*nats.Msg]context.CancelCauseFunc)}
-	c.responses = semaphore.NewWeighted(responseBudget)
+	c := &client{conn: conn, side: side, responses: semaphore.NewWeighted(responseBudget)}
 	conn.SetDisconnectErrHandler(func(*nats.Conn, error) {
 		c.disconnectedAt.Store(new(time.Now()))
-		c.fail(errDisconnected, func(string) bool { return true })
+		c.watchers.Report(conn, nil, errDisconnected)
 	})
-	conn.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-		if !errors.Is(err, nats.ErrPermissionViolation) {
-			return
-		}
-		text := err.Error()
-		deaf := strings.Contains(text, "Subscription to") && strings.Contains(text, `"`+nats.InboxPrefix) &&
-			!strings.Contains(text, takeOverSubject)
-		c.fail(fmt.Errorf("%w: %s", errDenied, strings.TrimPrefix(text, "nats: ")), func(subject string) bool {
-			return deaf || strings.Contains(text, "Publish to "+strconv.Quote(subject))
-		})
-	})
+	conn.SetErrorHandler(c.watchers.Report)
 	return c
 }
 
-func (c *client) fail(cause error, affects func(subject string) bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for m, cancel := range c.waiting {
-		if affects(m.Subject) {
-			cancel(cause)
-		}
+// requestFailure returns what an error of the connection means for a request on a subject, or nil.
+func requestFailure(subject string, err error) error {
+	if errors.Is(err, errDisconnected) {
+		return err
 	}
+	text := err.Error()
+	inboxDenied := refusal.OfSubscription(err) && strings.Contains(text, `"`+nats.InboxPrefix) &&
+		!strings.Contains(text, takeOverSubject)
+	if inboxDenied || refusal.OfPublish(err, subject) {
+		return fmt.Errorf("%w: %s", errDenied, strings.TrimPrefix(text, "nats: "))
+	}
+	return nil
 }
 
 // request sends a message and returns the body of the response.
@@ -92,17 +82,7 @@ func (c *client) request(ctx context.Context, m *nats.Msg, timeout time.Duration
 func (c *client) requestMessage(ctx context.Context, m *nats.Msg, timeout time.Duration) (*nats.Msg, error) {
 	ctx, stop := context.WithTimeoutCause(ctx, timeout, errNoResponse)
 	defer stop()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c.mu.Lock()
-	c.waiting[m] = cancel
-	c.mu.Unlock()
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.waiting, m)
-	}()
-	response, err := c.conn.RequestMsgWithContext(ctx, m)
+	response, err := c.watchers.Request(ctx, c.conn, m, func(err error) error { return requestFailure(m.Subject, err) })
 	switch {
 	case err == nil:
 		return response, nil
@@ -198,14 +178,14 @@ func finalf(format string, args ...any) error { return finalError{fmt.Errorf(for
 
 // isFinal reports whether an error rules out another attempt. Of several refusals by servers, the first one decides.
 func isFinal(err error) bool {
-	var refusal *api.Error
+	var refused *api.Error
 	if errors.As(err, new(finalError)) || errors.Is(err, errDenied) || errors.Is(err, nats.ErrConnectionClosed) {
 		return true
 	}
-	if !errors.As(err, &refusal) {
+	if !errors.As(err, &refused) {
 		return false
 	}
-	switch refusal.Code {
+	switch refused.Code {
 	case api.ErrClusterNoPeers.Code, api.ErrStreamWrongLastSequence.Code, api.ErrStreamSubjectOverlap.Code,
 		api.ErrStreamNameExist.Code: // a server is down, or another command or stream was ahead
 		return false
@@ -213,5 +193,5 @@ func isFinal(err error) bool {
 		api.ErrStreamInvalidConfig.Code, api.ErrNotEnabled.Code:
 		return true
 	}
-	return refusal.Status == 400
+	return refused.Status == 400
 }

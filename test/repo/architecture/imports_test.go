@@ -48,7 +48,7 @@ var importRules = []importRule{
 	{folder: "plugins/console/internal/backend", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
 		"internal/deploy/api", "internal/deploy/client", "internal/expression", "internal/mqtt/topic",
-		"internal/observe",
+		"internal/observe", "internal/jsclient/refusal",
 	}},
 	{folder: "plugins/console/internal/pages", standard: true},
 	{folder: "internal/expression", ours: []string{"sdk", "internal/base"}},

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/internal/jsclient/refusal"
 )
 
 const (
@@ -43,10 +45,10 @@ type Conn struct {
 	// replies ends when responses can no longer arrive.
 	replies context.Context
 	// sending is held exclusively by Publish, so that no request causes an error meanwhile.
-	sending sync.RWMutex
+	sending  sync.RWMutex
+	watchers refusal.Watchers
 
 	mu          sync.Mutex
-	watchers    map[*watcher]struct{}     // guarded by mu
 	waiting     map[string]chan *nats.Msg // by reply subject; guarded by mu
 	lastRequest uint64                    // guarded by mu
 }
@@ -54,10 +56,7 @@ type Conn struct {
 // Open logs in on a connection to the server, which it closes on failure.
 func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	alive, end := context.WithCancelCause(context.Background())
-	c := &Conn{
-		pipe: pipe, alive: alive, watchers: make(map[*watcher]struct{}), waiting: make(map[string]chan *nats.Msg),
-		domain: credentials.Domain,
-	}
+	c := &Conn{pipe: pipe, alive: alive, waiting: make(map[string]chan *nats.Msg), domain: credentials.Domain}
 	o := nats.GetDefaultOptions()
 	o.InProcessServer = &loginPipe{Conn: pipe}
 	o.Name = Name
@@ -65,7 +64,7 @@ func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	o.Timeout = timeout
 	o.SubChanLen = maxQueuedMessages
 	o.ClosedCB = func(*nats.Conn) { end(ErrClosed) }
-	o.AsyncErrorCB = func(_ *nats.Conn, _ *nats.Subscription, err error) { c.dispatchRefusal(err) }
+	o.AsyncErrorCB = c.watchers.Report
 	credentials.apply(&o)
 	var err error
 	c.nc, err = o.Connect()
