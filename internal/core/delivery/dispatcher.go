@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -21,13 +22,6 @@ import (
 
 // ErrNoAccount is returned for an account that is not defined.
 var ErrNoAccount = errors.New("account is not defined")
-
-// Logger receives the dispatcher's log lines.
-type Logger interface {
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
-}
 
 // DefaultCacheMemory is the size of the match caches that the server's memory budget may lower.
 const DefaultCacheMemory = 64 << 20
@@ -38,7 +32,7 @@ type Config struct {
 	Accounts    *account.Set
 	CacheMemory int64 // bytes for the match caches of all sources
 	Clock       *timing.Clock
-	Log         Logger
+	Log         logf.Logger
 	// PublishMetric publishes a service latency metric in an account.
 	PublishMetric func(account, subject string, document []byte) error
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/timing"
 )
@@ -20,16 +21,10 @@ const (
 	maxAcceptBackoff = time.Second
 )
 
-// Logger receives problems that concern no single connection.
-type Logger interface {
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-}
-
 // Network owns what the listeners and connections of one server share. It is safe for concurrent use.
 type Network struct {
 	clock  *timing.Clock
-	log    Logger
+	log    logf.Logger
 	host   hostnet.Network
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -48,7 +43,7 @@ type Network struct {
 }
 
 // NewNetwork returns a network without listeners.
-func NewNetwork(c *timing.Clock, log Logger) *Network {
+func NewNetwork(c *timing.Clock, log logf.Logger) *Network {
 	n := &Network{clock: c, log: log, handshakeSlots: make(chan struct{}, runtime.GOMAXPROCS(0))}
 	// Protocols have their own pings. TCP keep-alive would cost extra system calls per connection.
 	n.host = hostnet.System{KeepAlive: -1}

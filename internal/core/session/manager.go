@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/timing"
@@ -15,17 +16,6 @@ import (
 
 // ErrClosed is returned after the manager was shut down.
 var ErrClosed = errors.New("broker is shut down")
-
-// Logger receives log lines. core/broker.Logger, its public form, documents it.
-type Logger interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
-	Tracef(format string, args ...any)
-	Debug() bool
-	Trace() bool
-}
 
 // Authenticator checks credentials. core/broker.Authenticator, its public form, documents it.
 type Authenticator interface {
@@ -54,7 +44,7 @@ type Config struct {
 	Network       *netio.Network
 	Authenticator Authenticator // nil admits every client
 	Observer      Observer
-	Log           Logger
+	Log           logf.Logger
 }
 
 // Manager owns the client connections of one server. It is safe for concurrent use.
@@ -106,7 +96,7 @@ func (m *Manager) Dispatcher() *delivery.Dispatcher { return m.config.Dispatcher
 func (m *Manager) Network() *netio.Network { return m.config.Network }
 
 // Log returns the server's logger.
-func (m *Manager) Log() Logger { return m.config.Log }
+func (m *Manager) Log() logf.Logger { return m.config.Log }
 
 // Settings returns the current settings, which the caller must not change.
 func (m *Manager) Settings() *Settings { return m.settings.Load() }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 )
@@ -31,7 +32,7 @@ type Server struct {
 	origins    []origin
 	headers    []byte
 	endpoints  Endpoints
-	log        session.Logger
+	log        logf.Logger
 	maxPayload func() int
 	handshakes *netio.HandshakeLimiter
 	ctx        context.Context // ends at Close

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -22,7 +23,7 @@ import (
 type Manager struct {
 	config      Config
 	name        string // of this cluster
-	log         peer.Logger
+	log         logf.Logger
 	clock       *timing.Clock
 	host        *peer.Host
 	listener    *netio.Listener

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -25,7 +26,7 @@ type Config struct {
 	Dispatcher           *delivery.Dispatcher
 	Network              *netio.Network
 	Router               *routing.Router // nil for a cluster of one server; it must not listen yet
-	Log                  peer.Logger
+	Log                  logf.Logger
 	// LoadAccount defines an account that is fetched on demand. It may be nil.
 	LoadAccount func(ctx context.Context, name string) error
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
@@ -22,7 +23,7 @@ import (
 type Manager struct {
 	config   Config
 	sessions *session.Manager
-	log      peer.Logger
+	log      logf.Logger
 	clock    *timing.Clock
 	host     *peer.Host
 	options  atomic.Pointer[Options] // replaced under mu

@@ -4,25 +4,15 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/outbox"
 )
 
-// Logger receives log lines. Debugf and Tracef matter only while Debug and Trace report true.
-type Logger interface {
-	Noticef(format string, args ...any)
-	Warnf(format string, args ...any)
-	Errorf(format string, args ...any)
-	Debugf(format string, args ...any)
-	Tracef(format string, args ...any)
-	Debug() bool
-	Trace() bool
-}
-
 // Host is the local server as its peer connections see it. It is safe for concurrent use.
 type Host struct {
 	dispatcher *delivery.Dispatcher
-	log        Logger
+	log        logf.Logger
 	unwatch    func()
 
 	accounts sync.Map      // name to *delivery.Account, for the active accounts
@@ -47,7 +37,7 @@ type Totals struct {
 }
 
 // NewHost starts tracking the accounts and the local interest of d.
-func NewHost(d *delivery.Dispatcher, log Logger) *Host {
+func NewHost(d *delivery.Dispatcher, log logf.Logger) *Host {
 	h := &Host{dispatcher: d, log: log, inactiveAdded: make(chan struct{}, 1)}
 	h.mu.established = make(map[*Conn]struct{})
 	h.unwatch = d.WatchAccounts(h.accountChanged)

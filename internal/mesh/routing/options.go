@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -27,7 +28,7 @@ type Config struct {
 	Version              string // the nats-server version that this server reports
 	Dispatcher           *delivery.Dispatcher
 	Network              *netio.Network
-	Log                  peer.Logger
+	Log                  logf.Logger
 	// OnTopology is called, one call at a time, when the cluster's name or its URLs change.
 	OnTopology func(Topology)
 	// Missing names the built-in modules that the program lacks.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nuid"
 
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -21,7 +22,7 @@ import (
 // Router maintains one server's routes. It is safe for concurrent use.
 type Router struct {
 	config   Config
-	log      peer.Logger
+	log      logf.Logger
 	clock    *timing.Clock
 	host     *peer.Host
 	untrack  func()                   // ends the counting of local interest in new accounts

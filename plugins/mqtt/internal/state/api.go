@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
@@ -14,7 +15,7 @@ import (
 type Config struct {
 	Broker     *broker.Broker
 	Clock      clock.Clock
-	Log        session.Logger
+	Log        logf.Logger
 	ServerName string
 	// Standalone says that no other server can reach the streams. Every record is then this server's, even if it was
 	// stored under another name: a server without server_name has a new one at each start.

@@ -1,0 +1,2 @@
+// Package logf declares the printf-style log of the core and the mesh.
+package logf
