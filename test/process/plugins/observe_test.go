@@ -321,3 +321,27 @@ func TestReplayRunsStoredMessagesThroughALocalModule(t *testing.T) {
 		t.Errorf("the replays have changed the stream: %+v, %v", info, err)
 	}
 }
+
+func TestCommandsNameTheMissingPermission(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `authorization { users: [
+		{ user: nopub, password: nopub, permissions { publish { deny: ">" } } }
+		{ user: nosub, password: nosub, permissions { subscribe { deny: ">" } } }
+	] }`})
+	replay := []string{"--replay", "ORDERS", absolute(t, vetoModule)}
+	for _, test := range []struct {
+		user, verb, want string
+		args             []string
+	}{
+		{"nopub", "status", "Permissions Violation for Publish to", nil},
+		{"nosub", "status", "may not receive the response: .*Subscription to", nil},
+		{"nopub", "test", `reading stream ORDERS: .*Publish to ".JS.API.STREAM.INFO.ORDERS"`, replay},
+		{"nosub", "test", "reading stream ORDERS: .*Subscription to", replay},
+	} {
+		output, ok := as(t, s, test.user, test.verb, test.args...)
+		if ok {
+			t.Errorf("plugin %s has succeeded as %s", test.verb, test.user)
+		}
+		expectAll(t, output, test.want)
+	}
+}
