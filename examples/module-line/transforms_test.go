@@ -24,15 +24,14 @@ import (
 // slowCall is how long shout takes for the payload "slow".
 const slowCall = 20 * time.Millisecond
 
-// shout is a transform that turns payloads into upper case, and rejects "bad". It takes the name of the driver
-// "rule", which the test's server lacks, because only some drivers can be deployed.
+// shout is a transform that turns payloads into upper case, and rejects "bad".
 type shout struct{}
 
 func (shout) Describe() transform.Description {
 	return transform.Description{
-		Name: "rule", Summary: "upper case", Hooks: transform.OnPublish | transform.OnDeliver,
+		Name: "shout", Summary: "upper case", Hooks: transform.OnPublish | transform.OnDeliver,
 		Reads: transform.Payload, Writes: transform.Payload, Dependence: transform.OnMessage,
-		Options: option.NewTable(),
+		Options: option.NewTable(), Deployable: true,
 	}
 }
 
@@ -59,8 +58,8 @@ func (shout) Transform(_ context.Context, b *transform.Batch, a *transform.Answe
 func TestTransformsApply(t *testing.T) {
 	t.Parallel()
 	s := start(t, `transforms: [
-		{ name: in, driver: rule, on: publish, subjects: a }
-		{ name: out, driver: rule, on: deliver, subjects: b, kinds: MODULE }
+		{ name: in, driver: shout, on: publish, subjects: a }
+		{ name: out, driver: shout, on: deliver, subjects: b, kinds: MODULE }
 	]`)
 	c := s.dial().exchange("sub a\nsub b\n", "ok", "ok").
 		exchange("pub a one\npub a bad\npub a two\n", "msg a ONE", "ok", "error rejected", "msg a TWO", "ok")
@@ -78,7 +77,7 @@ func TestTransformsApply(t *testing.T) {
 // deploy deploys shout for the account of nc.
 func deploy(t *testing.T, nc *nats.Conn) {
 	t.Helper()
-	const request = `{"name": "loud", "kind": "driver", "driver": "rule",
+	const request = `{"name": "loud", "kind": "driver", "driver": "shout",
 		"options": {"on": "publish", "subjects": "a"}}`
 	responses, err := nc.SubscribeSync(nc.NewInbox())
 	if err != nil || nc.PublishRequest("$SYS.REQ.PLUGIN.DEPLOY", responses.Subject, []byte(request)) != nil {

@@ -56,6 +56,9 @@ type Description struct {
 	Effects bool
 	// Expansion is the maximum number of messages that may replace one message, up to [MostExpansion]. 0 means 1.
 	Expansion int
+	// Deployable lets users deploy a compiled-in driver to a running server, with settings of their choice. Set it only
+	// if no setting can reach the server's files or network. A setting named "file" is refused for them.
+	Deployable bool
 	// Options describes the driver's settings.
 	Options      *option.Table
 	Capabilities Capability

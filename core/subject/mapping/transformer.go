@@ -29,6 +29,7 @@ func (Driver) Describe() transform.Description {
 		Reads:      transform.Subject,
 		Writes:     transform.Subject,
 		Dependence: transform.OnSubjectAndRandom,
+		Deployable: true,
 		Options:    driverTable,
 	}
 }

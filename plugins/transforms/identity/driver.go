@@ -31,9 +31,10 @@ func (Driver) Describe() transform.Description {
 		Summary: "writes the publisher's identity to a header, and removes forged ones",
 		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver |
 			transform.OnIngest,
-		Reads:   transform.Header | transform.Publisher,
-		Writes:  transform.Header,
-		Options: table,
+		Reads:      transform.Header | transform.Publisher,
+		Writes:     transform.Header,
+		Deployable: true,
+		Options:    table,
 	}
 }
 

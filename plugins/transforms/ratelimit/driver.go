@@ -26,10 +26,11 @@ func (Driver) Describe() transform.Description {
 		Summary: "limits messages or bytes per user, account, connection or subject",
 		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver |
 			transform.OnIngest,
-		Reads:   transform.Subject | transform.Header | transform.Payload | transform.Account | transform.Publisher,
-		State:   transform.Stateful,
-		Effects: true,
-		Options: table,
+		Reads:      transform.Subject | transform.Header | transform.Payload | transform.Account | transform.Publisher,
+		State:      transform.Stateful,
+		Effects:    true,
+		Deployable: true,
+		Options:    table,
 	}
 }
 

@@ -25,9 +25,10 @@ func (Driver) Describe() transform.Description {
 		Summary: "routes, changes, drops or rejects messages by CEL expressions",
 		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver |
 			transform.OnIngest,
-		Reads:   transform.Subject | transform.Header | transform.Payload | transform.Publisher,
-		Writes:  transform.Subject | transform.Header | transform.Payload,
-		Options: table,
+		Reads:      transform.Subject | transform.Header | transform.Payload | transform.Publisher,
+		Writes:     transform.Subject | transform.Header | transform.Payload,
+		Deployable: true,
+		Options:    table,
 	}
 }
 

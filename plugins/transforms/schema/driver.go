@@ -23,6 +23,7 @@ func (Driver) Describe() transform.Description {
 		Hooks: transform.OnPublish | transform.OnImport | transform.OnExport | transform.OnDeliver |
 			transform.OnIngest,
 		Reads:        transform.Payload,
+		Deployable:   true,
 		Options:      table,
 		Capabilities: transform.Rereads,
 	}

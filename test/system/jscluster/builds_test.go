@@ -142,6 +142,26 @@ func TestDeploymentWithoutItsDriverPassesNothing(t *testing.T) {
 	})
 }
 
+// undeclared is a driver that does not say that it may be deployed.
+type undeclared struct{ transform.Driver }
+
+func (u undeclared) Describe() transform.Description {
+	d := u.Driver.Describe()
+	d.Deployable = false
+	return d
+}
+
+func TestADriverIsDeployedOnlyIfItDeclaresThat(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := reserveSingle(t)
+		for i, driver := range s.Drivers.Transform {
+			s.Drivers.Transform[i] = undeclared{driver}
+		}
+		s.Start()
+		expectError(t, connect(t, s, "app").deployMask(""), `the driver "rule" cannot be deployed`)
+	})
+}
+
 func TestMemberWithoutDeploymentsModule(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := reserveCluster(t, 3, deploymentsBlock)

@@ -3,8 +3,6 @@ package deploy
 import (
 	"context"
 	"encoding/json"
-	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -18,9 +16,6 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// deployableDrivers are the compiled-in drivers that are known to read nothing but their inline config.
-var deployableDrivers = []string{"identity", "mapping", "ratelimit", "rule", "schema"}
-
 // Runtime implements rollout.Runtime with a server's pipeline.
 type Runtime struct {
 	Transforms *transforms.Transforms
@@ -32,10 +27,6 @@ type Runtime struct {
 // configOf returns the options of a version, unless they could reach outside the sandbox.
 func configOf(c *rollout.Candidate) (*config.Transform, error) {
 	v := c.Version
-	if v.Kind == api.Driver && !slices.Contains(deployableDrivers, v.Driver) {
-		return nil, invalid("the driver %.80q cannot be deployed, only: %s",
-			v.Driver, strings.Join(deployableDrivers, ", "))
-	}
 	t, err := readTransform(rollout.Key(c.Owner, c.Name), v)
 	switch {
 	case err != nil:
@@ -65,6 +56,9 @@ func (r *Runtime) Authorize(c *rollout.Candidate, others int) error {
 
 // boundedConfigOf is configOf with the defaults that the policy lowers.
 func (r *Runtime) boundedConfigOf(c *rollout.Candidate) (*config.Transform, error) {
+	if err := r.checkDeployable(c.Version); err != nil {
+		return nil, err
+	}
 	t, err := configOf(c)
 	if bounds := r.Policy().bounds; err == nil && bounds != nil {
 		var grants api.Options
@@ -72,6 +66,24 @@ func (r *Runtime) boundedConfigOf(c *rollout.Candidate) (*config.Transform, erro
 		bounds.lower(t, grants["kv_memory"] != nil)
 	}
 	return t, err
+}
+
+// checkDeployable refuses a compiled-in driver that is absent, or does not declare that users may configure it.
+func (r *Runtime) checkDeployable(v *api.Version) error {
+	if v.Kind != api.Driver {
+		return nil
+	}
+	if v.Driver == "" {
+		return invalid("a driver without a name cannot be deployed")
+	}
+	var report option.Report
+	switch driver, _ := r.Plugins.Transform(&config.Place{Driver: v.Driver}, "", &report); {
+	case driver == nil:
+		return invalid("the driver cannot be deployed: %.400v", withoutPositions(report.Err()))
+	case !driver.Describe().Deployable:
+		return invalid("the driver %q cannot be deployed, because its settings may reach outside the sandbox", v.Driver)
+	}
+	return nil
 }
 
 func deploymentOf(c *rollout.Candidate, t *config.Transform) transforms.Deployment {
