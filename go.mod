@@ -5,8 +5,8 @@ go 1.26.0
 // These tests import the stan.go client, whose own tests import nats-server without declaring it. Hiding them from
 // patterns keeps nats-server out of this file when it is tidied. Name them to run them.
 ignore (
-	./test/process/streamingdaemon
 	./plugins/streaming/internal/stantest
+	./test/process/streamingdaemon
 )
 
 require (
