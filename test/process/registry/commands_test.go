@@ -298,6 +298,33 @@ func TestReadmeRewritesSubjectsAndRollsBack(t *testing.T) {
 	}
 }
 
+func TestReadmeSwapsTheStorage(t *testing.T) {
+	t.Parallel()
+	const heading = "Swap the storage"
+	w := newWorkspace(t)
+	text := blocks(t, "README.md", heading, "nats")[0]
+	s := server.Start(t, server.Options{Config: text, Dir: w.dir})
+	js, err := natsgo.Connect(t, s.URL("")).JetStream(nats.MaxWait(server.Patience))
+	if err == nil {
+		_, err = js.AddStream(&nats.StreamConfig{Name: "orders"})
+	}
+	if err == nil {
+		_, err = js.Publish("orders", []byte("tea"))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	s.Write("server.conf", strings.Replace(text, "default: main", "default: archive", 1))
+	reload, move, _ := strings.Cut(blocks(t, "README.md", heading, "sh")[0], "\n")
+	w.run(reload).succeeds()
+	s.WaitFor("Reloaded server configuration")
+	w.run(move).succeeds()
+	if m, err := js.GetMsg("orders", 1); err != nil || string(m.Data) != "tea" {
+		t.Errorf("message %v, error %v", m, err)
+	}
+}
+
 func TestReadmeDeploysWithOneCommand(t *testing.T) {
 	t.Parallel()
 	const heading = "Deploy a WASM transform"
