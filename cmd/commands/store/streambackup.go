@@ -90,7 +90,8 @@ func readStreamBackups(dir string) ([]streamBackup, error) {
 func readAbout(name string) (*api.RestoreRequest, error) {
 	text, err := textfile.Read(name)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
-		return nil, fmt.Errorf("%s is missing or empty: the backup of this stream did not finish", name)
+		return nil, fmt.Errorf("%s is missing or empty: the backup of this stream did not finish, or it is a "+
+			"memory stream, which the nats command does not save. To import the others, remove its folder", name)
 	}
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"reflect"
 	"strings"
 )
@@ -109,4 +110,9 @@ func (s *Suite) caseSources() []source {
 		rest = rest.from(offset + len(text))
 	}
 	return sources
+}
+
+// label adds to a case's name where it is written, so that a failure shows the line.
+func (s source) label(name string) string {
+	return fmt.Sprintf("%s (%s:%d)", name, filepath.Base(s.path), s.line)
 }

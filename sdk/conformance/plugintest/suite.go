@@ -101,6 +101,7 @@ func (s *Suite) transform(t *testing.T, p *artefact.Plugin) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		c.Name = written.label(c.Name)
 		suite.Cases = append(suite.Cases, c.toCase())
 	}
 	transformtest.Run(t, suite)
@@ -147,6 +148,7 @@ func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 		if err != nil {
 			t.Fatal(written.atKey(`"reason"`).errorf("%w", err))
 		}
+		c.Name = written.label(c.Name)
 		suite.Cases = append(suite.Cases, authtest.Case{
 			Name: c.Name, Attempt: c.Attempt, Outcome: outcome, Identity: c.Identity, Reason: reason, Fails: !known,
 		})

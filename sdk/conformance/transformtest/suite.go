@@ -149,7 +149,11 @@ func (c *Case) mismatches(answer *transform.Answer, i int) []string {
 	}
 	var mismatches []string
 	for j := range c.Want {
-		if mismatch := c.mismatch(answer.Result(i, j), &c.Want[j]); mismatch != "" {
+		switch mismatch := c.mismatch(answer.Result(i, j), &c.Want[j]); {
+		case mismatch == "":
+		case len(c.Want) == 1:
+			mismatches = append(mismatches, mismatch)
+		default:
 			mismatches = append(mismatches, fmt.Sprintf("alternative %d: %s", j, mismatch))
 		}
 	}
@@ -172,25 +176,35 @@ func (c *Case) mismatch(r transform.Result, w *Want) string {
 	for n := range r.Messages {
 		got = append(got, r.Message(n, c.Message))
 	}
-	isGot := func(m transform.Message) bool { return same(m, got[0]) }
+	isGot := func(m transform.Message) bool { return len(differences(m, got[0])) == 0 }
 	if r.Once && len(got) == 1 && slices.ContainsFunc(w.Messages, isGot) {
 		return ""
 	}
-	if !slices.EqualFunc(got, w.Messages, same) {
-		return fmt.Sprintf("replaced by %s, want %s", formatMessages(got), formatMessages(w.Messages))
+	if len(got) != len(w.Messages) {
+		return fmt.Sprintf("it becomes %d messages, want %d", len(got), len(w.Messages))
 	}
-	return ""
+	var all []string
+	for n := range got {
+		for _, difference := range differences(got[n], w.Messages[n]) {
+			if len(got) > 1 {
+				difference = fmt.Sprintf("message %d: %s", n+1, difference)
+			}
+			all = append(all, difference)
+		}
+	}
+	return strings.Join(all, "; ")
 }
 
-func same(a, b transform.Message) bool {
-	return bytes.Equal(a.Subject, b.Subject) && bytes.Equal(a.Reply, b.Reply) &&
-		bytes.Equal(a.Header, b.Header) && bytes.Equal(a.Payload, b.Payload)
-}
-
-func formatMessages(messages []transform.Message) string {
-	var text strings.Builder
-	for _, m := range messages {
-		fmt.Fprintf(&text, "[%s %s %q %q]", m.Subject, m.Reply, m.Header, m.Payload)
+// differences describes each part in which two messages differ.
+func differences(got, want transform.Message) (all []string) {
+	compare := func(part string, got, want []byte) {
+		if !bytes.Equal(got, want) {
+			all = append(all, fmt.Sprintf("the %s is %q, want %q", part, got, want))
+		}
 	}
-	return text.String()
+	compare("subject", got.Subject, want.Subject)
+	compare("reply", got.Reply, want.Reply)
+	compare("header", got.Header, want.Header)
+	compare("payload", got.Payload, want.Payload)
+	return all
 }
