@@ -135,7 +135,7 @@ func buildError(messages []api.Message) error {
 	for _, m := range messages[:min(len(messages), maxErrors)] {
 		text := m.Text
 		if at := m.Location; at != nil {
-			text = fmt.Sprintf("%s: %s", bundle.Position{at.File, at.Line, at.Column + 1}, text)
+			text = fmt.Sprintf("%s: %s", bundle.Position{File: at.File, Line: at.Line, Column: at.Column + 1}, text)
 		}
 		if strings.HasPrefix(m.Text, "Could not resolve") && !strings.HasPrefix(m.Text, `Could not resolve ".`) {
 			text += " (install npm packages beside the script; the modules of Node.js are not available)"

@@ -116,7 +116,8 @@ func TestEveryStatementMapsToItsLine(t *testing.T) {
 		for n, gap := range rapid.SliceOfN(rapid.IntRange(0, 2000), 1, 10).Draw(r, "gaps") {
 			source += strings.Repeat("\n", gap)
 			statement := fmt.Sprintf("call(%d);", n)
-			want[statement] = bundle.Position{"main.ts", strings.Count(source, "\n") + 1, gap%70 + 1}.String()
+			line := strings.Count(source, "\n") + 1
+			want[statement] = bundle.Position{File: "main.ts", Line: line, Column: gap%70 + 1}.String()
 			source += strings.Repeat(" ", gap%70) + statement + "\n"
 		}
 		data := mustBuild(t, map[string]string{"main.ts": source + "}"})
