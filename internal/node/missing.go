@@ -48,7 +48,7 @@ func (n *Node) warnOfUnreadData(o *config.Options) {
 	if o.JetStream != nil {
 		dir = cmp.Or(o.JetStream.StoreDir, dir)
 	}
-	missing := slices.DeleteFunc([]string{"streams", "jetstream", "streaming"}, func(name string) bool {
+	missing := slices.DeleteFunc([]string{"streams", "jetstream"}, func(name string) bool {
 		return !n.config.Modules.Lacks(name)
 	})
 	if dir == "" || len(missing) == 0 || (control{n}).UsesEngine(o) {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (n *Node) apply(next *config.Options) error {
 		return err
 	}
 	n.setOptions(next)
-	return startErr
+	return cmp.Or(startErr, n.Failure())
 }
 
 // startEnabled starts a component that a reload has enabled, and stops it again if that fails.

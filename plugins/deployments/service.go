@@ -1,18 +1,19 @@
 package deployments
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"github.com/trellismq/trellis/internal/core/peerproto"
-	"github.com/trellismq/trellis/internal/mesh/routing"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/internal/wiring"
@@ -31,6 +32,8 @@ type deployments struct {
 	admit func()
 	// clientsHeld is set until the server has the deployments, and has started the components that need them.
 	clientsHeld atomic.Bool
+	// missing is why the server must not serve, once it has met a deployment that its program cannot run.
+	missing atomic.Pointer[error]
 }
 
 // components returns the policy, the manager of a cluster's member, that of a single server, and the service.
@@ -129,6 +132,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
+		Lacks: d.stopForMissingDriver,
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,
@@ -156,10 +160,31 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	}
 	d.manager.Store(m)
 	module.Provide(d.Contract(), m)
+	if err := d.missingDriver(); err != nil {
+		if d.Serving() { // a reload would go on without the manager
+			d.Fail(err)
+		}
+		return err
+	}
 	d.warnOfIdleDeployments(o)
 	if options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0) {
 		d.admit = d.HoldClients()
 		d.clientsHeld.Store(true)
+	}
+	return nil
+}
+
+// stopForMissingDriver stops the server. The transform's on_error would drop messages, or use up their deliveries.
+func (d *deployments) stopForMissingDriver(err error) {
+	first := d.missing.CompareAndSwap(nil, &err)
+	if first && d.manager.Load() != nil { // or else openManager returns it
+		d.Fail(err)
+	}
+}
+
+func (d *deployments) missingDriver() error {
+	if err := d.missing.Load(); err != nil {
+		return *err
 	}
 	return nil
 }
@@ -199,6 +224,9 @@ func (d *deployments) resume() error {
 	if d.Context.Err() != nil {
 		return wiring.ErrShutdown
 	}
+	if err := d.missingDriver(); err != nil {
+		return err
+	}
 	if err := d.Resume(wiring.NeedsTransforms); err != nil {
 		return err
 	}
@@ -210,7 +238,7 @@ func (d *deployments) resume() error {
 // Load applies what this server's replica of the meta group records.
 func (d *deployments) Load(ctx context.Context) error {
 	if m := d.manager.Load(); m != nil {
-		return m.Load(ctx)
+		return cmp.Or(m.Load(ctx), d.missingDriver())
 	}
 	return nil
 }

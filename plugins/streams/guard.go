@@ -3,17 +3,20 @@ package streams
 import (
 	"context"
 	"fmt"
-	"sync"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 var errNoDeployments = buildinfo.Without("deployments")
@@ -24,12 +27,11 @@ type deploymentGuard struct {
 	failure atomic.Pointer[error] // why the server must not serve, if it was found after the start
 
 	// These are set by followCluster.
-	group *meta.Cluster
-	stop  []func()
+	group  *meta.Cluster
+	absent rollout.Absent
+	stop   []func()
 	// admit lets the listeners accept clients. It is nil unless the start has made them wait.
-	admit func()
-	// cleared is closed when the replica of the meta group is up to date, and has no deployed transform.
-	cleared     chan struct{}
+	admit       func()
 	clientsHeld atomic.Bool
 }
 
@@ -39,10 +41,8 @@ func (g *deploymentGuard) components() []module.Component {
 	return []module.Component{
 		{
 			Name: "stored deployments", Stage: module.BeforeStreams, Enabled: enabled,
-			Start: func(ctx context.Context, _ *config.Options) error { return g.checkStores(ctx) },
-			Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
-				return module.OnCommit(func() { g.fail(g.checkStores(g.Context)) }), nil // it may have opened a store
-			},
+			Start:   func(ctx context.Context, _ *config.Options) error { return g.checkStores(ctx) },
+			Prepare: g.prepare,
 		},
 		{
 			Name: "cluster deployments", Stage: module.BeforeStreams,
@@ -59,6 +59,18 @@ func (g *deploymentGuard) components() []module.Component {
 	}
 }
 
+// prepare checks the stores again after a reload, which may have opened one. It cannot read them earlier, so it refuses
+// to open the first ones if they have data.
+func (g *deploymentGuard) prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
+	opensStores := len(g.Stores().Statuses()) == 0 && (next.Storage != nil || configured.JetStream(next))
+	catalogue, err := os.Stat(filepath.Join(store.Directory(next), storedir.Catalogue))
+	if opensStores && err == nil && catalogue.Size() > 0 {
+		return nil, fmt.Errorf("opening stored data needs a restart, which checks it for deployed transforms: %w",
+			errNoDeployments)
+	}
+	return module.OnCommit(func() { g.fail(g.checkStores(g.Context)) }), nil
+}
+
 func (g *deploymentGuard) checkStores(ctx context.Context) error {
 	if err := g.CheckDeploymentsAreOpen(); err != nil && g.Replication() == nil {
 		return fmt.Errorf("cannot check the deployed transforms: %w. Also, %w", err, errNoDeployments)
@@ -73,28 +85,27 @@ func (g *deploymentGuard) checkStores(ctx context.Context) error {
 	return nil
 }
 
-// followCluster vetoes new deployments, and watches for those that the cluster has. Until the replica of the meta group
-// is up to date, one that it lists may have been removed, so clients only wait.
+// followCluster vetoes new deployments, and watches for those that the cluster has. Clients wait for CatchUp.
 func (g *deploymentGuard) followCluster(context.Context, *config.Options) error {
 	r := g.Replication()
 	if r == nil {
 		return nil // the cluster failed to start during a reload
 	}
 	g.group = r.Meta
-	g.cleared = make(chan struct{})
 	module.Provide[wiring.Deployments](g.Contract(), g)
-	if doubt := checkCluster(r.Meta); doubt != nil && !g.Serving() {
-		g.Logger.Warnf("Waiting for a meta leader before serving clients, because at the last stop %v", doubt)
+	if !g.Serving() {
 		g.admit = g.HoldClients()
 		g.clientsHeld.Store(true)
 	}
-	cleared := g.cleared
-	signalCleared := sync.OnceFunc(func() { close(cleared) })
+	g.absent = rollout.Veto(&rollout.Cluster{
+		Meta: r.Meta, Transport: r.Transport, Topology: r.Topology,
+		Connecting: func() bool { return g.Router() != nil && g.Router().Connecting() },
+	}, errNoDeployments)
 	g.stop = []func(){
-		rollout.Veto(r.Transport, errNoDeployments),
+		g.absent.Close,
 		r.Meta.Observe(func() {
-			if r.Meta.Current() && g.fail(checkCluster(r.Meta)) == nil {
-				signalCleared()
+			if r.Meta.Current() {
+				g.fail(refusal(rollout.FindInCluster(r.Meta)))
 			}
 		}),
 	}
@@ -108,8 +119,8 @@ func (g *deploymentGuard) leaveCluster(context.Context) {
 	g.stop = nil
 }
 
-func checkCluster(group *meta.Cluster) error {
-	key, err := rollout.FindInCluster(group)
+// refusal turns the result of a search in the cluster into the reason why the server must not serve, or nil.
+func refusal(key string, err error) error {
 	if err != nil {
 		return fmt.Errorf("cannot check for deployed transforms: %w", err)
 	}
@@ -144,29 +155,36 @@ func (g *deploymentGuard) CatchUp() error {
 	if g.admit == nil {
 		return nil
 	}
-	cleared := g.cleared
+	ctx, cancel := context.WithCancel(g.Context)
+	g.stop = append(g.stop, cancel)
+	absent := g.absent
+	admit := func() { g.fail(g.WhileServing(g.Context, g.resume)) }
 	g.Go(func() {
-		select {
-		case <-cleared:
-			g.fail(g.WhileServing(g.Context, g.resume))
-		case <-g.Context.Done():
+		g.fail(refusal(absent.Search(ctx, g.Log, admit)))
+		if ctx.Err() != nil && g.HoldsClients() && g.err() == nil { // a reload has left the cluster
+			admit()
 		}
 	})
 	return nil
 }
 
 func (g *deploymentGuard) resume() error {
+	if err := g.err(); err != nil {
+		return err
+	}
 	if err := g.Resume(wiring.NeedsTransforms); err != nil {
 		return err
 	}
 	g.admit()
 	g.clientsHeld.Store(false)
-	g.Logger.Noticef("The cluster has no deployed transforms; serving clients and streams")
+	g.Logger.Noticef("No deployed transform is known; serving clients and streams")
 	return nil
 }
 
 // Load implements [wiring.Deployments].
-func (g *deploymentGuard) Load(context.Context) error { return g.fail(checkCluster(g.group)) }
+func (g *deploymentGuard) Load(context.Context) error {
+	return g.fail(refusal(rollout.FindInCluster(g.group)))
+}
 
 // HoldsClients implements [wiring.Deployments].
 func (g *deploymentGuard) HoldsClients() bool { return g.clientsHeld.Load() }

@@ -8,8 +8,10 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
 
-// A transform runs on the server of the client. So a server with deployed transforms has no route to one whose program
-// cannot run them, and both sides check that. One that only has JetStream disabled keeps its routes, and is logged.
+// A transform runs on the server of the client. So a server with deployed transforms has no route to one without
+// JetStream whose program cannot run them, and both sides check that. One that only has JetStream disabled keeps its
+// routes, and is logged. A member of the JetStream cluster keeps them too: it needs them to learn from the meta group
+// whether it may serve, and the others may need its vote.
 
 // deploymentModules are those with which a program runs the deployed transforms of a cluster.
 var deploymentModules = []string{"deployments", "jetstream"}
@@ -58,17 +60,12 @@ func (r *Router) deploymentSideLocked() *peerproto.Info {
 // bypasses reports whether the clients of other would get around the deployed transforms of holder. Another JetStream
 // domain has its own.
 func bypasses(other, holder *peerproto.Info) bool {
-	switch {
-	case holder.Deployed.Transform == "", !holder.Replicates:
-		return false
-	case (other.Replicates || other.JetStream) && other.Domain != holder.Domain:
-		return false
-	}
-	return !other.Replicates || LacksForDeployments(other.Missing) != ""
+	otherDomain := other.JetStream && other.Domain != holder.Domain
+	return holder.Deployed.Transform != "" && holder.Replicates && !other.Replicates && !otherDomain
 }
 
-// deployedConflictLocked returns why there must be no route to a server, or "". If that server's deployed transform is
-// confirmed, it also reports to Config.OnDeployed.
+// deployedConflictLocked returns why there must be no route to a server, or "". It also reports that server's
+// deployed transform to Config.OnDeployed, unless that is unconfirmed and another server of its cluster has none.
 func (r *Router) deployedConflictLocked(info *peerproto.Info) string {
 	own := r.deploymentSideLocked()
 	other, holder := info, own
@@ -79,11 +76,24 @@ func (r *Router) deployedConflictLocked(info *peerproto.Info) string {
 	if module == "" || !bypasses(other, holder) {
 		return ""
 	}
-	if other == own && deployed.Confirmed && r.config.OnDeployed != nil {
+	if other == own && (deployed.Confirmed || !r.contradictsLocked(holder)) && r.config.OnDeployed != nil {
 		r.notifyLocked(func() { r.config.OnDeployed(deployed.Transform, module) })
 	}
 	return fmt.Sprintf("Rejecting route: server %q was built without module %q, so its clients would bypass the "+
 		"deployed transform %q of server %q", other.Name, module, deployed.Transform, holder.Name)
+}
+
+// contradictsLocked reports whether a routed server of the holder's JetStream cluster could run deployed transforms,
+// and has none.
+func (r *Router) contradictsLocked(holder *peerproto.Info) bool {
+	for _, server := range r.remotes {
+		i := server.info
+		if i.Replicates && i.Domain == holder.Domain && i.Deployed.Transform == "" &&
+			LacksForDeployments(i.Missing) == "" {
+			return true
+		}
+	}
+	return false
 }
 
 // checkDeployedLocked closes a route in its handshake if it would bypass a deployed transform.

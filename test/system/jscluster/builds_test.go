@@ -3,6 +3,7 @@ package jscluster
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -120,7 +121,7 @@ func TestStoredDeploymentNeedsItsModule(t *testing.T) {
 	})
 }
 
-func TestDeploymentWithoutItsDriverPassesNothing(t *testing.T) {
+func TestStoredDeploymentNeedsItsDriver(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s := reserveSingle(t)
 		s.Start()
@@ -130,14 +131,15 @@ func TestDeploymentWithoutItsDriverPassesNothing(t *testing.T) {
 			return d.Describe().Name == "rule"
 		})
 		s.Drivers.Runtimes = nil
+		expectError(t, s.TryStart(), maskName, `"rule"`, "trellis build")
+
+		without := s.Drivers
+		s.Drivers = new(testcluster.Drivers())
 		s.Start()
-		s.Log.Await("trellis build")
-		app := connect(t, s, "app")
-		secrets := app.subscribe("secret")
-		check(t, app.nc.Publish("secret", []byte("1234")))
-		if m, err := secrets.NextMsg(time.Minute); err == nil {
-			t.Fatalf("%q was delivered", m.Data)
-		}
+		connect(t, s, "app").removeMask()
+		s.Stop()
+		s.Drivers = without
+		s.Start()
 		expectError(t, connect(t, s, "app").deployMask(""), `"rule"`, "trellis build")
 	})
 }
@@ -267,6 +269,7 @@ func TestRemovedDeploymentOfAReturningServerStopsNoOther(t *testing.T) {
 		core := c.reserveRouted([]module.Module{})
 		core.Settings.Routes = append(core.Settings.Routes, stale.RouteURL())
 		core.Start()
+		c.AwaitMesh()
 		c.Link(stale, c.Servers[0]).Cut()
 		c.Link(stale, c.Servers[1]).Cut()
 		stale.Start()
@@ -289,5 +292,84 @@ func TestFullServerWithoutJetStreamLogsThatItBypassesTransforms(t *testing.T) {
 			s.Log.Await(`The clients of server "n3" bypass the ` + maskName)
 		}
 		check(t, plain.Node().Failure())
+	})
+}
+
+// expectNoClient checks that a running server does not greet a client.
+func expectNoClient(t *testing.T, s *testcluster.Server) {
+	t.Helper()
+	nc, err := vnet.Connect(s.URL(), s.Dialer(), nats.UserInfo("app", "app"), nats.Timeout(20*time.Second))
+	if err == nil {
+		nc.Close()
+		t.Errorf("%s has served a client", s.Name)
+	}
+}
+
+func TestMemberWithoutDeploymentsModuleServesNoClientUnderAMask(t *testing.T) {
+	for _, disk := range []string{"kept", "wiped"} {
+		t.Run(disk, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c := reserveCluster(t, 3, deploymentsBlock).start()
+				app, small := connect(t, c.Servers[0], "app"), c.named("n3")
+				rebuild(small, "deployments")
+				poll.Until(t, func() error { return app.deployMask("") })
+				c.named("n2").Stop() // so there is no meta leader without n3
+				if disk == "wiped" {
+					check(t, os.RemoveAll(directoryOf(small)))
+				}
+				small.Start()
+				expectNoClient(t, small)
+				c.named("n2").Start()
+				awaitFailure(t, small, maskName, noDeployments)
+			})
+		})
+	}
+}
+
+func TestServerThatMissedARemovalRejoinsMembersWithoutTheModule(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3, deploymentsBlock).start()
+		app, stale := connect(t, c.Servers[0], "app"), c.named("n3")
+		check(t, app.deployMask(""))
+		stale.Stop()
+		app.removeMask()
+		for _, s := range c.except(stale.Name) {
+			rebuild(s, "deployments")
+		}
+		for _, s := range c.Servers {
+			s.Start()
+		}
+		c.awaitHealthy()
+		connect(t, stale, "app").create("S", 3, "")
+		for _, s := range c.Servers {
+			check(t, s.Node().Failure())
+		}
+	})
+}
+
+func TestCoreServerStopsForAMaskThatNoServerContradicts(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 2, deploymentsBlock).start()
+		check(t, connect(t, c.Servers[0], "app").deployMask(""))
+		c.Servers[1].Stop()
+		time.Sleep(time.Minute) // until the meta leader has stepped down
+		core := c.reserveRouted([]module.Module{})
+		core.Start()
+		awaitFailure(t, core, maskName, noDeployments)
+	})
+}
+
+func TestReloadDoesNotOpenStoredDataWithoutDeploymentsModule(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := reserveSingle(t)
+		s.Start()
+		check(t, connect(t, s, "app").deployMask(""))
+		rebuild(s, "deployments")
+		dir := directoryOf(s)
+		s.Settings.Config = ""
+		s.Start()
+		s.Settings.Config = fmt.Sprintf("jetstream { store_dir: %q }", dir)
+		expectError(t, s.Node().Reload(t.Context()), "needs a restart", noDeployments)
+		check(t, s.Node().Failure())
 	})
 }

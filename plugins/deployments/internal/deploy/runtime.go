@@ -3,9 +3,12 @@ package deploy
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/observe"
@@ -22,6 +25,8 @@ type Runtime struct {
 	Plugins    *host.Plugins
 	Policy     func() *Policy
 	Budgets    *budget.Table
+	// Lacks is called with the reason if a committed version needs a driver or runtime that the program lacks.
+	Lacks func(error)
 }
 
 // configOf returns the options of a version, unless they could reach outside the sandbox.
@@ -150,14 +155,21 @@ func (r *Runtime) OpenUnavailable(ctx context.Context, c *rollout.Candidate, cau
 	if err != nil {
 		return nil, err
 	}
-	if t.OnError == config.PassOnError && !r.isBuiltIn(c.Version) { // that option is for failures, not for other builds
-		t.OnError = config.RejectOnError
+	if !r.isBuiltIn(c.Version) || isOmitted(c.Version, cause) {
+		t.OnError = config.RejectOnError // until the server has stopped
+		r.Lacks(fmt.Errorf("this program cannot run the deployed transform %q: %w", t.Name, cause))
 	}
 	deployed, err := r.Transforms.OpenUnavailable(ctx, deploymentOf(c, t), cause)
 	if err != nil {
 		return nil, err
 	}
 	return &instance{Deployed: deployed, runtime: r, name: t.Name}, nil
+}
+
+// isOmitted reports whether a version has failed because of the build tag slim, which leaves only a stub of its driver
+// or runtime. Code that a user has deployed cannot run there, and so cannot be the source of that text.
+func isOmitted(v *api.Version, cause error) bool {
+	return buildinfo.Slim && v.Kind != api.WASM && strings.Contains(cause.Error(), "this is a slim build")
 }
 
 // isBuiltIn reports whether the program has the driver or the runtime of a version.
