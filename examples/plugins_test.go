@@ -44,7 +44,10 @@ func TestBadgesAsPlugin(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
 	dir := installPlugin(t, "bin/badge", "auth-badge/plugin")
-	s := server.Start(t, server.Options{Dir: dir, Args: []string{"-c", absolute(t, "auth-badge/plugin.conf")}})
+	if err := os.CopyFS(filepath.Join(dir, "examples", "auth-badge"), os.DirFS("auth-badge")); err != nil {
+		t.Fatal(err)
+	}
+	s := server.Start(t, server.Options{Dir: dir, Args: []string{"-c", "examples/auth-badge/plugin.conf"}})
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("carol:1234-5678")))
 	if nc, err := nats.Connect(s.URL("carol:wrong")); !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("a wrong number: %v", err)

@@ -155,7 +155,7 @@ func completion(cmd *cli.Command) {
 func version(modules node.Modules) *cli.Command {
 	return &cli.Command{
 		Name:  "version",
-		Usage: "show the program and protocol versions, and the modules",
+		Usage: "show the program and protocol versions",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "stored-format", Usage: "show only the number of the format in which data is stored"},
 		},
@@ -166,7 +166,7 @@ func version(modules node.Modules) *cli.Command {
 			}
 			out := cmd.Root().Writer
 			program.Run(ctx, program.Process{Args: []string{"--version"}, Stdout: out, Stderr: cmd.Root().ErrWriter})
-			_, err := fmt.Fprintf(out, "modules: %v\n", modules)
+			_, err := io.WriteString(out, modules.VersionLine())
 			return err
 		},
 	}

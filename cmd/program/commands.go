@@ -32,7 +32,7 @@ func commandsOf(modules node.Modules, stdout io.Writer) []module.Command {
 				return fmt.Errorf("unexpected argument %q; version takes only --stored-format", args[0])
 			}
 			printVersion(stdout, name, buildinfo.Current())
-			_, err := fmt.Fprintf(stdout, "modules: %v\n", modules)
+			_, err := io.WriteString(stdout, modules.VersionLine())
 			return err
 		},
 	}

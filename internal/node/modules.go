@@ -100,6 +100,16 @@ func (ms Modules) String() string {
 	return cmp.Or(strings.Join(slices.Sorted(slices.Values(ms.Names())), ", "), "none")
 }
 
+// VersionLine returns the line that the command version adds for a custom build. It is empty for the built-in modules
+// and their drivers, because scripts expect one line from that program.
+func (ms Modules) VersionLine() string {
+	builtIn := len(Modules{}.Missing())
+	if len(ms.Missing()) == 0 && ms.Has("drivers") && len(ms.list) == builtIn+1 {
+		return ""
+	}
+	return fmt.Sprintf("modules: %v\n", ms)
+}
+
 // Commands returns the commands of all modules.
 func (ms Modules) Commands() (commands []module.Command) {
 	for _, m := range ms.list {
