@@ -32,8 +32,7 @@ type deployments struct {
 	admit func()
 	// clientsHeld is set until the server has the deployments, and has started the components that need them.
 	clientsHeld atomic.Bool
-	// missing is why the server must not serve, once it has met a deployment that its program cannot run.
-	missing atomic.Pointer[error]
+	unsupported sync.Map // the reason, by unsupportedVersion
 }
 
 // components returns the policy, the manager of a cluster's member, that of a single server, and the service.
@@ -132,7 +131,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
-		Lacks: d.stopForMissingDriver,
+		Lacks: d.noteUnsupported,
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,
@@ -158,35 +157,22 @@ func (d *deployments) openManager(ctx context.Context, o *config.Options) error 
 	if err != nil {
 		return fmt.Errorf("cannot load the deployed transforms: %w", err)
 	}
-	d.manager.Store(m)
-	module.Provide(d.Contract(), m)
-	if err := d.missingDriver(); err != nil {
-		if d.Serving() { // a reload would go on without the manager
-			d.Fail(err)
-		}
-		return err
-	}
-	d.warnOfIdleDeployments(o)
-	if options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0) {
+	waits := options.Cluster != nil && !d.Serving() && (o.Deployments != nil || len(m.Records()) > 0)
+	if waits {
 		d.admit = d.HoldClients()
 		d.clientsHeld.Store(true)
 	}
-	return nil
-}
-
-// stopForMissingDriver stops the server. The transform's on_error would drop messages, or use up their deliveries.
-func (d *deployments) stopForMissingDriver(err error) {
-	first := d.missing.CompareAndSwap(nil, &err)
-	if first && d.manager.Load() != nil { // or else openManager returns it
+	d.manager.Store(m)
+	module.Provide(d.Contract(), m)
+	d.warnOfIdleDeployments(o)
+	if waits { // for CatchUp, which may find that a version has been removed
+		return nil
+	}
+	err = d.checkSupported()
+	if err != nil && d.Serving() { // a reload would go on without the manager
 		d.Fail(err)
 	}
-}
-
-func (d *deployments) missingDriver() error {
-	if err := d.missing.Load(); err != nil {
-		return *err
-	}
-	return nil
+	return err
 }
 
 // CatchUp loads the deployments that the server has missed, and then resumes the start. A long wait goes on in the
@@ -200,7 +186,9 @@ func (d *deployments) CatchUp() error {
 	done, slow := make(chan struct{}), make(chan struct{})
 	d.Go(func() {
 		defer close(done)
-		m.CatchUp(d.Context, sync.OnceFunc(func() { close(slow) }))
+		waiting := sync.OnceFunc(func() { close(slow) })
+		m.CatchUp(d.Context, waiting)
+		d.confirmUnsupported(m, waiting)
 	})
 	select {
 	case <-done:
@@ -224,7 +212,7 @@ func (d *deployments) resume() error {
 	if d.Context.Err() != nil {
 		return wiring.ErrShutdown
 	}
-	if err := d.missingDriver(); err != nil {
+	if err := d.checkSupported(); err != nil {
 		return err
 	}
 	if err := d.Resume(wiring.NeedsTransforms); err != nil {
@@ -232,13 +220,13 @@ func (d *deployments) resume() error {
 	}
 	d.admit()
 	d.clientsHeld.Store(false)
-	return nil
+	return d.checkSupported() // one may have arrived meanwhile
 }
 
 // Load applies what this server's replica of the meta group records.
 func (d *deployments) Load(ctx context.Context) error {
 	if m := d.manager.Load(); m != nil {
-		return cmp.Or(m.Load(ctx), d.missingDriver())
+		return cmp.Or(m.Load(ctx), d.checkSupported())
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (g *deploymentGuard) components() []module.Component {
 	return []module.Component{
 		{
 			Name: "stored deployments", Stage: module.BeforeStreams, Enabled: enabled,
-			Start:   func(ctx context.Context, _ *config.Options) error { return g.checkStores(ctx) },
+			Start:   g.checkStores,
 			Prepare: g.prepare,
 		},
 		{
@@ -68,11 +68,13 @@ func (g *deploymentGuard) prepare(_ context.Context, _, next *config.Options) (c
 		return nil, fmt.Errorf("opening stored data needs a restart, which checks it for deployed transforms: %w",
 			errNoDeployments)
 	}
-	return module.OnCommit(func() { g.fail(g.checkStores(g.Context)) }), nil
+	return module.OnCommit(func() { g.fail(g.checkStores(g.Context, next)) }), nil
 }
 
-func (g *deploymentGuard) checkStores(ctx context.Context) error {
-	if err := g.CheckDeploymentsAreOpen(); err != nil && g.Replication() == nil {
+func (g *deploymentGuard) checkStores(ctx context.Context, o *config.Options) error {
+	// Without these options, a program with the module would not look for deployments either.
+	single := g.Replication() == nil && (o.Storage != nil || configured.JetStream(o))
+	if err := g.CheckDeploymentsAreOpen(); err != nil && single {
 		return fmt.Errorf("cannot check the deployed transforms: %w. Also, %w", err, errNoDeployments)
 	}
 	key, err := rollout.FindStored(ctx, g.DeploymentStores())

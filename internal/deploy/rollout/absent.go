@@ -113,11 +113,21 @@ func (a Absent) askPeers(ctx context.Context, replies map[string]reply) (key str
 		switch {
 		case !lost:
 			replies[server] = offered
-			key = cmp.Or(key, firstDeployed(answer.Records))
+			key = cmp.Or(key, firstDeployed(a.withoutOutdated(answer.Records)))
 		case limited.Err() == nil:
 			replies[server] = refused
 		}
 		cancel()
 	}
 	return key
+}
+
+// withoutOutdated removes the records of other clusters, and those that this server knows a later revision of.
+func (a Absent) withoutOutdated(records []*committed) []*committed {
+	group := a.m.Cluster.Meta
+	id, own := group.ID(), group.Deployments()
+	return slices.DeleteFunc(records, func(c *committed) bool {
+		known := own[c.Key()]
+		return id != meta.ID{} && c.Cluster != id || known != nil && known.Revision > c.Revision
+	})
 }

@@ -83,13 +83,11 @@ func (r *Router) deployedConflictLocked(info *peerproto.Info) string {
 		"deployed transform %q of server %q", other.Name, module, deployed.Transform, holder.Name)
 }
 
-// contradictsLocked reports whether a routed server of the holder's JetStream cluster could run deployed transforms,
-// and has none.
+// contradictsLocked reports whether a routed server of the holder's JetStream cluster has no deployed transform.
 func (r *Router) contradictsLocked(holder *peerproto.Info) bool {
 	for _, server := range r.remotes {
 		i := server.info
-		if i.Replicates && i.Domain == holder.Domain && i.Deployed.Transform == "" &&
-			LacksForDeployments(i.Missing) == "" {
+		if i.Replicates && i.Domain == holder.Domain && i.Deployed.Transform == "" {
 			return true
 		}
 	}

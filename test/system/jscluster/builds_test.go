@@ -2,6 +2,7 @@ package jscluster
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -371,5 +372,47 @@ func TestReloadDoesNotOpenStoredDataWithoutDeploymentsModule(t *testing.T) {
 		s.Settings.Config = fmt.Sprintf("jetstream { store_dir: %q }", dir)
 		expectError(t, s.Node().Reload(t.Context()), "needs a restart", noDeployments)
 		check(t, s.Node().Failure())
+	})
+}
+
+func TestRemovedDeploymentOfAReturningServerStopsNoSmallBuild(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3, deploymentsBlock).start()
+		app, small, stale := connect(t, c.Servers[0], "app"), c.Servers[0], c.named("n3")
+		check(t, app.deployMask(""))
+		stale.Stop()
+		app.removeMask()
+		c.named("n2").Stop()
+		rebuild(small, "deployments")
+		small.Start()
+		connect(t, small, "app") // it serves, without a meta leader
+		core := c.reserveRouted([]module.Module{})
+		core.Start()
+		c.AwaitMesh()
+		stale.Start()
+		c.AwaitMesh()
+		connect(t, stale, "app").create("S", 1, "")
+		check(t, errors.Join(small.Node().Failure(), core.Node().Failure()))
+	})
+}
+
+func TestMemberWithoutADriverStartsOnceItsDeploymentIsRemoved(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3, deploymentsBlock).start()
+		app, small := connect(t, c.Servers[0], "app"), c.named("n3")
+		check(t, app.deployMask(""))
+		small.Stop()
+		small.Drivers = new(testcluster.Drivers())
+		small.Drivers.Transform = nil
+		if err := small.TryStart(); err != nil { // a long wait for the leader goes on after the start
+			expectError(t, err, maskName, `"rule"`)
+		} else {
+			awaitFailure(t, small, maskName, `"rule"`)
+		}
+		app.removeMask()
+		small.Start()
+		c.awaitHealthy()
+		connect(t, small, "app").create("S", 3, "")
+		check(t, small.Node().Failure())
 	})
 }

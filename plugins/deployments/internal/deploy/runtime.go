@@ -25,8 +25,8 @@ type Runtime struct {
 	Plugins    *host.Plugins
 	Policy     func() *Policy
 	Budgets    *budget.Table
-	// Lacks is called with the reason if a committed version needs a driver or runtime that the program lacks.
-	Lacks func(error)
+	// Lacks is called if a committed version needs a driver or runtime that the program lacks.
+	Lacks func(key string, version uint64, reason error)
 }
 
 // configOf returns the options of a version, unless they could reach outside the sandbox.
@@ -157,7 +157,8 @@ func (r *Runtime) OpenUnavailable(ctx context.Context, c *rollout.Candidate, cau
 	}
 	if !r.isBuiltIn(c.Version) || isOmitted(c.Version, cause) {
 		t.OnError = config.RejectOnError // until the server has stopped
-		r.Lacks(fmt.Errorf("this program cannot run the deployed transform %q: %w", t.Name, cause))
+		reason := fmt.Errorf("this program cannot run the deployed transform %q: %w", t.Name, cause)
+		r.Lacks(rollout.Key(c.Owner, c.Name), c.Version.Number, reason)
 	}
 	deployed, err := r.Transforms.OpenUnavailable(ctx, deploymentOf(c, t), cause)
 	if err != nil {
