@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"net"
 	"strconv"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/core/netio"

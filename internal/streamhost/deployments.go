@@ -2,11 +2,12 @@ package streamhost
 
 import (
 	"fmt"
+	"slices"
+
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
-	"slices"
 )
 
 // CheckDeploymentsAreOpen refuses to run without the store that has the only copy of the deployments.

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"github.com/trellismq/trellis/internal/base/storedir"
 	"hash/crc32"
 	"io/fs"
 	"maps"
@@ -19,6 +18,7 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 

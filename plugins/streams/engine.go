@@ -3,13 +3,13 @@ package streams
 import (
 	"context"
 	"fmt"
-	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/mqtt/streamname"
 	"github.com/trellismq/trellis/internal/streamhost"

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"math"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/routing"

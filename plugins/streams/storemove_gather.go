@@ -5,11 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"github.com/trellismq/trellis/internal/mesh/routing"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/mesh/routing"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/storemove"

@@ -3,10 +3,11 @@ package changeover
 import (
 	"crypto/sha256"
 	"fmt"
-	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 )
 
 // Variable is the environment variable that holds the operator's decisions, separated by commas.

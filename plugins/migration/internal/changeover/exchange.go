@@ -2,10 +2,10 @@ package changeover
 
 import (
 	"context"
-	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"github.com/trellismq/trellis/internal/replication/transport"
 )
 

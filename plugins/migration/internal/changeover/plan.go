@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"io/fs"
 	"maps"
 	"os"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"github.com/trellismq/trellis/internal/migrate/natsstore"
 )
 

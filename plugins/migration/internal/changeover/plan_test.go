@@ -1,7 +1,6 @@
 package changeover
 
 import (
-	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/migrate/importstate"
 	"github.com/trellismq/trellis/internal/migrate/natsstore"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
