@@ -141,7 +141,7 @@ func (s *footprintSuite) core(ctx context.Context) ([2]program, error) {
 
 // clustered returns nats-server and what `trellis build` makes for clustered JetStream on files.
 func (s *footprintSuite) clustered(ctx context.Context) ([2]program, error) {
-	return s.besideNats(ctx, "trellis-clustered", func(source, path string) error {
+	pair, err := s.besideNats(ctx, "trellis-clustered", func(source, path string) error {
 		trellis, err := s.trellis(ctx)
 		if err != nil {
 			return err
@@ -153,6 +153,8 @@ func (s *footprintSuite) clustered(ctx context.Context) ([2]program, error) {
 		}
 		return runBuild(ctx, trellis.path, "build", "--source", source, "-c", path+".conf", "-o", path)
 	})
+	pair[1].needsCluster = true // without the module deployments, it asks a peer whether the cluster has any
+	return pair, err
 }
 
 // full returns the baseline and the full program.
