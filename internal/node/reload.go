@@ -20,7 +20,7 @@ var (
 )
 
 // Reload reads the configuration again and applies all of it or none of it. It logs the outcome. The context bounds
-// only the wait for an earlier reload. If a newly enabled component fails to start, the options stay in force, the
+// only the wait for an earlier reload. If a newly enabled component fails to start, the new options still apply, the
 // error says so, and the next reload tries again.
 func (n *Node) Reload(ctx context.Context) error {
 	return n.whileServing(ctx, func() error { return n.reload(n.load) })

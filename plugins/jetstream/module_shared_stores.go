@@ -183,7 +183,8 @@ func (s *sharedStores) acquire(ctx context.Context, name string) error {
 		return meta.ErrConflict
 	}
 	var err error
-	if grant.DataID, err = s.Stores().Acquire(opening, name); err != nil {
+	grant.DataID, err = s.Stores().Acquire(opening, name)
+	if err != nil {
 		return err
 	}
 	if err = s.meta.ConfirmStore(opening, grant); err == nil {

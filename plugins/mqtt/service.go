@@ -97,7 +97,8 @@ func (m *service) listen(o *config.Options) error {
 	if err != nil {
 		return fmt.Errorf("unable to listen for MQTT connections: %w", err)
 	}
-	if m.listener.Store(l); o.MQTT.TLS != nil {
+	m.listener.Store(l)
+	if o.MQTT.TLS != nil {
 		scheme = "tls"
 	}
 	m.Logger.Noticef("Listening for MQTT clients on %s://%s", scheme,

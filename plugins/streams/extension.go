@@ -40,7 +40,8 @@ func (s *replicationService) Extension() (e leaf.Extension) {
 	if r == nil || !configured.MayExtend(s.Options()) {
 		return e
 	}
-	if e.Wanted = r.Meta.ID() == (meta.ID{}) || r.Meta.Observer(); !e.Wanted {
+	e.Wanted = r.Meta.ID() == (meta.ID{}) || r.Meta.Observer()
+	if !e.Wanted {
 		e.Obstacle = "this server already has a JetStream cluster of its own, and keeps it with its streams"
 	}
 	return e
