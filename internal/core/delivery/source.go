@@ -226,7 +226,7 @@ func (s *Source) DeferWrites(batch *netio.PollBatch) { s.output.borrowedBatch = 
 func (s *Source) Sync() { s.output.flushCounts() }
 
 // Flush updates the statistics and then writes all staged output, so that a PONG follows the counting of the messages
-// before it. The source then holds no reference to its messages.
+// before it. The source then holds no reference to its messages. The owner may also call it between batches.
 func (s *Source) Flush() {
 	if s.in.Messages > 0 {
 		s.received.Add(s.in)
@@ -239,7 +239,9 @@ func (s *Source) Flush() {
 		s.in = outbox.Traffic{}
 	}
 	s.output.flush()
-	s.clearScratch()
+	if s.inBatch { // otherwise the scratch is clear, and a sweep may be dropping it
+		s.clearScratch()
+	}
 	if len(s.arena) > 0 {
 		s.arena.Free()
 	}
