@@ -35,7 +35,7 @@ type streams struct {
 func run(ctx context.Context, modules node.Modules, args []string, s streams) int {
 	root := tree(modules)
 	root.Reader, root.Writer, root.ErrWriter = s.in, s.out, s.err
-	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, args...))
+	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, nestHelp(root, args)...))
 	var wrong *misuse
 	var coded cli.ExitCoder
 	switch {
@@ -62,6 +62,18 @@ func run(ctx context.Context, modules node.Modules, args []string, s streams) in
 	}
 	fmt.Fprintf(s.err, "%s: %v\n", root.Name, strings.TrimSpace(err.Error()))
 	return exitFailed
+}
+
+// nestHelp turns "help GROUP COMMAND" into "GROUP help COMMAND", because the library reads only one word after help.
+func nestHelp(root *cli.Command, args []string) []string {
+	if len(args) < 3 || args[0] != "help" {
+		return args
+	}
+	group := root.Command(args[1])
+	if group == nil || group.Command(args[2]) == nil {
+		return args
+	}
+	return []string{args[1], "help", args[2]}
 }
 
 // misuse says which command was used in a wrong way.

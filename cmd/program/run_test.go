@@ -87,6 +87,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		{"user and token", "", "trellis: Cannot have a user/pass and a token\n", []string{"--user", "a", "--pass", "b", "--auth", "t"}},
 		{"word", "", "trellis: unrecognized command: \"serve\"\n", []string{"serve"}},
+		{"overflow", "\nmax_payload: 8eb\n", ":2:17: integer '8eb' is out of the range\n", nil},
 		{"no_auth_user without users", "no_auth_user: joe\n", `no_auth_user: "joe" present, but users/nkeys are not defined`, nil},
 		{"no_auth_user of nobody", "no_auth_user: joe\nauthorization { users: [{user: ann, password: a}] }\n",
 			`no_auth_user: "joe" not present as user or nkey in authorization block or account configuration`, nil},

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 
@@ -39,6 +41,10 @@ func Parse(path string, env Environment) (*option.Value, error) {
 		parseFile = tomlconf.ParseFile
 	}
 	tree, err := parseFile(path, env)
+	var value *conf.ValueError
+	if errors.As(err, &value) { // its text has no position
+		return nil, fmt.Errorf("%v: %w", value.Pos, err)
+	}
 	if err != nil {
 		return nil, err
 	}

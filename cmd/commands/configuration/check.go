@@ -15,7 +15,6 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
@@ -51,10 +50,6 @@ var errInvalid = errors.New("the configuration is not valid")
 
 func check(out io.Writer, file string, modules node.Modules, registry *host.Registry) error {
 	o, report, err := config.Load(file, os.LookupEnv)
-	var value *conf.ValueError
-	if errors.As(err, &value) { // its text has no position
-		return fmt.Errorf("%v: %w", value.Pos, err)
-	}
 	if err != nil {
 		return err
 	}

@@ -23,8 +23,8 @@ const (
 	progressLineInterval = 5 * time.Second
 )
 
-var errMoveNotServed = errors.New("no response: the server is starting or of an older release, or the " +
-	"connection is neither to the admin socket nor as a user of the system account")
+var errMoveNotServed = errors.New("no response: connect through the admin socket, or as a user of the system " +
+	"account; if you have, the server is still starting, or needs an upgrade")
 
 func moveCommand() *cli.Command {
 	return &cli.Command{

@@ -63,6 +63,12 @@ func TestAFileInPlaceOfACommandSuggestsTheFlag(t *testing.T) {
 	for _, file := range []string{"server.conf", "etc/trellis"} {
 		run(t, file).expect(t, fails, `run: trellis -c "`+file+`"`)
 	}
+	run(t, "-t", "server.conf").expect(t, fails, `write: -c "server.conf"`)
+}
+
+func TestHelpFindsACommandInItsGroup(t *testing.T) {
+	t.Parallel()
+	run(t, "help", "store", "move").expect(t, succeeds, "trellis store move", "--from")
 }
 
 func TestWrongUse(t *testing.T) {
