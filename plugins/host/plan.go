@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -127,7 +128,9 @@ func (p *planner) add(name string, at *config.Place, settings *option.Value, l l
 		settings:    known.description.Options.Read(option.NewNode("config", at.Pos, settings, &p.report)),
 		linkOptions: l,
 	})
-	return &p.plan.links[len(p.plan.links)-1]
+	link := &p.plan.links[len(p.plan.links)-1]
+	pluginsettings.Check(origin, link.settings, &p.report)
+	return link
 }
 
 // defaultName returns the name of a link that has none configured: the driver's name, or the artefact's file name

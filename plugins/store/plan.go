@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -306,6 +307,7 @@ func (p *planner) readStore(entry *option.Node) {
 		Settings: driver.Describe().Options.Read(written),
 		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings), written: entry.Value,
 	}
+	pluginsettings.Check(origin, planned.Settings, &p.report)
 	if block := sealOption.Get(settings); block != nil {
 		planned.Master = p.readSeal(block)
 	}

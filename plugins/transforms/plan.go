@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -69,6 +70,7 @@ func (p *planned) check(report *option.Report) {
 		settings = &option.Value{Kind: option.Map, Pos: p.Pos}
 	}
 	p.settings = p.description.Options.Read(option.NewNode("config", settings.Pos, settings, report))
+	pluginsettings.Check(p.origin, p.settings, report)
 	for _, name := range p.On {
 		hook, _ := transform.HookNamed(name)
 		if name == config.ConsumerHook {

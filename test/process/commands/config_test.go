@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -41,6 +42,23 @@ func TestConfigCheck(t *testing.T) {
 	run(t, "config", "check", filepath.Join(t.TempDir(), "gone")).expect(t, fails, "gone")
 	run(t, "config", "check", file(t, "broken.toml", "port = \n")).expect(t, fails, "broken.toml:1:")
 	run(t, "-t", "-c", file(t, "operator.conf", "operator: \"/no/such/operator.jwt\"\n")).expect(t, fails, "operator JWT")
+}
+
+func TestChecksRefuseAPluginSettingThatIsNotUTF8(t *testing.T) {
+	t.Parallel()
+	program, err := os.Executable() // it has no manifest, and a check does not run it
+	if err != nil {
+		t.Fatal(err)
+	}
+	for contract, text := range map[string]string{
+		"transform": `transforms: [{name: a, process: %q, on: publish, subjects: o, config: {a: "caf\xe9"}}]`,
+		"auth":      `auth: [{process: %q, config: {a: "caf\xe9"}}]`,
+		"storage":   `store_dir: state, storage { main { process: %q, config: {a: "caf\xe9"} } }`,
+	} {
+		path := file(t, contract+".conf", fmt.Sprintf(text, program))
+		run(t, "config", "check", path).expect(t, fails, contract+".conf:1:", "a setting is not valid UTF-8")
+		run(t, "-t", "-c", path).expect(t, fails, contract+".conf:1:", "a setting is not valid UTF-8")
+	}
 }
 
 func TestConfigShow(t *testing.T) {

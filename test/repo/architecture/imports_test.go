@@ -45,6 +45,7 @@ var importRules = []importRule{
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
+	{folder: "internal/pluginsettings", ours: []string{"sdk"}},
 	{folder: "plugins/console/internal/backend", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",
 		"internal/deploy/api", "internal/deploy/client", "internal/expression", "internal/mqtt/topic",
