@@ -196,6 +196,12 @@ func (e *Engine) OfflineEncrypted(n Name) (store string, ok bool) {
 	return store, ok
 }
 
+// OfflineEncryptedStores returns the stores that OfflineEncrypted can name, sorted. Internal use: only the server's
+// health check needs it.
+func (e *Engine) OfflineEncryptedStores() []string {
+	return slices.Compact(slices.Sorted(maps.Values(e.offlineHashes)))
+}
+
 // StaleReplica reports whether the configured stores have only a stale copy of a replica, which must not be opened. It
 // returns the name of the store with the current one.
 func (e *Engine) StaleReplica(id [15]byte) (store string, ok bool) {
@@ -221,7 +227,7 @@ func (e *Engine) findOffline(stores []string) {
 		}
 		if kind, account, stream, ok := layout.ParseLabel(label); ok {
 			e.offline = append(e.offline, OfflineStream{Name{kind, account, stream}, store})
-		} else if label != "" {
+		} else if len(label) == 2*sha256.Size { // a LabelHash
 			e.offlineHashes[label] = store
 		}
 	})

@@ -46,6 +46,10 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 	for _, a := range js.sortedAccounts() {
 		issues = append(issues, a.health("", "")...)
 	}
+	for _, store := range js.Engine.OfflineEncryptedStores() { // no account lists their streams
+		text := "JetStream streams with encrypted names could not be recovered: " + storeNotConfigured(store)
+		issues = append(issues, HealthIssue{Text: text})
+	}
 	return append(issues, js.storageIssues()...)
 }
 

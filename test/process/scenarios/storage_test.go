@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/web"
 )
@@ -263,5 +265,37 @@ func TestMissingStore(t *testing.T) {
 	s.Stop()
 	if out := trellis(t, s.Path(""), "store", "inspect", "-c", "server.conf"); !strings.Contains(out, "store archive\n  offline: it is not configured\n  logs in it: 1") {
 		t.Errorf("inspected\n%s", out)
+	}
+}
+
+func TestAStreamInAMissingSealedStoreFailsTheHealthCheck(t *testing.T) {
+	t.Parallel()
+	const conf = `listen: "127.0.0.1:-1", http: "127.0.0.1:-1"
+jetstream { store_dir: state }
+storage { default: NAME, NAME { driver: file, dir: NAME, seal { key: "hidden-word" } } }
+`
+	start := func(dir, store string) *server.Server {
+		text := strings.ReplaceAll(conf, "NAME", store)
+		return server.Start(t, server.Options{Dir: dir, Config: text, Listen: "none"})
+	}
+	dir := t.TempDir()
+	s := start(dir, "vault")
+	nc := natsgo.Connect(t, s.URL(""))
+	reply, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), time.Minute)
+	if err != nil || strings.Contains(string(reply.Data), `"error"`) {
+		t.Fatalf("create: %v, %v", reply, err)
+	}
+	s.Stop()
+
+	s = start(dir, "other")
+	a := web.Of(s, t).Request(http.MethodGet, "/healthz")
+	if a.Status != http.StatusServiceUnavailable || !strings.Contains(a.Body, "vault") {
+		t.Errorf("without the store: %d %s", a.Status, a.Body)
+	}
+	s.Stop()
+
+	a = web.Of(start(dir, "vault"), t).Request(http.MethodGet, "/healthz")
+	if strings.Contains(a.Body, "could not be recovered") {
+		t.Errorf("with the store: %d %s", a.Status, a.Body)
 	}
 }
