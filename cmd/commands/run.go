@@ -35,7 +35,7 @@ type streams struct {
 func run(ctx context.Context, modules node.Modules, args []string, s streams) int {
 	root := tree(modules)
 	root.Reader, root.Writer, root.ErrWriter = s.in, s.out, s.err
-	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, nestHelp(root, args)...))
+	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, normalize(root, args)...))
 	var wrong *misuse
 	var coded cli.ExitCoder
 	switch {
@@ -64,16 +64,32 @@ func run(ctx context.Context, modules node.Modules, args []string, s streams) in
 	return exitFailed
 }
 
-// nestHelp turns "help GROUP COMMAND" into "GROUP help COMMAND", because the library reads only one word after help.
-func nestHelp(root *cli.Command, args []string) []string {
-	if len(args) < 3 || args[0] != "help" {
+// normalize rewrites the arguments that the library would answer with a misleading error or the wrong help.
+func normalize(root *cli.Command, args []string) []string {
+	switch {
+	case len(args) < 2 || args[len(args)-1] == completing:
 		return args
+	case isUnknown(root, args[0]): // its flags are not the mistake
+		return args[:1]
+	case args[0] != "help":
+		return args
+	case isUnknown(root, args[1]):
+		return args[1:2]
 	}
 	group := root.Command(args[1])
-	if group == nil || group.Command(args[2]) == nil {
+	switch {
+	case len(args) < 3 || group == nil || len(group.Commands) == 0:
 		return args
+	case isUnknown(group, args[2]):
+		return args[1:3]
 	}
-	return []string{args[1], "help", args[2]}
+	return []string{args[1], "help", args[2]} // the library reads only one word after help
+}
+
+// isUnknown reports whether a word is neither a flag, nor a command of the group, nor one that the library adds.
+func isUnknown(group *cli.Command, word string) bool {
+	added := word == "help" || word == "h" || word == "completion"
+	return !added && !strings.HasPrefix(word, "-") && group.Command(word) == nil
 }
 
 // misuse says which command was used in a wrong way.
@@ -119,13 +135,22 @@ func chosen(ctx context.Context, cmd *cli.Command) error {
 	}
 	text := fmt.Sprintf("unrecognized command: %q", word)
 	wrong := &misuse{command: cmd.FullName(), err: errors.New(text)}
-	if near := cli.SuggestCommand(cmd.Commands, word); near != "" {
+	if near := cli.SuggestCommand(cmd.Commands, word); resembles(near, word) {
 		wrong.hint = fmt.Sprintf("Did you mean %q?", near)
 	}
 	if cmd == cmd.Root() && looksLikeFile(word) {
 		wrong.hint = fmt.Sprintf("To start a server with this configuration file, run: %s -c %q", cmd.Name, word)
 	}
 	return wrong
+}
+
+// resembles reports whether a word can be a slip for a name. The library suggests its best match, however poor.
+func resembles(name, word string) bool {
+	const maxSlip = 2 // letters added or left out
+	if name == "" || !strings.EqualFold(name[:1], word[:1]) {
+		return false
+	}
+	return strings.HasPrefix(name, word) || max(len(name), len(word))-min(len(name), len(word)) <= maxSlip
 }
 
 // looksLikeFile reports whether a word has the form of a path, which no command has, or names an existing file.

@@ -42,7 +42,7 @@ func Parse(path string, env Environment) (*option.Value, error) {
 	}
 	tree, err := parseFile(path, env)
 	var value *conf.ValueError
-	if errors.As(err, &value) { // its text has no position
+	if errors.As(err, &value) && value.Pos.File != "" { // its text has no position; a variable's error has its own
 		return nil, fmt.Errorf("%v: %w", value.Pos, err)
 	}
 	if err != nil {

@@ -56,6 +56,9 @@ func TestHelp(t *testing.T) {
 func TestUnknownCommand(t *testing.T) {
 	t.Parallel()
 	run(t, "pasword").expect(t, fails, "trellis: unrecognized command: \"pasword\"\n", `Did you mean "passwd"?`, `Run "trellis --help" for usage`)
+	if r := run(t, "check").expect(t, fails, "unrecognized command"); strings.Contains(r.stderr, "Did you mean") {
+		t.Errorf("a far-fetched suggestion: %s", r.stderr)
+	}
 }
 
 func TestAFileInPlaceOfACommandSuggestsTheFlag(t *testing.T) {
@@ -64,11 +67,14 @@ func TestAFileInPlaceOfACommandSuggestsTheFlag(t *testing.T) {
 		run(t, file).expect(t, fails, `run: trellis -c "`+file+`"`)
 	}
 	run(t, "-t", "server.conf").expect(t, fails, `write: -c "server.conf"`)
+	run(t, "server.conf", "-js").expect(t, fails, `run: trellis -c "server.conf"`)
 }
 
 func TestHelpFindsACommandInItsGroup(t *testing.T) {
 	t.Parallel()
 	run(t, "help", "store", "move").expect(t, succeeds, "trellis store move", "--from")
+	run(t, "help", "stor").expect(t, fails, `Did you mean "store"?`)
+	run(t, "help", "store", "mvoe").expect(t, misused, `Did you mean "move"?`)
 }
 
 func TestWrongUse(t *testing.T) {
