@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -28,7 +29,8 @@ type disk struct {
 	vote        *voteStore
 	positionKey []byte
 	label       string
-	created     bool // load found no usable state
+	created     bool         // load found no usable state
+	setAside    *atomic.Bool // the group's
 }
 
 func (g *Group) newDisk(storeEpoch uint64) *disk {
@@ -43,13 +45,20 @@ func (g *Group) newDisk(storeEpoch uint64) *disk {
 		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), mistakes: g.node.mistakes},
 		positionKey: []byte(prefix + "/position"),
 		label:       g.options.Name + " raft",
+		setAside:    &g.setAside,
 	}
 	d.log.id[copy(d.log.id[:], g.id[:])] = raftLogNumber
 	d.log.reset(&position{})
 	return d
 }
 
-func (d *disk) putPosition(at *position) storage.Op { return putDocument(d.positionKey, at.encode()) }
+// putPosition also stores that the replica stands in for one that is set aside. The catalogue of logs says so too, but
+// forgets it when it is rebuilt.
+func (d *disk) putPosition(at *position) storage.Op {
+	stored := *at
+	stored.setAside = at.index == 0 && d.setAside.Load()
+	return putDocument(d.positionKey, stored.encode())
+}
 
 // resetLog empties the log, and returns the operations that do so in the store.
 func (d *disk) resetLog(at *position, exists bool) []storage.Op {
@@ -106,11 +115,15 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	if v != nil && v.lineage > o.Lineage {
 		return position{}, fmt.Errorf("the store holds lineage %d, which is later than %d", v.lineage, o.Lineage)
 	}
+	if at != nil && at.setAside {
+		g.setAside.Store(true)
+		at.setAside = false
+	}
 	unused := !hasVote && !hasPosition && info == nil || v != nil && v.lineage < o.Lineage
 	if unused || v == nil || v.left || at == nil {
 		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed(g.node.random)
 		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
-		if unused && !o.SetAside && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
+		if unused && !g.setAside.Load() && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
 			fresh.incarnation = o.Incarnation
 			fresh.term = 1
 			start = position{index: foundingIndex, term: 1, members: votersOf(foundingIndex, bootstrap...)}

@@ -94,6 +94,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		wake: make(chan struct{}, 1), commands: make(chan func(*supervisor)), closed: make(chan struct{}),
 		leaderLost: time.Now(),
 	}
+	g.setAside.Store(o.SetAside)
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if err := n.register(g); err != nil {
 		g.cancel()
@@ -111,7 +112,9 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 	g.probation = g.newProbation(d, &at)
 	g.mu.Unlock()
 	g.stored.Store(at.index)
-	g.setAside.Store(o.SetAside && at.index == 0)
+	if at.index > 0 {
+		g.setAside.Store(false)
+	}
 	g.loaded.Store(true)
 	return g, nil
 }

@@ -18,7 +18,7 @@ type position struct {
 	partial    bool // a catch-up has begun to overwrite the state, which only Repairer.KeepPartial can use
 	diverged   bool // see Source.Diverged
 	unloaded   bool // see Status.Unloaded
-	setAside   bool // see Status.SetAside; only in the answer to a probe
+	setAside   bool // see Status.SetAside; set only for the store and in the answer to a probe
 }
 
 // unrelated reports whether the machine's data, if it has any, is not known to be of the group's history.

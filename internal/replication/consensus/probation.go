@@ -26,6 +26,8 @@ const (
 type probation struct {
 	member   Member // no other incarnation is on probation
 	founding bool   // the replica had no entry when it was opened
+	// putBack has the replica's members if it has taken the place of a store that was set aside. It may be a backup.
+	putBack membership
 
 	committed entryID    // the latest entry that any witness has applied
 	members   membership // of that witness
@@ -41,6 +43,7 @@ type witness struct {
 
 	described time.Time // when it last described its replica; zero if it never has
 	last      entryID   // the end of its log; zero unless it can be elected
+	setAside  bool      // see Status.SetAside
 }
 
 // newProbation returns nil for a replica that load has made a new member, which has promised nothing.
@@ -50,7 +53,11 @@ func (g *Group) newProbation(d *disk, at *position) *probation {
 	}
 	self := Member{g.node.server, d.vote.get().incarnation}
 	last, _ := d.log.lastEntry(at)
-	return &probation{member: self, founding: last == foundingIndex, witnesses: make(map[string]*witness)}
+	p := &probation{member: self, founding: last == foundingIndex, witnesses: make(map[string]*witness)}
+	if g.options.SetAside && at.index > 0 {
+		p.putBack = d.log.latest()
+	}
+	return p
 }
 
 // witness returns the record of a server, which is asked from now on.
@@ -74,6 +81,16 @@ func (p *probation) requires(server string) bool {
 func (p *probation) awaitsVoter() bool {
 	for server, w := range p.witnesses {
 		if w.described.IsZero() && p.requires(server) {
+			return true
+		}
+	}
+	return p.awaitsStore()
+}
+
+// awaitsStore reports whether the replica was put back, and a store that is still set aside may have what it lacks.
+func (p *probation) awaitsStore() bool {
+	for server, w := range p.witnesses {
+		if w.setAside && p.putBack.hasVotingServer(server) {
 			return true
 		}
 	}
@@ -147,7 +164,7 @@ func (in *instance) supports(candidate string, last entryID) bool {
 			return false
 		}
 	}
-	return !last.before(p.committed)
+	return !last.before(p.committed) && !p.awaitsStore()
 }
 
 // abstains reports whether the replica must not campaign, because it may have been rolled back.
@@ -256,6 +273,7 @@ func (g *Group) noteDescription(server string, f *frame) {
 	}
 	w := p.witness(server)
 	w.described = time.Now()
+	w.setAside = at.setAside
 	w.last = entryID{}
 	// A log may end with entries that are never committed. Insisting on those is right only if their holder can win.
 	if !at.incomplete && at.members.hasVoter(Member{server, f.from}) {

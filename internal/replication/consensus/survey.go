@@ -21,7 +21,7 @@ const (
 
 // ErrSetAside says why a group that has lost its majority is not rescued automatically.
 var ErrSetAside = errors.New("its latest data may be only in a damaged store that was set aside: " +
-	"put that store back, or give the data up with `trellis cluster rescue`")
+	"put that store back; if it is back already or lost, `trellis cluster rescue` restarts from the best replica")
 
 // SetHolders lists every server that may hold a replica: the wanted ones, and those that have not left yet. Call it on
 // every replica. It turns on the automatic rescue of a group that can never elect a leader again, because most of its
@@ -142,7 +142,10 @@ func (s *supervisor) endSurvey(self Member, holders []holder) {
 		s.survey.verdicts = 0
 		return
 	}
-	if dependsOnSetAside(holders) {
+	s.mu.Lock()
+	awaitsStore := s.probation != nil && s.probation.awaitsStore()
+	s.mu.Unlock()
+	if awaitsStore || dependsOnSetAside(holders) {
 		if !s.survey.refused {
 			s.logger.Error("The group has lost its majority, and is not restarted", "reason", ErrSetAside)
 		}

@@ -209,9 +209,14 @@ func (r *Replica) announceLimits() {
 	_ = r.engine.AnnounceLimits(ctx) // the next change, such as a state check, tries again
 }
 
-// forgetSetAside records that the replica has replaced the one in a store that was set aside, if it has.
+// forgetSetAside records that the replica has replaced the one in a store that was set aside, once it has a state and a
+// leader.
 func (r *Replica) forgetSetAside() {
-	if e, id := r.options.Engine, r.options.ID; e.IsSetAside(id) && !r.group.Status().SetAside {
+	e, id := r.options.Engine, r.options.ID
+	if !e.IsSetAside(id) {
+		return
+	}
+	if status := r.group.Status(); !status.SetAside && status.Leader != "" {
 		e.ForgetSetAside(id)
 	}
 }

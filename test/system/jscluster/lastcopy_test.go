@@ -6,8 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/internal/storemove"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -73,6 +75,72 @@ func testStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
 	app := connect(t, origin, "app")
 	app.publish("S", 6, 6)
 	app.expectMessages("S", 6)
+}
+
+// setMajorityAside leaves S with messages 1 to 5 on n1, and with 1 to 10 only in the stores of n2 and n3, which are set
+// aside. It returns a backup of n2's store with 1 to 5.
+func setMajorityAside(t *testing.T) (c *cluster, backup string) {
+	t.Helper()
+	c, backup = stopWithStream(t), t.TempDir()
+	check(t, os.CopyFS(backup, os.DirFS(storeOf(t, c.Servers[1]))))
+	for _, s := range c.Servers[1:] {
+		s.Start()
+	}
+	app := connect(t, c.Servers[1], "app")
+	app.awaitInfo("S", "a leader", func(info *api.StreamInfo) bool { return info.Cluster.Leader != "" })
+	app.publish("S", 6, 10)
+	for _, s := range c.Servers[1:] {
+		s.Stop()
+		damageCheckpoints(t, storeOf(t, s))
+	}
+	for _, s := range c.Servers {
+		s.Start()
+	}
+	c.Servers[0].Log.Await("The group has lost its majority, and is not restarted")
+	return c, backup
+}
+
+// expectAllTenAfterPuttingBack gives S time to restart too early, and then repairs the stores of some servers.
+func (c *cluster) expectAllTenAfterPuttingBack(servers ...*testcluster.Server) {
+	c.t.Helper()
+	time.Sleep(time.Minute)
+	for _, s := range servers {
+		s.Stop()
+		repairAndPutBack(c.t, storeOf(c.t, s))
+		s.Start()
+	}
+	c.awaitHealthy()
+	connect(c.t, c.Servers[0], "app").expectMessages("S", 10)
+}
+
+func TestStreamGoesOnWaitingForItsStoresWhenTheirCataloguesAreLost(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, _ := setMajorityAside(t)
+		for _, s := range c.Servers[1:] {
+			s.Stop()
+			check(t, os.Remove(filepath.Join(storeOf(t, s), "trellis.catalogue")))
+			s.Start()
+		}
+		c.expectAllTenAfterPuttingBack(c.Servers[1:]...)
+	})
+}
+
+func TestBackupElectsNoLeaderWhileAnotherStoreIsSetAside(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, backup := setMajorityAside(t)
+		restored := c.Servers[1]
+		restored.Stop()
+		dir := storeOf(t, restored)
+		for _, name := range storeFiles {
+			check(t, os.RemoveAll(filepath.Join(dir, name)))
+			check(t, os.Rename(filepath.Join(backup, name), filepath.Join(dir, name)))
+		}
+		restored.Start()
+		time.Sleep(time.Minute)
+		restored.Stop() // the next start must remember
+		restored.Start()
+		c.expectAllTenAfterPuttingBack(c.Servers[2])
+	})
 }
 
 func repairAndPutBack(t *testing.T, dir string) {

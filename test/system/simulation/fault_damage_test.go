@@ -94,9 +94,11 @@ func damageStore(w *world, d dice) {
 		return
 	}
 	var end func()
+	var scaling bool
 	victims, store := w.servers, cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
 	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
+		scaling = w.inProgress("scale")
 		// Putting the files back would destroy a stream that has entered the new stores.
 		entering := slices.ContainsFunc([]string{"move store", "store move", "create, delete"}, w.inProgress)
 		if d.chance(0.7) || entering {
@@ -125,6 +127,12 @@ func damageStore(w *world, d dice) {
 		intact[s].writeTo(filepath.Join(s.dir, store))
 		s.repair(store)
 	})
+	// A replica that had copied nothing yet cannot be told from an old backup, so the health check asks for a rescue.
+	// The ledger excuses no loss for it.
+	if scaling && retry(20*time.Second, w.healthy) != nil {
+		out, err := w.command(victims[0], "cluster", "rescue", "--yes")
+		w.logf("the rescue after putting the store back: %s %v", out, err)
+	}
 	w.await("the recovery from a damaged store", w.healthy)
 }
 
