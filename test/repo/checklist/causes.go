@@ -18,20 +18,25 @@ var causeLine = regexp.MustCompile(`^(\s+\w+\.go:\d+: |panic: )`)
 func printCauses(paths []string, w io.Writer) error {
 	var races firstRace
 	for _, path := range paths {
-		causes := make(map[string][]string) // by package and test
+		causes := make(map[string][]string)   // by package and test
+		timeouts := make(map[string]*timeout) // by package
 		err := eachEvent(path, func(e event) {
-			key := strings.TrimPrefix(e.Package, modulePrefix) + " " + e.Test
+			pkg := strings.TrimPrefix(e.Package, modulePrefix)
+			key := pkg + " " + e.Test
 			switch {
+			case e.Action == "output" && startsTimeout(e.Output):
+				timeouts[pkg] = new(timeout)
+			case e.Action == "output" && timeouts[pkg] != nil:
+				timeouts[pkg].read(e.Output)
+			case e.Action == "fail" && e.Test == "" && timeouts[pkg] != nil:
+				timeouts[pkg].print(w, pkg, causes)
 			case e.Action == "output" && causeLine.MatchString(e.Output):
 				causes[key] = append(causes[key], strings.TrimSpace(e.Output))
 			case e.Action == "output":
 				races.read(e.Package, e.Output)
 			case e.Action == "fail" && len(causes[key]) > 0:
-				lines := causes[key]
 				fmt.Fprintf(w, "%s (%.0f s)\n", key, e.Elapsed)
-				for _, line := range lines[max(len(lines)-maxCauses, 0):] {
-					fmt.Fprintf(w, "    %.300s\n", line)
-				}
+				printLast(w, causes[key])
 			}
 		})
 		if err != nil {
@@ -40,6 +45,12 @@ func printCauses(paths []string, w io.Writer) error {
 	}
 	_, err := io.WriteString(w, strings.Join(races.lines, ""))
 	return err
+}
+
+func printLast(w io.Writer, messages []string) {
+	for _, line := range messages[max(len(messages)-maxCauses, 0):] {
+		fmt.Fprintf(w, "    %.300s\n", line)
+	}
 }
 
 // maxRaceFrames is the number of frames that is printed for each access of a data race.

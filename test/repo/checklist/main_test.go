@@ -23,6 +23,7 @@ func TestReports(t *testing.T) {
 		{"failures", []string{"-failures", "testdata/first.json,testdata/second.json"}, 1},
 		{"causes", []string{"-causes", "testdata/first.json,testdata/logged.json"}, 0},
 		{"race", []string{"-causes", "testdata/raced.json"}, 0},
+		{"timeout", []string{"-causes", "testdata/hung.json"}, 0},
 		{"slowest", []string{"-slowest", "testdata/timed.json"}, 0},
 		{"no-failures", []string{"-failures", "testdata/second.json"}, 0},
 	} {
