@@ -13,7 +13,7 @@ import (
 // runTool runs a program in a folder, and fails the test if the program does.
 func runTool(t *testing.T, dir, program string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd := server.Command(t, program, args...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s %q: %v\n%s", filepath.Base(program), args, err, out)

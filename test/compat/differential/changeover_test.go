@@ -378,7 +378,7 @@ func TestAStreamGoesBackToNATSServerByBackup(t *testing.T) {
 	s := smallSite(t, "")
 	run := func(on *server.Server, args ...string) {
 		args = append([]string{"--no-context", "-s", on.URL("shop:p"), "stream"}, args...)
-		if output, err := exec.CommandContext(t.Context(), cli, args...).CombinedOutput(); err != nil {
+		if output, err := server.Command(t, cli, args...).CombinedOutput(); err != nil {
 			t.Fatalf("nats %v: %v\n%s", args, err, output)
 		}
 	}
@@ -441,6 +441,9 @@ func TestChangeoverSurvivesKills(t *testing.T) {
 	for wait := time.Millisecond; ; wait += wait/4 + time.Millisecond {
 		run := server.Launch(t, s.options(server.Binary(t)))
 		run.WaitFor("of nats-server")
+		if wait > server.Patience {
+			t.Fatalf("the import does not finish; the last start has logged:\n%s", run.Stderr())
+		}
 		<-time.After(wait) // no condition is awaited: this picks the moment of the crash
 		run.Kill()
 		if strings.Contains(run.Stderr(), "needed only to go back") {

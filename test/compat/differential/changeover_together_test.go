@@ -252,6 +252,14 @@ func testKilledServers(t *testing.T, sites []*site) {
 	finished := func(s *server.Server) bool { return strings.Contains(s.Stderr(), importIsDone) }
 	random := rand.New(rand.NewPCG(1, 2))
 	for wait := 20 * time.Millisecond; !slices.ContainsFunc(servers, finished); wait += wait / 4 {
+		if wait > server.Patience {
+			for i, s := range servers {
+				log := s.Log()
+				t.Errorf("the import does not finish; n%d has last logged %q", i, log[len(log)-1].Text)
+				t.Log(s.Stderr())
+			}
+			t.FailNow()
+		}
 		<-time.After(wait) // no condition is awaited: this picks the moment of the crash
 		i := random.IntN(len(servers))
 		if !slices.ContainsFunc(servers, finished) {

@@ -29,7 +29,7 @@ type background struct {
 }
 
 func startMigration(t *testing.T, command string, flags []string) *background {
-	b := &background{t, migrateCommand(t.Context(), t, command, flags), filepath.Join(t.TempDir(), "output")}
+	b := &background{t, migrateCommand(t, command, flags), filepath.Join(t.TempDir(), "output")}
 	file, err := os.Create(b.output)
 	if err != nil {
 		t.Fatal(err)

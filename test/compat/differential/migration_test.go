@@ -2,7 +2,6 @@ package differential
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -61,8 +60,8 @@ func (m move) minor() (minor int) {
 	return minor
 }
 
-func migrateCommand(ctx context.Context, t *testing.T, command string, flags []string) *exec.Cmd {
-	return exec.CommandContext(ctx, server.Binary(t), append(strings.Fields("migrate "+command), flags...)...)
+func migrateCommand(t *testing.T, command string, flags []string) *exec.Cmd {
+	return server.Command(t, server.Binary(t), append(strings.Fields("migrate "+command), flags...)...)
 }
 
 // migrate runs the command, and requires an exit code and some texts in its output.
@@ -73,9 +72,7 @@ func migrate(t *testing.T, command string, flags []string, code int, texts ...st
 
 func migrateWith(t *testing.T, input, command string, flags []string, code int, texts ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*server.Patience)
-	defer cancel()
-	cmd := migrateCommand(ctx, t, command, flags)
+	cmd := migrateCommand(t, command, flags)
 	cmd.Stdin = strings.NewReader(input)
 	output, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code {
@@ -406,9 +403,12 @@ func requireMQTTState(t *testing.T, s *server.Server) {
 	releaser.Subscribe("r", 0)
 	releaser.Receive("r", "retained")
 	device.Send(mqtt.Packet{Type: mqtt.PUBREL, ID: 7})
-	for p := device.Next(); p.Payload != "held"; {
-		p = device.Next()
-	}
+	eventually(t, func() error {
+		if p := device.Next(); p.Payload != "held" {
+			return fmt.Errorf("got %v, want the released message", p)
+		}
+		return nil
+	})
 }
 
 func TestMigrationPage(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"io"
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -15,7 +14,7 @@ func TestMigrationFromTrellisAccountsForTransforms(t *testing.T) {
 	t.Parallel()
 	m := newMove(t, server.Binary(t), "deployments { accounts: [SHOP] }\n")
 	deploy := func(s *server.Server, hook, subjects, name string) {
-		output, err := exec.CommandContext(t.Context(), server.Binary(t), "plugin", "deploy", "-s", s.URL("shop:p"),
+		output, err := server.Command(t, server.Binary(t), "plugin", "deploy", "-s", s.URL("shop:p"),
 			"--on", hook, "--subjects", subjects, "--config", `{"members":["card"]}`,
 			name, "examples/guests/redact/redact.wasm").CombinedOutput()
 		if err != nil {

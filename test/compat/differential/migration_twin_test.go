@@ -164,7 +164,7 @@ func (w *twins) migrate(command string) {
 	flags := []string{"--from", w.url(w.targets[1].server), "--to", w.url(w.new)}
 	for remedied := make(map[string]bool); ; {
 		w.record("migrate %s", command)
-		output, err := migrateCommand(w.t.Context(), w.t, command, flags).CombinedOutput()
+		output, err := migrateCommand(w.t, command, flags).CombinedOutput()
 		if err == nil && !strings.Contains(string(output), "may not stay as a rollback needs it") {
 			return
 		}

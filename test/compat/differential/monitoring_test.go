@@ -72,7 +72,7 @@ func startMonitored(t *testing.T, program string, more func(i int) string) *moni
 }
 
 func getPage(url string) (string, error) {
-	response, err := http.Get(url)
+	response, err := (&http.Client{Timeout: server.Patience}).Get(url)
 	if err != nil {
 		return "", err
 	}
@@ -120,7 +120,7 @@ func (c *monitored) awaitVerdict(t *testing.T, when, command string, want int) {
 	words := strings.Fields(command)
 	args := slices.Concat([]string{"--no-context", "-s", c.servers[0].URL(words[0] + ":p"), "server", "check"}, words[1:])
 	eventually(t, func() error {
-		check := exec.Command("nats", args...)
+		check := server.Command(t, "nats", args...)
 		out, err := check.CombinedOutput()
 		if got := check.ProcessState.ExitCode(); got != want {
 			return fmt.Errorf("%s, %s: verdict %d (%v), want %d:\n%s", when, command, got, err, want, out)
@@ -164,7 +164,7 @@ func TestServerChecksGiveTheSameVerdicts(t *testing.T) {
 // startExporter runs prometheus-nats-exporter with all collectors, and returns the URL of its metrics.
 func startExporter(t *testing.T, site string) string {
 	t.Helper()
-	build := exec.Command("go", "-C", "test/compat/differential", "tool", "-n", "prometheus-nats-exporter")
+	build := server.Command(t, "go", "-C", "test/compat/differential", "tool", "-n", "prometheus-nats-exporter")
 	path, err := build.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		t.Fatalf("building the exporter: %v\n%s", err, exit.Stderr)

@@ -135,6 +135,9 @@ func (r *run) agreeOnConsumers(requests []request) []any {
 		if attempt < 3 { // it counts in the background
 			continue
 		}
+		if attempt > 10 {
+			r.fail(fmt.Errorf("deleting them does not end the wrong counts of %v", r.state.corrupted))
+		}
 		for path := range r.state.corrupted {
 			r.send(r.account, api("consumer delete", "CONSUMER.DELETE."+path, nil))
 		}
