@@ -51,6 +51,10 @@ func TestMixedLeafResumesMQTTSessions(t *testing.T) {
 	})
 }
 
+// keepHeldMessages is for a remote of nats-server that has its own MQTT streams. It would also send each held QoS 2
+// message to the hub's stream, take the sequence of whichever answers first, and fail to delete that from its own.
+const keepHeldMessages = `deny_exports: "$MQTT.qos2.in.>"`
+
 // nats-server names a QoS 2 message by a sequence of its own domain, which repeats in the next one.
 func TestMixedLeavesWithDomainsCompleteQoS2(t *testing.T) {
 	t.Parallel()
@@ -58,7 +62,8 @@ func TestMixedLeavesWithDomainsCompleteQoS2(t *testing.T) {
 	hub, address := startHub(t, server.Binary(t), fmt.Sprintf(config, "hub"), "")
 	servers := []*server.Server{hub}
 	for _, name := range []string{"one", "two"} {
-		servers = append(servers, startSpoke(t, referenceBinary, fmt.Sprintf(config, name), "nats://"+address, ""))
+		spoke := startSpoke(t, referenceBinary, fmt.Sprintf(config, name), "nats://"+address, keepHeldMessages)
+		servers = append(servers, spoke)
 	}
 	var publishers, subscribers []*mqtt.Client
 	for i, s := range servers {
@@ -100,7 +105,7 @@ func TestMixedLeafKeepsMQTTPermissionsAndImports(t *testing.T) {
 				{user: b, password: pw}
 				{user: leaf, password: pw, permissions: { publish: {deny: "t.up"}, subscribe: {deny: "t.down"} }} ] }
 		}`, "")
-	spoke := startSpoke(t, referenceBinary, fmt.Sprintf(config, "spoke"), "nats://leaf:pw@"+address, "")
+	spoke := startSpoke(t, referenceBinary, fmt.Sprintf(config, "spoke"), "nats://leaf:pw@"+address, keepHeldMessages)
 	open := func(s *server.Server) *mqtt.Client { return mqtt.Open(t, mqtt.Addr(s), 4, mqtt.Connect{}) }
 	for topic, way := range map[string][2]*server.Server{"t/up": {spoke, hub}, "t/down": {hub, spoke}} {
 		publisher, subscriber := open(way[0]), open(way[1])
