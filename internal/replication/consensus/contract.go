@@ -137,7 +137,7 @@ type GroupOptions struct {
 	HasData bool
 	// SetAside says that this server's last replica is in a damaged store that was set aside. Until the new one has
 	// caught up, the group is not rescued automatically if that could lose a committed step. A replica that has a state
-	// was put back, perhaps from a backup: it abstains while another voter's store is set aside.
+	// was put back, perhaps from a backup: see Status.AwaitedStores.
 	SetAside bool
 	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
 	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.

@@ -163,7 +163,9 @@ func TestDocumentsRoundTrip(t *testing.T) {
 		} {
 			*n = rapid.Uint64().Draw(t, "number")
 		}
-		for _, flag := range []*bool{&at.incomplete, &at.partial, &at.diverged, &at.setAside, &at.unloaded, &v.left} {
+		for _, flag := range []*bool{
+			&at.incomplete, &at.partial, &at.diverged, &at.setAside, &at.unloaded, &at.putBack, &v.left,
+		} {
 			*flag = rapid.Bool().Draw(t, "flag")
 		}
 		if got, err := decodePosition(at.encode()); err != nil || !reflect.DeepEqual(got, at) {

@@ -19,6 +19,7 @@ type position struct {
 	diverged   bool // see Source.Diverged
 	unloaded   bool // see Status.Unloaded
 	setAside   bool // see Status.SetAside; set only for the store and in the answer to a probe
+	putBack    bool // see probation.putBack; only in the answer to a probe
 }
 
 // unrelated reports whether the machine's data, if it has any, is not known to be of the group's history.
@@ -30,7 +31,7 @@ func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
 func (p *position) encode() []byte {
 	e := make(encoder, 0, 32+48*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
 	e = e.uint(p.leaderEpoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
-	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0, p.setAside, p.unloaded)
+	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0, p.setAside, p.unloaded, p.putBack)
 	e = e.uint(p.members.index).membership(p.members)
 	if len(p.confirmed) > 0 {
 		e = e.confirmations(p.confirmed)
@@ -44,7 +45,7 @@ func decodePosition(data []byte) (position, error) {
 		index: d.uint(), term: d.uint(), leaderEpoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
 	}
 	var hasConfirmed bool
-	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed, &p.setAside, &p.unloaded)
+	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed, &p.setAside, &p.unloaded, &p.putBack)
 	index := d.uint()
 	p.members = d.membership()
 	p.members.index = index

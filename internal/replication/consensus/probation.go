@@ -1,8 +1,10 @@
 package consensus
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -84,17 +86,25 @@ func (p *probation) awaitsVoter() bool {
 			return true
 		}
 	}
-	return p.awaitsStore()
+	return len(p.awaitedStores()) > 0
 }
 
-// awaitsStore reports whether the replica was put back, and a store that is still set aside may have what it lacks.
-func (p *probation) awaitsStore() bool {
-	for server, w := range p.witnesses {
-		if w.setAside && p.putBack.hasVotingServer(server) {
-			return true
+// awaitedStores returns, for a replica that was put back, the voters that may have what it lacks: they have not
+// answered, or their stores are still set aside.
+func (p *probation) awaitedStores() (servers []string) {
+	for _, m := range p.putBack.list {
+		w := p.witnesses[m.Server]
+		if m.voter && m.Server != p.member.Server && (w == nil || w.described.IsZero() || w.setAside) {
+			servers = append(servers, m.Server)
 		}
 	}
-	return false
+	return servers
+}
+
+// WaitForStores describes the wait of a replica whose [Status.AwaitedStores] is not empty.
+func WaitForStores(servers []string) error {
+	return fmt.Errorf("its store was put back and may be a backup, so it waits for the stores of %s; if they are "+
+		"lost, run `trellis cluster rescue`", strings.Join(servers, ", "))
 }
 
 // awaits reports whether the replica must abstain until a server has answered.
@@ -164,7 +174,7 @@ func (in *instance) supports(candidate string, last entryID) bool {
 			return false
 		}
 	}
-	return !last.before(p.committed) && !p.awaitsStore()
+	return !last.before(p.committed) && len(p.awaitedStores()) == 0
 }
 
 // abstains reports whether the replica must not campaign, because it may have been rolled back.
@@ -201,7 +211,12 @@ func (s *supervisor) superviseProbation(in *instance) (needsTick bool) {
 			due = append(due, server)
 		}
 	}
+	stores, leaderless := s.probation.awaitedStores(), now.Sub(s.leaderLost)
 	s.mu.Unlock()
+	if len(stores) > 0 && !hasLeader && !s.awaitedStores && leaderless > refusalWait {
+		s.awaitedStores = true
+		s.logger.Warn("Replica does not vote", "reason", WaitForStores(stores))
+	}
 	for _, server := range due {
 		probe := s.describe(in.disk) // so that a server that is on probation too need not ask back
 		probe.kind = kindProbe

@@ -24,6 +24,8 @@ type Status struct {
 	Unverified error
 	// SetAside is GroupOptions.SetAside, until the replica has caught up or was rescued.
 	SetAside bool
+	// AwaitedStores are the servers without whose replicas this one does not vote, since its own store was put back.
+	AwaitedStores []string
 	// Unloaded is set while the replica catches up only because of Group.ReportUnloaded, also after a restart.
 	Unloaded bool
 
@@ -70,6 +72,9 @@ func (g *Group) Status() Status {
 	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
 	s.Unverified = g.unverifiedLocked()
 	s.SetAside = g.setAside.Load()
+	if g.probation != nil {
+		s.AwaitedStores = g.probation.awaitedStores()
+	}
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
 	}

@@ -41,6 +41,7 @@ type supervisor struct {
 
 	noRoomLogged   time.Time
 	awaitedWitness bool // at the last inspection; see probation
+	awaitedStores  bool // and has logged that; see probation.awaitedStores
 
 	recovery recovery
 	catchUp  catchUp

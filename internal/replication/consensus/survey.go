@@ -104,6 +104,9 @@ func (g *Group) describe(d *disk) *frame {
 	at.confirmed = g.confirmations()
 	at.incomplete = at.incomplete || d.writer.failure() != nil
 	at.setAside = g.setAside.Load()
+	g.mu.Lock()
+	at.putBack = g.probation != nil && g.probation.putBack.voters() > 0
+	g.mu.Unlock()
 	f.position = at.encode()
 	return f
 }
@@ -142,10 +145,7 @@ func (s *supervisor) endSurvey(self Member, holders []holder) {
 		s.survey.verdicts = 0
 		return
 	}
-	s.mu.Lock()
-	awaitsStore := s.probation != nil && s.probation.awaitsStore()
-	s.mu.Unlock()
-	if awaitsStore || dependsOnSetAside(holders) {
+	if dependsOnSetAside(holders) {
 		if !s.survey.refused {
 			s.logger.Error("The group has lost its majority, and is not restarted", "reason", ErrSetAside)
 		}
@@ -230,13 +230,15 @@ func bestHolder(holders []holder, keepsPartial bool) string {
 }
 
 // dependsOnSetAside reports whether a store that was set aside may hold committed steps that none of the sorted holders
-// has. That is ruled out only if every majority includes a voter that has kept its state.
+// has. That is ruled out only if every majority includes a voter that has kept its state, and was not put back.
 func dependsOnSetAside(holders []holder) bool {
 	if !slices.ContainsFunc(holders, func(h holder) bool { return h.position.setAside }) {
 		return false
 	}
 	lost := func(m Member) bool {
-		return !slices.ContainsFunc(holders, func(h holder) bool { return h.Member == m && h.hasState() })
+		return !slices.ContainsFunc(holders, func(h holder) bool {
+			return h.Member == m && h.hasState() && !h.position.putBack
+		})
 	}
 	members := holders[0].position.members
 	return members.voters() == 0 || members.hasQuorum(lost)

@@ -44,6 +44,8 @@ func (c *Copy) Health() error {
 		return status.Err
 	case status.SetAside && status.Leader == "":
 		return fmt.Errorf("it has no leader, and unless other servers return, %w", consensus.ErrSetAside)
+	case len(status.AwaitedStores) > 0 && status.Leader == "":
+		return fmt.Errorf("it has no leader: %w", consensus.WaitForStores(status.AwaitedStores))
 	case status.CatchingUp:
 		if err := r.Stream().Unavailable(); err != nil {
 			return fmt.Errorf("it is catching up: %w; if no replica can ever lead, run `trellis cluster rescue`", err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/storemove"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -77,18 +76,22 @@ func testStreamWaitsForItsOnlyCopyInAStoreThatWasSetAside(t *testing.T) {
 	app.expectMessages("S", 6)
 }
 
-// setMajorityAside leaves S with messages 1 to 5 on n1, and with 1 to 10 only in the stores of n2 and n3, which are set
-// aside. It returns a backup of n2's store with 1 to 5.
-func setMajorityAside(t *testing.T) (c *cluster, backup string) {
+// setMajorityAside leaves S with messages 1 to 7 on n1, and with 1 to 10 only in the stores of the other servers, which
+// are set aside. It returns a backup of n2's store with 1 to 5.
+func setMajorityAside(t *testing.T, servers int) (c *cluster, backup string) {
 	t.Helper()
-	c, backup = stopWithStream(t), t.TempDir()
+	c, backup = startCluster(t, servers), t.TempDir()
+	app, sys := connect(t, c.Servers[2], "app"), connect(t, c.Servers[2], "sys")
+	app.create("S", servers, "")
+	app.publish("S", 1, 5)
+	sys.awaitStored(c.Servers[1], 1, 5)
+	c.Servers[1].Stop()
 	check(t, os.CopyFS(backup, os.DirFS(storeOf(t, c.Servers[1]))))
-	for _, s := range c.Servers[1:] {
-		s.Start()
-	}
-	app := connect(t, c.Servers[1], "app")
-	app.awaitInfo("S", "a leader", func(info *api.StreamInfo) bool { return info.Cluster.Leader != "" })
-	app.publish("S", 6, 10)
+	c.Servers[1].Start()
+	app.publish("S", 6, 7)
+	sys.awaitStored(c.Servers[0], 1, 7)
+	c.Servers[0].Stop()
+	app.publish("S", 8, 10)
 	for _, s := range c.Servers[1:] {
 		s.Stop()
 		damageCheckpoints(t, storeOf(t, s))
@@ -115,7 +118,7 @@ func (c *cluster) expectAllTenAfterPuttingBack(servers ...*testcluster.Server) {
 
 func TestStreamGoesOnWaitingForItsStoresWhenTheirCataloguesAreLost(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		c, _ := setMajorityAside(t)
+		c, _ := setMajorityAside(t, 3)
 		for _, s := range c.Servers[1:] {
 			s.Stop()
 			check(t, os.Remove(filepath.Join(storeOf(t, s), "trellis.catalogue")))
@@ -125,21 +128,43 @@ func TestStreamGoesOnWaitingForItsStoresWhenTheirCataloguesAreLost(t *testing.T)
 	})
 }
 
+// putBackupBack restarts a server with a backup in place of its store.
+func putBackupBack(t *testing.T, s *testcluster.Server, backup string) {
+	t.Helper()
+	s.Stop()
+	dir := storeOf(t, s)
+	for _, name := range storeFiles {
+		check(t, os.RemoveAll(filepath.Join(dir, name)))
+		check(t, os.Rename(filepath.Join(backup, name), filepath.Join(dir, name)))
+	}
+	s.Start()
+}
+
 func TestBackupElectsNoLeaderWhileAnotherStoreIsSetAside(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		c, backup := setMajorityAside(t)
-		restored := c.Servers[1]
-		restored.Stop()
-		dir := storeOf(t, restored)
-		for _, name := range storeFiles {
-			check(t, os.RemoveAll(filepath.Join(dir, name)))
-			check(t, os.Rename(filepath.Join(backup, name), filepath.Join(dir, name)))
-		}
-		restored.Start()
+		c, backup := setMajorityAside(t, 3)
+		restored, other := c.Servers[1], c.Servers[2]
+		putBackupBack(t, restored, backup)
 		time.Sleep(time.Minute)
-		restored.Stop() // the next start must remember
+		other.Stop()
+		restored.Stop() // the next start must remember, and gets no answer
 		restored.Start()
-		c.expectAllTenAfterPuttingBack(c.Servers[2])
+		const reason = "waits for the stores of n3"
+		restored.Log.Await(reason)
+		time.Sleep(time.Minute)
+		if h := connect(t, restored, "sys").healthz(restored); !strings.Contains(h.Error, reason) {
+			t.Errorf("the health check says %q", h.Error)
+		}
+		other.Start()
+		c.expectAllTenAfterPuttingBack(other)
+	})
+}
+
+func TestBackupDoesNotLetALaggingReplicaRestartItsGroup(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, backup := setMajorityAside(t, 4)
+		putBackupBack(t, c.Servers[1], backup)
+		c.expectAllTenAfterPuttingBack(c.Servers[2:]...)
 	})
 }
 
