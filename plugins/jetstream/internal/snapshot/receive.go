@@ -86,8 +86,23 @@ func (r *Receiver) Run(ctx context.Context, restore RestoreFunc) {
 	}
 }
 
-func (r *Receiver) armTimeout() {
-	r.env.Wheel.Arm(&r.timer, chunkTimeout, func(time.Time) { r.abandon() })
+func (r *Receiver) armTimeout() { r.env.Wheel.Arm(&r.timer, chunkTimeout, r.expire) }
+
+// expire stops receiving. The service stays open for a chunk that arrives at this moment, because the nats CLI waits an
+// hour for the response to the last one.
+func (r *Receiver) expire(time.Time) {
+	_ = r.service.Unsubscribe(r.env.Account, r.Subject, "") // fails only if the account is gone
+	_ = r.writer.CloseWithError(errAbandoned)               // never fails
+	r.env.Wheel.Arm(&r.timer, chunkTimeout, r.closeWhenIdle)
+}
+
+// closeWhenIdle closes the service once it has answered every chunk.
+func (r *Receiver) closeWhenIdle(time.Time) {
+	if r.service.Target().Pending() > 0 {
+		r.env.Wheel.Arm(&r.timer, chunkTimeout, r.closeWhenIdle)
+		return
+	}
+	r.service.Close()
 }
 
 // abandon stops receiving. The client gets no response.
