@@ -90,9 +90,15 @@ func (c *mqttClient) check(doing string, err error) {
 	}
 }
 
+// send writes a packet, and begins the wait for its response.
 func (c *mqttClient) send(first byte, parts ...[]byte) {
-	body := slices.Concat(parts...)
 	c.check("setting a deadline", c.conn.SetDeadline(time.Now().Add(mqttTimeout)))
+	c.write(first, parts...)
+}
+
+// write keeps the deadline, so that acknowledging retransmissions cannot prolong a wait for ever.
+func (c *mqttClient) write(first byte, parts ...[]byte) {
+	body := slices.Concat(parts...)
 	_, err := c.conn.Write(append(binary.AppendUvarint([]byte{first}, uint64(len(body))), body...))
 	c.check("writing", err)
 }
@@ -111,7 +117,7 @@ func (c *mqttClient) read(waitingFor string) (kind byte, body []byte) {
 		c.accept(first, body)
 	case mqttPubRel:
 		delete(c.unreleased, string(body))
-		c.send(mqttPubComp<<4, body)
+		c.write(mqttPubComp<<4, body)
 	}
 	return first >> 4, body
 }
@@ -121,10 +127,10 @@ func (c *mqttClient) accept(first byte, body []byte) {
 	topic, payload := body[2:end], body[end:]
 	switch qos {
 	case 1:
-		c.send(mqttPubAck<<4, payload[:2])
+		c.write(mqttPubAck<<4, payload[:2])
 	case 2:
 		c.unreleased[string(payload[:2])] = true
-		c.send(mqttPubRec<<4, payload[:2])
+		c.write(mqttPubRec<<4, payload[:2])
 	}
 	if qos > 0 {
 		payload = payload[2:]
