@@ -257,11 +257,21 @@ func (b *bootstrap) handlePromise(ctx context.Context, from string, body []byte)
 	if err := b.checkMayFound(); err != nil {
 		return nil, err
 	}
+	// Requests are handled in any order, so only the proposer knows whether this one replaces the promised one.
+	var withdrawn ID
+	if held := b.currentIdentity().Promise; held.Cluster != (ID{}) {
+		over, err := b.isWithdrawn(ctx, held)
+		if err != nil {
+			return nil, err
+		}
+		if over {
+			withdrawn = held.Cluster
+		}
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	// A proposer has one proposal at a time, so its new one withdraws its last.
 	id := b.currentIdentity()
-	free := id.Promise.Cluster == ID{} || id.Promise.Founders[0].Server == from
+	free := id.Promise.Cluster == ID{} || id.Promise.Cluster == withdrawn
 	if id.Cluster != (ID{}) || b.pending != (ID{}) || !free || b.ctx.Err() != nil {
 		return nil, fmt.Errorf("server %q takes part in another cluster", b.name)
 	}
@@ -283,18 +293,27 @@ func (b *bootstrap) handleProposal(_ context.Context, _ string, body []byte) ([]
 	return []byte(proposalWithdrawn), nil
 }
 
-// checkPromise drops a promise whose proposal was withdrawn.
-func (b *bootstrap) checkPromise(ctx context.Context, p proposal) error {
+// isWithdrawn asks the proposer whether it has withdrawn a proposal, which is final.
+func (b *bootstrap) isWithdrawn(ctx context.Context, p proposal) (bool, error) {
 	proposer := p.Founders[0].Server
 	calling, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 	defer cancel()
 	answer, err := b.network.Call(calling, proposer, proposalMethod, []byte(p.Cluster.String()))
 	if err != nil {
-		return fmt.Errorf("server %q has proposed a cluster, and does not answer: %w", proposer, err)
+		return false, fmt.Errorf("server %q has proposed a cluster, and does not answer: %w", proposer, err)
+	}
+	return string(answer) == proposalWithdrawn, nil
+}
+
+// checkPromise drops a promise whose proposal was withdrawn.
+func (b *bootstrap) checkPromise(ctx context.Context, p proposal) error {
+	withdrawn, err := b.isWithdrawn(ctx, p)
+	if err != nil {
+		return err
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if string(answer) == proposalWithdrawn && b.currentIdentity().Promise.Cluster == p.Cluster {
+	if withdrawn && b.currentIdentity().Promise.Cluster == p.Cluster {
 		return b.saveIdentity(ctx, identity{})
 	}
 	return nil

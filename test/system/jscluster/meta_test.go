@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -102,6 +103,38 @@ func testServersThatStartApartFoundOneCluster(t *testing.T) {
 	if founded != 1 || joined != 2 {
 		t.Errorf("%d servers have founded a cluster, and %d have joined one", founded, joined)
 	}
+}
+
+// A proposal that gets no answer for three seconds is followed by another, and the founders then receive both at once.
+func TestClusterIsFoundedAfterAStallOfItsProposer(t *testing.T) {
+	const latency = 50 * time.Millisecond
+	for delay := time.Duration(0); delay <= 4*latency; delay += latency / 2 { // some stall holds the proposal back
+		t.Run(delay.String(), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) { testStallOfProposer(t, latency, delay) })
+		})
+	}
+}
+
+func testStallOfProposer(t *testing.T, latency, delay time.Duration) {
+	c := reserveMeta(t, "", "", "")
+	proposer := c.Servers[0]
+	links := []*vnet.Link{c.Link(proposer, c.Servers[1]), c.Link(proposer, c.Servers[2])}
+	for _, link := range links {
+		link.SetLatency(latency)
+	}
+	for _, s := range c.Servers {
+		s.Start()
+	}
+	c.await("the proposer is linked", func() bool { return len(proposer.Replication().Transport.Peers()) == 2 })
+	time.Sleep(delay)
+	for _, link := range links {
+		link.Stall()
+	}
+	time.Sleep(3500 * time.Millisecond)
+	for _, link := range links {
+		link.Heal()
+	}
+	c.settle(c.Servers...)
 }
 
 func TestMajorityBootstrapsAndTheRestJoinsLater(t *testing.T) {
