@@ -52,9 +52,10 @@ type bootstrap struct {
 	topology func() Topology
 	started  time.Time
 	reported time.Time // when the log last said what is missing
+	accepted *proposal // this server's proposal from the last promise until it is stored
 
 	mu      wait.Mutex // serializes changes of the identity
-	pending ID         // this server's proposal while it collects promises
+	pending ID         // this server's proposal until it is refused or stored
 }
 
 // advance takes the next step towards a cluster ID.
@@ -86,6 +87,8 @@ func (b *bootstrap) advance(ctx context.Context) {
 		err = b.foundAlone(ctx, all[b.name].Info)
 	case existing != ID{}:
 		err = b.join(ctx, existing)
+	case b.accepted != nil:
+		err = b.found(ctx)
 	case b.checkMayFound() != nil:
 		err = b.checkMayFound()
 	case id.Promise.Cluster != ID{}:
@@ -233,17 +236,27 @@ func (b *bootstrap) propose(ctx context.Context, p proposal) error {
 	}
 	calls.Wait()
 
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.pending = ID{}
-	err := errors.Join(failures...)
-	if err != nil {
+	if err := errors.Join(failures...); err != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.pending = ID{}
 		return err
 	}
+	b.accepted = &p
+	return b.found(ctx)
+}
+
+// found stores the accepted proposal. After an error that stays pending, because the write may have reached the disk.
+func (b *bootstrap) found(ctx context.Context) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	p := b.accepted
 	founded := identity{Cluster: p.Cluster, Founders: p.Founders, Bringing: p.Bringing}
 	if err := b.saveIdentity(ctx, founded); err != nil {
 		return err
 	}
+	b.pending = ID{}
+	b.accepted = nil
 	b.log.Info("Founding a JetStream cluster", "cluster_id", p.Cluster, "servers", len(p.Founders))
 	return nil
 }
