@@ -70,7 +70,7 @@ func TestLoginIsRequired(t *testing.T) {
 	}
 	f.dial(t).exchange(strings.Repeat("x", broker.DefaultMaxControlLine), Authentication).expectClosed()
 	idle := f.dial(t).exchange("ping\n", "pong")
-	clock.Elapse(2 * time.Minute)
+	clock.Elapse(time.Minute) // any more could also end the time for writing the error
 	idle.exchange("", AuthTimeout).expectClosed()
 }
 

@@ -72,6 +72,8 @@ func (c *connection) Missing(p []byte) int { return 1 << bits.Len(uint(len(p))) 
 
 // Decode implements session.Codec.
 func (c *connection) Decode(p []byte) (n int, status netio.Status) {
+	c.beginBatch()
+	defer c.endBatch()
 	for status == netio.More {
 		if c.next != nil {
 			status = c.advance()

@@ -22,9 +22,10 @@ type guardedCodec struct {
 	conn *session.Conn
 	name string // of the protocol
 
-	mu     sync.Mutex // guards the fields below, and is held during each call of the codec
-	codec  Codec
-	failed bool // it has panicked, and is not called again
+	mu      sync.Mutex // guards the fields below, and is held during each call of the codec
+	codec   Codec
+	failed  bool // it has panicked, and is not called again
+	reading bool // a batch of operations is being handled
 }
 
 // init makes the codec. The connection cannot be closed yet, so a failure here closes it at the codec's first use.
@@ -50,7 +51,9 @@ func (g *guardedCodec) call(do func(Codec)) (returned bool) {
 		if cause := recover(); cause != nil {
 			g.logPanic(cause)
 			g.failed = true
-			go g.conn.Close(codecFailure) // the caller may be in the middle of a delivery
+			if !g.reading {
+				go g.conn.Close(codecFailure) // the caller may be in the middle of a delivery
+			}
 		}
 	}()
 	if g.codec == nil {
@@ -60,11 +63,29 @@ func (g *guardedCodec) call(do func(Codec)) (returned bool) {
 	return true
 }
 
+// beginBatch leaves it to endBatch to close the connection after a panic, so that earlier replies are still sent.
+func (g *guardedCodec) beginBatch() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.reading = true
+}
+
+func (g *guardedCodec) endBatch() {
+	g.mu.Lock()
+	g.reading = false
+	failed := g.failed
+	g.mu.Unlock()
+	if failed {
+		g.conn.Flush()
+		g.conn.Close(codecFailure)
+	}
+}
+
 func (g *guardedCodec) logPanic(cause any) {
 	g.conn.Errorf("The codec of %s has panicked: %q; stack: %q", g.name, fmt.Sprint(cause), debug.Stack())
 }
 
-// decode returns errCodecFailed after it has closed the connection.
+// decode returns errCodecFailed if the codec has panicked. It is called within a batch.
 func (g *guardedCodec) decode(p []byte) (op Op, n int, err error) {
 	returned := g.call(func(c Codec) {
 		op, n, err = c.Decode(p)
@@ -73,8 +94,6 @@ func (g *guardedCodec) decode(p []byte) (op Op, n int, err error) {
 		}
 	})
 	if !returned {
-		g.conn.Flush()
-		g.conn.Close(codecFailure)
 		return nil, 0, errCodecFailed
 	}
 	return op, n, err
