@@ -67,8 +67,21 @@ func TestCompilingTakesNoMoreMemoryThanEstimated(t *testing.T) {
 	}
 }
 
+// expectWithinEstimate judges by the lowest of up to five measurements. Garbage that is allocated while the collector
+// marks counts as live, so a stalled collector inflates a measurement. An estimate that is too low fails them all.
 func expectWithinEstimate(ctx context.Context, t *testing.T, module []byte) {
 	const noise = 1 << 20
+	for range 5 {
+		used, estimated := measureCompilation(ctx, t, module)
+		t.Logf("%d KiB are used, and %d estimated", used>>10, estimated>>10)
+		if used <= estimated+noise {
+			return
+		}
+	}
+	t.Error("the estimate is too low")
+}
+
+func measureCompilation(ctx context.Context, t *testing.T, module []byte) (used, estimated int64) {
 	var g *guest
 	var p *program
 	var err error
@@ -86,8 +99,5 @@ func expectWithinEstimate(ctx context.Context, t *testing.T, module []byte) {
 	if !known && !isInterpreted(p.module) {
 		t.Fatal("the size of the machine code is unknown in this version of wazero")
 	}
-	t.Logf("%d KiB are used, and %d estimated", (peak+code)>>10, g.cost.Peak()>>10)
-	if peak+code > g.cost.Peak()+noise {
-		t.Error("the estimate is too low")
-	}
+	return peak + code, g.cost.Peak()
 }
