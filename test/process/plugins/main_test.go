@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(proto.Handshake.MagicCookieKey) != "" {
 		serve(os.Args[1])
 	}
-	os.Exit(server.Main(m))
+	os.Exit(server.MainOfShortRuns(m))
 }
 
 // serve is a plugin until the broker ends it.

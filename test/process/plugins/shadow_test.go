@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // deploy deploys a transform, once the cluster can take that.
@@ -39,6 +40,7 @@ func shadow(t *testing.T, s *server.Server, user string, action func(), args ...
 }
 
 func TestDeployedTransformsAreShadowedAndObserved(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	config := fmt.Sprintf(`jetstream { store_dir: js }
 		deployments { accounts: [APP, OTHER] }

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/virtual"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -192,6 +193,7 @@ func TestNewServersWaitForTheSingleServerThatHasTheStreams(t *testing.T) {
 }
 
 func TestNewClusterWaitsForAFounderThatStopsBeforeItsStreamsAreAdopted(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	vnet.Test(t, func(t *testing.T) {
 		growIntoCluster(t, func(s *testcluster.Server) {
 			s.Log.Await("Founding a JetStream cluster")

@@ -262,6 +262,7 @@ func testSharedSubscriptionSpansDomains(t *testing.T) {
 }
 
 func TestLongTextsAndLargeWillsKeepTheLinks(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	vnet.Test(t, testLongTextsAndLargeWillsKeepTheLinks)
 }
 
