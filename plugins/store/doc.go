@@ -22,6 +22,8 @@
 //   - Logs export as JSON lines, because a bare log has no configuration or consumers for a stream archive.
 //   - A damaged store is set aside before its server can ask the others, since it must start to ask. So the catalogue
 //     remembers its replicas, and only a copy from a leader, or an operator, replaces them.
+//   - Such a store returns as files, and its successor's data is restored into it. A copy in the other direction could
+//     not carry damaged records, which the other replicas can repair.
 //   - The cluster's metadata has its own store, which always syncs and is in no backup, so a restore cannot clone a
 //     server's identity.
 //
@@ -54,7 +56,8 @@
 //   - Store.deleteOldCopy empties the source of an earlier migration before it is written again: it was marked after
 //     a verified copy, and the server has opened its successor, or a command has named it as its target.
 //   - mover.finish empties the source: the copy was verified, and the target has just been opened with all its logs.
-//   - restore, import and repair replace or remove logs and records: the operator's command.
+//   - restore, import and repair replace or remove logs and records: the operator's command. With --keep-set-aside,
+//     restore replaces no stream that the catalogue notes as set aside, or that has later messages than the backup.
 //
 // The engine and its frontends:
 //

@@ -19,6 +19,7 @@ type MissingError struct {
 
 	store, location, catalogue string
 	example                    string // the label of one of the logs, if any has one
+	setAside                   bool   // the store has replaced a damaged one, for which replicas still wait
 }
 
 func (e *MissingError) Error() string {
@@ -26,11 +27,16 @@ func (e *MissingError) Error() string {
 	if e.example != "" {
 		example = fmt.Sprintf(", such as %q", e.example)
 	}
-	return fmt.Sprintf("store %q %s lacks %d of the logs that %s lists for it%s. "+
-		"Check that its volume is mounted and its settings are right "+
+	lacks := fmt.Sprintf("store %q %s lacks %d of the logs that %s lists for it%s. ",
+		e.store, e.location, len(e.Logs), e.catalogue, example)
+	if e.setAside {
+		lacks += "If the files that were set aside have taken the place of its newer ones, restore a backup of " +
+			"those with `trellis store restore --keep-set-aside`. "
+	}
+	return lacks + fmt.Sprintf("Check that its volume is mounted and its settings are right "+
 		"(a relative path depends on the working directory). %s. "+
 		"Only if the data is lost, run `trellis store restore`, or see `trellis store repair --help`",
-		e.store, e.location, len(e.Logs), e.catalogue, example, moveAdvice(e.store))
+		moveAdvice(e.store))
 }
 
 // moveAdvice says how to give a store's data to another driver or location.
@@ -124,6 +130,7 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID) error {
 		labels[i] = entries[id].label
 	}
 	e.example = slices.Max(labels)
+	e.setAside = len(c.SetAside(p.Name)) > 0
 	return e
 }
 

@@ -92,6 +92,15 @@ func (c *Catalogue) noteSetAside(store string) error {
 	return c.sync()
 }
 
+// SetAside lists the replicas that were set aside with a store, and that no other server has replaced since. Internal
+// use, like [StreamID].
+func (c *Catalogue) SetAside(store string) (replicas []StreamID) {
+	for _, id := range c.In(setAsideStore + store) {
+		replicas = append(replicas, StreamOfLog(id))
+	}
+	return replicas
+}
+
 // SetAside returns a folder with the files of a damaged store that this one has replaced, or "". Internal use: only the
 // server's replication needs it.
 func (s *Store) SetAside() string {

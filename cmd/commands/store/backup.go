@@ -57,16 +57,22 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "restore",
 		Usage: "restore a backup into a store",
 		Description: `The whole backup is verified before anything is written. The restored data is then read back ` +
-			`and compared.
+			`and compared. --keep-set-aside is for a damaged store whose repaired files are back in place: it ` +
+			`restores the store that had replaced them, except for the replicas that waited for them and the ` +
+			`streams that have later messages in them.
 
    trellis store restore -c server.conf --store main --from main.backup`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
 			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "backup `FILE`"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
+			&cli.BoolFlag{Name: "keep-set-aside", Usage: "like --replace, but keep the replicas that were set aside"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
+				if cmd.Bool("keep-set-aside") {
+					return s.restoreNewer(ctx, cmd, file, to, progress)
+				}
 				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
 				if errors.Is(err, transfer.ErrExists) {
 					return fmt.Errorf("%w: use --replace to overwrite it", err)
@@ -109,18 +115,21 @@ func (s *storeSet) load(
 // target is a store that is written to.
 type target struct {
 	transfer.Target
-	store *store.Store
+	store   *store.Store
+	missing []storage.LogID // the logs of the catalogue that the store lacks
 }
 
 func (s *storeSet) target(ctx context.Context, name string) (target, error) {
 	if err := s.plan.Settled(); err != nil {
 		return target{}, err
 	}
-	opened, _, err := s.openStore(ctx, name, true) // the write may restore the missing logs
+	opened, missing, err := s.openStore(ctx, name, true) // the write may restore the missing logs
 	if err != nil {
 		return target{}, err
 	}
-	return newTarget(opened)
+	to, err := newTarget(opened)
+	to.missing = missing
+	return to, err
 }
 
 func newTarget(opened *store.Store) (target, error) {
@@ -131,7 +140,7 @@ func newTarget(opened *store.Store) (target, error) {
 	if opening.Unwritable != nil {
 		return target{}, fmt.Errorf("store %q cannot be written: %w", opened.Name(), opening.Unwritable)
 	}
-	return target{transfer.Target{Store: session, Opening: opening}, opened}, nil
+	return target{Target: transfer.Target{Store: session, Opening: opening}, store: opened}, nil
 }
 
 // recordLocations records in the catalogue which store now holds the logs.

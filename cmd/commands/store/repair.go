@@ -122,11 +122,12 @@ func (s *storeSet) reinstate(ctx context.Context, cmd *cli.Command, old *store.S
 
 // forgetMissing removes logs that their store lacks from the catalogue.
 func (s *storeSet) forgetMissing(out io.Writer, missing []storage.LogID) error {
+	labels := s.labels()
 	for _, id := range missing {
 		if err := s.catalogue.Forget(id); err != nil {
 			return err
 		}
-		fmt.Fprintf(out, "log %v is missing and is discarded\n", id)
+		fmt.Fprintf(out, "log %v %q is missing and is discarded\n", id, labels[id])
 	}
 	return nil
 }

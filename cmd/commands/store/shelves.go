@@ -33,6 +33,13 @@ func (s *storeSet) Statuses() (all []store.Status) {
 // Catalogue implements daemon.OpenStores.
 func (s *storeSet) Catalogue() *store.Catalogue { return s.catalogue }
 
+// labels returns the labels that the catalogue has for its logs.
+func (s *storeSet) labels() map[storage.LogID]string {
+	labels := make(map[storage.LogID]string)
+	s.catalogue.Each(func(id storage.LogID, _, label string) { labels[id] = label })
+	return labels
+}
+
 // openRest opens the stores that are not open yet. None may be unfinished.
 func (s *storeSet) openRest(ctx context.Context) error {
 	if err := s.plan.Settled(); err != nil {

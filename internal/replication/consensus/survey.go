@@ -21,7 +21,9 @@ const (
 
 // ErrSetAside says why a group that has lost its majority is not rescued automatically.
 var ErrSetAside = errors.New("its latest data may be only in a damaged store that was set aside: " +
-	"put that store back; if it is back already or lost, `trellis cluster rescue` restarts from the best replica")
+	"stop that server, back up its new store, put the repaired files back, and restore that backup with " +
+	"`trellis store restore --keep-set-aside`; if that is done already or the store is lost, " +
+	"`trellis cluster rescue` restarts from the best replica")
 
 // SetHolders lists every server that may hold a replica: the wanted ones, and those that have not left yet. Call it on
 // every replica. It turns on the automatic rescue of a group that can never elect a leader again, because most of its

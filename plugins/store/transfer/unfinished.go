@@ -8,14 +8,23 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// findFinished returns a log of the target, or nil if there is none or an interrupted transfer has left it there.
+func (l *loader) findFinished(ctx context.Context, id storage.LogID) (*storage.LogInfo, error) {
+	existing, err := find(ctx, l.store, id)
+	if err != nil || existing == nil {
+		return nil, err
+	}
+	mark, err := l.document(ctx, store.UnfinishedKey(id))
+	if err != nil || mark != nil {
+		return nil, err
+	}
+	return existing, nil
+}
+
 // checkAbsent fails with ErrExists if the target has the log, unless an interrupted transfer left it there.
 func (l *loader) checkAbsent(ctx context.Context, log *LogReport) error {
-	existing, err := find(ctx, l.store, log.ID)
+	existing, err := l.findFinished(ctx, log.ID)
 	if err != nil || existing == nil {
-		return err
-	}
-	mark, err := l.document(ctx, store.UnfinishedKey(log.ID))
-	if err != nil || mark != nil {
 		return err
 	}
 	return fmt.Errorf("log %s: %w", log.title(), ErrExists)

@@ -13,15 +13,21 @@ import (
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
-// migrateStore runs the command for a stopped server.
-func migrateStore(t *testing.T, s *testcluster.Server, from, to string) {
+// storeCommand runs a subcommand of "trellis store" for a stopped server.
+func storeCommand(t *testing.T, s *testcluster.Server, name string, args ...string) (output string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "server.conf")
 	check(t, os.WriteFile(file, []byte(s.ConfigText()), 0o600))
-	migrate := exec.Command(server.Binary(t), "store", "migrate", "-c", file, "--from", from, "--to", to)
-	if out, err := migrate.CombinedOutput(); err != nil {
+	out, err := exec.Command(server.Binary(t), append([]string{"store", name, "-c", file}, args...)...).CombinedOutput()
+	if err != nil {
 		t.Fatalf("%s: %v\n%s", s.Name, err, out)
 	}
+	return string(out)
+}
+
+func migrateStore(t *testing.T, s *testcluster.Server, from, to string) {
+	t.Helper()
+	storeCommand(t, s, "migrate", "--from", from, "--to", to)
 }
 
 // addSQLite adds an encrypted SQLite store to a server's settings.
