@@ -7,9 +7,11 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/cmd/commands"
@@ -99,9 +101,7 @@ func damageStore(w *world, d dice) {
 	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
 		scaling = w.inProgress("scale")
-		// Putting the files back would destroy a stream that has entered the new stores.
-		entering := slices.ContainsFunc([]string{"move store", "store move", "create, delete"}, w.inProgress)
-		if d.chance(0.7) || entering {
+		if d.chance(0.7) {
 			victims = []*server{s}
 		}
 		end = w.fault("damaged store", "%s on %s", store, victims)
@@ -123,10 +123,7 @@ func damageStore(w *world, d dice) {
 	}
 	w.logf("the repaired store %s is put back on %s", store, victims)
 	killAll(victims, faulty.LoseNothing())
-	changeAndStart(victims, func(s *server) {
-		intact[s].writeTo(filepath.Join(s.dir, store))
-		s.repair(store)
-	})
+	changeAndStart(victims, func(s *server) { s.putBack(store, intact[s]) })
 	// A replica that had copied nothing yet cannot be told from an old backup, so the health check asks for a rescue.
 	// The ledger excuses no loss for it.
 	if scaling && retry(20*time.Second, w.healthy) != nil {
@@ -149,12 +146,31 @@ func damageCheckpoints(dir string) (intact image) {
 	return intact
 }
 
-// repair makes a stopped server accept an older copy of a store, which lacks the logs that were created since.
-func (s *server) repair(store string) {
+// putBack gives a stopped server the repaired files of a store, as the manual says.
+func (s *server) putBack(store string, intact image) {
+	dir := filepath.Join(s.dir, store)
+	isNewlySetAside := func(name string) bool {
+		_, earlier := intact[name]
+		return !earlier && strings.HasPrefix(name, "damaged-")
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(readImage(dir))), isNewlySetAside) {
+		intact.writeTo(dir) // the server has refused to start
+		s.storeCommand("repair", "--store", store, "--yes")
+		return
+	}
+	newer := filepath.Join(s.dir, "newer.backup")
+	s.storeCommand("backup", "--store", store, "--out", newer)
+	intact.writeTo(dir)
+	s.storeCommand("restore", "--store", store, "--from", newer, "--keep-set-aside")
+	must(os.RemoveAll(newer))
+}
+
+// storeCommand runs a subcommand of "trellis store" for a stopped server.
+func (s *server) storeCommand(name string, args ...string) {
 	var out bytes.Buffer
 	tool := &process{server: s, disks: newDisks(s)}
 	code := commands.Run(context.Background(), daemon.Process{
-		Args: []string{"store", "repair", "-c", s.writeConfig(), "--store", store, "--yes"}, Stdout: &out, Stderr: &out,
+		Args: append([]string{"store", name, "-c", s.writeConfig()}, args...), Stdout: &out, Stderr: &out,
 	}, tool.drivers())
-	s.w.logf("store repair on %s exits with %d: %s", s, code, &out)
+	s.w.logf("store %s on %s exits with %d: %s", name, s, code, &out)
 }
