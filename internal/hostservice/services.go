@@ -13,7 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/requester"
 	"github.com/trellismq/trellis/sdk/host"
@@ -208,7 +208,7 @@ func (s *Services) checkSubject(name string) error {
 	switch {
 	case !slices.ContainsFunc(s.grants.Ask, matches):
 		return fmt.Errorf("%w: the subject %.100q is not in grants.ask", host.ErrNotGranted, name)
-	case delivery.IsProtocolSubject([]byte(name)):
+	case reserved.NoDelegation.Covers([]byte(name)):
 		return fmt.Errorf("%w: the subject %.100q is reserved", host.ErrNotGranted, name)
 	case len(name) > maxSubject || !subject.ValidPublish(name) || strings.ContainsFunc(name, unprintable):
 		return fmt.Errorf("%.100q is not a valid subject", name)
@@ -228,7 +228,7 @@ func (s *Services) requesterFor(account string) *requester.Requester {
 	}
 	if s.requesters[account] == nil {
 		rq := s.manager.newRequester(s.manager.contract() + " " + s.transform)
-		rq.ReachesServices = func(name []byte) bool { return !delivery.IsProtocolSubject(name) } // after an import
+		rq.ReachesServices = func(name []byte) bool { return !reserved.NoDelegation.Covers(name) } // after an import
 		rq.FailOnServiceError = s.manager.servesLogins()
 		if s.Tenant != "" {
 			rq.Admit = s.admit

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/sdk/option"
@@ -109,7 +109,7 @@ func checkOrigins(input, output []byte) error {
 func (n *neighbours) checkRoute(input, output []byte) error {
 	moved := !bytes.Equal(input, output)
 	switch {
-	case moved && (delivery.IsProtocolSubject(output) || header.HasPrefix(output, mqttcopy.Certificates)):
+	case moved && (reserved.NoDelegation.Covers(output) || header.HasPrefix(output, mqttcopy.Certificates)):
 		return errReserved
 	case n.guarded && holdsMessages(input):
 		return fmt.Errorf("%w: it would change a protocol's record of a message, which the operator's transforms "+

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -101,7 +101,7 @@ func (s *stage) checkSubject(name []byte) error {
 		return fmt.Errorf("%w %.100q: has a blank, a control character or invalid UTF-8", errInvalidSubject, name)
 	case !subject.ValidPublish(name):
 		return fmt.Errorf("%w %.100q: has an empty token or a wildcard", errInvalidSubject, name)
-	case reserved(name):
+	case reserved.NoEmit.Covers(name):
 		return errReserved
 	}
 	return nil
@@ -130,13 +130,4 @@ func (s *stage) checkEmit(name []byte) error {
 		return fmt.Errorf("%w: %s is missing from its list %q", errSubject, name, list)
 	}
 	return nil
-}
-
-// reservedNames are the prefixes of the broker's own subjects: system account, JetStream, raft and reply routing.
-var reservedNames = []string{"$SYS.", "$JS.", "$NRG.", "$GR.", "_GR_.", "_R_."}
-
-func reserved[S ~string | ~[]byte](name S) bool {
-	return slices.ContainsFunc(reservedNames, func(prefix string) bool {
-		return len(name) >= len(prefix) && string(name[:len(prefix)]) == prefix
-	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -84,11 +85,11 @@ func (p *planned) check(report *option.Report) {
 	if slices.Contains(p.On, transform.OnIngest.String()) && len(p.Kinds) > 0 {
 		report.Errorf(p.Written.PosOf("kinds"), "kinds cannot be used with the ingest hook")
 	}
-	if reserved(p.RejectsTo) {
+	if reserved.NoEmit.Covers([]byte(p.RejectsTo)) {
 		report.Errorf(p.Written.PosOf("rejects_to"), "%q is reserved and cannot receive rejected messages", p.RejectsTo)
 	}
 	for _, pattern := range p.Emit {
-		if reserved(pattern) {
+		if reserved.NoEmit.Covers([]byte(pattern)) {
 			report.Errorf(p.Written.PosOf("emit"), "%q is reserved and cannot be emitted", pattern)
 		}
 	}

@@ -1,7 +1,6 @@
 package transforms
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -41,16 +42,12 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 // deploymentRequests never pass a deployed transform, so that none can prevent its own removal.
 const deploymentRequests = "$SYS.REQ.PLUGIN."
 
-// protocolPrefixes begin the subjects of requests, responses and records of the server's own protocols.
-var protocolPrefixes = []string{"$", "_INBOX", "_R_.", "_GR_.", "_STAN."}
-
 // skipsProtocol reports whether name is a protocol subject that no pattern selects by its first token.
 func skipsProtocol(patterns []string, name []byte) bool {
-	hasPrefix := func(prefix string) bool { return bytes.HasPrefix(name, []byte(prefix)) }
-	if len(name) == 0 || name[0] != '$' && name[0] != '_' || !slices.ContainsFunc(protocolPrefixes, hasPrefix) {
+	if !reserved.NoWildcard.Covers(name) {
 		return false
 	}
-	return hasPrefix(deploymentRequests) || !slices.ContainsFunc(patterns, func(pattern string) bool {
+	return header.HasPrefix(name, deploymentRequests) || !slices.ContainsFunc(patterns, func(pattern string) bool {
 		return !strings.HasPrefix(pattern, "*") && pattern != ">" && subject.Matches(pattern, name)
 	})
 }
@@ -93,7 +90,7 @@ func (p *Plan) checkRejects(account string, t *config.Transform) error {
 	if t.RejectsTo == "" {
 		return nil
 	}
-	if delivery.IsProtocolSubject([]byte(t.RejectsTo)) {
+	if reserved.NoDelegation.Covers([]byte(t.RejectsTo)) {
 		return fmt.Errorf("rejects_to: %w", delivery.ErrProtocolSubject)
 	}
 	const missed = "the copies on rejects_to would not pass the operator's transform %s"

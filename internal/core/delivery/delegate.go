@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -93,7 +93,7 @@ var (
 // AdmitRequest is Admit for a request to a subject that a user or a transform has chosen. It must stay one message,
 // since there is one response.
 func (g Delegate) AdmitRequest(ctx context.Context, m transform.Message, passed Passed) (transform.Message, error) {
-	if IsProtocolSubject(m.Subject) {
+	if reserved.NoDelegation.Covers(m.Subject) {
 		return m, ErrProtocolSubject
 	}
 	outputs, err := g.Admit(ctx, m, passed)
@@ -104,12 +104,6 @@ func (g Delegate) AdmitRequest(ctx context.Context, m transform.Message, passed 
 		return m, errNotOneRequest
 	}
 	return outputs[0], nil
-}
-
-// IsProtocolSubject reports whether a subject belongs to JetStream's API, the system account, MQTT, NATS Streaming or
-// the traffic between servers. What the server sent there for a user would have the server's rights.
-func IsProtocolSubject(name []byte) bool {
-	return header.HasPrefix(name, "$JS.", "$JSC.", "$SYS.", "$NRG.", "$MQTT.", "$LDS.", "$GR.", "_GR_.", "_STAN.")
 }
 
 // egressHooks are the hooks on the way to receivers.

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -73,14 +74,6 @@ func (s *Source) delegationOn(name []byte) delegation {
 	return noDelegation
 }
 
-// isRequestSubject reports whether JetStream, in any domain, or the system account takes requests on a subject.
-func isRequestSubject(name []byte) bool {
-	rest, isJetStream := bytes.CutPrefix(name, []byte("$JS."))
-	_, afterDomain, _ := bytes.Cut(rest, []byte("."))
-	return isJetStream && (header.HasPrefix(rest, "API.") || header.HasPrefix(afterDomain, "API.")) ||
-		header.HasPrefix(name, "$SYS.REQ.")
-}
-
 // SendNoRequests keeps the messages of a service from the subjects of requests, also through imports and on other
 // servers. It is for one that sends where users ask, and must precede the service's first message.
 func (t *Target) SendNoRequests() { t.sendsNoRequests = true }
@@ -88,12 +81,12 @@ func (t *Target) SendNoRequests() { t.sendsNoRequests = true }
 // deniesRequest reports whether a message on a subject would be a request that the client may not send. A response
 // that was sent there would have the responder's rights.
 func (s *Source) deniesRequest(name []byte) bool {
-	return s.permissions != nil && isRequestSubject(name) && !CanPublish(s.permissions, name)
+	return s.permissions != nil && reserved.Request.Covers(name) && !CanPublish(s.permissions, name)
 }
 
 // deniesDeliveries reports whether the client may not have a consumer deliver to a subject. nats-server allows all.
 func (s *Source) deniesDeliveries(name []byte) bool {
-	return (isRequestSubject(name) || s.stagesActive() && s.evadesTransforms(name)) && !s.mayPublish(name)
+	return (reserved.Request.Covers(name) || s.stagesActive() && s.evadesTransforms(name)) && !s.mayPublish(name)
 }
 
 // evadesTransforms reports whether deliveries to a subject would miss its publish transforms, or may leave the account
@@ -104,7 +97,7 @@ func (s *Source) evadesTransforms(name []byte) bool {
 		return e.Kind == exchange.Streams && subject.Matches(e.Subject, name) &&
 			!subject.Matches(e.Subject, arbitrarySubject)
 	}
-	return !isInbox(name) && (anyStage(s.pipeline, transform.OnPublish, guards) ||
+	return !reserved.Inbox.Covers(name) && (anyStage(s.pipeline, transform.OnPublish, guards) ||
 		len(s.pipeline.At(transform.OnDeliver)) > 0 && slices.ContainsFunc(s.account.Exports(), exports))
 }
 

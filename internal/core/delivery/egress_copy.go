@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -64,7 +65,7 @@ func (s *Source) keepsFromService(d *destination, m *Message) bool {
 	case !stored && (isStream || m.HeaderSize == 0):
 		return false
 	case selectedAt(s.pipeline, transform.OnDeliver, account, name, block):
-	case stored && getresponse.IsMark(m.Reply) && IsProtocolSubject(m.Subject): // it would be a request or a record
+	case stored && getresponse.IsMark(m.Reply) && reserved.NoDelegation.Covers(m.Subject): // it would be a request or a record
 	case stored && isStream && s.missesPublish(account, m):
 	default:
 		return false
@@ -92,7 +93,7 @@ func (s *Source) keepsFromImport(r *serviceRoute, m *Message) bool {
 	}
 	name, block, stored := storedIn(m)
 	selected := func(account string) bool { return selectedAt(s.pipeline, egressHooks, account, name, block) }
-	if !stored || !selected(m.Account) && !selected(r.service.exporter.name) && !IsProtocolSubject(r.entry.subject) {
+	if !stored || !selected(m.Account) && !selected(r.service.exporter.name) && !reserved.NoDelegation.Covers(r.entry.subject) {
 		return false
 	}
 	s.logKept(m)

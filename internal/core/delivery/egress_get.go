@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -33,7 +34,7 @@ func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 // It is refused if the transform names that subject. One that selects everything also selects the inboxes of clients
 // with a prefix of their own, so these responses only lose the headers that it might have vouched for.
 func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
-	if isInbox(e.subject) {
+	if reserved.Inbox.Covers(e.subject) {
 		return m
 	}
 	account, stages := e.account(s).name, s.pipeline.At(transform.OnPublish)
@@ -62,11 +63,6 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 		}
 	}
 	return m
-}
-
-// isInbox reports whether a subject is one of the usual ones for responses.
-func isInbox(name []byte) bool {
-	return header.HasPrefix(name, "_INBOX.", responsePrefix, "$MQTT.JSA.")
 }
 
 // selectsByName reports whether a transform selects a subject, and not just by a pattern of wildcards.

@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/fastpath"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 )
@@ -227,7 +228,7 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if e.share != 0 && !e.share.includes(s, sub) {
 		return false
 	}
-	if s.own != nil && s.own.sendsNoRequests && isRequestSubject(e.subject) {
+	if s.own != nil && s.own.sendsNoRequests && reserved.Request.Covers(e.subject) {
 		return false
 	}
 	if sub.target.peer != nil {

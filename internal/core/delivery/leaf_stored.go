@@ -1,10 +1,8 @@
 package delivery
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/reserved"
 )
 
 // A consumer's delivery names its stored subject in the reply, "$JS.ACK...@subject", and receivers see that subject.
@@ -12,29 +10,11 @@ import (
 // node's user. So the entry server checks the stored subject, and removes one that fails. The message then arrives
 // under its delivery subject, which the user may publish to.
 
-// apiPrefixes begin the subjects on which servers take requests. These services read their arguments from the subject.
-var apiPrefixes = []string{
-	"$JS.API.", ackPrefix, "$JS.FC.", "$JS.SNAPSHOT.", "$JSC.", "$NRG.", "$SYS.", "$KV.", "$OBJ.",
-}
-
-// isServerAPI reports whether name belongs to an API of this system or of another JetStream domain.
-func isServerAPI(name string) bool {
-	if !strings.HasPrefix(name, "$") {
-		return false
-	}
-	if rest, ok := strings.CutPrefix(name, "$JS."); ok {
-		if _, afterDomain, _ := strings.Cut(rest, "."); strings.HasPrefix(afterDomain, "API.") {
-			return true
-		}
-	}
-	return slices.ContainsFunc(apiPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-}
-
 // checkStoredSubject removes a stored subject that the leaf node may not present. e is the entry after mappings.
 func (p *Publisher) checkStoredSubject(e *matchEntry, m *Message) {
 	s := &p.source
 	switch {
-	case isServerAPI(subject.View(e.subject)), !subject.ValidSubscription(m.StoredSubject):
+	case reserved.NoStoredSubject.Covers(e.subject), !subject.ValidSubscription(m.StoredSubject):
 	case s.leaf.Gate.MayPresent(m.StoredSubject):
 		return
 	case !p.storedLogged:

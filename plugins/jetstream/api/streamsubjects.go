@@ -5,23 +5,11 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/base/reserved"
 )
 
 // everything is the subject that matches all others.
 const everything = ">"
-
-// guarded are the subjects that a stream may capture only with no_ack, because its acknowledgements would be taken for
-// responses.
-var guarded = []struct {
-	space  string
-	except string // may be captured nevertheless
-	owner  string
-}{
-	{"$JS.>", "$JS.EVENT.>", "jetstream"},
-	{"$JSC.>", "$JS.EVENT.>", "jetstream"},
-	{"$NRG.>", "$JS.EVENT.>", "jetstream"},
-	{"$SYS.>", "$SYS.ACCOUNT.>", "system"},
-}
 
 // completeSubjects checks the stream's subjects. A stream without subjects or origins gets its name as its subject.
 func (c *StreamConfig) completeSubjects(*StreamRules) error {
@@ -80,9 +68,10 @@ func (c *StreamConfig) checkSubject(name string) error {
 	case c.NoAck:
 		return nil
 	}
-	for _, g := range guarded {
-		if subject.Intersects(name, g.space) && !subject.SubsetOf(name, g.except) {
-			return invalid("subjects that overlap with %s api require no-ack to be true", g.owner)
+	for row := range reserved.NoAck.Rows() {
+		onlyEvents := row.Events != "" && subject.SubsetOf(name, row.Events)
+		if subject.Intersects(name, row.Prefix+everything) && !onlyEvents {
+			return invalid("subjects that overlap with %s api require no-ack to be true", row.API)
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	core "github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -68,7 +69,7 @@ func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) err
 		return nil
 	case !subject.ValidPublish(to) || strings.ContainsAny(to, " \t\r\n"):
 		return api.ErrStreamInvalidConfig.With("dead letter subject is not valid")
-	case core.IsProtocolSubject([]byte(to)):
+	case reserved.NoDelegation.Covers([]byte(to)):
 		return api.ErrStreamInvalidConfig.With("dead letter subject belongs to a protocol of the server")
 	case stream.Captures(to):
 		return api.ErrStreamInvalidConfig.With("dead letter subject belongs to the stream of the consumer")
