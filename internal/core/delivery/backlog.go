@@ -7,9 +7,9 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -51,6 +51,7 @@ type backlogEntry struct {
 
 	subjectSize, replySize, headerSize int
 
+	kind       verdict.Kind
 	connection uint64
 	origin     *Account            // in which it was published
 	publisher  *transform.Identity // nil if unknown, or no transform reads it
@@ -70,7 +71,7 @@ func (e *backlogEntry) message() Message {
 	return Message{
 		Account: e.account().name, Subject: e.memory[:e.subjectSize], Reply: e.memory[e.subjectSize:payload],
 		HeaderSize: e.headerSize, Payload: e.memory[payload : len(e.memory)-2], StoredSubject: e.stored,
-		Connection: e.connection,
+		Connection: e.connection, kind: e.kind,
 	}
 }
 
@@ -100,7 +101,7 @@ func (s *Source) needsBacklog(d *destination, m *Message) bool {
 		return true
 	case !s.stagesActive():
 		return false
-	case t.shifts.Load() != nil, getresponse.IsMark(m.Reply):
+	case t.shifts.Load() != nil, m.kind == verdict.GetResponse:
 		return true
 	}
 	selected := func(name []byte) bool {
@@ -116,7 +117,7 @@ func (s *Source) needsBacklog(d *destination, m *Message) bool {
 
 // exportedSubject returns the subject of m in the exporting account if d imports it under another, or else nil.
 func (d *destination) exportedSubject(m *Message) []byte {
-	if d.shadow == nil || m.isStored() || bytes.Equal(d.localSubject(m), m.Subject) {
+	if d.shadow == nil || m.kind.IsStored() || bytes.Equal(d.localSubject(m), m.Subject) {
 		return nil
 	}
 	return m.Subject
@@ -141,7 +142,7 @@ func (s *Source) stageForBacklog(d *destination, m *Message) {
 		memory: built.Subject[:cap(built.Subject)],
 		stored: bytes.Clone(m.StoredSubject), exported: bytes.Clone(exported),
 		subjectSize: len(name), replySize: len(m.Reply), headerSize: m.HeaderSize,
-		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account,
+		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account, kind: m.kind,
 	}
 	if s.stagesActive() {
 		e.publisher = s.identity(s.pipeline.Reads(transform.OnDeliver))

@@ -109,6 +109,8 @@ func (g Delegate) AdmitRequest(ctx context.Context, m transform.Message, passed 
 // egressHooks are the hooks on the way to receivers.
 const egressHooks = transform.OnExport | transform.OnImport | transform.OnDeliver
 
+const allHooks = transform.OnPublish | transform.OnIngest | egressHooks
+
 // clientTypes are the types of connection by which transforms can select clients.
 var clientTypes = []auth.ConnectionType{
 	auth.Standard, auth.WebSocket, auth.MQTT, auth.MQTTWS, auth.InProcess, auth.Module,

@@ -3,16 +3,10 @@ package delivery
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
-	"github.com/trellismq/trellis/core/account/exchange"
-	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/base/reserved"
-	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
-	"github.com/trellismq/trellis/internal/core/pipeline"
-	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // Some requests name subjects on which JetStream later reads or publishes for the client. Only the client's own server
@@ -78,27 +72,12 @@ func (s *Source) delegationOn(name []byte) delegation {
 // servers. It is for one that sends where users ask, and must precede the service's first message.
 func (t *Target) SendNoRequests() { t.sendsNoRequests = true }
 
-// deniesRequest reports whether a message on a subject would be a request that the client may not send. A response
-// that was sent there would have the responder's rights.
-func (s *Source) deniesRequest(name []byte) bool {
-	return s.permissions != nil && reserved.Request.Covers(name) && !CanPublish(s.permissions, name)
-}
-
-// deniesDeliveries reports whether the client may not have a consumer deliver to a subject. nats-server allows all.
-func (s *Source) deniesDeliveries(name []byte) bool {
-	return (reserved.Request.Covers(name) || s.stagesActive() && s.evadesTransforms(name)) && !s.mayPublish(name)
-}
-
-// evadesTransforms reports whether deliveries to a subject would miss its publish transforms, or may leave the account
-// and so its deliver transforms.
-func (s *Source) evadesTransforms(name []byte) bool {
-	guards := func(stage *pipeline.Stage) bool { return selectsByName(stage, s.account.name, name) }
-	exports := func(e *exchange.Export) bool {
-		return e.Kind == exchange.Streams && subject.Matches(e.Subject, name) &&
-			!subject.Matches(e.Subject, arbitrarySubject)
+// deniesReply reports whether a client may not ask for responses on a subject.
+func (s *Source) deniesReply(name []byte) bool {
+	if !s.role().MayReply(name) {
+		return true
 	}
-	return !reserved.Inbox.Covers(name) && (anyStage(s.pipeline, transform.OnPublish, guards) ||
-		len(s.pipeline.At(transform.OnDeliver)) > 0 && slices.ContainsFunc(s.account.Exports(), exports))
+	return s.permissions != nil && s.deniesDestination(verdict.Published, name, 0)
 }
 
 // screenHeader returns a client's message, or a copy of it without forged origins and marked for authorization. The
@@ -121,10 +100,9 @@ func (s *Source) screenHeader(m *Message) *Message {
 // screenFromLeaf is screenHeader for a leaf node, which passes on what its clients write. It also makes copies of its
 // own, so the origins stay, as unverified ones.
 func (s *Source) screenFromLeaf(m *Message) {
-	m.schedules = m.StoredSubject == nil && !getresponse.IsMark(m.Reply) &&
-		bytes.Contains(m.Header(), []byte(scheduleTargetField))
-	if getresponse.IsMark(m.Reply) {
-		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+	m.schedules = !m.kind.IsStored() && bytes.Contains(m.Header(), []byte(scheduleTargetField))
+	if m.kind == verdict.GetResponse {
+		get := m.parseGet()
 		if get != nil && origin.Present(get.Stored.Header) && s.mayTrustOrigins(get.Stored.Header) {
 			stored := get.Stored
 			stored.Header = origin.Unverified(stored.Header)
@@ -151,7 +129,7 @@ func (s *Source) deniedDelegation(e *matchEntry, m *Message) []byte {
 	case e.delegation == createsConsumer:
 		return s.deniedByConsumer(m.Body())
 	case e.delegation == pullsMessages, e.delegation == acknowledges && header.HasPrefix(m.Body(), "+NXT"):
-		if len(m.Reply) > 0 && s.deniesDeliveries(m.Reply) {
+		if s.deniesDestination(verdict.ConsumerDelivery, m.Reply, 0) {
 			return m.Reply
 		}
 	case m.schedules:
@@ -170,9 +148,9 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
 	deliveries, deadLetters := []byte(request.Config.DeliverSubject), []byte(request.Config.Metadata[DeadLetterKey])
 	switch {
-	case len(deliveries) > 0 && s.deniesDeliveries(deliveries):
+	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries
-	case len(deadLetters) > 0 && !s.mayPublish(deadLetters):
+	case s.deniesDestination(verdict.UserCopy, deadLetters, verdict.ToDeadLetters):
 		return deadLetters
 	}
 	return nil
@@ -180,15 +158,11 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 
 // deniedSchedule checks only the subjects that transforms select. nats-server checks none.
 func (s *Source) deniedSchedule(block []byte) []byte {
-	const allHooks = transform.OnPublish | transform.OnIngest | egressHooks
-	selected := func(name []byte) bool {
-		return len(name) > 0 && selectedAt(s.pipeline, allHooks, s.account.name, name, nil)
-	}
 	target, source := header.Get(block, scheduleTargetField), header.Get(block, scheduleSourceField)
 	switch {
-	case selected(target) && !s.mayPublish(target):
+	case s.deniesDestination(verdict.UserCopy, target, 0):
 		return target
-	case selected(source) && !s.mayRead(source):
+	case len(source) > 0 && selectedAt(s.pipeline, allHooks, s.account.name, source, nil) && !s.mayRead(source):
 		return source
 	}
 	return nil

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/getresponse"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
@@ -12,7 +12,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if e.leaderless != nil && len(m.Reply) == 0 {
 		e = s.awaitLeader(e)
 	}
-	if getresponse.IsMark(m.Reply) {
+	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)
 	}
 	if e.watchesCopies && e.isCopy(m) {
@@ -67,7 +67,7 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	}
 	e = e.forShare(s, m)
 	s.output.endRun()
-	if getresponse.IsMark(m.Reply) {
+	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)
 	}
 	if e.isCopy(m) {
@@ -173,9 +173,7 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
 		s.storedDenied = true
 		return skipDenied
-	case t.service != nil && s.stagesActive() && s.keepsFromService(d, m):
-		return skipDenied
-	case d.shadow != nil && s.stagesActive() && s.keepsFromExport(d, m):
+	case m.kind != verdict.Published && s.stagesActive() && s.refuses(d, m):
 		return skipDenied
 	}
 	return deliverable
@@ -216,7 +214,7 @@ func (s *Source) sendTransformed(d *destination, m *Message) bool {
 		s.stageForBacklog(d, m)
 		return true
 	}
-	if getresponse.IsMark(m.Reply) {
+	if m.kind == verdict.GetResponse {
 		m = s.egress.unmarked(m)
 	}
 	if limit := sub.limit.Load(); limit > 0 {

@@ -11,7 +11,8 @@
 // Another server is a target with a [Peer], and a source per account that calls [Source.PublishRouted]. It learns what
 // to send from each account's [LocalInterest]. A gateway learns it from [Account.WatchForGateway].
 //
-// Services read and publish for users through a [Delegate].
+// Services read and publish for users through a [Delegate]. A message gets its kind where it enters, and package
+// verdict decides by that kind which receivers may get it.
 //
 // # Locks
 //

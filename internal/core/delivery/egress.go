@@ -185,7 +185,7 @@ func (eg *egress) eachOutput(d *destination, m *Message, send func(*Message, *pi
 	var ack ackSubject
 	renumbered := false
 	remaining := 0 // parts of a consumer's delivery
-	if isConsumerDelivery(m) {
+	if m.expectsAck() {
 		n := outputs.len()
 		if n != 1 || outputs.count > 1 {
 			if report := eg.withholds(d, it, n); report != nil {

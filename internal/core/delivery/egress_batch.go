@@ -199,7 +199,7 @@ func (it *egressItem) addToHook(ctx context.Context, h *egressHook) {
 			m.Subject = presentedSubject(ctx, h.chain.Chain, m.Subject)
 		}
 		n := out.run.Add(m, changed, firstStage, maxOutputs)
-		if h.exported != nil && !it.message.isStored() {
+		if h.exported != nil && !it.message.kind.IsStored() {
 			out.run.SetExported(h.exported)
 		}
 		if out.count == 0 {

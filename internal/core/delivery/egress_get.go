@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/internal/core/withheld"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -14,12 +15,12 @@ import (
 func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 	if s.stagesActive() && s.worker == nil { // a backlog holds only what has been screened
 		m = s.screenReply(e, m)
-		if len(m.Reply) == 0 {
+		if m.kind != verdict.GetResponse {
 			return s.deliver(e, m)
 		}
 	}
 	if e.mayJoinBatch() {
-		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+		get := m.parseGet()
 		if get == nil && e.hooked || get != nil && e.hooksApplyToStored(s, get.Stored.Subject, get.Stored.Header) {
 			return s.egress.addItem(e, m, get)
 		}
@@ -43,7 +44,7 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 		if !selects(stage, account, e.subject) {
 			continue
 		}
-		get := getresponse.Parse(m.Reply, m.Header(), m.Body())
+		get := m.parseGet()
 		switch {
 		case get == nil:
 			return m
@@ -51,7 +52,7 @@ func (s *Source) screenReply(e *matchEntry, m *Message) *Message {
 			report := withheld.NewRejection(stage.Name, "a stored message cannot be sent to this reply subject", true)
 			block, body := get.Refusal(&report)
 			m = s.egress.rebuilt(m, block, body)
-			m.Reply = nil
+			m.setReply(nil)
 			return m
 		case stage.Reads&transform.Publisher != 0 && !selects(stage, account, get.Stored.Subject):
 			stored := get.Stored
@@ -78,7 +79,7 @@ func (eg *egress) eachResponse(d *destination, m *Message, send func(*Message, *
 	it, sent := m.transformed, 0
 	respond := func(mark, block, body []byte) {
 		response := eg.rebuilt(m, block, body)
-		response.Reply = mark
+		response.setReply(mark)
 		send(response, &pipeline.Item{})
 	}
 	it.outputsOf(d.hook).each(func(item *pipeline.Item) {
@@ -109,7 +110,8 @@ func (eg *egress) unmarked(m *Message) *Message {
 		m = eg.rebuilt(m, nil, getresponse.WithoutHeaders(m.Reply, m.Body()))
 	}
 	next := eg.copyOf(m)
-	next.Reply, next.replyPrefix = nil, nil
+	next.setReply(nil)
+	next.replyPrefix = nil
 	return next
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -136,7 +137,8 @@ func (e *matchEntry) addSubscriberHooks(s *Source, d *destination, name []byte) 
 		d.hook = e.addAccountHook(s, transform.OnImport, d.sub.account, first, name, boundary{rewriting: stream.Rewriting})
 	}
 	subscriber := d.sub.target.subscriber
-	if subscriber == nil || d.deferred || len(s.pipeline.At(transform.OnDeliver)) == 0 {
+	transforms := verdict.Decide(verdict.Published, d.sub.target.receiver(), 0) == verdict.Transform
+	if !transforms || d.deferred || len(s.pipeline.At(transform.OnDeliver)) == 0 {
 		return
 	}
 	at := pipeline.HookPoint{Hook: transform.OnDeliver, Account: d.sub.account.name, Connection: subscriber.Type()}

@@ -133,7 +133,7 @@ func (eg *egress) numberOutputs(d *destination, m *Message, messages int) (ack a
 
 // renumber returns a delivery or heartbeat that no hook has seen as d must get it. It is valid until the next call.
 func (eg *egress) renumber(d *destination, m *Message) *Message {
-	if isConsumerDelivery(m) {
+	if m.expectsAck() {
 		ack, renumbered := eg.numberOutputs(d, m, 1)
 		if renumbered {
 			m = eg.copyOf(m)

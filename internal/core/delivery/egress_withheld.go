@@ -6,15 +6,8 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
-	"github.com/trellismq/trellis/internal/core/getresponse"
-	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/withheld"
 )
-
-// isConsumerDelivery reports whether a consumer has sent m.
-func isConsumerDelivery(m *Message) bool {
-	return peerproto.IsAck(m.Reply) && !getresponse.IsMark(m.Reply)
-}
 
 // reportAt says why nothing is left of the message after the hook h and those before it.
 func (it *egressItem) reportAt(h *egressHook) *withheld.Report {

@@ -70,6 +70,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return status
 	}
 	s.takeReplyPrefix(m)
+	s.classify(m)
 	m.schedules = false
 	if s.stagesActive() && s.isHub() {
 		s.screenFromLeaf(m)

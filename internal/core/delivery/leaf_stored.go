@@ -23,4 +23,5 @@ func (p *Publisher) checkStoredSubject(e *matchEntry, m *Message) {
 			"such messages keep their delivery subject", m.StoredSubject)
 	}
 	m.StoredSubject = nil
+	s.classify(m)
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -26,6 +27,7 @@ type Message struct {
 
 	queues      []byte                // the groups that a routed message is for
 	share       share                 // of a routed message
+	kind        verdict.Kind          // set by Source.classify
 	schedules   bool                  // it may define a schedule whose subjects need authorization
 	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem           // the results of its egress hooks, once they have run
@@ -63,6 +65,7 @@ func BuildMessage(mem []byte, account string, subject, reply, header, body []byt
 func (m *Message) withHeader(name, value string) Message {
 	block := header.AppendSet(nil, m.Header(), name, []byte(value))
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
+	next.kind = m.kind
 	next.Connection, next.requester = m.Connection, m.requester
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix
@@ -101,7 +104,8 @@ func (m *Message) importParts(parts transform.Parts, from *transform.Message, ar
 		m.HeaderSize, m.Payload, m.Tail = len(block), payload[:n], nil
 	}
 	if parts&transform.Reply != 0 {
-		m.Reply, m.Tail, m.replyPrefix = arena.Copy(from.Reply), nil, nil
+		m.setReply(arena.Copy(from.Reply))
+		m.Tail, m.replyPrefix = nil, nil
 	}
 	if parts&transform.Subject != 0 {
 		m.Subject = arena.Copy(from.Subject)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // CopyGate is the part of a [LeafGate] for the copies that MQTT makes of messages. MaySend and MayReceive judge those
@@ -30,7 +31,7 @@ func (e *matchEntry) adjustsCopies(sub *Subscription) bool {
 func (d *destination) copyForLeaf(m *Message) *Message {
 	gate := d.sub.target.peer.Leaf.Gate
 	switch {
-	case m.StoredSubject != nil:
+	case m.kind == verdict.ConsumerDelivery:
 		return m.withheldUnless(gate.MaySendOriginal)
 	case m.HeaderSize == 0:
 	case mqttcopy.IsInternal(m.Subject):
@@ -63,7 +64,7 @@ func (m *Message) withheldUnless(allowed func(original []byte) bool) *Message {
 func (s *Source) admitCopy(e *matchEntry, m *Message) bool {
 	gate := s.leaf.Gate
 	switch {
-	case m.StoredSubject != nil:
+	case m.kind == verdict.ConsumerDelivery:
 		*m = *m.withheldUnless(gate.MayReceiveOriginal)
 	case m.HeaderSize == 0:
 	case header.HasPrefix(m.Subject, mqttcopy.Messages):

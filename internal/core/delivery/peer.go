@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // Another server gets each message at most once. The frame implies its plain subscribers, and names the queue groups
@@ -91,6 +91,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	s.count(m)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
+	s.classify(m)
 	if isMeasured(m.Reply) {
 		s.dispatcher.trackRequest(s.account, m.Reply)
 	}
@@ -267,7 +268,7 @@ func (s *Source) sendToPeer(d *destination, m *Message) {
 }
 
 func (s *Source) stageForPeer(d *destination, m *Message) {
-	if getresponse.IsMark(m.Reply) && !d.sub.target.peer.MarkedGets {
+	if m.kind == verdict.GetResponse && !d.sub.target.peer.MarkedGets {
 		m = s.egress.unmarked(m)
 	}
 	if s.trace != nil {

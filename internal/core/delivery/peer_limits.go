@@ -8,9 +8,9 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/drops"
-	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/split"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -196,7 +196,7 @@ func IsAPIResponse(body []byte) bool { return bytes.HasPrefix(body, []byte(apiRe
 // so only the message itself can tell. An error must not take the place of any other message, which might be stored.
 func isResponse(m *Message) bool {
 	if len(m.Reply) > 0 {
-		return getresponse.IsMark(m.Reply)
+		return m.kind == verdict.GetResponse
 	}
 	h := m.Header()
 	directGet := header.Has(h, "Nats-Time-Stamp") && !header.Has(h, "Nats-Last-Sequence") // unlike a republish

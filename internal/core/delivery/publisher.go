@@ -307,6 +307,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	it.nextStage, it.stage, it.result, it.verdict = e.nextStage, e.stage, len(q.results)-1, transform.Unanswered
 	// Field by field: copying the whole struct would stall on the stores that have just filled it.
 	it.Account, it.Connection, it.Subject, it.Reply = m.Account, m.Connection, published, m.Reply
+	it.kind = m.kind
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
 	if p.source.leaf != nil {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
@@ -331,7 +332,7 @@ func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	switch delegated := s.deniedDelegation(e, m); {
 	case e.reserved, e.denied && !s.sender.UseResponse(m.Subject):
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
-	case !s.role().MayReply(m.Reply), s.deniesRequest(m.Reply):
+	case s.deniesReply(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))
 	case delegated != nil && s.leaf != nil: // a violation would let any of its clients end the connection
 		p.logDelegation(m.Subject, delegated)

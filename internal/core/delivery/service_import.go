@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/pipeline"
+	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/internal/marker"
 )
 
@@ -113,18 +114,19 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
 		return false // with another reply subject it would be an ordinary message that no transform has judged
 	}
-	if im.source.keepsFromImport(r, m) {
+	v := im.source.decideRequest(r, m)
+	if v == verdict.Refuse {
 		return false
 	}
 	outputs := m.transformed.outputsOf(r.hook)
-	if outputs == nil || m.transformed.get != nil {
+	if outputs == nil || v == verdict.Pass {
 		return im.requestOn(r, r.entry, m)
 	}
 	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
 	accepted := true
 	outputs.each(func(item *pipeline.Item) {
 		e := r.entry
-		if m.StoredSubject == nil { // otherwise the item has that subject, which the import does not cover
+		if m.kind != verdict.ConsumerDelivery { // whose item has the stored subject, which the import does not cover
 			e = r.entryFor(im.source, item.Subject)
 		}
 		accepted = im.requestOn(r, e, im.source.egress.apply(m, item)) && accepted
@@ -176,6 +178,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
+	s.classify(request)
 	if stored := s.observer != nil && s.observer.Importing(request); !stored {
 		*request = *request.WithoutStoredCopy()
 	}

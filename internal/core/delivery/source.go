@@ -205,6 +205,7 @@ func (s *Source) stagesActive() bool { return s.inBatch && s.pipeline != nil }
 // receiver accepted it. storedDenied says that a receiver's permissions deny the message's StoredSubject.
 func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	s.count(m)
+	s.classify(m)
 	s.storedDenied = false
 	accepted = s.deliverStored(s.matcher.lookup(m.Subject), m)
 	return accepted, s.storedDenied

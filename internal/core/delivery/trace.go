@@ -172,7 +172,8 @@ func (im *importer) forwardTraced(r *serviceRoute, e *matchEntry, m *Message) bo
 		if e.hasPeers {
 			next = m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
 		}
-		next.Account, next.Subject, next.Reply = exporter.name, e.subject, nil
+		next.Account, next.Subject = exporter.name, e.subject
+		next.setReply(nil)
 		return s.deliverTraceable(e, &next)
 	case allowed:
 		next := m.withHeader(msgtrace.DestHeader, im.traceDestination(exporter, e))
