@@ -66,6 +66,7 @@ func TestEmissions(t *testing.T) {
 		"no subject":          {plain, "to in..y", "", invalid("subject")},
 		"a pattern":           {plain, "to in.*", "", invalid("subject")},
 		"reply":               {plain, "reply r", "in.x", ""},
+		"replication reply":   {plain, "reply $TRL.x", "", invalid("subject")},
 		"reserved reply":      {plain, "reply $JS.ACK.x", "", invalid("subject")},
 		"header":              {plain, "header NATS/1.0\r\nA: b\r\n\r\n", "in.x", ""},
 		"not a header":        {plain, "header A: b", "", invalid("header")},

@@ -54,8 +54,10 @@ var table = []Row{
 	{Prefix: "$KV.", Rules: []Rule{NoStoredSubject}},
 	{Prefix: "$OBJ.", Rules: []Rule{NoStoredSubject}},
 
-	// Replication.
-	{Prefix: "$JSC.", Rules: []Rule{NoAck, NoDelegation, NoStoredSubject}, API: "jetstream"},
+	// Replication. "$TRL." is an ordinary subject to nats-server, so clients and streams may use it. It has an effect
+	// only in the system account, whose clients may also publish on "$NRG.".
+	{Prefix: "$TRL.", Rules: []Rule{NoDelegation, NoEmit, NoStoredSubject}},
+	{Prefix: "$JSC.", Rules: []Rule{NoAck, NoDelegation, NoEmit, NoStoredSubject}, API: "jetstream"},
 	{Prefix: "$NRG.", Rules: []Rule{SystemOnly, NoAck, NoDelegation, NoEmit, NoStoredSubject}, API: "jetstream"},
 
 	// The system account.
@@ -66,7 +68,7 @@ var table = []Row{
 	{Prefix: "$SYS.REQ.", Rules: []Rule{Request}},
 
 	// Loop detection and the routing of responses through gateways. No service reads these subjects.
-	{Prefix: "$LDS.", Rules: []Rule{NoDelegation}},
+	{Prefix: "$LDS.", Rules: []Rule{NoDelegation, NoEmit}},
 	{Prefix: "$GR.>", Rules: []Rule{NoPublish, NoReply, NoDelegation, NoEmit}},
 	{Prefix: "_GR_.>", Rules: []Rule{NoPublish, NoReply, NoDelegation, NoEmit, NoWildcard}},
 
