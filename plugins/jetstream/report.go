@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/replication/report"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 )
 
 // Detail selects what a report contains besides totals. Consumers implies Streams.
@@ -133,6 +134,7 @@ func (s *stream) report(d Detail) StreamReport {
 func (s *stream) reportConsumers(r *StreamReport, d Detail) {
 	for _, c := range s.consumers.All() {
 		info := c.Info()
+		consumer.RemoveHeaderKey(info)
 		s.addClusterBlocks(info)
 		if !d.Configurations {
 			info.Config = nil

@@ -219,7 +219,7 @@ func addSelection(info *api.ConsumerInfo, selection *api.SelectionInfo) {
 		add("blocked_keys", strconv.Itoa(selection.BlockedKeys))
 	}
 	if selection.OldestSeq != 0 {
-		add("oldest_blocked_key", selection.OldestKey)
+		add(oldestKeyName, selection.OldestKey)
 		add("oldest_blocked_seq", strconv.FormatUint(selection.OldestSeq, 10))
 	}
 	if !selection.OldestTime.IsZero() {
@@ -227,4 +227,15 @@ func addSelection(info *api.ConsumerInfo, selection *api.SelectionInfo) {
 	}
 	add("stalled", selection.Stalled)
 	add("slowed", selection.Slowed)
+}
+
+const oldestKeyName = "oldest_blocked_key"
+
+// RemoveHeaderKey removes the value of a message's header from a result of [Consumer.Info]. Monitoring shows subjects,
+// but no content of messages.
+func RemoveHeaderKey(info *api.ConsumerInfo) {
+	if info.Selection != nil && selector.SpecOf(info.Config.Metadata).OrdersByHeader() {
+		info.Selection.OldestKey = ""
+		delete(info.Config.Metadata, api.ReportPrefix+oldestKeyName) // addSelection has copied the map
+	}
 }

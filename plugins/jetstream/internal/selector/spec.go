@@ -28,6 +28,12 @@ func SpecOf(metadata map[string]string) Spec {
 // IsZero reports whether the consumer needs no selector.
 func (s Spec) IsZero() bool { return s == Spec{} }
 
+// OrdersByHeader reports whether the keys of messages are the values of a header.
+func (s Spec) OrdersByHeader() bool {
+	source, err := parseKeySource(s.OrderBy)
+	return err == nil && source.header != ""
+}
+
 // keySource says where the key of a message is. With the zero value, the key is the whole subject.
 type keySource struct {
 	token  int // of the subject, from 1
