@@ -273,10 +273,14 @@ func (d *deployments) startService(context.Context, *config.Options) error {
 	service, err := deploy.Start(deploy.Options{
 		SettingsOf: (&deploy.Runtime{Plugins: d.Plugins()}).SettingsOf,
 		Broker:     d.Broker(), Policy: d.policy.Load, Manager: d.currentManager, Log: d.Log,
-		Observe: d.ObserveFor,
+		Observe: d.ObserveFor, Warnings: d.maskWarnings,
 	})
 	d.service.Store(service)
 	return err
+}
+
+func (d *deployments) maskWarnings(key string) []string {
+	return transformcheck.MQTTWarnings(d.Options().MQTT, key, d.Broker().Sessions().Dispatcher().MaskHooks(key))
 }
 
 func (d *deployments) stopService(context.Context) {

@@ -27,7 +27,8 @@ type Plan struct {
 	system string // the system account, which a transform sees only if it names it
 	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
 	maxSubject int
-	preloaded  []string // see preloadedAccounts
+	preloaded  []string     // see preloadedAccounts
+	mqtt       *config.MQTT // may be nil
 }
 
 // planned is one transform.
@@ -43,7 +44,7 @@ type planned struct {
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error
 // is an *option.InvalidError that lists all problems.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
-	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount)}
+	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount), mqtt: o.MQTT}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
 	p.preloaded = preloadedAccounts(o, p.system)
 	var report option.Report

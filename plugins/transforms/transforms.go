@@ -130,6 +130,7 @@ func (t *Transforms) installLocked(r *stageSet) {
 	r.hold()
 	t.current = r
 	t.broker().SetTransforms(t.watched(r), r.release)
+	t.warnOfMasksLocked(previous)
 	if previous != nil {
 		previous.release()
 	}

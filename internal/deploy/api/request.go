@@ -48,6 +48,8 @@ type Result struct {
 	// Servers have applied the change. Offline ones apply it when they return, before they accept clients.
 	Servers []string `json:"servers,omitempty"`
 	Offline []string `json:"offline,omitempty"`
+	// Warnings say what the current version cannot do on the server that answers.
+	Warnings []string `json:"warnings,omitempty"`
 	// Shadow is the report of all servers, if a shadow run was requested.
 	Shadow *observe.ShadowReport `json:"shadow,omitempty"`
 }

@@ -8,8 +8,6 @@ import (
 	"io"
 	"strings"
 
-	"github.com/urfave/cli/v3"
-
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/deploy/api"
@@ -76,6 +74,11 @@ func (c change) print(w io.Writer) error {
 	}
 	if c.Error == nil {
 		if _, err := fmt.Fprintln(w, c.summary()); err != nil {
+			return err
+		}
+	}
+	for _, line := range c.Warnings {
+		if _, err := fmt.Fprintf(w, "warning: %s\n", observe.Text(line)); err != nil {
 			return err
 		}
 	}

@@ -57,6 +57,10 @@ func (s *Service) answer(ctx context.Context, q *request) (response api.Response
 	default:
 		err = invalid("unknown request %.100q", q.subject)
 	}
+	if err == nil && response.Result != nil {
+		changed := rollout.Record{Owner: owner, Name: named.Name}
+		response.Result.Warnings = s.Warnings(changed.Key())
+	}
 	return response, s.explain(err, named.Name)
 }
 

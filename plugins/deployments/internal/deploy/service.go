@@ -32,6 +32,8 @@ type Options struct {
 	Log     *slog.Logger
 	// SettingsOf returns the table of a version's config, or nil if that is unknown.
 	SettingsOf func(*api.Version) *option.Table
+	// Warnings returns the warnings about the installed transform with a record's key.
+	Warnings func(key string) []string
 	// Observe serves a user's request for the status, the log lines or the samples of transforms.
 	Observe func(ctx context.Context, verb string, user broker.Grant, body []byte) (any, error)
 }

@@ -1,0 +1,60 @@
+package transforms
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/transformcheck"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// MayMask reports whether the driver may remove data from a message. That is unknown if it cannot be opened.
+func (s *stage) MayMask() bool {
+	switch s.driver.(type) {
+	case unavailable:
+		return true
+	case signer:
+		return false
+	}
+	return s.description.Writes&(transform.Header|transform.Payload) != 0
+}
+
+// MayMask forwards to the transform's stage.
+func (r *recorder) MayMask() bool { return stageOf(&r.inner).MayMask() }
+
+// ingests reports whether the transform sees some of the messages that a stream stores on a pattern.
+func (s *stage) ingests(pattern string) bool {
+	holdsCopies := strings.HasPrefix(pattern, mqttcopy.Messages) || strings.HasPrefix(pattern, mqttcopy.Retained)
+	return s.overlaps(pattern) || (holdsCopies && s.MayMask())
+}
+
+// warnOfMasksLocked logs what the masks of the current pipeline cannot cover, unless the previous one, which may be
+// nil, had the same warning.
+func (t *Transforms) warnOfMasksLocked(previous *stageSet) {
+	if t.current.plan.mqtt == nil {
+		return
+	}
+	var warned []string
+	if previous != nil {
+		warned = previous.maskWarnings()
+	}
+	for _, line := range t.current.maskWarnings() {
+		if !slices.Contains(warned, line) {
+			t.log.Warn(line)
+		}
+	}
+}
+
+func (r *stageSet) maskWarnings() (lines []string) {
+	masks := make(map[string]transform.Hooks)
+	for i := range r.stages {
+		if s := &r.stages[i]; stageOf(s).MayMask() {
+			masks[s.Name] |= s.Hook
+		}
+	}
+	for _, p := range r.plan.stages {
+		lines = append(lines, transformcheck.MQTTWarnings(r.plan.mqtt, p.Name, masks[p.Name])...)
+	}
+	return lines
+}
