@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 
+	"github.com/urfave/cli/v3"
+
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/deploy/api"
