@@ -46,6 +46,10 @@ func (e *endpoint) reads() bool { return e.access.Reads() }
 // repeatable reports whether executing a request twice does no harm.
 func (e *endpoint) repeatable() bool { return e.reads() || e.idempotent }
 
+// delaysTransfer reports whether a request to a stream's leader must end before a planned change of leader, because it
+// cannot be repeated. Those with a handler for clusters are exempt, as they cause such changes.
+func (e *endpoint) delaysTransfer() bool { return !e.repeatable() && e.clustered == nil }
+
 // A handler returns the response to a request, or nil to send none.
 type handler func(*request) api.Answer
 
@@ -113,13 +117,16 @@ var endpoints = []endpoint{
 		clustered: typed("stream_list", (*request).listAssigned),
 	},
 	{pattern: "STREAM.INFO.*", access: readsStream, handle: typed("stream_info", (*request).streamInfo)},
-	{pattern: "STREAM.PURGE.*", handle: typed("stream_purge", (*request).purgeStream)},
+	{pattern: "STREAM.PURGE.*", access: dispatch.PurgeMessages, handle: typed("stream_purge", (*request).purgeStream)},
 	{
 		pattern: "STREAM.PURGE.*.LOST", idempotent: true,
 		handle: typed("stream_declare_lost", (*request).declareLost),
 	},
 	{pattern: "STREAM.SNAPSHOT.*", needsClient: true, handle: typed("stream_snapshot", (*request).snapshotStream)},
-	{pattern: "STREAM.MSG.DELETE.*", handle: typed("stream_msg_delete", (*request).deleteMessage)},
+	{
+		pattern: "STREAM.MSG.DELETE.*", access: dispatch.DeleteMessage,
+		handle: typed("stream_msg_delete", (*request).deleteMessage),
+	},
 	{
 		pattern: "STREAM.MSG.GET.*", access: readsMessages, quiet: true,
 		handle: typed("stream_msg_get", (*request).getMessage),

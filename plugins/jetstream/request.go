@@ -102,7 +102,7 @@ func (r *request) enqueue(e *endpoint) {
 	if js.cluster == nil {
 		job.Locks = dispatch.Locks(r.connection, r.accountName, r.arg(0), e.access)
 	} else {
-		job.Locks = dispatch.ClusterLocks(r.connection, r.accountName, r.arg(0), r.consumerName(e), e.access)
+		job.Locks = dispatch.ClusterLocks(r.connection, r.accountName, r.arg(0), r.partOfStream(e), e.access)
 		job.Lane = dispatch.LaneOf(r.accountName, r.arg(0), e.access)
 	}
 	job.Run = func(ctx context.Context) {
@@ -117,16 +117,6 @@ func (r *request) enqueue(e *endpoint) {
 			return &api.LimitAdvisory{Advisory: advisory, Server: js.Broker.Name(), Dropped: dropped}
 		})
 	}
-}
-
-// consumerName returns the name of the consumer that a request is about, or "" if the server is to choose one.
-func (r *request) consumerName(e *endpoint) string {
-	if e.access != writesConsumer || r.arg(1) != "" {
-		return r.arg(1)
-	}
-	var body struct{ Config struct{ Name string } }
-	_ = json.Unmarshal(r.body, &body) // the handler reports an error
-	return body.Config.Name
 }
 
 // outcome is an executed request.

@@ -188,10 +188,14 @@ func (c *Consumer) handlePull(connection uint64, body, reply []byte, needsNewerA
 
 // admitPull queues a pull request or returns the status that rejects it. It runs on the consumer's goroutine.
 func (c *Consumer) admitPull(connection uint64, request api.PullRequest, inbox []byte) (status string) {
-	// Serve a request that the same connection sent just before, as would have happened had it come alone. Requests
-	// of different connections that arrive together still share one read of the stream.
-	if c.unserved == connection && connection != 0 && c.pull.Waiting() > 0 {
-		c.step()
+	pipelined := c.unserved == connection && connection != 0 && c.pull.Waiting() > 0
+	if pipelined && !c.stopped {
+		now := c.touch()
+		admitted := c.pull.AdmitPipelined(request, inbox, c.paused(now), now)
+		if admitted {
+			return ""
+		}
+		c.step() // the outcome depends on what the connection's earlier requests get
 	}
 	c.unserved = connection
 	if c.stopped {

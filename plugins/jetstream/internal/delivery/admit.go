@@ -14,6 +14,7 @@ const pruneInterval = time.Second
 
 // Admit queues a pull request, or returns the status with which to reject it. It keeps inbox.
 func (p *Pull) Admit(options api.PullRequest, inbox []byte, paused bool, now int64) (status string) {
+	p.lastAdmitted = nil
 	if status := p.checkLimits(&options); status != "" {
 		return status
 	}
@@ -28,9 +29,14 @@ func (p *Pull) Admit(options api.PullRequest, inbox []byte, paused bool, now int
 		}
 		return wire.StatusExceedsWaiting
 	}
-	p.renewPin(options.ID, now)
-	p.enqueue(newRequest(options, inbox, now))
+	p.admit(newRequest(options, inbox, now), now)
 	return ""
+}
+
+func (p *Pull) admit(r *request, now int64) {
+	p.renewPin(r.ID, now)
+	p.enqueue(r)
+	p.lastAdmitted = r
 }
 
 // makeRoom reports whether the queue has room for a request, after removing dead ones if it is full.

@@ -51,6 +51,21 @@ func (p *Pull) eligible(r *request, b backlog) bool {
 	return true
 }
 
+// overflowLimit lowers the size of a read to the deliveries that leave the same requests eligible under the overflow
+// policy.
+func (p *Pull) overflowLimit(limit int, b backlog) int {
+	for r := range p.queue.all {
+		switch {
+		case r.MinAckPending > int64(b.ackPending):
+			limit = min(limit, 1) // Assign knows the unacknowledged messages only as of the end of the read
+		case r.MinAckPending > 0:
+		case r.MinPending > 0 && uint64(r.MinPending) <= b.pending:
+			limit = int(min(uint64(limit), b.pending-uint64(r.MinPending)+1))
+		}
+	}
+	return limit
+}
+
 // pinIfFree pins the client that is about to receive a message, unless one is pinned already.
 func (p *Pull) pinIfFree(r *request, now int64) {
 	if p.config.PriorityPolicy != api.PriorityPinned || p.pin.id != "" {

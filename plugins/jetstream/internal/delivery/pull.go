@@ -21,6 +21,9 @@ type Pull struct {
 
 	history history
 
+	lastAdmitted *request // nil if the last request was rejected
+	catchUps     uint64   // calls of CaughtUp
+
 	generation uint64 // each request's inbox is checked for interest once per generation
 	deadline   int64  // no request or pin needs attention before this time
 	expiredAt  int64  // when a request last expired
@@ -101,7 +104,8 @@ func (p *Pull) Wanted() int {
 	limit, b := p.pacer.batchSize(), backlog{}
 	if p.config.PriorityPolicy == api.PriorityOverflow {
 		state := p.consumer.State()
-		limit, b = min(limit, 1), backlog{state.Remaining, state.Pending} // each delivery changes who is eligible
+		b = backlog{state.Remaining, state.Pending}
+		limit = p.overflowLimit(limit, b)
 	} else if p.queue.length > shortQueue {
 		state := p.consumer.State()
 		limit = int(min(uint64(limit), max(state.Remaining+uint64(state.Queued), 1)))
@@ -152,11 +156,21 @@ func (p *Pull) Assign(m broker.Outgoing, d *engine.Delivery, now int64) bool {
 // pick returns the request that gets a message of this size, or nil. It ends the requests in front of that one which
 // have lost their subscriber or have too few bytes left.
 func (p *Pull) pick(size int, b backlog) *request {
+	for {
+		waiting := p.queue.length
+		r := p.pickFirst(size, b)
+		if r != nil || p.queue.length == waiting { // a request that has ended may have been the predecessor of another
+			return r
+		}
+	}
+}
+
+func (p *Pull) pickFirst(size int, b backlog) *request {
 	for r := range p.queue.all {
 		switch {
 		case !p.hasInterest(r):
 			p.queue.remove(r)
-		case !p.eligible(r, b):
+		case !p.eligible(r, b), p.awaitsPredecessor(r):
 		case r.MaxBytes > 0 && size > r.bytesLeft:
 			p.finish(r, r.statusWithRemainder(wire.StatusExceedsMaxBytes))
 		default:
@@ -198,6 +212,7 @@ func (p *Pull) Undeliverable(inbox []byte) {
 // CaughtUp implements [Demand]. It ends the no_wait requests, unless messages exist and are only held back by the
 // pacer or by max_ack_pending.
 func (p *Pull) CaughtUp() {
+	p.catchUps++
 	if p.queue.noWait == 0 || p.pacer.blockedUntil != 0 {
 		return
 	}

@@ -25,6 +25,9 @@ type request struct {
 	usedUp        bool // it has ended without a status, because it got all that it asked for
 	remainderSent bool // it has ended with a status that states its remainder
 
+	predecessor *request // that it was pipelined behind; nil if none, and once it has been served
+	catchUps    uint64   // the value of Pull.catchUps at that time
+
 	previous, next *request
 }
 
@@ -106,6 +109,7 @@ func (q *requestQueue) remove(r *request) {
 	}
 	r.previous, r.next = nil, nil
 	r.queued = false
+	r.predecessor = nil
 	q.length--
 	q.messages -= r.messagesLeft
 	if r.NoWait {

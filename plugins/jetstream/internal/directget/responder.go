@@ -28,10 +28,12 @@ type responder struct {
 
 // handle serves one request on the service goroutine. Single responses wait in out until finish.
 func (r *responder) handle(m *broker.Message) {
+	number := r.handled.Add(1)
 	if len(m.Reply) == 0 {
 		return
 	}
-	if r.following() {
+	if number > r.awaited && r.following() { // one wait serves all requests that have arrived before it
+		r.awaited, _ = r.service.Target().Sent()
 		r.replica.WaitReadable(r.ctx)
 	}
 	reply := bytes.Clone(m.Reply)

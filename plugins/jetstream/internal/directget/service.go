@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
@@ -40,6 +41,9 @@ type Service struct {
 	detached  detachedGets
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
+
+	handled atomic.Int64 // requests so far, including inline gets
+	awaited int64        // requests that had arrived when a follower last waited; owned by the service goroutine
 }
 
 // Start serves the direct gets addressed to the stream called name. That is the stream's own name or, for a mirror,
@@ -112,6 +116,9 @@ func (s *Service) tryInline(m *broker.Message) bool {
 	served := r.getOne(s.deadline.context(s.impatient, time.Now()), m.Reply, &q, false)
 	r.finish()
 	r.Service, r.inline = nil, nil
+	if served {
+		s.handled.Add(1)
+	}
 	return served
 }
 

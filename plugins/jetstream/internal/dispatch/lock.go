@@ -11,7 +11,7 @@ type key struct {
 	connection uint64
 	account    string
 	resource   string // a stream's name, or one of the constants below
-	consumer   string // if set, the key names a consumer of that stream, or allConsumers
+	part       string // if set, the key names a consumer, sequence or subject of that stream, or allConsumers
 }
 
 // Resources that are not streams. No subject token can have these names.
@@ -28,6 +28,8 @@ const (
 	exclusive mode = iota
 	shared
 	intentExclusive // the job changes a part of the resource, and holds another key for that part
+	intentDelete    // the same for a message of a stream
+	intentPurge     // the same for a subject of a stream
 )
 
 // Access is what a request does, as far as ordering is concerned.
@@ -42,6 +44,8 @@ const (
 	ReadMessages                // reads the messages of one stream
 	ReadConsumer                // reads one consumer
 	ReadAccount                 // reads all streams of the account
+	DeleteMessage               // removes one message
+	PurgeMessages               // removes the messages of one stream, or of one of its subjects
 )
 
 // Reads reports whether a request changes nothing.
@@ -67,12 +71,13 @@ func Locks(connection uint64, account, stream string, access Access) []Lock {
 	return []Lock{lock(wholeAccount, intentExclusive), lock(stream, exclusive)}
 }
 
-// ClusterLocks is [Locks] for a server in a cluster. consumer is empty unless the request names one.
-func ClusterLocks(connection uint64, account, stream, consumer string, access Access) []Lock {
+// ClusterLocks is [Locks] for a server in a cluster. part is the consumer, sequence or literal subject to which the
+// request is confined, or empty.
+func ClusterLocks(connection uint64, account, stream, part string, access Access) []Lock {
 	if connection == 0 {
 		return nil
 	}
-	lock := func(consumer string, m mode) Lock { return Lock{key{connection, account, stream, consumer}, m} }
+	lock := func(part string, m mode) Lock { return Lock{key{connection, account, stream, part}, m} }
 	usesStream := lock("", shared)
 	switch {
 	case access == ReadAccount:
@@ -82,11 +87,15 @@ func ClusterLocks(connection uint64, account, stream, consumer string, access Ac
 	case access == ReadStream:
 		return []Lock{usesStream, lock(allConsumers, shared)}
 	case access == ReadConsumer:
-		return []Lock{usesStream, lock(consumer, shared)}
-	case access == WriteConsumer && (consumer == "" || consumer == allConsumers): // a new name, or an invalid one
+		return []Lock{usesStream, lock(part, shared)}
+	case access == WriteConsumer && (part == "" || part == allConsumers): // a new name, or an invalid one
 		return []Lock{usesStream, lock(allConsumers, intentExclusive)}
 	case access == WriteConsumer:
-		return []Lock{usesStream, lock(allConsumers, intentExclusive), lock(consumer, exclusive)}
+		return []Lock{usesStream, lock(allConsumers, intentExclusive), lock(part, exclusive)}
+	case access == DeleteMessage && part != "":
+		return []Lock{lock("", intentDelete), lock(part, exclusive)}
+	case access == PurgeMessages && part != "":
+		return []Lock{lock("", intentPurge), lock(part, exclusive)}
 	}
 	return []Lock{lock("", exclusive)}
 }
