@@ -21,6 +21,7 @@ const (
 	milliseconds unit = iota // of the server's CPU time, unless a row says otherwise
 	bytesUsed
 	perSecond
+	occurrences
 )
 
 func (u unit) format(v float64) string {
@@ -29,6 +30,8 @@ func (u unit) format(v float64) string {
 		return absent
 	case u == bytesUsed:
 		return formatBytes(v)
+	case u == occurrences:
+		return fmt.Sprintf("%.0f", v)
 	case u == perSecond:
 		return formatCount(v) + "/s"
 	}

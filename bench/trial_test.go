@@ -30,7 +30,7 @@ func TestClusterSuiteMeasuresEveryRow(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, r := range rows {
-				mayBeZero := r.limit > 0 || r.name == "empty cluster: packets"
+				mayBeZero := r.limit > 0 || r.unit == occurrences || r.name == "empty cluster: packets"
 				if got := r.figures[1][0]; len(got) != 1 || !(got[0] > 0 || mayBeZero && got[0] == 0) {
 					t.Errorf("%s: %v", r.name, got)
 				}
