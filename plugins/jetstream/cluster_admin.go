@@ -60,7 +60,7 @@ func (r *request) stepDown(response *api.SuccessResponse, forConsumer bool) erro
 		drained = r.js.cluster.name
 	}
 	s.local.reportStepDown(drained)
-	if err := s.local.transfer(r, rep, successor); err != nil {
+	if err := s.local.transferFor(r, rep, successor, r.arg(1)); err != nil {
 		return api.ErrRaftGeneral.With(err)
 	}
 	return nil

@@ -30,6 +30,7 @@ type localCopy struct {
 	mirrorCurrent atomic.Bool            // the stream is a mirror that has caught up with its upstream
 	refused       atomic.Pointer[refusedConfig]
 	pulls         pullHandover
+	transfers     transferState
 	drained       drainedServer
 	share         copyShare
 

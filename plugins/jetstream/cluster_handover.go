@@ -7,20 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-const (
-	// handOverTimeout bounds the transfer of all leaderships.
-	handOverTimeout = 2 * time.Second
-	// drainTime is how long a leader that steps down still stores the messages that other servers have sent to it.
-	drainTime = 20 * time.Millisecond
-	// maxInboxDrain bounds the wait for the inbox of a leader that steps down, and inboxPoll is its polling interval.
-	maxInboxDrain, inboxPoll = 500 * time.Millisecond, 2 * time.Millisecond
-)
+// handOverTimeout bounds each wait for a successor.
+const handOverTimeout = 2 * time.Second
 
 // LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
 // again. It does nothing on a single server.
@@ -30,12 +23,13 @@ func (js *JetStream) LameDuck() {
 		return
 	}
 	c.leaving.Store(true)
-	ctx, cancel := context.WithTimeout(js.ctx, handOverTimeout)
-	defer cancel()
 	var transfers sync.WaitGroup
 	for _, l := range c.localCopies("") {
-		if l.Leads() {
-			transfers.Go(func() { l.HandOver(ctx) })
+		if l.Leads() || l.transfers.running.Load() {
+			transfers.Go(func() {
+				l.HandOver(js.ctx)
+				l.transfers.await()
+			})
 		}
 	}
 	transfers.Wait()
@@ -113,41 +107,4 @@ func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, erro
 	suitable = prefer(suitable, func(server string) bool { return best[server] })
 	suitable = prefer(suitable, func(server string) bool { return server != drained })
 	return suitable[rand.IntN(len(suitable))], nil
-}
-
-// transfer passes the leadership on. It stops listening first, because a publish that is on its way when the leadership
-// ends gets no response. Later ones find no responders, which clients retry much sooner.
-func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor string) error {
-	s := l.leader()
-	if s == nil {
-		return r.Transfer(ctx, successor)
-	}
-	s.unsubscribeSubjects()
-	wait.SleepOn(ctx, l.env.Clock, drainTime) // Transfer reports the end of ctx
-	s.awaitEmptyInbox(ctx)
-	err := r.Transfer(ctx, successor)
-	if err != nil {
-		l.serviceMu.Lock()
-		defer l.serviceMu.Unlock()
-		if l.served.Load() == s {
-			if err := s.start(); err != nil {
-				l.env.Log.Error("Failed to resume a stream after a failed step-down", "error", err)
-			}
-		}
-	}
-	return err
-}
-
-// awaitEmptyInbox waits until the stream has handled the messages in its inbox, for at most maxInboxDrain.
-func (s *stream) awaitEmptyInbox(ctx context.Context) {
-	deadline := s.Clock.Now().Add(maxInboxDrain)
-	for s.service.Target().Pending() > 0 && s.Clock.Now().Before(deadline) && ctx.Err() == nil {
-		wait.SleepOn(ctx, s.Clock, inboxPoll)
-	}
-}
-
-func (s *stream) unsubscribeSubjects() {
-	for _, subject := range s.Config().Subjects {
-		_ = s.service.Unsubscribe(s.Account, subject, "") // fails only if the account or the service is gone
-	}
 }

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -14,14 +15,15 @@ import (
 
 // Pull requests wait in the leader's memory, and a client would notice their loss only after its own timeout. So the
 // leader reports their reply subjects to the other replicas, periodically and when it resigns. The next leader sends
-// each of them "409 Leadership Change" as soon as it can take the repeated request.
+// each of them "409 Leadership Change" as soon as it can take the repeated request. In a planned change, the leader
+// forwards the requests themselves instead.
 
 // pullHandover is one copy's part in that exchange.
 type pullHandover struct {
 	mu        sync.Mutex
 	inherited consumer.Pulls // last reported by another term's leader
 
-	// Owned by the periodic task.
+	// Guarded by transferState.mu.
 	reporter  *stream // the frontend that made the last report
 	reported  consumer.Pulls
 	scannedAt int64
@@ -35,6 +37,11 @@ type pullReport struct {
 
 // reportPulls sends the waiting requests to the other replicas, if they have changed.
 func (l *localCopy) reportPulls() {
+	locked := l.transfers.mu.TryLock()
+	if !locked {
+		return
+	}
+	defer l.transfers.mu.Unlock()
 	s, h := l.leader(), &l.pulls
 	if s == nil || !s.replicated {
 		h.reporter = nil
@@ -53,6 +60,15 @@ func (l *localCopy) reportPulls() {
 	h.reporter = s
 	h.reported = pulls
 	h.scannedAt = now
+}
+
+// relayPulls moves the waiting requests, except those of one consumer, to a relay. It revokes their last report.
+func (l *localCopy) relayPulls(ctx context.Context, relay *consumer.Relay, except string) {
+	ctx, cancel := context.WithTimeout(ctx, maxDrainStall)
+	defer cancel()
+	relay.TakePulls(ctx, except)
+	l.pulls.reporter = nil
+	l.sendPulls(nil)
 }
 
 // passOnPulls leaves the requests of a resigned frontend to the next leader, which may be this server.

@@ -283,6 +283,13 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 	if l == nil {
 		return forwardedResponse{Declined: true}
 	}
+	if e.delaysTransfer() {
+		l.transfers.requests.Add(1)
+		defer l.transfers.requests.Add(-1)
+		if l.transfers.running.Load() {
+			return l.decline()
+		}
+	}
 	s := l.leader()
 	if s == nil {
 		return l.decline()

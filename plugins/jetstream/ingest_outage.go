@@ -115,9 +115,7 @@ func (l *localCopy) handOverIngest(s *stream) {
 			continue
 		}
 		l.env.Log.Warn("Transferring the leadership of a stream", "to", m.Server, "reason", s.ingestOutage())
-		ctx, cancel := context.WithTimeout(c.js.ctx, handOverTimeout)
-		err := l.transfer(ctx, r, m.Server)
-		cancel()
+		err := l.transfer(c.js.ctx, r, m.Server)
 		if err == nil {
 			return
 		}

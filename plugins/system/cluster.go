@@ -27,6 +27,7 @@ const (
 type cluster struct {
 	system  *System
 	service *broker.Service
+	holds   *broker.Service
 	table   *peerTable
 	// inbox receives connection counts. The replies to requests arrive one token below it.
 	inbox   string
@@ -89,6 +90,10 @@ func (s *System) joinCluster() error {
 			c.service.Close()
 			return fmt.Errorf("subscription to %q: %w", subject, err)
 		}
+	}
+	if err := c.serveHolds(); err != nil {
+		c.service.Close()
+		return err
 	}
 	s.cluster = c
 	s.Broker.Sessions().Dispatcher().SetPauseSender(c.sendPause)

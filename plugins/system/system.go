@@ -117,6 +117,7 @@ func (s *System) closeServices() {
 	s.service.Close()
 	if s.cluster != nil {
 		s.cluster.service.Close()
+		s.cluster.holds.Close()
 	}
 }
 

@@ -9,6 +9,12 @@ import (
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	if e.hold != nil {
+		e = s.obeyHold(e, m)
+		if e == nil {
+			return true
+		}
+	}
 	if e.leaderless != nil && len(m.Reply) == 0 {
 		e = s.awaitLeader(e)
 	}
@@ -65,7 +71,7 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if s.trace == nil {
 		return s.deliverStored(e, m)
 	}
-	e = e.forShare(s, m)
+	e = s.awaitRelease(e.forShare(s, m))
 	s.output.endRun()
 	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)

@@ -68,6 +68,8 @@ type Dispatcher struct {
 	drops        *drops.Log
 	sweeper      sweeper
 	pauses       pauseTable
+	holds        holdTable
+	flushers     sync.Map // its keys are the Flushers
 
 	mu struct {
 		sync.Mutex

@@ -89,7 +89,7 @@ func (eg *egress) hasReceiver(e *matchEntry, m *Message) bool {
 		}
 	}
 	for i := range e.services {
-		if r := &e.services[i]; r.entry.shape != shapeNone || r.service.Export.Latency != nil {
+		if r := &e.services[i]; r.entry.shape != shapeNone || r.entry.hold != nil || r.service.Export.Latency != nil {
 			return true
 		}
 	}

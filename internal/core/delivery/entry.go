@@ -67,6 +67,7 @@ type matchEntry struct {
 
 	replyPath  *destination   // of responses to a requester in another cluster, or nil
 	leaderless *streamSubject // of a stream that captures the subject and is not subscribed to it, or nil
+	hold       *hold          // that covers the subject, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding
@@ -195,8 +196,11 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	} else {
 		found.Reset()
 	}
+	e.hold = nil
 	for _, sub := range found.Plain {
-		if e.reaches(s, sub) {
+		if sub.target.hold != nil {
+			e.hold = sub.target.hold
+		} else if e.reaches(s, sub) {
 			e.plain = append(e.plain, e.newDestination(s, sub))
 		}
 	}

@@ -101,7 +101,7 @@ func (e *matchEntry) reachesOlderPeer() bool {
 }
 
 func (e *matchEntry) mayReachStream() bool {
-	return slices.ContainsFunc(e.plain, func(d destination) bool {
+	return e.hold != nil || slices.ContainsFunc(e.plain, func(d destination) bool {
 		return d.sub.target.peer != nil || d.sub.takesBundles()
 	})
 }

@@ -92,7 +92,7 @@ func (s *Source) awaitLeader(e *matchEntry) *matchEntry {
 
 // rebuiltCopy returns a current entry for the subject of e. Callers up the stack may still use e itself.
 func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
-	next := &matchEntry{subject: slices.Clone(e.subject), scope: e.scope, firstStage: e.firstStage}
+	next := &matchEntry{subject: slices.Clone(e.subject), scope: e.scope, firstStage: e.firstStage, share: e.share}
 	next.rebuild(s)
 	return next
 }

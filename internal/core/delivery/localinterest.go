@@ -174,7 +174,7 @@ func (s *Subscription) announced() bool {
 	if link := s.target.leafLink(); link != nil {
 		return !link.Spoke
 	}
-	return !s.localOnly && (s.target.kind == KindClient || s.target.kind == KindService)
+	return !s.localOnly && s.target.hold == nil && (s.target.kind == KindClient || s.target.kind == KindService)
 }
 
 func (l *LocalInterest) setLocked(sub *Subscription, present bool) {

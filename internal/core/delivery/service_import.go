@@ -152,7 +152,8 @@ func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 
 // forward delivers a copy of m with a new reply subject and the request info header.
 func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
-	if e.shape == shapeNone && e.leaderless == nil && r.service.Export.Latency == nil && im.source.observer == nil {
+	noReceiver := e.shape == shapeNone && e.leaderless == nil && e.hold == nil
+	if noReceiver && r.service.Export.Latency == nil && im.source.observer == nil {
 		return false
 	}
 	s := im.source

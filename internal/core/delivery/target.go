@@ -20,6 +20,7 @@ type Target struct {
 	service    Service     // nil unless the target is a service
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
+	hold       *hold       // nil unless the target only stands for a hold
 	out        outbox.Outbox
 	sweeper    *sweeper
 

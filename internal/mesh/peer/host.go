@@ -85,6 +85,9 @@ func (h *Host) add(c *Conn) {
 	defer h.mu.Unlock()
 	if !c.Closed() {
 		h.mu.established[c] = struct{}{}
+		if c.config.Kind != delivery.KindLeaf {
+			h.dispatcher.AddFlusher(c)
+		}
 	}
 }
 
@@ -92,6 +95,7 @@ func (h *Host) remove(c *Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.mu.established, c)
+	h.dispatcher.RemoveFlusher(c)
 	sent, _ := c.target.Outbox().Stats()
 	h.mu.sent.Add(sent)
 }

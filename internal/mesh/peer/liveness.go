@@ -21,6 +21,7 @@ type pinger struct {
 	timer       clock.Timer
 	outstanding atomic.Int32 // intervals without a PONG
 	sent        atomic.Int64 // time of the last PING, in Unix nanoseconds
+	unanswered  pingQueue
 	rtt         atomic.Int64
 	compression atomic.Pointer[peerproto.Compression] // nil unless the connection is compressed
 }
@@ -52,12 +53,20 @@ func (c *Conn) pingDue(time.Time) {
 
 // Ping sends a PING. Role.Pong reports the answer.
 func (c *Conn) Ping() {
-	c.pinger.sent.Store(c.clock.Now().UnixNano())
+	now := c.clock.Now().UnixNano()
+	c.pinger.sent.Store(now)
+	c.pinger.unanswered.push(sentPing{at: now})
 	c.Send([]byte(peerproto.PingLine))
 }
 
 func (c *Conn) pong() {
 	p := &c.pinger
+	ping := p.unanswered.pop()
+	if ping.answered != nil {
+		p.outstanding.Store(0)
+		close(ping.answered)
+		return
+	}
 	if sent := p.sent.Load(); sent != 0 {
 		p.outstanding.Store(0)
 		p.rtt.Store(max(c.clock.Now().UnixNano()-sent, 1))

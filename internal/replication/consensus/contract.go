@@ -153,6 +153,9 @@ type GroupOptions struct {
 	// OnRejoin, if set, is called on a leader when a follower has restarted or is reachable again. It must not block.
 	OnRejoin func()
 
+	// Transfer, if set, is called in place of Group.Transfer when the leader is no longer a wanted member.
+	Transfer func(ctx context.Context, server string) error
+
 	// Quota, if set, keeps a follower within its server's storage limit. It is called often, and must not block.
 	Quota func() Quota
 

@@ -45,7 +45,7 @@ func (s *supervisor) reconfigure(in *instance) (needsTick bool) {
 	})
 	if complete && !slices.Contains(wanted, s.node.server) {
 		if to, err := s.successor(in, ""); err == nil && slices.Contains(wanted, to.Server) {
-			s.tasks.Go(func() { _ = s.Transfer(s.ctx, to.Server) }) // a failure is tried again
+			s.startTransfer(to.Server)
 		}
 		return true
 	}
@@ -121,4 +121,20 @@ func (in *instance) probe(server string) uint64 {
 		}
 	})
 	return 0
+}
+
+// startTransfer passes the leadership on in the background, unless an earlier attempt is still running.
+func (s *supervisor) startTransfer(server string) {
+	running := s.transferring.Swap(true)
+	if running {
+		return
+	}
+	transfer := s.options.Transfer
+	if transfer == nil {
+		transfer = s.Transfer
+	}
+	s.tasks.Go(func() {
+		defer s.transferring.Store(false)
+		_ = transfer(s.ctx, server) // a failure is tried again
+	})
 }

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -47,6 +48,8 @@ type supervisor struct {
 	catchUp  catchUp
 	survey   survey
 	scrub    scrub
+
+	transferring atomic.Bool // a task of startTransfer is running
 }
 
 func (s *supervisor) run() {

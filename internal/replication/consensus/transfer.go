@@ -69,6 +69,16 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 	return nil
 }
 
+// CheckTransfer returns the error with which a Transfer to another server would fail at once.
+func (g *Group) CheckTransfer(server string) error {
+	p := g.currentProposer()
+	if p == nil {
+		return ErrNotLeader
+	}
+	_, err := g.successor(p.instance, server)
+	return err
+}
+
 // successor chooses the current voter on a server. For "" it prefers wanted servers, and spreads groups over them.
 func (g *Group) successor(in *instance, server string) (Member, error) {
 	g.mu.Lock()

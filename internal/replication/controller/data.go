@@ -103,6 +103,11 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	case action == Open:
 		options.Lineage = have.Lineage
 	}
+	if graceful, ok := c.service.(Graceful); ok {
+		options.Transfer = graceful.TransferTo
+	}
+	reopened := c.quiesce(ctx)
+	defer reopened()
 	c.suspend()
 	c.leading.Store(false)
 	r, err := replica.Open(ctx, options)
@@ -170,6 +175,8 @@ func (c *Copy) findData() {
 
 // localize turns the last replica of a stream into a plain stream.
 func (c *Copy) localize(ctx context.Context) error {
+	reopened := c.quiesce(ctx)
+	defer reopened()
 	_, err := c.Replica().Localize(ctx)
 	if errors.Is(err, replica.ErrNotAlone) {
 		return fmt.Errorf("%w: %w", ErrWaiting, err)

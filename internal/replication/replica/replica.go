@@ -35,6 +35,7 @@ type Options struct {
 	Lineage     uint64
 	LogBytes    int64
 	Quota       func() consensus.Quota
+	Transfer    func(ctx context.Context, server string) error
 
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
@@ -89,7 +90,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		Incarnation: o.Incarnation, Bootstrap: o.Bootstrap, HasData: o.HasData, Lineage: o.Lineage,
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
 		Machine: &r.machine, Repairer: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
-		OnRejoin: r.role.noteRejoin, SetAside: o.Engine.IsSetAside(o.ID),
+		OnRejoin: r.role.noteRejoin, SetAside: o.Engine.IsSetAside(o.ID), Transfer: o.Transfer,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))

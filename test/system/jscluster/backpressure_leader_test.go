@@ -37,7 +37,7 @@ func startReplicated(t *testing.T) (c *cluster, app *client, leader *testcluster
 	return c, connect(t, c.except(leader.Name)[0], "app"), leader
 }
 
-func TestAStepDownStoresOrCountsEveryMessageWithoutAReplySubject(t *testing.T) {
+func TestAStepDownStoresEveryMessageWithoutAReplySubject(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const each = 1200 // 0.3 seconds' worth
 		c, app, _ := startReplicated(t)
@@ -51,7 +51,7 @@ func TestAStepDownStoresOrCountsEveryMessageWithoutAReplySubject(t *testing.T) {
 		app.awaitInfo("S", "every message stored or counted", func(info *api.StreamInfo) bool {
 			return int64(info.State.Messages)+droppedBy(c.Servers...) == 3*each
 		})
-		if n := droppedBy(c.Servers...); n > 40 { // only what was on a route
+		if n := droppedBy(c.Servers...); n > 0 {
 			t.Errorf("%d messages are dropped", n)
 		}
 	})

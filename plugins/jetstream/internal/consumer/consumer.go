@@ -1,13 +1,11 @@
 package consumer
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -78,7 +76,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 		timerAt: nanotime.Never,
 	}
 	c.shortPath = s.env.Name + "." + c.name + "."
-	c.longPath = cmp.Or(s.env.Domain, "_") + "." + broker.ShortHash(s.env.Account) + "." + c.shortPath
+	c.longPath = longPathPrefix(s.env) + c.shortPath
 	path := c.shortPath
 	if s.longReplies {
 		path = c.longPath

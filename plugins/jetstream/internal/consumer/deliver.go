@@ -84,6 +84,9 @@ const backlogPause = 2 * time.Millisecond
 
 // assign reads up to limit messages from the stream and addresses each to a client.
 func (c *Consumer) assign(limit int, now int64) {
+	if c.set.suspended.Load() {
+		return
+	}
 	if c.selector != nil && c.selector.Waiting() {
 		return
 	}

@@ -59,6 +59,7 @@ type Set struct {
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
+	suspended    atomic.Bool  // no consumer delivers, because the leadership is about to move
 
 	changeMu wait.RWMutex // read-locked during each change of a consumer; see lockName
 	names    nameLocks

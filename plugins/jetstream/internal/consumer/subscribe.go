@@ -10,21 +10,28 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
+// The wildcards for what follows a consumer's short or long path in an ack subject.
+const shortAckTokens, longAckTokens = "*.*.*.*.*", "*.*.*.*.>"
+
 // subscription is a subject on which a consumer receives messages of one kind.
 type subscription struct {
 	kind    uint32
 	subject string
 }
 
+func (c *Consumer) pullSubject() string {
+	return wire.PullPrefix + strings.TrimSuffix(c.shortPath, ".")
+}
+
 func (c *Consumer) subscriptions() (all []subscription) {
 	if !c.hidden {
-		all = append(all, subscription{tagPull, wire.PullPrefix + strings.TrimSuffix(c.shortPath, ".")})
+		all = append(all, subscription{tagPull, c.pullSubject()})
 	}
 	config := c.Config()
 	if c.takesAcks() {
 		all = append(all,
-			subscription{tagAck, wire.AckPrefix + c.shortPath + "*.*.*.*.*"},
-			subscription{tagAck, wire.AckPrefix + c.longPath + "*.*.*.*.>"})
+			subscription{tagAck, wire.AckPrefix + c.shortPath + shortAckTokens},
+			subscription{tagAck, wire.AckPrefix + c.longPath + longAckTokens})
 	}
 	if config.FlowControl {
 		all = append(all,

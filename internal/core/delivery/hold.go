@@ -1,0 +1,125 @@
+package delivery
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// While a stream changes its leader on purpose, every server holds the messages for it where they enter the cluster.
+// A hold is a set of subscriptions that receive nothing. They mark the match entries, follow the account's imports, and
+// keep up the interest of leaf nodes. Routes and gateways do not learn of them.
+
+// HoldSubject is the subject in the system account on which servers send each other a [HoldRequest] as JSON.
+const HoldSubject = "$TRL.hold"
+
+// A hold must be requested again every HoldRenewal. It ends by itself after holdLease, as when its requester has died.
+const (
+	HoldRenewal = time.Second
+	holdLease   = 3 * time.Second
+)
+
+// HoldRequest starts, renews or releases a hold.
+type HoldRequest struct {
+	ID       string   `json:"id"`
+	Account  string   `json:"account,omitempty"`
+	Subjects []string `json:"subjects,omitempty"`
+	Release  bool     `json:"release,omitempty"`
+}
+
+// holdTable has the holds that have neither been released nor expired.
+type holdTable struct {
+	mu   sync.Mutex // guards byID
+	byID map[string]*hold
+}
+
+// hold is one request as this server applies it.
+type hold struct {
+	patterns []string
+	target   Target // of subs
+	subs     []*Subscription
+	renewed  chan struct{} // has room for one signal
+	released chan struct{} // closed on request
+	ended    chan struct{} // closed once subs are removed
+	deferred deferredMessages
+}
+
+// ApplyHold carries out a request. It does not block.
+func (d *Dispatcher) ApplyHold(r HoldRequest) error {
+	if r.ID == "" {
+		return errors.New("the hold has no ID")
+	}
+	a := d.ActiveAccount(r.Account) // an inactive one has no publishers
+	t := &d.holds
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch h := t.byID[r.ID]; {
+	case h != nil && r.Release:
+		delete(t.byID, r.ID)
+		close(h.released)
+	case h != nil:
+		select {
+		case h.renewed <- struct{}{}:
+		default:
+		}
+	case a != nil && !r.Release:
+		return d.startHoldLocked(a, r)
+	}
+	return nil
+}
+
+func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest) error {
+	h := &hold{
+		patterns: r.Subjects,
+		renewed:  make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
+	}
+	h.target = Target{kind: KindService, sweeper: &d.sweeper, hold: h}
+	for _, pattern := range r.Subjects {
+		sub := NewSubscription(&h.target, a, SubscriptionConfig{Subject: pattern})
+		if err := sub.Insert(); err != nil {
+			go h.end(d)
+			return fmt.Errorf("holding %.256q: %w", pattern, err)
+		}
+		h.subs = append(h.subs, sub)
+	}
+	if d.holds.byID == nil {
+		d.holds.byID = make(map[string]*hold)
+	}
+	d.holds.byID[r.ID] = h
+	go d.runHold(r.ID, h)
+	return nil
+}
+
+// runHold ends a hold when it is released or has expired.
+func (d *Dispatcher) runHold(id string, h *hold) {
+	for renewed := true; renewed; {
+		renewed = h.awaitRenewal(d)
+	}
+	d.holds.mu.Lock()
+	delete(d.holds.byID, id)
+	d.holds.mu.Unlock()
+	d.FlushPeers(d.ctx) // the new leader's subscriptions come on another connection than the release
+	h.end(d)
+}
+
+func (h *hold) awaitRenewal(d *Dispatcher) bool {
+	expired, stop := d.config.Clock.After(holdLease)
+	defer stop()
+	select {
+	case <-h.renewed:
+		return true
+	case <-h.released:
+	case <-expired:
+	case <-d.ctx.Done():
+	}
+	return false
+}
+
+func (h *hold) end(d *Dispatcher) {
+	h.deferred.publishAll(d)
+	for _, sub := range h.subs {
+		sub.Remove()
+	}
+	close(h.ended)
+}

@@ -1,0 +1,75 @@
+package peer
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// maxSilence is how long, beyond two round trips, a flush waits for a server that sends nothing.
+const maxSilence = 500 * time.Millisecond
+
+// pingQueue holds the unanswered PINGs of a connection, oldest first.
+type pingQueue struct {
+	mu    sync.Mutex // guards pings
+	pings []sentPing
+}
+
+type sentPing struct {
+	at       int64         // Unix nanoseconds
+	answered chan struct{} // closed by the PONG; nil unless the PING belongs to a flush
+}
+
+// push adds a PING, and returns when the oldest was sent.
+func (q *pingQueue) push(p sentPing) (oldest int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.pings = append(q.pings, p)
+	return q.pings[0].at
+}
+
+// pop removes the oldest PING. It returns the zero value if there is none.
+func (q *pingQueue) pop() (p sentPing) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.pings) > 0 {
+		p = q.pings[0]
+		q.pings = q.pings[1:]
+	}
+	return p
+}
+
+// Flush implements delivery.Flusher. Silence counts from the oldest unanswered PING, so a frozen server delays only the
+// first of several flushes.
+func (c *Conn) Flush() (await func(context.Context)) {
+	ping := sentPing{at: c.clock.Now().UnixNano(), answered: make(chan struct{})}
+	oldest := c.pinger.unanswered.push(ping)
+	c.Send([]byte(peerproto.PingLine))
+	timeLeft := func() time.Duration {
+		silence := time.Duration(c.clock.Now().UnixNano() - max(oldest, c.lastIn.Load()))
+		return maxSilence + 2*c.RTT() - silence
+	}
+	return func(ctx context.Context) {
+		for left := timeLeft(); left > 0; left = timeLeft() {
+			if c.awaitPong(ctx, ping, left) {
+				return
+			}
+		}
+	}
+}
+
+// awaitPong reports whether the PING is answered, or the connection or ctx ends, within a time.
+func (c *Conn) awaitPong(ctx context.Context, ping sentPing, limit time.Duration) bool {
+	timeout, stop := c.clock.After(limit)
+	defer stop()
+	select {
+	case <-timeout:
+		return false
+	case <-ping.answered:
+	case <-c.released:
+	case <-ctx.Done():
+	}
+	return true
+}

@@ -1,0 +1,273 @@
+package jetstream
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nuid"
+
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// A planned change of leader has four steps:
+//
+//  1. All servers hold the stream's publishes, pull requests and acknowledgements.
+//  2. The leader withdraws its interest, which stops servers that know no holds, and stores what is in flight.
+//  3. The Raft group transfers the leadership.
+//  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
+
+const (
+	// maxDrain bounds step 2, and maxDrainStall each of its waits that makes no progress.
+	maxDrain, maxDrainStall = 10 * time.Second, 2 * time.Second
+	// drainPoll is the polling interval of those waits.
+	drainPoll = 2 * time.Millisecond
+	// settleTime is left to publishers that had chosen the receivers of a message just before the hold.
+	settleTime = 20 * time.Millisecond
+	// maxDrainRounds ends step 2 although messages keep arriving from sources that are not held.
+	maxDrainRounds = 3
+)
+
+// transferState coordinates the planned changes of one copy's leadership with the API.
+type transferState struct {
+	mu      wait.Mutex  // held during a transfer, and during a report of the waiting pull requests
+	running atomic.Bool // a transfer holds mu
+	// requests counts the running API requests that would fail if the leadership ended.
+	requests atomic.Int64
+}
+
+func (t *transferState) begin(ctx context.Context) error {
+	locked := t.mu.LockContext(ctx)
+	if !locked {
+		return ctx.Err()
+	}
+	t.running.Store(true)
+	return nil
+}
+
+func (t *transferState) end() {
+	t.running.Store(false)
+	t.mu.Unlock()
+}
+
+// await returns when the running transfer, if there is one, has ended.
+func (t *transferState) await() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+}
+
+// transfer passes the leadership to a successor without losing a message.
+func (l *localCopy) transfer(ctx context.Context, r *replica.Replica, successor string) error {
+	return l.transferFor(ctx, r, successor, "")
+}
+
+// transferFor is transfer for the step-down of a consumer, whose clients expect to be told of it.
+func (l *localCopy) transferFor(ctx context.Context, r *replica.Replica, successor, consumer string) error {
+	if err := l.transfers.begin(ctx); err != nil {
+		return err
+	}
+	defer l.transfers.end()
+	s := l.leader()
+	if s == nil || successor == l.cluster.name {
+		return l.transferGroup(ctx, r, successor)
+	}
+	if err := r.Group().CheckTransfer(successor); err != nil { // before any client has to wait
+		return err
+	}
+	finish := l.interrupt(ctx, s, consumer)
+	defer finish()
+	if err := l.transferGroup(ctx, r, successor); err != nil {
+		return err
+	}
+	l.awaitResignation(s)
+	return nil
+}
+
+// TransferTo implements controller.Graceful.
+func (l *localCopy) TransferTo(ctx context.Context, server string) error {
+	r := l.Replica()
+	if r == nil {
+		return consensus.ErrNotLeader
+	}
+	return l.transfer(ctx, r, server)
+}
+
+// Quiesce implements controller.Graceful. The reopened stream takes the place of the successor.
+func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
+	s := l.leader()
+	if s == nil {
+		return func() {}
+	}
+	if err := l.transfers.begin(ctx); err != nil {
+		return func() {}
+	}
+	finish := l.interrupt(ctx, s, "")
+	return func() {
+		go func() { // LameDuck, and so Close, waits for it
+			defer l.transfers.end()
+			finish()
+		}()
+	}
+}
+
+// interrupt takes steps 1 and 2, and returns step 4. The pull requests of the named consumer are not forwarded.
+func (l *localCopy) interrupt(ctx context.Context, s *stream, consumer string) (finish func()) {
+	release := s.holdMessages()
+	restoreInterest := s.drain(ctx)
+	relay, err := s.consumers.StartRelay()
+	if err != nil { // the broker or the account is gone
+		return release
+	}
+	s.unsubscribeSubjects()
+	s.awaitStored(ctx)
+	l.relayPulls(ctx, relay, consumer)
+	return func() {
+		l.resume(s, restoreInterest)
+		l.awaitLeader(s.js.ctx)
+		release()
+		s.dispatcher().FlushPeers(s.js.ctx) // the relay needs the successor's interest
+		relay.Forward()
+	}
+}
+
+// transferGroup is step 3. A server that is about to stop gives it less time.
+func (l *localCopy) transferGroup(ctx context.Context, r *replica.Replica, successor string) error {
+	if !l.cluster.leaving.Load() {
+		return r.Transfer(ctx, successor)
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	return r.Transfer(ctx, successor)
+}
+
+// awaitResignation waits until a frontend is closed, which follows the end of its leadership asynchronously.
+func (l *localCopy) awaitResignation(s *stream) {
+	ctx, cancel := context.WithTimeout(s.js.ctx, maxDrain)
+	defer cancel()
+	for l.served.Load() == s && ctx.Err() == nil {
+		wait.SleepOn(ctx, s.Clock, drainPoll)
+	}
+}
+
+// resume serves a stream again if its leadership has not ended, as after a failed transfer.
+func (l *localCopy) resume(s *stream, restoreInterest func()) {
+	l.serviceMu.Lock()
+	defer l.serviceMu.Unlock()
+	if l.leader() != s {
+		return
+	}
+	restoreInterest()
+	s.consumers.Resume()
+	if err := s.start(); err != nil {
+		l.env.Log.Error("Failed to resume a stream after a failed step-down", "error", err)
+	}
+}
+
+// awaitLeader waits until the leader has the subscriptions of the stream and its consumers.
+func (l *localCopy) awaitLeader(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer cancel()
+	if _, _, err := l.cluster.awaitStream(ctx, l.Assignment()); err != nil {
+		l.env.Log.Debug("A stream has no leader after a step-down", "error", err)
+	}
+}
+
+func (s *stream) dispatcher() *delivery.Dispatcher { return s.Broker.Sessions().Dispatcher() }
+
+// holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
+func (s *stream) holdMessages() (release func()) {
+	send := func(r delivery.HoldRequest) {
+		err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
+		if err != nil {
+			s.Log.Debug("Failed to send a request to hold messages", "error", err)
+		}
+	}
+	request := delivery.HoldRequest{
+		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
+	}
+	send(request)
+	ctx, cancel := context.WithCancel(s.js.ctx)
+	var renewals sync.WaitGroup
+	renewals.Go(func() {
+		for wait.SleepOn(ctx, s.Clock, delivery.HoldRenewal) {
+			send(request)
+		}
+	})
+	return func() {
+		cancel()
+		renewals.Wait()
+		send(delivery.HoldRequest{ID: request.ID, Release: true})
+	}
+}
+
+// drain withdraws the stream's interest, and handles the messages and API requests that are in flight.
+func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
+	ctx, cancel := context.WithTimeout(ctx, maxDrain)
+	defer cancel()
+	d, target := s.dispatcher(), s.service.Target()
+	account := d.ActiveAccount(s.Account)
+	if account == nil { // it has been removed
+		return func() {}
+	}
+	d.FlushPeers(ctx) // a server must have the hold before it loses the interest
+	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
+	restoreInterest = account.Withdraw((*delivery.Target)(target), subjects)
+	for range maxDrainRounds {
+		before, _ := target.Sent()
+		wait.SleepOn(ctx, s.Clock, settleTime)
+		d.FlushPeers(ctx)
+		emptied := s.awaitZero(ctx, target.Pending, maxDrainStall)
+		if after, _ := target.Sent(); after == before || !emptied {
+			break
+		}
+	}
+	s.awaitZero(ctx, s.local.transfers.requests.Load, maxDrainStall)
+	return restoreInterest
+}
+
+// awaitStored suspends the consumers, and waits until the messages that the stream has received are committed.
+func (s *stream) awaitStored(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxDrainStall)
+	defer cancel()
+	s.awaitEmptyInbox(ctx)
+	s.consumers.Suspend(ctx)
+	committed := make(chan struct{})
+	go func() { // ends with the leadership at the latest
+		defer close(committed)
+		s.publisher.window.Wait()
+	}()
+	select {
+	case <-committed:
+	case <-ctx.Done():
+	}
+}
+
+// awaitEmptyInbox waits until the stream has handled the messages in its inbox, for as long as that shrinks.
+func (s *stream) awaitEmptyInbox(ctx context.Context) {
+	const maxStall = 500 * time.Millisecond
+	s.awaitZero(ctx, s.service.Target().Pending, maxStall)
+}
+
+// awaitZero reports whether a count falls to zero. It gives up when the count has reached no new low for maxStall.
+func (s *stream) awaitZero(ctx context.Context, count func() int64, maxStall time.Duration) bool {
+	lowest, fellAt := count(), s.Clock.Now()
+	for lowest > 0 && s.Clock.Now().Sub(fellAt) < maxStall && wait.SleepOn(ctx, s.Clock, drainPoll) {
+		if n := count(); n < lowest {
+			lowest = n
+			fellAt = s.Clock.Now()
+		}
+	}
+	return lowest == 0
+}
+
+func (s *stream) unsubscribeSubjects() {
+	for _, subject := range s.Config().Subjects {
+		_ = s.service.Unsubscribe(s.Account, subject, "") // fails only if the account or the service is gone
+	}
+}

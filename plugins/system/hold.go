@@ -1,0 +1,35 @@
+package system
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
+)
+
+// serveHolds applies the requests to hold the messages of a stream that changes its leader. The service runs on the
+// goroutine of the route, so that the next PONG confirms a request.
+func (c *cluster) serveHolds() (err error) {
+	options := broker.ServiceOptions{Name: "holds", NonBlocking: true, Handle: c.applyHold}
+	c.holds, err = c.system.Broker.NewService(options)
+	if err != nil {
+		return err
+	}
+	if err := c.holds.Subscribe(c.system.account, delivery.HoldSubject, ""); err != nil {
+		c.holds.Close()
+		return fmt.Errorf("subscription to %q: %w", delivery.HoldSubject, err)
+	}
+	return nil
+}
+
+func (c *cluster) applyHold(m *broker.Message) {
+	var request delivery.HoldRequest
+	err := json.Unmarshal(m.Body(), &request)
+	if err == nil {
+		err = c.system.Broker.Sessions().Dispatcher().ApplyHold(request)
+	}
+	if err != nil {
+		c.system.Log.Warnf("Ignoring an invalid request to hold messages: %v", err)
+	}
+}
