@@ -5,12 +5,13 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 )
 
-// startProxy forwards TCP connections to the target until ctx ends, and delays the bytes of each direction. It returns
-// the address on which it listens.
-func startProxy(ctx context.Context, target netip.AddrPort, delay time.Duration) (netip.AddrPort, error) {
+// startProxy forwards TCP connections to the target until ctx ends, and delays the bytes of each direction by so many
+// nanoseconds. It returns the address on which it listens.
+func startProxy(ctx context.Context, target netip.AddrPort, delay *atomic.Int64) (netip.AddrPort, error) {
 	listener, err := listenFree()
 	if err != nil {
 		return netip.AddrPort{}, err
@@ -37,7 +38,7 @@ func startProxy(ctx context.Context, target netip.AddrPort, delay time.Duration)
 }
 
 // copyDelayed writes what it reads after the delay, and goes on reading meanwhile. It closes to when from has ended.
-func copyDelayed(to, from net.Conn, delay time.Duration) {
+func copyDelayed(to, from net.Conn, delay *atomic.Int64) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -57,6 +58,6 @@ func copyDelayed(to, from net.Conn, delay time.Duration) {
 		if err != nil {
 			return
 		}
-		chunks <- chunk{bytes.Clone(buf[:n]), time.Now().Add(delay)}
+		chunks <- chunk{bytes.Clone(buf[:n]), time.Now().Add(time.Duration(delay.Load()))}
 	}
 }

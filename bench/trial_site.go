@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -24,6 +25,7 @@ type clusterSite struct {
 	site
 	cluster   *deployment
 	roundTrip time.Duration // between the servers
+	delay     *atomic.Int64 // of the routes in each direction, in nanoseconds; at first half of roundTrip
 	startTime time.Duration // from the first start until all servers were healthy
 	clients   []*site       // further connections
 }
@@ -43,14 +45,16 @@ func openClusterSite(ctx context.Context, t trial, p program, dir string) (*clus
 			return fmt.Sprintf("server_tags: [s%d]\n%s", i, routes(i, all))
 		})
 	}
+	delay := new(atomic.Int64)
+	delay.Store(int64(t.roundTrip / 2))
 	d, err := newDeployment(tagged, p, dir)
 	for i := 0; err == nil && t.roundTrip > 0 && i < replicas; i++ {
-		d.links[i].advertised, err = startProxy(ctx, d.links[i].route, t.roundTrip/2)
+		d.links[i].advertised, err = startProxy(ctx, d.links[i].route, delay)
 	}
 	if err != nil {
 		return nil, err
 	}
-	c, start := &clusterSite{site: site{ctx: ctx}, cluster: d, roundTrip: t.roundTrip}, time.Now()
+	c, start := &clusterSite{site: site{ctx: ctx}, cluster: d, roundTrip: t.roundTrip, delay: delay}, time.Now()
 	for i := 0; err == nil && i < replicas; i++ {
 		err = d.startNext(ctx)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -79,7 +80,9 @@ func TestProxyDelaysBothDirections(t *testing.T) {
 			_, _ = io.CopyN(c, c, 4)
 		}
 	}()
-	addr, err := startProxy(t.Context(), echo.Addr().(*net.TCPAddr).AddrPort(), delay)
+	var nanoseconds atomic.Int64
+	nanoseconds.Store(int64(delay))
+	addr, err := startProxy(t.Context(), echo.Addr().(*net.TCPAddr).AddrPort(), &nanoseconds)
 	if err != nil {
 		t.Fatal(err)
 	}

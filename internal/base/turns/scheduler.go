@@ -10,7 +10,8 @@ const (
 	Small = 64 << 10
 	// minWindow is the minimum window size in bytes, unless Limit is lower.
 	minWindow = 1 << 20
-	// The window shrinks when a write's latency exceeds both minDelay and delayFactor times the minimum latency.
+	// The window shrinks when a write's latency exceeds minDelay, delayFactor times the minimum latency, and what the
+	// baseline tolerates.
 	minDelay    = 5 * time.Millisecond
 	delayFactor = 4
 	// soleDelay replaces minDelay once soleBytes have been offered with only one flow active.
@@ -29,6 +30,7 @@ type Scheduler[K comparable, T any] struct {
 	shortest time.Duration // minimum latency of a large write; 0 before the first sample
 	sole     int           // bytes offered since two flows were last active, capped at soleBytes
 	flows    map[K]flow    // flows with in-flight or queued writes
+	baseline baseline
 	held     writes[K, T]
 	clock    uint64 // virtual time: the finish tag of the last dequeued write
 }
@@ -87,7 +89,7 @@ func (s *Scheduler[K, T]) Offer(key K, size int, value T) bool {
 
 // Next dequeues and admits a write if the window has room. Call it after Done until it reports false.
 func (s *Scheduler[K, T]) Next() (value T, ok bool) {
-	if s.active >= s.currentWindow() {
+	if s.active >= s.currentWindow() || s.baseline.draining > 0 {
 		return value, false
 	}
 	return s.Force()
@@ -113,6 +115,7 @@ func (s *Scheduler[K, T]) Done(key K, size int, took time.Duration) {
 	if took > 0 {
 		s.adapt(size, took)
 	}
+	s.baseline.complete(size)
 	s.active -= size
 	f := s.flows[key]
 	f.active -= size
@@ -132,9 +135,17 @@ func (s *Scheduler[K, T]) adapt(size int, took time.Duration) {
 	if s.sole == soleBytes {
 		tolerated = soleDelay
 	}
+	tolerated = max(tolerated, delayFactor*s.shortest)
 	s.window = s.currentWindow()
+	s.baseline.observe(size, s.window, took)
+	late := took > max(tolerated, s.baseline.tolerated())
+	mayBeSlower := late && s.window <= minWindow
+	mayBeFaster := s.baseline.tolerated() > tolerated
+	if (mayBeSlower || mayBeFaster) && s.Holding() && s.baseline.due(took) {
+		s.baseline.measure(s.active, took)
+	}
 	switch {
-	case took > max(tolerated, delayFactor*s.shortest):
+	case late:
 		s.window -= size / 2
 	case s.Holding():
 		s.window += size / 2
