@@ -27,6 +27,7 @@ func (f *fetch) read(ctx context.Context) error {
 	if buffer == nil {
 		return reader.read(ctx, p.seqs, &p.frame)
 	}
+	buffer.SetStore(f.consumer.stream.storeName())
 	if err := buffer.Acquire(); err != nil {
 		return err
 	}
@@ -45,6 +46,13 @@ func (f *fetch) read(ctx context.Context) error {
 	b.peak = max(b.peak, b.used)
 	buffer.Resize(b.peak)
 	return nil
+}
+
+// storeName returns the name of the store that holds the stream now.
+func (s *Stream) storeName() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.store.name
 }
 
 // returnFrame gives a borrowed frame back. One that is much larger than needed is left to the garbage collector.

@@ -41,7 +41,7 @@ type Account struct {
 	paidUntil         atomic.Int64 // when the CPU time used so far will have been earned, in nanoseconds
 
 	turns   turnQueue
-	buffers bufferQueue
+	buffers storeQueues
 }
 
 // Usage is a snapshot of a budget, for monitoring.

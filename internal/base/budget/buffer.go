@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// maxBuffered is the number of bytes in an account's read buffers above which further reads wait. A small
-// server lowers it like the size of a cache.
+// maxBuffered is the number of bytes in an account's read buffers for one store above which further reads wait. A
+// small server lowers it like the size of a cache.
 const maxBuffered = 32 << 20
 
 // ErrBuffersFull is the result of a read that has to wait for the wake-up of its [Buffer].
@@ -15,6 +15,7 @@ var ErrBuffersFull = errors.New("the account's read buffers are in use")
 
 // bufferQueue grants an account's read buffers in the order in which they were asked for.
 type bufferQueue struct {
+	store   string
 	mu      sync.Mutex // guards the fields below, and the state of the account's buffers
 	bytes   int64
 	waiting list.List // of *Buffer
@@ -26,6 +27,7 @@ type bufferQueue struct {
 // A Buffer belongs to one goroutine at a time, and can be used again after Release. A nil Buffer is always granted.
 type Buffer struct {
 	account *Account
+	queue   *bufferQueue
 	wake    func()
 	wanted  int64
 	bytes   int64 // granted
@@ -38,7 +40,7 @@ func (a *Account) NewBuffer(size int64, wake func()) *Buffer {
 	if a == nil {
 		return nil
 	}
-	return &Buffer{account: a, wake: wake, wanted: size}
+	return &Buffer{account: a, queue: a.buffers.of(""), wake: wake, wanted: size}
 }
 
 // Acquire takes the memory for a read, or joins the queue and returns [ErrBuffersFull]. After the wake-up the owner
@@ -47,13 +49,13 @@ func (b *Buffer) Acquire() error {
 	if b == nil {
 		return nil
 	}
-	q := &b.account.buffers
+	q := b.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case b.bytes > 0:
 		return nil
-	case q.waiting.Len() == 0 && b.account.hasBuffersLocked():
+	case q.waiting.Len() == 0 && b.hasRoomLocked():
 		b.resizeLocked(b.wanted)
 		return nil
 	case b.place == nil:
@@ -67,7 +69,7 @@ func (b *Buffer) Resize(bytes int64) {
 	if b == nil {
 		return
 	}
-	q := &b.account.buffers
+	q := b.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if b.place != nil {
@@ -75,7 +77,7 @@ func (b *Buffer) Resize(bytes int64) {
 		b.place = nil
 	}
 	b.resizeLocked(bytes)
-	for q.waiting.Len() > 0 && b.account.hasBuffersLocked() {
+	for q.waiting.Len() > 0 && b.hasRoomLocked() {
 		next := q.waiting.Remove(q.waiting.Front()).(*Buffer)
 		next.place = nil
 		next.resizeLocked(next.wanted)
@@ -86,9 +88,11 @@ func (b *Buffer) Resize(bytes int64) {
 // Release returns the memory, or leaves the queue.
 func (b *Buffer) Release() { b.Resize(0) }
 
-func (a *Account) hasBuffersLocked() bool { return a.buffers.bytes < a.server.CacheLimit(maxBuffered) }
+func (b *Buffer) hasRoomLocked() bool {
+	return b.queue.bytes < b.account.server.CacheLimit(maxBuffered)
+}
 
 func (b *Buffer) resizeLocked(bytes int64) {
-	b.account.buffers.bytes += bytes - b.bytes
+	b.queue.bytes += bytes - b.bytes
 	b.bytes = bytes
 }
