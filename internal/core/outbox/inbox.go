@@ -3,21 +3,12 @@ package outbox
 import (
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
-)
-
-// The levels of the inboxes' pool, in percent of its limit, at which an inbox with more than its share takes no more.
-const (
-	bulkLevel    = 100 // from a sender that can wait
-	smallLevel   = 150 // the same for a small write, such as an acknowledgement
-	refusalLevel = 400 // from a sender whose wait has failed
 )
 
 const (
 	smallWrite = 2 << 10 // bytes
-	// maxBacklog is how many bytes wait in an inbox before the senders that can wait do so. More would not be stored
-	// sooner, and reading it takes the processors from the writes of every stream.
-	maxBacklog = 4 << 20
 	// overdraft is how many bytes above MaxPending an inbox takes from other servers until their publishers pause.
 	overdraft = 32 << 20
 )
@@ -36,27 +27,33 @@ type inboxState struct {
 	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
 	waiters atomic.Int32
 
+	stallTimer clock.Timer // see wakeAtStallLocked
+
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
 	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
+	meter    floodMeter    // is reset when the inbox is empty or stalled
 }
 
 // TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
 func (o *Outbox) TakesWaiters() bool { return o.inbox != nil }
 
-// waitMark is the queue size in bytes above which senders wait.
-func (l *Limits) waitMark() int64 {
-	if l.Refuse {
-		return min(l.highWater(), maxBacklog)
-	}
-	return l.highWater()
-}
-
-// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock.
+// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock while the inbox is short.
 func (o *Outbox) Saturated() bool {
 	in := o.inbox
-	return o.gated.Load() ||
-		in != nil && (in.waiters.Load() > 0 || in.share.Exceeds(bulkLevel, 0) || in.share.Bytes() > maxBacklog)
+	switch {
+	case o.gated.Load():
+		return true
+	case in == nil:
+		return false
+	case in.waiters.Load() > 0:
+		return true
+	case in.share.Bytes() <= floodMark && !in.share.Exceeds(floodLevel, 0):
+		return false
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.hasRoomLocked(writeKind{})
 }
 
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
@@ -66,23 +63,22 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 	if o.mu.pending > pauseMark && !o.mu.closing {
 		o.throttleLocked(p)
 	}
-	level, mark := int64(bulkLevel), o.limits.waitMark()
 	size := int64(Size(bufs))
-	if size <= smallWrite {
-		level = smallLevel
-	}
-	queued := o.inbox.waiters.Load() > 0 && size > smallWrite
+	kind := writeKind{small: size <= smallWrite}
+	level, mark := o.waitLimitsLocked(kind)
+	queued := o.inbox.waiters.Load() > 0 && !kind.small
 	if !queued && o.mu.pending+size <= mark && !o.inbox.share.Exceeds(level, 0) {
 		return o.sendAndUnlock(bufs, n, 0)
 	}
-	if size <= smallWrite {
-		mark = o.limits.MaxPending
-	}
+	kind.refusable = refusable()
 	allowance := size
-	if refusable() {
-		mark, allowance = o.limits.MaxPending, 0
+	if kind.refusable {
+		allowance = 0
 	}
-	admitted := !queued && o.hasRoomLocked(level, mark) || o.awaitRoomLocked(level, mark, w)
+	admitted := !queued && o.hasRoomLocked(kind)
+	if !admitted {
+		admitted = o.awaitRoomLocked(kind, w)
+	}
 	if !admitted {
 		if o.overflowsLocked() {
 			o.mu.Unlock()
@@ -107,16 +103,17 @@ func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) R
 func (o *Outbox) AwaitRoom(w Waiter) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.awaitRoomLocked(bulkLevel, o.limits.waitMark(), w)
+	return o.awaitRoomLocked(writeKind{}, w)
 }
 
-func (o *Outbox) hasRoomLocked(level, mark int64) bool {
-	return o.mu.pending == 0 || o.mu.pending <= mark && !o.inbox.share.Exceeds(level, 0)
+func (o *Outbox) hasRoomLocked(kind writeKind) bool {
+	level, mark := o.waitLimitsLocked(kind)
+	withinLimits := o.mu.pending <= mark && !o.inbox.share.Exceeds(level, 0)
+	return o.mu.pending == 0 || withinLimits
 }
 
-// awaitRoomLocked reports whether the queue is down to mark bytes and to a level of its pool. It releases the lock
-// while it waits.
-func (o *Outbox) awaitRoomLocked(level, mark int64, w Waiter) bool {
+// awaitRoomLocked reports whether the queue has room for a write. It releases the lock while it waits.
+func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 	in := o.inbox
 	if in.stuck || o.mu.closing {
 		return false
@@ -133,8 +130,8 @@ func (o *Outbox) awaitRoomLocked(level, mark int64, w Waiter) bool {
 	}
 	o.mu.Lock()
 	for {
-		resized := in.share.Pool.Resized() // before the check, so that no change is missed
-		if o.hasRoomLocked(level, mark) {
+		resized, now := in.share.Pool.Resized(), o.clock.Now() // before the check, so that no change is missed
+		if o.hasRoomLocked(kind) {
 			return true
 		}
 		if in.stuck || o.mu.closing {
@@ -142,6 +139,7 @@ func (o *Outbox) awaitRoomLocked(level, mark int64, w Waiter) bool {
 		}
 		progress := make(chan struct{})
 		in.progress = progress
+		o.wakeAtStallLocked(now)
 		o.mu.Unlock()
 		inTime := w.Wait(progress, resized)
 		o.mu.Lock()
@@ -174,6 +172,11 @@ func (o *Outbox) shrunkLocked() {
 		return
 	}
 	in.stuck = false
+	in.wakeLocked()
+}
+
+// wakeLocked has the waiting sender check for room.
+func (in *inboxState) wakeLocked() {
 	if in.progress != nil {
 		close(in.progress)
 		in.progress = nil

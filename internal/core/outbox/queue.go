@@ -45,6 +45,9 @@ func (o *Outbox) prependLocked(bufs [][]byte, messages int64) {
 
 func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
 	now := o.clock.Now()
+	if o.limits.Refuse {
+		o.meterLocked(bufs, now)
+	}
 	for _, b := range bufs {
 		o.mu.pending += int64(len(b))
 		for len(b) > 0 {
@@ -80,7 +83,8 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	head.off += n
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
-	if o.mu.gate != nil && n > 0 {
+	inboxBehind := o.limits.Refuse && o.mu.pending > 0
+	if n > 0 && (o.mu.gate != nil || inboxBehind) {
 		o.mu.lastWrite = o.clock.Now()
 	}
 	o.shrunkLocked()
