@@ -2,7 +2,7 @@ package delivery
 
 import (
 	"bytes"
-	"fmt"
+	"errors"
 	"slices"
 	"sync"
 
@@ -19,7 +19,8 @@ import (
 
 // Sizes in bytes.
 const (
-	maxBacklog = 64 << 20
+	// largeBacklog is the size above which a backlog takes only spare memory, so that the transforms can still run.
+	largeBacklog = 64 << 20
 	// minBacklog is what a backlog may hold even if the budget is used up.
 	minBacklog = 1 << 20
 	// consumerBacklog is the size at which the account's own consumers pause.
@@ -29,7 +30,13 @@ const (
 	backlogReceiverSize = 16
 )
 
-var errBacklogFull = fmt.Errorf("the backlog has reached its limit of %d MiB", maxBacklog>>20)
+// backlogPart divides the server's memory into the limit of a large backlog, whatever its account may have.
+const backlogPart = 4
+
+var (
+	errBacklogAccount = errors.New("the backlog has used up the spare memory of the account's budget")
+	errBacklogServer  = errors.New("the backlog has used up its part of budgets.server_memory")
+)
 
 // backlog is the queue of messages that wait for the deliver transforms of one tenant.
 type backlog struct {
@@ -37,6 +44,9 @@ type backlog struct {
 	head, tail *backlogEntry
 	bytes      int64 // of the entries, including those being delivered
 	working    bool  // a goroutine runs worker
+
+	paused map[backlogPause]bool
+	room   chan struct{} // non-nil while publishers are paused; closed to resume them
 
 	worker *backlogWorker // nil until needed
 }
@@ -48,6 +58,8 @@ type backlogEntry struct {
 	stored    []byte
 	exported  []byte // see exportedSubject
 	receivers []backlogReceiver
+	run       []byte // the following messages, packed
+	packed    bool   // the message is charged as part of a run
 
 	subjectSize, replySize, headerSize int
 
@@ -61,9 +73,12 @@ type backlogReceiver struct{ sub, shadow *Subscription }
 
 func (e *backlogEntry) account() *Account { return e.receivers[0].sub.account }
 
+// size returns the bytes that are charged for the message, without its run.
 func (e *backlogEntry) size() int64 {
-	content := len(e.memory) + len(e.stored) + len(e.exported)
-	return int64(backlogEntrySize + content + len(e.receivers)*backlogReceiverSize)
+	if e.packed {
+		return int64(packedOverhead + e.contentSize())
+	}
+	return int64(backlogEntrySize + e.contentSize() + len(e.receivers)*backlogReceiverSize)
 }
 
 func (e *backlogEntry) message() Message {
@@ -154,7 +169,7 @@ func (s *Source) stageForBacklog(d *destination, m *Message) {
 // like other slow consumers.
 func (s *Source) flushToBacklogs() {
 	for _, e := range s.backlogEntries {
-		err := e.account().backlog.add(s.dispatcher, e)
+		err := e.account().backlog.add(s, e)
 		if err == nil {
 			continue
 		}
@@ -182,22 +197,28 @@ func (d *Dispatcher) BacklogCongested(account string) bool {
 }
 
 // add charges and queues an entry, and starts the worker if it rests.
-func (b *backlog) add(d *Dispatcher, e *backlogEntry) error {
+func (b *backlog) add(s *Source, e *backlogEntry) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.worker == nil {
-		b.worker = newBacklogWorker(d, e.account())
+		b.worker = newBacklogWorker(s.dispatcher, e.account())
 	}
-	err := b.chargeLocked(b.worker.budget, e.size())
+	e.packed = b.tail != nil && b.tail.canPack(e)
+	err := b.chargeLocked(s.dispatcher.Budgets().Server(), e.size())
 	if err != nil {
 		return err
 	}
-	if b.head == nil {
+	switch {
+	case e.packed:
+		b.tail.pack(e)
+	case b.head == nil:
 		b.head = e
-	} else {
+		b.tail = e
+	default:
 		b.tail.next = e
+		b.tail = e
 	}
-	b.tail = e
+	b.pausePublishersLocked(s, e)
 	if !b.working {
 		b.working = true
 		go b.worker.run()
@@ -205,12 +226,16 @@ func (b *backlog) add(d *Dispatcher, e *backlogEntry) error {
 	return nil
 }
 
-func (b *backlog) chargeLocked(account *budget.Account, size int64) error {
+func (b *backlog) chargeLocked(server *budget.Server, size int64) error {
+	account, serverLimit := b.worker.budget, server.Limit()/backlogPart
+	large := b.bytes+size > largeBacklog
 	switch {
 	case b.bytes < minBacklog:
 		account.Force(size)
-	case b.bytes+size > maxBacklog:
-		return errBacklogFull
+	case large && account.Spare() == 0:
+		return errBacklogAccount
+	case large && serverLimit > 0 && b.bytes+size > serverLimit:
+		return errBacklogServer
 	default:
 		err := account.Reserve(size)
 		if err != nil {
@@ -227,16 +252,25 @@ func (b *backlog) take(batch []*backlogEntry, n int) []*backlogEntry {
 	defer b.mu.Unlock()
 	b.working = b.head != nil
 	for size := int64(0); b.head != nil && len(batch) < n && size < minBacklog; {
-		e := b.head
-		b.head = e.next
-		e.next = nil
+		e := b.popLocked()
 		size += e.size()
 		batch = append(batch, e)
 	}
-	if b.head == nil {
-		b.tail = nil
-	}
 	return batch
+}
+
+// popLocked removes the first message.
+func (b *backlog) popLocked() *backlogEntry {
+	e := b.head
+	b.head = e.next
+	if len(e.run) > 0 {
+		b.head = e.unpack()
+	}
+	if b.tail == e {
+		b.tail = b.head
+	}
+	e.next = nil
+	return e
 }
 
 // release ends the charge for entries that have been delivered.
@@ -252,4 +286,5 @@ func (b *backlog) release(account *budget.Account, batch []*backlogEntry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes -= size
+	b.resumePublishersLocked()
 }

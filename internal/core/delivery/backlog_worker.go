@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ const backlogBatchTime = 10 * time.Millisecond
 
 // backlogWorker delivers the backlog of one account. One goroutine at a time runs it.
 type backlogWorker struct {
+	id      uint64 // identifies the backlog to other servers; never 0
 	source  Source
 	backlog *backlog
 	budget  *budget.Account
@@ -27,7 +29,7 @@ type backlogWorker struct {
 }
 
 func newBacklogWorker(d *Dispatcher, a *Account) *backlogWorker {
-	w := &backlogWorker{backlog: &a.backlog, budget: d.Budgets().Of(a.name), batchSize: 1}
+	w := &backlogWorker{id: rand.Uint64() | 1, backlog: &a.backlog, budget: d.Budgets().Of(a.name), batchSize: 1}
 	w.source.Init(d, SourceConfig{Kind: KindService})
 	w.source.worker = w
 	w.source.Bind(a, nil)

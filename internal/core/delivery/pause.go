@@ -3,7 +3,6 @@ package delivery
 import (
 	"bytes"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,11 +22,14 @@ const (
 	slowStartDoubling, slowStart = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// Pause asks a server to pause, or to resume, its clients that publish on a stream's subject.
+// Pause asks a server to pause, or to resume, its clients that publish on a subject.
 type Pause struct {
 	Account string `json:"account"`
 	Subject string `json:"subject"`
 	Resume  bool   `json:"resume,omitempty"`
+	// Backlog identifies the tenant's backlog that asks, and is 0 for a stream. Each backlog's pause ends on its own,
+	// and holds only clients of the account itself.
+	Backlog uint64 `json:"backlog,omitempty"`
 }
 
 // pauseTable holds the requests to pause between this server and others.
@@ -45,6 +47,7 @@ type askedPause struct {
 // pausedSubject is a request that this server has got. Only granted changes.
 type pausedSubject struct {
 	pattern string
+	backlog uint64 // that has asked, or 0 for a stream
 	until   time.Time
 	ended   chan struct{} // closed when another request replaces it
 	resumed time.Time     // zero unless it is a request to resume
@@ -69,7 +72,7 @@ func (s *Source) noteDelivery(to *destination) {
 	case s.kind == KindClient && t.peer != nil && to.sub.account.paused.Load() != nil:
 		name := bytes.TrimSuffix(to.prefix, []byte(" "))
 		name = name[bytes.LastIndexByte(name, ' ')+1:]
-		if to.sub.account.pauseOf(subject.View(name)) != nil {
+		if to.sub.account.pauseOf(subject.View(name), s.account) != nil {
 			s.output.pausedOn, s.output.pausedIn = string(name), to.sub.account
 		}
 	}
@@ -91,10 +94,10 @@ func (d *Dispatcher) askToPause(server string, to *destination) {
 		t.asked = make(map[askedPause]bool)
 	}
 	t.asked[key] = true
-	go d.holdPause(key, to.sub.target, t.send)
+	go d.holdPause(key, to.sub.target)
 }
 
-func (d *Dispatcher) holdPause(key askedPause, stream *Target, send func(string, Pause)) {
+func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
 	defer func() {
 		d.pauses.mu.Lock()
 		defer d.pauses.mu.Unlock()
@@ -109,12 +112,23 @@ func (d *Dispatcher) holdPause(key askedPause, stream *Target, send func(string,
 		defer close(room)
 		stream.out.AwaitRoom(peerWaiter{d})
 	}()
-	p := Pause{Account: key.sub.account.name, Subject: key.sub.subject}
+	d.pauseUntil(key.server, Pause{Account: key.sub.account.name, Subject: key.sub.subject}, room)
+}
+
+// pauseUntil keeps the publishers on a server paused until room is closed.
+func (d *Dispatcher) pauseUntil(server string, p Pause, room <-chan struct{}) {
+	d.pauses.mu.Lock()
+	send := d.pauses.send
+	d.pauses.mu.Unlock()
+	if send == nil {
+		<-room
+		return
+	}
 	for !p.Resume {
-		send(key.server, p)
+		send(server, p)
 		p.Resume = awaitFor(d.config.Clock, pauseRenewal, room, nil)
 	}
-	send(key.server, p)
+	send(server, p)
 }
 
 // peerWaiter is the clients of another server as an [outbox.Waiter].
@@ -132,7 +146,9 @@ func (d *Dispatcher) ApplyPause(p Pause) {
 	if a == nil || d.limits.Load().NoStall {
 		return
 	}
-	next := &pausedSubject{pattern: p.Subject, until: now.Add(pauseDuration), ended: make(chan struct{})}
+	next := &pausedSubject{
+		pattern: p.Subject, backlog: p.Backlog, until: now.Add(pauseDuration), ended: make(chan struct{}),
+	}
 	if p.Resume {
 		next.resumed, next.until = now, now.Add(slowStart)
 	}
@@ -150,7 +166,8 @@ func (d *Dispatcher) updatePauses(a *Account, added *pausedSubject) {
 	}
 	if old := a.paused.Load(); old != nil {
 		for _, earlier := range *old {
-			if (added == nil || earlier.pattern != added.pattern) && earlier.until.After(now) {
+			replaced := added != nil && earlier.pattern == added.pattern && earlier.backlog == added.backlog
+			if !replaced && earlier.until.After(now) {
 				next = append(next, earlier)
 			} else {
 				defer close(earlier.ended) // once its waiters can find the replacement
@@ -164,17 +181,25 @@ func (d *Dispatcher) updatePauses(a *Account, added *pausedSubject) {
 	}
 }
 
-// pauseOf returns the request that covers a subject, or nil. It may have expired.
-func (a *Account) pauseOf(name string) *pausedSubject {
+// pauseOf returns a request that covers a subject for the clients of an account, or nil. A pause takes precedence over
+// a resumption. It may have expired.
+func (a *Account) pauseOf(name string, clients *Account) *pausedSubject {
 	all := a.paused.Load()
 	if all == nil {
 		return nil
 	}
-	i := slices.IndexFunc(*all, func(p *pausedSubject) bool { return subject.Matches(p.pattern, name) })
-	if i < 0 {
-		return nil
+	var resumption *pausedSubject
+	for _, p := range *all {
+		applies := p.backlog == 0 || clients == a
+		switch {
+		case !applies || !subject.Matches(p.pattern, name):
+		case p.resumed.IsZero():
+			return p
+		case resumption == nil:
+			resumption = p
+		}
 	}
-	return (*all)[i]
+	return resumption
 }
 
 // awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
@@ -182,7 +207,7 @@ func (s *Source) awaitResumption(bytes int64) {
 	name, d := s.output.pausedOn, s.dispatcher
 	a := s.output.pausedIn
 	s.output.pausedOn, s.output.pausedIn = "", nil
-	for p := a.pauseOf(name); p != nil && s.canWait(); p = a.pauseOf(name) {
+	for p := a.pauseOf(name, s.account); p != nil && s.canWait(); p = a.pauseOf(name, s.account) {
 		now := d.config.Clock.Now()
 		if !p.until.After(now) {
 			d.updatePauses(a, nil)

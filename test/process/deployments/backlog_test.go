@@ -90,6 +90,29 @@ func TestSlowDeliverScriptDoesNotHoldUpARoute(t *testing.T) {
 	}
 }
 
+func TestABurstAcrossARoutePassesATenantsMask(t *testing.T) {
+	testsize.FullOnly(t)
+	t.Parallel()
+	const messages = 300_000
+	all := newCluster(t, 2, jetStream+block+"budgets { server_memory: 256MB }")
+	start(all...)
+	awaitMembers(all...)
+	app, sub := all[0].as("app"), all[1].as("app").subscribe("orders.new")
+	check(t, sub.SetPendingLimits(-1, -1))
+	awaitInterest(app, "orders.new", sub)
+	app.deploy(scriptOn("deliver", "orders.>"),
+		scriptOf(t, `export default m => ({ json: { ...m.json(), card: "***" } })`))
+	for n := range messages {
+		check(t, app.conn.Publish("orders.new", fmt.Appendf(nil, `{"id":%d,"card":"4111111111111111"}`, n)))
+	}
+	for n := range messages {
+		if m := next(t, sub); string(m.Data) != fmt.Sprintf(`{"id":%d,"card":"***"}`, n) {
+			t.Fatalf("message %d is %q", n, m.Data)
+		}
+	}
+	expectPeakBelow(all[1], 256<<10)
+}
+
 func TestBacklogKeepsTheOrderAcrossSubjectsAndARemoval(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
@@ -127,7 +150,9 @@ func TestBacklogKeepsTheOrderAcrossSubjectsAndARemoval(t *testing.T) {
 func TestSubscriberIsDisconnectedWhenTheBacklogIsFull(t *testing.T) {
 	t.Parallel()
 	for limit, config := range map[string]string{
-		"budgets.max_memory": "budgets { max_memory: 16MB }", "limit of 64 MiB": "",
+		"budgets.max_memory":    "budgets { max_memory: 16MB }",
+		"spare memory":          fmt.Sprintf("budgets { max_memory: %dMB }", testsize.Pick(88, 256)),
+		"budgets.server_memory": "budgets { max_memory: -1, server_memory: 256MB }",
 	} {
 		t.Run(limit, func(t *testing.T) {
 			t.Parallel()
@@ -151,6 +176,26 @@ func TestSubscriberIsDisconnectedWhenTheBacklogIsFull(t *testing.T) {
 			})
 			expectWithinCap(p)
 		})
+	}
+}
+
+func TestBacklogUsesTheSpareMemoryOfItsAccount(t *testing.T) {
+	t.Parallel()
+	p := startSharing(t, starved+"budgets { server_memory: 4GB }")
+	app, other := p.as("app"), p.as("other")
+	app.deploy(scriptOn("deliver", "shared.>"), scriptOf(t, busy))
+	sub := app.subscribe("shared.x")
+	other.publishAll("shared.x", numbered("slow", 256))
+	large, messages := strings.Repeat("x", 1_000_000), testsize.Pick(72, 180)
+	for range messages {
+		other.publishAll("shared.x", []string{large})
+	}
+	if held := p.charged(); held < int64(messages*len(large)) {
+		t.Errorf("the backlog holds only %d bytes", held)
+	}
+	check(t, app.conn.FlushTimeout(server.Patience))
+	if m := next(t, sub); string(m.Data) != "slow0" {
+		t.Errorf("the subscriber gets %.20q", m.Data)
 	}
 }
 

@@ -1,0 +1,65 @@
+package delivery
+
+import (
+	"cmp"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+)
+
+// A tenant's publishers on this server run its deliver transforms, and so keep their pace. Those on other servers are
+// paused while the backlog is long.
+
+const (
+	// Publishers pause when the backlog has maxPauseMark bytes, or the account's memory limit divided by pauseDivisor.
+	// The rest of the budget is for the messages that are already on their way.
+	maxPauseMark = 16 << 20
+	pauseDivisor = 8
+	// maxBacklogPauses is the number of pauses for one backlog above which a further one covers all subjects.
+	maxBacklogPauses = 64
+)
+
+// backlogPause is a subject on which a server has been asked to pause.
+type backlogPause struct{ server, subject string }
+
+func (b *backlog) needsPauseLocked() bool {
+	limit := budget.Payer{Account: b.worker.budget}.MaxMemory()
+	return b.bytes > min(cmp.Or(limit/pauseDivisor, maxPauseMark), maxPauseMark)
+}
+
+// pausePublishersLocked asks the server behind s to pause the publishers of an entry, if they are the tenant's own.
+func (b *backlog) pausePublishersLocked(s *Source, e *backlogEntry) {
+	fromCluster := s.peer != nil && s.leaf == nil
+	if !fromCluster || e.origin != e.account() || !b.needsPauseLocked() {
+		return
+	}
+	key := backlogPause{s.peer.peer.ID, e.receivers[0].sub.subject}
+	if !b.paused[key] && len(b.paused) >= maxBacklogPauses {
+		key.subject = ">"
+	}
+	if b.paused[key] {
+		return
+	}
+	if b.paused == nil {
+		b.paused = make(map[backlogPause]bool)
+	}
+	if b.room == nil {
+		b.room = make(chan struct{})
+	}
+	b.paused[key] = true
+	go b.holdPause(s.dispatcher, key, Pause{Account: e.origin.name, Subject: key.subject, Backlog: b.worker.id}, b.room)
+}
+
+func (b *backlog) holdPause(d *Dispatcher, key backlogPause, p Pause, room <-chan struct{}) {
+	d.pauseUntil(key.server, p, room)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.paused, key)
+}
+
+// resumePublishersLocked ends the pauses if the backlog is short again.
+func (b *backlog) resumePublishersLocked() {
+	if b.room != nil && !b.needsPauseLocked() {
+		close(b.room)
+		b.room = nil
+	}
+}
