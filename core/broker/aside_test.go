@@ -17,6 +17,10 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
+// rejectionResponse follows the sid in the response to a rejected request.
+const rejectionResponse = "37 113\r\nNATS/1.0 403 rejected by test: no\r\n\r\n" +
+	`{"error":{"code":503,"err_code":10077,"description":"rejected by test: no"}}` + "\r\n"
+
 // trade is a broker with two accounts. shop exports the streams orders.> and the services
 // ask.*, desk imports them as in.orders.> and ask.*.
 type trade struct {
@@ -146,7 +150,7 @@ func TestOnDeliver(t *testing.T) {
 		"dropped request":  {[]passage.Stage{stage("a", answering((*transform.Answer).Drop))}, "PUB a r 1\r\nx\r\n", "", ""},
 		"rejected":         {[]passage.Stage{stage("a", answering(func(a *transform.Answer) { a.Reject("no") }))}, "PUB a 1\r\nx\r\n", "", refusal},
 		"rejected, known":  {[]passage.Stage{onSubject(stage("a", answering(func(a *transform.Answer) { a.Reject("no") })))}, "PUB a 1\r\nx\r\n", "", refusal},
-		"rejected request": {[]passage.Stage{stage("a", answering(func(a *transform.Answer) { a.Reject("no") }))}, "SUB r 7\r\nPUB a r 1\r\nx\r\n", "", "HMSG r 7 37 37\r\nNATS/1.0 403 rejected by test: no\r\n\r\n\r\n"},
+		"rejected request": {[]passage.Stage{stage("a", answering(func(a *transform.Answer) { a.Reject("no") }))}, "SUB r 7\r\nPUB a r 1\r\nx\r\n", "", "HMSG r 7 " + rejectionResponse},
 		"fails":            {[]passage.Stage{stage("a", failing)}, "PUB a 1\r\nx\r\n", "", strings.Replace(refusal, ": no'", ": no answer'", 1)},
 		"fails, passes":    {[]passage.Stage{passes(stage("a", failing))}, "PUB a 1\r\nx\r\n", "MSG a 1 1\r\nx\r\n", ""},
 		"waits":            {[]passage.Stage{waits(stage("a", &transformer{answer: moving}))}, "PUB a 1\r\nx\r\nPUB b 1\r\ny\r\nPUB a 1\r\nz\r\n", "MSG moved.a 1 1\r\nx\r\nMSG b 1 1\r\ny\r\nMSG moved.a 1 1\r\nz\r\n", ""},
@@ -269,7 +273,7 @@ func TestRequestsBetweenAccounts(t *testing.T) {
 		}}
 	}
 	rejects := answering(func(a *transform.Answer) { a.Reject("no") })
-	const refused = "HMSG r 1 37 37\r\nNATS/1.0 403 rejected by test: no\r\n\r\n\r\n"
+	const refused = "HMSG r 1 " + rejectionResponse
 	for name, test := range map[string]struct {
 		stages []passage.Stage
 		served string // subject and payload, as the service gets them

@@ -19,7 +19,8 @@ func Request() *cli.Command {
 		Aliases:   []string{"req"},
 		Usage:     "send a request and print the reply",
 		ArgsUsage: "SUBJECT [MESSAGE]",
-		Description: `Without MESSAGE, standard input is the request. The command fails if there is no reply.
+		Description: `Without MESSAGE, standard input is the request. The command fails if there is no reply, if a
+transform rejects the request, or if the reply is only an error status.
 
    trellis request time.now ''
    trellis request fleet.ping '' -replies 0 -timeout 1s`,
@@ -89,6 +90,9 @@ func (a *requester) ask(ctx context.Context, body []byte) error {
 			return fmt.Errorf("no subscribers on %q: %w", a.subject, err)
 		case err != nil:
 			return err
+		}
+		if err := refusal(m, got); err != nil {
+			return fmt.Errorf("the request on %q has failed: %w", a.subject, err)
 		}
 		remark := fmt.Sprintf(" after %v", time.Since(began).Round(time.Microsecond))
 		if err := a.printer.print(m, remark); err != nil {

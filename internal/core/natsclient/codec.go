@@ -136,17 +136,6 @@ func (c *codec) Accepted() {
 	}
 }
 
-// Rejected answers a rejected request with status 403, if the client waits for a reply and takes headers.
-func (c *codec) Rejected(reply []byte, err *session.Error) (handled bool) {
-	sub := c.conn.Publisher().FindReplySubscription(reply)
-	if sub == nil || !c.conn.Target().Headers() {
-		return false
-	}
-	c.conn.Reply(string(protocol.AppendStatus(nil, reply, sub.Key(), "403 "+err.Detail)))
-	c.Accepted()
-	return true
-}
-
 // NoResponders answers a request with status 503, if the client asked for that and waits for a reply.
 func (c *codec) NoResponders(subject, reply []byte) {
 	if !c.options.NoResponders {

@@ -121,7 +121,9 @@ func (s *sender) Rejected(subject, reply []byte, stage, reason string) {
 	s.conn().Debugf("Publish on %q rejected by transform %s: %s", subject, stage, reason)
 	detail := "rejected by " + stage + ": " + reason
 	err := violation(CodeRejected, "Publish to %q: %s", subject, detail)
-	if err.Detail = detail; !s.codec.Rejected(reply, err) {
+	err.Detail = detail
+	handled := s.codec.Rejected(subject, reply, err)
+	if !handled {
 		s.conn().Report(err)
 	}
 }

@@ -97,6 +97,9 @@ func TestClients(t *testing.T) {
 					c.run(t, command)
 				}
 				c.test(t)
+				if command := rejectionCommands[c.name]; command != nil {
+					t.Run("shows the reason of a rejection", func(t *testing.T) { c.showRejection(t, command) })
+				}
 				if command := outageCommands[c.name]; command != nil {
 					t.Run("returns after an outage of authentication", func(t *testing.T) {
 						c.outlastOutage(t, command)

@@ -1,6 +1,7 @@
 package kitcheck
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -51,7 +52,7 @@ func (c *Client) Call(service, argument string) string {
 	if err != nil {
 		c.t.Fatalf("%s %q: %v", service, argument, err)
 	}
-	return string(m.Data) + m.Header.Get("Description")
+	return cmp.Or(m.Header.Get("Description"), string(m.Data))
 }
 
 func matches(got, want string) bool {
