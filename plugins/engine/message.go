@@ -145,13 +145,17 @@ func (b *Batch) Add(subject, header, body, reply []byte) *Message {
 	return m
 }
 
+// maxBatchChunk is the size in bytes at which a Batch's allocations stop doubling, so that a large one wastes little.
+const maxBatchChunk = 8 << 20
+
 // Keep copies bytes into the batch's memory. It returns nil for an empty slice.
 func (b *Batch) Keep(bytes []byte) []byte {
 	if len(bytes) == 0 {
 		return nil
 	}
 	if len(b.free) < len(bytes) {
-		b.memory = make([]byte, max(2*len(b.memory), 1<<10, len(bytes))) // earlier messages keep the old memory
+		size := min(2*len(b.memory), maxBatchChunk)
+		b.memory = make([]byte, max(size, 1<<10, len(bytes))) // earlier messages keep the old memory
 		b.free = b.memory
 	}
 	kept := b.free[:len(bytes):len(bytes)]

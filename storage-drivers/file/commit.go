@@ -40,6 +40,10 @@ func (g *group) reset(id uint64) {
 	clear(g.callbacks)
 	clear(g.keys)
 	*g = group{id: id, buf: g.buf, journalBuf: g.journalBuf, callbacks: g.callbacks[:0], keys: g.keys[:0]}
+}
+
+// dropLargeBuffer frees the buffer of a finished group, unless it is small enough to wait for the next.
+func (g *group) dropLargeBuffer() {
 	if cap(g.buf) > keepBuffer {
 		g.buf = nil
 	}
@@ -290,6 +294,7 @@ func (s *Store) finish(g *group, err error) {
 	if g.ended != nil {
 		close(g.ended)
 	}
+	g.dropLargeBuffer()
 	s.spare = g
 	s.mu.Unlock()
 }
