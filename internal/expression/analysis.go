@@ -27,6 +27,7 @@ type analysis struct {
 	metered  map[int64]int              // the fixed cost of loop conditions and computed keys, by ID
 	lease    *budget.Lease              // pays for the patterns
 	folded   int                        // see pattern.FoldedRanges
+	memory   int                        // of the tree's nodes and their steps in the plan, in bytes
 	err      error                      // the first mistake
 }
 
@@ -46,6 +47,11 @@ func (a *analysis) fail(at ast.Expr, reason string) {
 }
 
 func (a *analysis) visit(e ast.Expr) {
+	if e.Kind() == ast.LiteralKind {
+		a.memory += memoryPerLiteral
+	} else {
+		a.memory += memoryPerNode
+	}
 	switch e.Kind() {
 	case ast.IdentKind:
 		a.reads |= variables[strings.TrimPrefix(e.AsIdent(), ".")]

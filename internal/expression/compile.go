@@ -24,10 +24,14 @@ import (
 // maxNesting limits the depth of an expression's syntax.
 const maxNesting = 64
 
-// Upper bounds on the memory of a program without its patterns, in bytes. The tests compare them with the heap.
+// The memory of a program without its patterns, in bytes. The tests compare it with the heap.
 const (
-	baseMemory    = 8 << 10
-	memoryPerByte = 512
+	baseMemory       = 1 << 10
+	memoryPerNode    = 448
+	memoryPerLiteral = 256
+	memoryPerByte    = 4
+	// scratchPerByte is reserved during a compilation, while the number of nodes is unknown.
+	scratchPerByte = 512
 )
 
 // Program is a compiled expression.
@@ -96,7 +100,8 @@ func compile(source string, result resultKind, lease *budget.Lease) (*Program, e
 	if err != nil {
 		return nil, err
 	}
-	err = lease.Take(baseMemory + int64(len(source))*memoryPerByte)
+	scratch := baseMemory + int64(len(source))*scratchPerByte
+	err = lease.Take(scratch)
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +125,8 @@ func compile(source string, result resultKind, lease *budget.Lease) (*Program, e
 	if err != nil {
 		return nil, &Error{1, 1, err.Error()}
 	}
+	kept := baseMemory + len(source)*memoryPerByte + a.memory
+	lease.Return(scratch - int64(kept))
 	return &Program{plan, tree.NativeRep().Expr().AsLiteral(), result, a.reads}, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"regexp/syntax"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -14,12 +15,17 @@ const (
 	// memoryPerByte covers the nodes that the parser makes of the source, and classMemory a class such as \pL.
 	memoryPerByte = 160
 	classMemory   = 16 << 10
-	// memoryPerStep covers the instructions of one unit of Pattern.Size, and the matcher's threads at them.
-	memoryPerStep = 320
+	// memoryPerNode is for a node of the syntax tree, which the instructions keep alive.
+	memoryPerNode = 128
+	// memoryPerStep covers the instructions of one unit of Pattern.Size, and matcherPerStep the threads at them.
+	memoryPerStep  = 96
+	matcherPerStep = 224
+	// smallMatcher is the Pattern.Size up to which a matcher is not charged. All patterns share a few of those.
+	smallMatcher = 128
 	// memoryPerRune is for one end of a range in a class.
 	memoryPerRune = 8
 	// maxOnePass is the most that the tables of a one-pass program may take.
-	maxOnePass = 64 << 10
+	maxOnePass = 32 << 10
 )
 
 // MaxFoldedRanges limits the result of [FoldedRanges] for new work.
@@ -48,6 +54,28 @@ func FoldedRanges(source string) int {
 func parsingMemory(source string) int64 {
 	classes := strings.Count(source, `\p`) + strings.Count(source, `\P`)
 	return int64(len(source)*memoryPerByte + classes*classMemory)
+}
+
+// programMemory returns the memory of a compiled pattern of so many steps, without its classes and one-pass tables.
+func programMemory(tree *syntax.Regexp, steps int) int64 {
+	bytes := baseMemory + nodes(tree)*memoryPerNode + steps*memoryPerStep
+	if steps > smallMatcher {
+		bytes += steps * matcherPerStep
+	}
+	return int64(bytes)
+}
+
+func nodes(tree *syntax.Regexp) int {
+	n := 1
+	for _, sub := range tree.Sub {
+		n += nodes(sub)
+	}
+	return n
+}
+
+// hasStartAnchor reports whether a pattern may become a one-pass program.
+func hasStartAnchor(tree *syntax.Regexp) bool {
+	return tree.Op == syntax.OpBeginText || slices.ContainsFunc(tree.Sub, hasStartAnchor)
 }
 
 // size cannot overflow, because the parser limits the product of nested repetitions to 1,000.

@@ -53,12 +53,15 @@ func Compile(source string, lease *budget.Lease) (*Pattern, error) {
 		}
 	}
 	classes := runes(tree) * memoryPerRune
-	onePass := 2 * int64(n) * classes
+	var onePass int64
+	if hasStartAnchor(tree) {
+		onePass = int64(n) * classes
+	}
 	if onePass > maxOnePass {
 		source = "()" + source // only a program that starts with an anchor becomes a one-pass program
 		onePass = 0
 	}
-	err = lease.Take(baseMemory + int64(len(source)*memoryPerByte+n*memoryPerStep) + classes + onePass)
+	err = lease.Take(programMemory(tree, n) + int64(len(source)) + classes + onePass)
 	if err != nil {
 		return nil, err
 	}

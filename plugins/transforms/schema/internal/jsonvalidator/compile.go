@@ -24,11 +24,11 @@ const (
 	maxPatternSize  = 10 * pattern.MaxSize
 )
 
-// Upper bounds on the memory of a compiled schema without its patterns, in bytes.
+// Estimates of the memory of a compiled schema without its patterns, in bytes.
 const (
 	memoryPerByte      = 4
-	memoryPerValue     = 256
-	memoryPerSubschema = 2 << 10
+	memoryPerValue     = 128
+	memoryPerSubschema = 1 << 10
 	// memoryPerLocationByte is for the URL of a subschema, which the library keeps several times, and percent-encoded.
 	memoryPerLocationByte = 12
 )

@@ -26,6 +26,7 @@ const (
 // sourceBudget checks sources against the limits, and reserves their memory, before they are compiled.
 type sourceBudget struct {
 	tokens int
+	taken  int64 // from lease
 	lease  *budget.Lease
 }
 
@@ -59,7 +60,35 @@ func (b *sourceBudget) spend(source string) error {
 		}
 		source = source[n:]
 	}
-	return b.lease.Take(memory)
+	err := b.lease.Take(memory)
+	if err == nil {
+		b.taken += memory
+	}
+	return err
+}
+
+// The memory of a validator without its names, in bytes. The tests compare it with the heap.
+const (
+	memoryPerType      = 320
+	memoryPerField     = 128
+	memoryPerEnumValue = 24
+)
+
+// memory estimates what stays of a compilation, in bytes.
+func (known messageTypes) memory() int64 {
+	total := 0
+	for name, converted := range known {
+		total += memoryPerType + len(name)
+		switch converted := converted.(type) {
+		case map[int32]bool:
+			total += memoryPerEnumValue * len(converted)
+		case *messageType:
+			for _, f := range converted.fields {
+				total += memoryPerField + len(name) + len(f.name) // the name may be a part of the full one
+			}
+		}
+	}
+	return int64(total)
 }
 
 // nextToken returns the length of the token, blank or comment at the start of source, and whether it is a token.

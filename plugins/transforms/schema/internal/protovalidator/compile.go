@@ -59,7 +59,12 @@ func Compile(
 	if err != nil {
 		return nil, err
 	}
-	return &Validator{root: messageTypes{}.convert(descriptor), rejectUnknown: rejectUnknown}, nil
+	types := messageTypes{}
+	root := types.convert(descriptor)
+	mu.Lock()
+	defer mu.Unlock()
+	lease.Return(limits.taken - types.memory())
+	return &Validator{root: root, rejectUnknown: rejectUnknown}, nil
 }
 
 func explain(err error) error {
