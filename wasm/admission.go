@@ -20,9 +20,22 @@ const (
 
 func ceiling(size int) int64 { return baseCeiling + ceilingPerByte*int64(size) }
 
+// compileLimit returns the temporary memory that compiling a module of that size may take, or 0 if no budget limits it,
+// and the option that raises it. By default a tenant gets no more than the operator, however much is free.
+func compileLimit(size int, payer budget.Payer) (bytes int64, option string) {
+	allowed := payer.MaxMemory()
+	switch {
+	case !payer.SharesServer():
+		return allowed, "budgets.max_memory"
+	case allowed < ceiling(size)/2:
+		return allowed, "budgets.server_memory"
+	}
+	return ceiling(size) / 2, "the default of budgets.max_memory"
+}
+
 // admit returns the cost of a module, or refuses one that is too costly for its payer. It compiles nothing.
 func admit(module []byte, payer budget.Payer) (fuel.Cost, error) {
-	allowed := payer.MaxMemory()
+	allowed, option := compileLimit(len(module), payer)
 	limited := allowed > 0 && !payer.Committed
 	limit := max(ceiling(len(module)), 2*allowed)
 	if limited {
@@ -31,14 +44,14 @@ func admit(module []byte, payer budget.Payer) (fuel.Cost, error) {
 	cost, err := fuel.Estimate(module, limit)
 	switch {
 	case limited && errors.Is(err, fuel.ErrCost):
-		return cost, fmt.Errorf("the module exceeds budgets.max_memory of %d bytes: %w", allowed, err)
+		return cost, fmt.Errorf("the module exceeds the %d bytes that %s allows: %w", allowed, option, err)
 	case errors.Is(err, fuel.ErrCost):
 		return cost, fmt.Errorf("the module is too costly: %w", err)
 	case err != nil:
 		return cost, fmt.Errorf("%w: %w", ErrGuest, err)
 	case limited && cost.Scratch+cost.Function > allowed:
-		return cost, fmt.Errorf("the module exceeds budgets.max_memory of %d bytes: it needs %d to compile",
-			allowed, cost.Scratch+cost.Function)
+		return cost, fmt.Errorf("the module exceeds the %d bytes that %s allows: it needs %d to compile",
+			allowed, option, cost.Scratch+cost.Function)
 	case payer.Account != nil && !payer.Committed && cost.Time > maxCompileTime:
 		return cost, fmt.Errorf("the module is too costly: it may take %v to compile, and the limit is %v",
 			cost.Time.Round(time.Second), maxCompileTime)

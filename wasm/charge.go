@@ -1,7 +1,6 @@
 package wasm
 
 import (
-	"math"
 	"reflect"
 
 	"github.com/tetratelabs/wazero/api"
@@ -18,48 +17,34 @@ const (
 
 // charge is the memory that one instance has taken from its tenant's budget.
 type charge struct {
-	account    *budget.Account
-	bytes      int64
-	guaranteed int64 // up to which it is not refused
-	refusal    error // of the latest request in the current call, or nil
+	budget.WorkingSet
+	refusal error // of the latest request in the current call, or nil
 }
 
 // newCharge returns the charge for a further instance.
 func (s *hostState) newCharge() charge {
-	c := charge{account: s.payer.Account}
+	c := charge{WorkingSet: budget.WorkingSet{Account: s.payer.Account}}
 	others := s.instances.Add(1) - 1
-	switch {
-	case s.payer.Committed && !s.serving.Load():
-		c.guaranteed = math.MaxInt64
-	case s.payer.Committed && others == 0:
-		c.guaranteed = guaranteedMemory
+	if s.payer.Committed && others == 0 {
+		c.Guaranteed = guaranteedMemory
 	}
 	return c
 }
 
-func (c *charge) take(bytes int64) error {
-	if bytes <= c.guaranteed-c.bytes {
-		c.account.Force(bytes)
+// pay charges for more memory of the instance. Once the transform serves, that may wait for other instances.
+func (i *instance) pay(bytes int64) error {
+	if i.hostState.serving.Load() {
+		i.charge.refusal = i.charge.Grow(i.calling, bytes)
 	} else {
-		c.refusal = c.account.Reserve(bytes)
-		if c.refusal != nil {
-			return c.refusal
-		}
+		i.charge.refusal = i.charge.Admit(bytes, i.hostState.payer.Committed)
 	}
-	c.bytes += bytes
-	return nil
-}
-
-// serve ends the opening of a transform, of which i is the first instance.
-func (i *instance) serve() {
-	i.hostState.serving.Store(true)
-	i.charge.guaranteed = min(i.charge.guaranteed, guaranteedMemory)
+	return i.charge.refusal
 }
 
 // releaseCharge returns the instance's memory to the budget.
 func (i *instance) releaseCharge() {
 	i.hostState.instances.Add(-1)
-	i.charge.account.Release(i.charge.bytes)
+	i.charge.Release()
 	i.charge = charge{}
 }
 

@@ -89,14 +89,14 @@ func (p *program) instantiate(s *hostState) (*instance, error) {
 	}
 	ctx := i.ctx
 	if p.script != nil || s.payer.Account != nil {
-		i.linear = &linearMemory{limit: p.limits.memory, charge: &i.charge}
+		i.linear = &linearMemory{limit: p.limits.memory, pay: i.pay}
 		if p.script != nil {
 			i.linear.limit = p.script.memory
 		}
 		ctx = experimental.WithMemoryAllocator(ctx, i.linear)
 	}
 	i.charge = s.newCharge()
-	err := i.charge.take(p.instanceCost)
+	err := i.pay(p.instanceCost)
 	if err != nil {
 		i.releaseCharge()
 		return nil, fmt.Errorf("start: %w", err)
@@ -165,9 +165,9 @@ func (i *instance) makeRoom(size int) ([]byte, error) {
 		return nil, fmt.Errorf("%d bytes exceed the module's memory limit", size)
 	}
 	if uint32(size) > i.room {
-		i.refill(i.program.limits.fuel)
 		want := uint32(min(2*int64(size), i.program.limits.memory/4))
 		want = max(want, uint32(size))
+		i.refill(i.program.limits.fuel)
 		at, err := i.run(&i.buffer, want)
 		if err != nil {
 			return nil, err

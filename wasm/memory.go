@@ -17,8 +17,8 @@ const maxLinearMemory = min(2<<30, math.MaxInt/2+1)
 type linearMemory struct {
 	buffer  []byte
 	limit   int64
-	charge  *charge // has paid for the initial size
-	refused bool    // the guest has asked for more than the limit
+	pay     func(bytes int64) error // charges for growth beyond the initial size
+	refused bool                    // the guest has asked for more than the limit
 }
 
 // Allocate implements experimental.MemoryAllocator.
@@ -49,8 +49,9 @@ func (m *linearMemory) Reallocate(size uint64) []byte {
 
 // payFor charges for a capacity of at least size, and returns it. It returns 0 if the budget refuses.
 func (m *linearMemory) payFor(size uint64) uint64 {
-	for _, capacity := range [...]uint64{min(size+size/2, uint64(m.limit), maxLinearMemory), size} {
-		err := m.charge.take(int64(capacity) - int64(cap(m.buffer)))
+	ample := max(size+size/8, uint64(cap(m.buffer))/2*3)
+	for _, capacity := range [...]uint64{min(ample, uint64(m.limit), maxLinearMemory), size} {
+		err := m.pay(int64(capacity) - int64(cap(m.buffer)))
 		if err == nil {
 			return capacity
 		}
@@ -63,12 +64,13 @@ func (m *linearMemory) Free() { m.buffer = nil }
 
 // snapshot is the state of an instance between calls. Copying it is much faster than opening a script again.
 type snapshot struct {
-	memory   []byte
+	size     int    // of the memory
+	data     []byte // the memory after the stack
 	at, room uint32 // of the request buffer
 }
 
 func (i *instance) snapshot() *snapshot {
-	return &snapshot{memory: bytes.Clone(i.linear.buffer), at: i.at, room: i.room}
+	return &snapshot{size: len(i.linear.buffer), data: bytes.Clone(i.linear.afterStack()), at: i.at, room: i.room}
 }
 
 // restore makes an instance in the state of the snapshot.
@@ -77,13 +79,13 @@ func (s *snapshot) restore(p *program, hostState *hostState) (*instance, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, grown := i.memory.Grow(uint32((len(s.memory) - len(i.linear.buffer)) / pageSize))
+	_, grown := i.memory.Grow(uint32((s.size - len(i.linear.buffer)) / pageSize))
 	if !grown {
 		defer i.close()
-		return nil, cmp.Or(i.charge.refusal, fmt.Errorf("%d bytes exceed the script's memory limit", len(s.memory)))
+		return nil, cmp.Or(i.charge.refusal, fmt.Errorf("%d bytes exceed the script's memory limit", s.size))
 	}
-	for at := 0; at < len(s.memory); at += pageSize {
-		from, to := s.memory[at:at+pageSize], i.linear.buffer[at:at+pageSize]
+	for at := 0; at < len(s.data); at += pageSize {
+		from, to := s.data[at:at+pageSize], i.linear.afterStack()[at:at+pageSize]
 		if !bytes.Equal(from, to) { // pages that are never written take no physical memory
 			copy(to, from)
 		}
@@ -95,13 +97,15 @@ func (s *snapshot) restore(p *program, hostState *hostState) (*instance, error) 
 // interpreterStack is the size of the stack at the start of an interpreter's memory. It is unused between calls.
 const interpreterStack = 1 << 20
 
+func (m *linearMemory) afterStack() []byte { return m.buffer[min(interpreterStack, len(m.buffer)):] }
+
 // reset returns an instance to the state of the snapshot. It reports false if the memory has grown, which cannot be
 // undone.
 func (s *snapshot) reset(i *instance) bool {
-	if len(i.linear.buffer) != len(s.memory) {
+	if len(i.linear.buffer) != s.size {
 		return false
 	}
-	copy(i.linear.buffer[interpreterStack:], s.memory[interpreterStack:])
+	copy(i.linear.afterStack(), s.data)
 	i.at, i.room = s.at, s.room
 	return true
 }

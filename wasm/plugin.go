@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
+	"github.com/trellismq/trellis/sdk/transform"
 )
 
 // plugin is a guest with its manifest and its open drivers.
@@ -170,10 +171,21 @@ func (o *opened) newPoolOf(p *program, limit int) *pool {
 		i, _, err := o.startProgram(p)
 		return i, err
 	})
+	q.offer = o.hostState.payer.Account.NewIdle(q.reclaim)
+	if o.plugin.keepsStateInInstances() {
+		q.minIdle = 1
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.pools = append(o.pools, q)
 	return q
+}
+
+// keepsStateInInstances reports whether closing the last instance would lose more than caches, which is all that a
+// script's variables may hold.
+func (p *plugin) keepsStateInInstances() bool {
+	described := p.manifest.Transform
+	return p.script == nil && described != nil && described.State == transform.Stateful
 }
 
 // start creates an instance and opens it with the settings. The reply is valid until the instance runs again.

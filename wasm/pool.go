@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,8 +17,10 @@ const idleTime = 30 * time.Second
 // pool holds interchangeable instances of one program, and grows on demand. The most recently used one is taken first,
 // so that surplus ones stay idle and are closed.
 type pool struct {
-	limit int                       // maximum number of instances
-	start func() (*instance, error) // creates a ready instance
+	limit   int                       // maximum number of instances
+	start   func() (*instance, error) // creates a ready instance
+	offer   *budget.Idle              // lets a shortage of memory call reclaim; nil unless a tenant pays
+	minIdle int                       // idle instances that reclaim leaves
 
 	mu    sync.Mutex // guards all below
 	freed sync.Cond
@@ -26,6 +29,8 @@ type pool struct {
 	trim  *time.Timer
 	// trimming is set while trim is pending.
 	trimming bool
+	// offered is set from an offer until reclaim runs, so that most calls of put take no lock of the budget.
+	offered bool
 }
 
 func newPool(limit int, start func() (*instance, error)) *pool {
@@ -45,9 +50,8 @@ func (q *pool) take(ctx context.Context) (*instance, error) {
 		}
 		q.waitLocked(ctx)
 	}
-	if last := len(q.idle) - 1; last >= 0 {
-		i := q.idle[last]
-		q.idle = q.idle[:last]
+	if len(q.idle) > 0 {
+		i := q.popLocked()
 		q.mu.Unlock()
 		return i, nil
 	}
@@ -77,8 +81,14 @@ func (q *pool) awaitIdle(ctx context.Context) *instance {
 		}
 		q.waitLocked(ctx)
 	}
+	return q.popLocked()
+}
+
+// popLocked removes the most recently used of the idle instances.
+func (q *pool) popLocked() *instance {
 	last := len(q.idle) - 1
 	i := q.idle[last]
+	q.idle[last] = nil
 	q.idle = q.idle[:last]
 	return i
 }
@@ -102,12 +112,20 @@ func (q *pool) wake() {
 	q.freed.Broadcast()
 }
 
-// put returns an instance for reuse.
+// put returns an instance for reuse, unless others wait for its memory.
 func (q *pool) put(i *instance) {
+	if i.charge.Overdrawn() {
+		q.discard(i)
+		return
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.idle = append(q.idle, i)
 	q.freed.Signal()
+	if !q.offered {
+		q.offered = true
+		q.offer.Offer()
+	}
 	if len(q.idle) > 1 && !q.trimming {
 		q.trimming = true
 		if q.trim == nil {
@@ -139,10 +157,25 @@ func (q *pool) shrink() {
 	if !q.trimming {
 		return
 	}
-	q.idle[0].close()
-	q.idle = append(q.idle[:0], q.idle[1:]...)
-	q.live--
+	q.closeOldestLocked()
 	q.trim.Reset(idleTime)
+}
+
+// reclaim closes the idle instances, because their memory is needed.
+func (q *pool) reclaim() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.offered = false
+	for len(q.idle) > q.minIdle {
+		q.closeOldestLocked()
+	}
+	q.freed.Broadcast()
+}
+
+func (q *pool) closeOldestLocked() {
+	q.idle[0].close()
+	q.idle = slices.Delete(q.idle, 0, 1)
+	q.live--
 }
 
 // size returns the number of instances, and the memory of the idle ones in bytes.
@@ -162,6 +195,7 @@ func (q *pool) close() {
 	if q.trim != nil {
 		q.trim.Stop()
 	}
+	q.offer.Withdraw()
 	q.trimming = true // stops put from scheduling another trim
 	for _, i := range q.idle {
 		i.close()

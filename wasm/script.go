@@ -60,11 +60,11 @@ func (o *opened) takeSnapshot(ctx context.Context) error {
 		return err
 	}
 	defer first.close()
-	first.serve()
+	o.hostState.serving.Store(true)
 	if first.drewRandom {
 		return nil
 	}
-	err = o.lease.Take(int64(len(first.linear.buffer)))
+	err = o.lease.Take(int64(len(first.linear.afterStack())))
 	if err == nil {
 		o.snapshot = first.snapshot()
 	}

@@ -53,7 +53,7 @@ func (d *transformDriver) Open(
 	if err != nil {
 		return nil, errors.Join(err, o.close())
 	}
-	i.serve()
+	o.hostState.serving.Store(true)
 	p.put(i)
 	t.effects = d.description.Effects || grantsEffects(h)
 	if d.description.State == transform.Stateless {

@@ -33,7 +33,7 @@ var accountBudgetSchema = option.NewSchema(budgetRows("as for all.", "as for all
 
 var budgetsSchema = option.NewSchema(
 	option.Within(func(b *Budgets) *Budget { return &b.Budget },
-		budgetRows("256MB, and a share of a quarter of server_memory.", "half of all cores.")...),
+		budgetRows("a share of the free part of server_memory.", "half of all cores.")...),
 	[]option.Binding[*Budgets]{
 		option.Into(option.Size("server_memory").Check(unlimitedOr(between(32<<20, 1<<50))).
 			Doc("Memory of the whole server, which sizes its queues and caches; -1 is unlimited; "+

@@ -13,15 +13,16 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-// defaultBudgetMemory, which the garbage collector may double, lets a server survive one account within 1 GiB.
-const defaultBudgetMemory = 256 << 20
-
 // budgetsComponent sets the limits of the server's and the accounts' budgets, before anything is charged to them.
 func budgetsComponent(n *Node) module.Component {
 	apply := func(o *config.Options) {
 		server := n.budgets().Server()
 		server.SetLimit(memoryBudget(o))
-		usual := min(cmp.Or(server.Accounts.Limit(), defaultBudgetMemory), defaultBudgetMemory)
+		server.SetHeapLimited(MemoryLimit(o) == server.Limit())
+		var usual int64
+		if server.Limit() == 0 {
+			usual = budget.FallbackMemory
+		}
 		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account, usual) }
 		n.budgets().SetLimits(limitsOf)
 		n.warnOfUnusedBudgets(o)

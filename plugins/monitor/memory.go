@@ -18,9 +18,12 @@ var memoryMetrics = []metric[*budget.Server]{
 		}),
 }
 
-var poolMetrics = []metric[*budget.Pool]{
-	gaugeOf("used_bytes", "Memory in use in a part of the budget.", (*budget.Pool).Used),
-	gaugeOf("limit_bytes", "The size of that part, or 0.", (*budget.Pool).Limit),
+// poolUsage is the state of a part of the budget, in bytes.
+type poolUsage struct{ used, limit int64 }
+
+var poolMetrics = []metric[poolUsage]{
+	gaugeOf("used_bytes", "Memory in use in a part of the budget.", func(u poolUsage) int64 { return u.used }),
+	gaugeOf("limit_bytes", "The size of that part, or 0.", func(u poolUsage) int64 { return u.limit }),
 }
 
 var dropMetrics = []metric[int64]{
@@ -33,10 +36,11 @@ func (c *collector) collectMemory(to chan<- prometheus.Metric, id string) {
 	collect(to, c.memory, s, id)
 	for name, pool := range map[string]*budget.Pool{
 		"inboxes": &s.Inboxes, "routes": &s.Routes, "writes": &s.Writes, "replication": &s.Replication,
-		"accounts": &s.Accounts, "clients": &s.Clients,
+		"clients": &s.Clients,
 	} {
-		collect(to, c.pools, pool, id, name)
+		collect(to, c.pools, poolUsage{pool.Used(), pool.Limit()}, id, name)
 	}
+	collect(to, c.pools, poolUsage{s.Accounts.Used(), s.AccountsCapacity()}, id, "accounts")
 }
 
 func (c *collector) collectDrops(to chan<- prometheus.Metric, id string) {

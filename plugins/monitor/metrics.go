@@ -82,7 +82,7 @@ type collector struct {
 	accountz  []described[*accountSample]
 	budgets   []described[*AccountBudget]
 	memory    []described[*budget.Server]
-	pools     []described[*budget.Pool]
+	pools     []described[poolUsage]
 	drops     []described[int64]
 	clients   []described[*ConnInfo]
 	outbound  []described[RemoteGateway]

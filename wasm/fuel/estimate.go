@@ -28,7 +28,7 @@ func (c Cost) Peak() int64 { return c.Module + c.Code + c.Scratch + c.Function }
 func Estimate(source []byte, limit int64) (Cost, error) {
 	m := module{estimate: &estimate{limit: limit}}
 	m.estimate.Module = moduleBase + modulePerByte*int64(len(source))
-	m.estimate.Scratch = scratchPerByte * int64(len(source))
+	m.estimate.Scratch = scratchBase + scratchPerByte*int64(len(source))
 	m.estimate.Instance = instanceBase
 	_, err := m.rewrite(source)
 	if err != nil {
@@ -42,7 +42,8 @@ func Estimate(source []byte, limit int64) (Cost, error) {
 
 // Weights in bytes. They are measured for wazero; a test of package wasm compares them with its allocations.
 const (
-	moduleBase     = 256 << 10
+	moduleBase     = 96 << 10
+	scratchBase    = 160 << 10
 	modulePerByte  = 4
 	scratchPerByte = 2
 

@@ -35,11 +35,16 @@ func writeScript(tb testing.TB, source string) string {
 // tryOpen opens the script at path. beside holds the runtime's settings, and config the driver's, both as JSON.
 func tryOpen(tb testing.TB, path, beside, config string) (*opened, error) {
 	tb.Helper()
+	return tryOpenIn(context.Background(), tb, path, beside, config)
+}
+
+func tryOpenIn(ctx context.Context, tb testing.TB, path, beside, config string) (*opened, error) {
+	tb.Helper()
 	settings, err := conformance.Settings(tb, Runtime{}.Options(), beside)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	p, err := Runtime{}.Load(context.Background(), &artefact.Artefact{Location: path, Settings: settings})
+	p, err := Runtime{}.Load(ctx, &artefact.Artefact{Location: path, Settings: settings})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +53,7 @@ func tryOpen(tb testing.TB, path, beside, config string) (*opened, error) {
 		tb.Fatal(err)
 	}
 	o := &opened{tb: tb, host: new(conformance.Host), status: p.Status}
-	o.Transformer, err = p.Transform.Open(context.Background(), settings, o.host)
+	o.Transformer, err = p.Transform.Open(ctx, settings, o.host)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"container/list"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -11,7 +12,7 @@ import (
 type Limits struct {
 	Memory int64 // in bytes
 	CPU    int64 // in percent of one core
-	// Shared also limits the memory to the account's share of [Server.Accounts].
+	// Shared also limits the memory to what is left of [Server.AccountsCapacity].
 	Shared bool
 }
 
@@ -42,6 +43,7 @@ type Account struct {
 
 	turns   turnQueue
 	buffers storeQueues
+	idle    list.List // of *Idle; guarded by idleList.mu
 }
 
 // Usage is a snapshot of a budget, for monitoring.
@@ -78,6 +80,9 @@ func (t *Table) Of(name string) *Account {
 	}
 	if t.accounts == nil {
 		t.accounts = make(map[string]*Account)
+		t.server.overdraft = make(chan struct{}, 1)
+		t.server.scratchQueue = make(chan struct{}, 1)
+		t.server.scratchFreed = make(chan struct{}, 1)
 	}
 	t.accounts[name] = account
 	return account
@@ -103,7 +108,7 @@ func (t *Table) Usage() map[string]Usage {
 	all := make(map[string]Usage, len(t.accounts))
 	for name, account := range t.accounts {
 		all[name] = Usage{
-			Limits:   Limits{Memory: account.maxMemory.Load(), CPU: account.maxCPU.Load()},
+			Limits:   Limits{Memory: account.memoryLimit(), CPU: account.maxCPU.Load()},
 			Memory:   account.memory.Load(),
 			CPUTime:  time.Duration(account.cpuTime.Load()),
 			Debt:     account.Debt(),

@@ -213,31 +213,3 @@ func TestPressureShrinksCachesAndQueuesButNoAccount(t *testing.T) {
 		t.Errorf("%v have become %v", before, got)
 	}
 }
-
-func TestAccountsWithoutALimitOfTheirOwnShareAQuarterOfTheServer(t *testing.T) {
-	var table Table
-	table.Server().SetLimit(4000)
-	table.SetLimits(func(name string) Limits { return Limits{Memory: 1000, Shared: name != "own"} })
-	if err := errors.Join(table.Of("first").Reserve(900), table.Of("second").Reserve(200)); err != nil {
-		t.Fatal(err)
-	}
-	var refusal *MemoryError
-	if err := table.Of("first").Reserve(1); !errors.As(err, &refusal) || !refusal.Shared {
-		t.Errorf("the large account got %v", err)
-	}
-	if err := errors.Join(table.Of("second").Reserve(200), table.Of("own").Reserve(1000)); err != nil {
-		t.Error(err)
-	}
-}
-
-func TestAtomicBatchesGetAQuarterOfTheServersMemory(t *testing.T) {
-	t.Parallel()
-	const usual = 256 << 20
-	for memory, want := range map[int64]int64{0: usual, 32 << 20: 32 << 20, 256 << 20: 64 << 20, 8 << 30: usual} {
-		var s Server
-		s.SetLimit(memory)
-		if got := s.BatchLimit(usual); got != want {
-			t.Errorf("with %d bytes, batches may hold %d, want %d", memory, got, want)
-		}
-	}
-}

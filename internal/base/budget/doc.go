@@ -10,5 +10,10 @@
 // that hold the most. The heap belongs to the process, so the program reports its size; an embedded server never
 // shrinks its parts.
 //
+// Accounts without a configured limit share [Server.AccountsCapacity], which follows the free memory. In a shortage the
+// server reclaims [Idle] objects, a [WorkingSet] or a compilation waits for others, and watermarks refuse new work
+// before admitted work. Under a configured limit only a working set reclaims, and only in its account: anything else
+// would keep the memory, and the reclaimed instance could not start again.
+//
 // A nil [Table] or [Account] has no limits, and counts nothing.
 package budget

@@ -5,29 +5,25 @@ import "sync/atomic"
 // Lease is the memory that one owner has taken from a budget, so that it can be returned at once. It is safe for
 // concurrent use. A nil Lease takes nothing.
 type Lease struct {
-	account *Account
-	forced  bool
-	bytes   atomic.Int64
+	account  *Account
+	priority priority
+	bytes    atomic.Int64
 }
 
-// NewLease returns an empty lease that is refused memory past the limit.
-func (a *Account) NewLease() *Lease { return &Lease{account: a} }
+// NewLease returns an empty lease for admitted work, which is refused memory past the limit.
+func (a *Account) NewLease() *Lease { return &Lease{account: a, priority: runningWork} }
 
-// MayRefuse reports whether the lease is for new work, which limits may turn away.
-func (l *Lease) MayRefuse() bool { return l != nil && !l.forced }
+// MayRefuse reports whether the lease is for work that limits may turn away.
+func (l *Lease) MayRefuse() bool { return l != nil && l.priority != committedWork }
 
 // Take adds memory to the lease, or fails with a [MemoryError].
 func (l *Lease) Take(bytes int64) error {
 	if l == nil {
 		return nil
 	}
-	if l.forced {
-		l.account.Force(bytes)
-	} else {
-		err := l.account.Reserve(bytes)
-		if err != nil {
-			return err
-		}
+	err := l.account.reserve(bytes, l.priority)
+	if err != nil {
+		return err
 	}
 	l.bytes.Add(bytes)
 	return nil
@@ -58,7 +54,7 @@ func (l *Lease) Release() {
 func (l *Lease) Confirm() error {
 	bytes := l.bytes.Load()
 	l.Release()
-	err := l.account.Reserve(bytes)
+	err := l.account.reserve(bytes, newWork)
 	if err == nil {
 		l.bytes.Add(bytes)
 	}

@@ -13,8 +13,15 @@ type Payer struct {
 	Committed bool
 }
 
-// NewLease returns an empty lease. That of committed work is forced: it is never refused.
-func (p Payer) NewLease() *Lease { return &Lease{account: p.Account, forced: p.Committed} }
+// NewLease returns an empty lease. A shortage refuses that of new work first, and that of committed work never.
+func (p Payer) NewLease() *Lease { return &Lease{account: p.Account, priority: p.priority()} }
+
+func (p Payer) priority() priority {
+	if p.Committed {
+		return committedWork
+	}
+	return newWork
+}
 
 // Run is [Account.Run], except that it does not refuse committed work.
 func (p Payer) Run(work func() error) error {
@@ -29,12 +36,14 @@ func (p Payer) MaxMemory() int64 {
 	if p.Account == nil {
 		return 0
 	}
-	return p.Account.maxMemory.Load()
+	return p.Account.memoryLimit()
 }
 
+// SharesServer reports whether MaxMemory is the server's capacity for all accounts, and not a configured limit.
+func (p Payer) SharesServer() bool { return p.Account != nil && p.Account.sharesServer() }
+
 // Compile runs long work that needs scratch bytes of memory, and charges for both. An account has one such work at a
-// time, which takes no turn. Its memory counts only as far as there is any to spare, so that the version which it is
-// to replace goes on working; the caller must have checked it against the whole limit.
+// time, which takes no turn. The caller must have checked scratch against MaxMemory.
 func (p Payer) Compile(ctx context.Context, scratch int64, work func() error) error {
 	a := p.Account
 	if a == nil {
@@ -49,8 +58,10 @@ func (p Payer) Compile(ctx context.Context, scratch int64, work func() error) er
 	if debt := a.Debt(); debt > 0 && !p.Committed && !wait.Sleep(ctx, debt) {
 		return context.Cause(ctx)
 	}
-	scratch = min(scratch, a.Spare())
-	a.Force(scratch)
-	defer a.Release(scratch)
+	release, err := p.takeScratch(ctx, scratch)
+	if err != nil {
+		return err
+	}
+	defer release()
 	return a.charged(work)
 }

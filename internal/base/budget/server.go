@@ -9,23 +9,20 @@ const (
 	routePart    = 64
 	writePart    = 32
 	cachePart    = 32 // for each kind of cache or buffer
-	accountsPart = 4
+	accountsPart = 3  // and more while memory is free
 	clientsPart  = 2
-	batchPart    = 4
+	batchPart    = 4 // and more while memory is free
+
+	guaranteedPart = 16 // of which each account gets an equal share in any shortage
+	overdraftPart  = 8  // for one WorkingSet at a time
 
 	// pressureDivisor shrinks the queues and caches while the live heap takes three quarters of the memory. It spares
 	// the accounts' and the clients' parts, whose holders would be refused or closed.
 	pressureDivisor = 4
 )
 
-// minBatchLimit is the size in bytes that open atomic batches may reach under any budget.
-const minBatchLimit = 32 << 20
-
-// liveHeap is the size in bytes of the process's heap after the last collection, or 0 if that is not reported.
-var liveHeap atomic.Int64
-
-// SetLiveHeap reports the size of the process's heap after a collection.
-func SetLiveHeap(bytes int64) { liveHeap.Store(bytes) }
+// FallbackMemory limits each account, and all open atomic batches, on a server without a limit. It is in bytes.
+const FallbackMemory = 256 << 20
 
 // Server is the memory budget of one server. The zero Server has no limit. It is safe for concurrent use.
 type Server struct {
@@ -34,10 +31,20 @@ type Server struct {
 	Clients     Pool // messages that wait to be written to slow clients
 	Writes      Pool // messages that streams have taken, and not yet committed
 	Replication Pool // committed Raft entries that are kept for followers
-	Accounts    Pool // the accounts' budgets; it binds those without a configured limit
+	Accounts    Pool // the accounts' budgets; its limit is the least AccountsCapacity
 
-	cache part
-	limit atomic.Int64
+	cache       part
+	limit       atomic.Int64
+	heapLimited atomic.Bool
+	batches     atomic.Int64 // bytes in open atomic batches
+	working     atomic.Int64 // bytes in working sets, which bound the idle ones
+	scratch     atomic.Int64 // bytes of running compilations
+	idle        idleList
+
+	// Table.Of makes these channels with the first account.
+	overdraft    chan struct{} // held by the WorkingSet that is overdrawn
+	scratchQueue chan struct{} // held by the compilation that is next to get memory
+	scratchFreed chan struct{} // wakes that compilation
 }
 
 // SetLimit divides so many bytes. 0 removes the limit. Memory that is in use stays in use.
@@ -76,14 +83,6 @@ func (s *Server) BufferLimit(usual int64) int64 {
 		return usual
 	}
 	return min(usual, s.Limit()/cachePart)
-}
-
-// BatchLimit returns how many bytes all open atomic batches may hold, given their usual limit.
-func (s *Server) BatchLimit(usual int64) int64 {
-	if s.Limit() == 0 {
-		return usual
-	}
-	return min(usual, max(s.Limit()/batchPart, minBatchLimit))
 }
 
 // part is a size that shrinks under pressure.

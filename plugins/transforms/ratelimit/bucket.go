@@ -1,6 +1,10 @@
 package ratelimit
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/budget"
+)
 
 // bucket is the state of one key.
 type bucket struct {
@@ -15,11 +19,15 @@ type bucket struct {
 	newer, older *bucket
 }
 
+func (b *bucket) memory() int64 { return int64(bucketMemory + len(b.key)) }
+
 // buckets is a table of buckets in the order of their last use.
 type buckets struct {
 	byKey map[string]*bucket
 	// ends joins both ends of the list: its older is the newest bucket, and its newer the oldest.
 	ends bucket
+	// lease pays for each bucket. It is nil if nobody pays, or Reserve has.
+	lease *budget.Lease
 }
 
 func (t *buckets) init() {
@@ -38,9 +46,14 @@ func (t *buckets) use(key []byte) *bucket {
 	return b
 }
 
-func (t *buckets) add(b *bucket) {
+func (t *buckets) add(b *bucket) error {
+	err := t.lease.Take(b.memory())
+	if err != nil {
+		return err
+	}
 	t.byKey[b.key] = b
 	t.link(b)
+	return nil
 }
 
 // oldest returns the least recently used bucket, or nil.
@@ -52,6 +65,7 @@ func (t *buckets) oldest() *bucket {
 }
 
 func (t *buckets) remove(b *bucket) {
+	t.lease.Return(b.memory())
 	delete(t.byKey, b.key)
 	b.unlink()
 }

@@ -146,7 +146,10 @@ func (l *limiter) deduct(server string, data []byte) {
 	// Reports that a stalled route delivers late must not block a key for long.
 	maxDebt := float64(len(c.peers))*float64(l.burst) + l.earned(window)
 	for key, used := range usages(data) {
-		b := l.bucket(key, now)
+		b, err := l.bucket(key, now)
+		if err != nil { // this server rejects the key's messages
+			continue
+		}
 		b.tokens = max(b.tokens-float64(used), -maxDebt)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -35,10 +36,13 @@ func (Driver) Describe() transform.Description {
 }
 
 // Open implements [transform.Driver].
-func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
+func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (transform.Transformer, error) {
 	l := &limiter{config: readConfig(settings), host: h, opened: h.Now()}
 	l.reason = fmt.Sprintf("rate limit exceeded: %d %s in %v per %s", l.rate, l.unit, l.interval, l.per)
 	l.buckets.init()
+	if payer := budget.From[budget.Payer](ctx); payer.SharesServer() {
+		l.buckets.lease = payer.Account.NewLease()
+	}
 	if l.per != perConnection { // a connection is on one server
 		l.joinCluster()
 	}
@@ -67,7 +71,12 @@ func (l *limiter) Transform(_ context.Context, batch *transform.Batch, answer *t
 	for i := range batch.Messages {
 		m := &batch.Messages[i]
 		if b == nil || l.per == perSubject && string(m.Subject) != string(batch.Messages[i-1].Subject) {
-			b = l.bucket(l.keyOf(batch, m), now)
+			var err error
+			b, err = l.bucket(l.keyOf(batch, m), now)
+			if err != nil {
+				answer.Reject(err.Error())
+				continue
+			}
 		}
 		cost := int64(1)
 		if l.unit == unitBytes {
@@ -113,17 +122,21 @@ func (l *limiter) keyOf(batch *transform.Batch, m *transform.Message) []byte {
 	return key
 }
 
-// bucket returns the bucket of a key with the tokens that it has now. A new one is full.
-func (l *limiter) bucket(key []byte, now time.Duration) *bucket {
+// bucket returns the bucket of a key with the tokens that it has now. A new one is full. If the budget refuses that,
+// no other is evicted for it: a shortage must not lift a limit.
+func (l *limiter) bucket(key []byte, now time.Duration) (*bucket, error) {
 	b := l.buckets.use(key)
 	if b != nil {
 		l.refill(b, now)
-		return b
+		return b, nil
 	}
 	l.evict(now)
 	b = &bucket{key: string(key), tokens: float64(l.burst), updated: now}
-	l.buckets.add(b)
-	return b
+	err := l.buckets.add(b)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
 }
 
 func (l *limiter) refill(b *bucket, now time.Duration) {
@@ -173,5 +186,10 @@ func (l *limiter) Close(context.Context) error {
 	if l.cluster != nil {
 		l.cluster.leave()
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.buckets.lease.Release()
+	l.buckets.lease = nil // a report may still arrive
+	l.buckets.init()
 	return nil
 }

@@ -22,7 +22,7 @@ const (
 type Atomic struct {
 	id       string
 	messages *engine.Batch
-	bytes    int // counted in Usage.stagedBytes
+	bytes    int // counted in the server's memory budget
 	activeAt time.Time
 	timer    clock.Timer // abandons an idle batch
 	count    uint64      // of its published messages; the parts of a split one count once

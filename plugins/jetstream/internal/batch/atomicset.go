@@ -21,9 +21,6 @@ const (
 	defaultAtomicMessages  = 1000
 )
 
-// maxStagedBytes bounds the memory of all open atomic batches of a server. Its memory budget may lower that.
-const maxStagedBytes = 256 << 20
-
 // Reasons in the advisory that an atomic batch was abandoned.
 const (
 	reasonTimeout     = "timeout"
@@ -37,8 +34,9 @@ type AtomicSet struct {
 	Options
 	validate func(*engine.Message, *wire.PublishHeaders)
 
-	mu   sync.Mutex
-	open map[string]*Atomic // by id
+	mu      sync.Mutex
+	open    map[string]*Atomic // by id
+	refused refusals
 }
 
 // NewAtomicSet returns an empty set. validate applies the stream's rules to each staged message.
@@ -71,7 +69,7 @@ func (s *AtomicSet) Add(parts []engine.Message, h *wire.PublishHeaders) (*engine
 	case seq > maxMessages:
 		return nil, api.ErrAtomicPublishTooLargeBatch.With(maxMessages)
 	default:
-		return nil, api.ErrAtomicPublishIncompleteBatch
+		return nil, s.refused.errorOf(string(h.BatchID))
 	}
 	commit := string(h.BatchCommit)
 	if err := s.stageLocked(b, parts, seq, commit, maxMessages); err != nil {
@@ -117,11 +115,7 @@ func (s *AtomicSet) stageLocked(
 	}
 	intake.JoinParts(b.messages.Messages[start:])
 	b.count++
-	if s.Usage.stagedBytes.Add(int64(b.bytes-before)) > s.Env.Memory().BatchLimit(maxStagedBytes) {
-		s.abandonLocked(b, reasonLarge)
-		return api.ErrInsufficientResources
-	}
-	return nil
+	return s.chargeLocked(b, b.bytes-before)
 }
 
 // Response returns the publish ack of a batch whose last message m is committed.
@@ -148,6 +142,7 @@ func (s *AtomicSet) beginLocked(id string, limits Limits) (*Atomic, error) {
 	}
 	b := &Atomic{id: id, messages: new(engine.Batch)}
 	s.open[id] = b
+	s.refused.forget(id)
 	s.armTimeout(b, cmp.Or(limits.Timeout, defaultTimeout))
 	return b, nil
 }
@@ -184,5 +179,5 @@ func (s *AtomicSet) dropLocked(b *Atomic) {
 	delete(s.open, b.id)
 	s.Env.Wheel.Stop(&b.timer)
 	s.Usage.atomic.Add(-1)
-	s.Usage.stagedBytes.Add(-int64(b.bytes))
+	s.Env.Memory().ReleaseBatch(int64(b.bytes))
 }

@@ -29,7 +29,6 @@ type Limits struct {
 // Usage counts the open batches of all streams of a server. The zero value is ready.
 type Usage struct {
 	fast, atomic atomic.Int64
-	stagedBytes  atomic.Int64 // in atomic batches
 }
 
 // Options are the dependencies of an [AtomicSet] or [FastSet].

@@ -39,7 +39,7 @@ func (s *Selector) Admit() error {
 		return nil
 	}
 	f := &s.filter
-	lease := f.account.NewLease()
+	lease := budget.Payer{Account: f.account}.NewLease()
 	err := f.account.Run(func() (err error) {
 		f.program, err = expression.CompileConditionWithin(s.Spec.Filter, lease)
 		return err
