@@ -30,6 +30,17 @@ func (g *guest) byteFuel() int64 {
 	return fuelPerByte
 }
 
+// bufferFuelPerByte is enough to clear a new request buffer and to copy the old one, byte by byte.
+const bufferFuelPerByte = 16
+
+// bufferFuel returns the fuel for allocating a request buffer of so many bytes.
+func (g *guest) bufferFuel(size uint32) int64 {
+	if !g.scalesFuel {
+		return g.limits.fuel
+	}
+	return max(g.limits.fuel, int64(size)*bufferFuelPerByte)
+}
+
 // isLarge reports whether a message gets more fuel than the limit of a call.
 func (t *transformer) isLarge(m *transform.Message) bool { return t.budget(m) > t.plugin.limits.fuel }
 

@@ -167,7 +167,7 @@ func (i *instance) makeRoom(size int) ([]byte, error) {
 	if uint32(size) > i.room {
 		want := uint32(min(2*int64(size), i.program.limits.memory/4))
 		want = max(want, uint32(size))
-		i.refill(i.program.limits.fuel)
+		i.refill(i.program.bufferFuel(want))
 		at, err := i.run(&i.buffer, want)
 		if err != nil {
 			return nil, err
