@@ -189,7 +189,7 @@ func (t scriptTransformer) transformPortion(
 		if i.charge.refusal != nil {
 			reason = i.charge.refusal.Error()
 		}
-		failures.add(answer, reason, i.withRefusal(redact.Quoting(errors.New(text), reason)))
+		failures.add(answer, reason, i.withRefusal(redact.Quoting(errors.New(text), withExplanation(reason, text))))
 		return true
 	}
 	answer.Truncate(at)

@@ -31,3 +31,12 @@ func (s *stage) logReason(err error) string {
 	}
 	return driverFailed
 }
+
+// logReasonWithHint is logReason for a quarantined message. It names the command that shows what is omitted.
+func (s *stage) logReasonWithHint(err error) string {
+	logged := s.logReason(err)
+	if logged == err.Error() {
+		return logged
+	}
+	return logged + " (details: trellis plugin quarantine '" + s.config.Name + "')"
+}

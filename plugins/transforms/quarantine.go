@@ -41,7 +41,7 @@ func (q *Quarantined) size() int {
 // quarantine keeps a message that made the transformer fail. The log line identifies it by its digest, and omits its
 // header and payload.
 func (s *stage) quarantine(b *transform.Batch, m *transform.Message, why error) {
-	s.stats.quarantine(s.host.log, s.host.Now(), b, m, why, s.logReason(why))
+	s.stats.quarantine(s.host.log, s.host.Now(), b, m, why, s.logReasonWithHint(why))
 }
 
 // quarantine keeps a message with the whole error, and logs only logged.

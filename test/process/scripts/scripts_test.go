@@ -34,7 +34,7 @@ func TestAFailingMessageLeavesTheOthersAlone(t *testing.T) {
 	nc := natsgo.Connect(t, s.URL(""))
 	sub := natsgo.Subscribe(t, nc, "orders.>")
 	expectRejection(t, nc, "{}", "rejected by main: script error at lib.ts:3")
-	s.WaitFor("error=script error at lib.ts:3 ")
+	s.WaitFor("error=script error at lib.ts:3 (details: trellis plugin quarantine 'main') ")
 	expectRejection(t, nc, "loop", "rejected by main: out of fuel")
 
 	const growth = len(`,"count":1`)
