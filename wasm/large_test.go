@@ -25,7 +25,8 @@ func TestTheDefaultFuelCoversTheBufferOfALargeMessage(t *testing.T) {
 		}
 		opened, _ := transformtest.Open(t, p.Transform, settings)
 		var answer transform.Answer
-		err = opened.Transform(t.Context(), &transform.Batch{Messages: []transform.Message{message("a", order)}}, &answer)
+		batch := &transform.Batch{Messages: []transform.Message{message("a", order)}}
+		err = opened.Transform(t.Context(), batch, &answer)
 		if err != nil || answer.Result(0, 0).Verdict != transform.Replaced {
 			t.Errorf("%s does not replace the message: %v", module, err)
 		}

@@ -186,8 +186,8 @@ func TestCompilationsThatDoNotFitTogetherRunInTurn(t *testing.T) {
 		if took != 3*time.Second {
 			t.Errorf("five compilations, of which two fit, take %v", took)
 		}
-		fresh := Payer{Account: table.Of("A")}.Compile(t.Context(), 129*mib, work)
-		stored := Payer{Account: table.Of("A"), Committed: true}.Compile(t.Context(), 129*mib, work)
+		fresh := Payer{Account: table.Of("A")}.Compile(t.Context(), 177*mib, work)
+		stored := Payer{Account: table.Of("A"), Committed: true}.Compile(t.Context(), 177*mib, work)
 		if !IsRefusal(fresh) || stored != nil {
 			t.Errorf("past the capacity, a new version gets %v, and a stored one %v", fresh, stored)
 		}

@@ -9,7 +9,7 @@ import (
 // takeScratch charges the temporary memory of a compilation, and returns the function that releases it.
 //
 // Under a configured limit it counts only as far as there is any to spare, so that the version which is to be replaced
-// goes on working. Otherwise it must fit the free capacity, but counts only against other compilations: they can wait
+// goes on working. Otherwise it must fit the free memory, but counts only against other compilations: they can wait
 // for it, whereas other work would be refused.
 func (p Payer) takeScratch(ctx context.Context, bytes int64) (release func(), err error) {
 	a := p.Account
@@ -27,7 +27,7 @@ func (p Payer) takeScratch(ctx context.Context, bytes int64) (release func(), er
 	for {
 		others := s.scratch.Load()
 		alone := others == 0
-		fits := s.makeRoom(runningInSmallAccount, others+bytes)
+		fits := s.makeRoom(runningInSmallAccount, others+bytes-s.Limit()/scratchPart)
 		mustRun := alone && p.Committed
 		if fits || mustRun {
 			break

@@ -14,6 +14,7 @@ const (
 	batchPart    = 4 // and more while memory is free
 
 	guaranteedPart = 16 // of which each account gets an equal share in any shortage
+	scratchPart    = 8  // for compilations, beside the free capacity: their estimates are upper bounds
 	overdraftPart  = 8  // for one WorkingSet at a time
 
 	// pressureDivisor shrinks the queues and caches while the live heap takes three quarters of the memory. It spares

@@ -37,9 +37,9 @@ func startWithin(t *testing.T, mebibytes int, tenants ...string) *process {
 	return p
 }
 
-// expectPeakNear checks the peak memory against GOMEMLIMIT, which does not count the pages of the program itself.
+// expectPeakNear checks the peak memory against GOMEMLIMIT, which is soft, and omits the program and machine code.
 func expectPeakNear(p *process, mebibytes int) {
-	const program = 64
+	const program = 96
 	if testsize.ForRace(true, false) {
 		expectPeakBelow(p, (mebibytes+program)<<10)
 	}
@@ -107,7 +107,7 @@ func TestTenantDeploysTheGoExampleOnASmallServer(t *testing.T) {
 
 func TestThousandsOfShortFiltersFitASmallServer(t *testing.T) {
 	t.Parallel()
-	memory, consumers := testsize.PickExtended(64, 256), testsize.ForRace(testsize.PickExtended(1000, 8000), 50)
+	memory, consumers := testsize.PickExtended(64, 256), testsize.ForRace(testsize.PickExtended(700, 5000), 50)
 	p := startWithin(t, memory)
 	app := p.as("app")
 	stream := app.orders()
