@@ -138,6 +138,9 @@ type optionalTransform struct {
 	err    error
 }
 
+// Unwrap returns the plugin's own driver.
+func (d optionalTransform) Unwrap() transform.Driver { return d.Driver }
+
 func (d optionalTransform) Open(
 	ctx context.Context, settings *option.Settings, h sdk.Host,
 ) (transform.Transformer, error) {

@@ -28,6 +28,7 @@ type stage struct {
 	system     string        // the name of the system account
 	timeout    time.Duration // limit for one call
 	markers    bool          // it gets only markers; see ForMarkers
+	renames    pipeline.Renames
 
 	// These are set for a tenant's transform.
 	neighbours   neighbours
@@ -71,6 +72,9 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		s := &stage{
 			generation: g, config: p.Transform, stats: counters,
 			maxSubject: plan.maxSubject, system: plan.system, timeout: timeout,
+		}
+		if hook == transform.OnPublish {
+			s.renames = s.findRenames()
 		}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,

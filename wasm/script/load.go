@@ -52,6 +52,9 @@ func load(a *artefact.Artefact) (*artefact.Plugin, error) {
 	if err != nil {
 		return nil, err
 	}
+	if p.Transform != nil {
+		p.Transform = inspect(p.Transform, b.Code)
+	}
 	p.Sum = sha256.Sum256(data)
 	return p, nil
 }

@@ -150,6 +150,7 @@ func (d *Dispatcher) accountLocked(name string) (*Account, error) {
 		mappings: definition.Mappings(), replyToken: appendToken(nil),
 	}
 	a.local.list = a.interest
+	a.leafs.pipeline = &d.pipeline
 	a.streams.Store(d.mu.streams[name])
 	d.mu.accounts[name] = a // before linking, since imports may form a cycle
 	if err := d.activateLocked(a); err != nil {

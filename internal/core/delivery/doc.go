@@ -35,6 +35,8 @@
 //     resolved in the match entry, which saves a lookup per message.
 //   - A hub keeps one interest table per account for all its leaf connections, so an idle connection costs little. It
 //     ignores gateway prefixes in their replies, which could otherwise divert a subject.
+//   - Mappings and publish transforms rename alike: both imply interest towards leaf nodes, and Source.routeRenamed
+//     chooses the queue groups for both. A transform's result decides that, since it may keep most subjects.
 //   - The stored subject of a delivery is checked where it enters from a leaf node, because servers behind routes and
 //     gateways do not know the leaf node's user.
 //   - Deliver transforms work on the read buffer, and block the publishing goroutine if they wait. That needs no copy,

@@ -98,6 +98,9 @@ func (q *ingressQueue) resolve(it *ingressItem) *matchEntry {
 		return nil
 	}
 	e := q.publisher.source.matcher.lookupFrom(it.nextStage, it.Subject)
+	if e.randomRename {
+		it.arrival.random = true
+	}
 	if e.stage == nil || e.rewrite != nil {
 		return e
 	}
@@ -178,9 +181,12 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, stage, reason
 }
 
 // passRejected gives a rejected message to its stage. A client's message is always new, whatever its header says, but a
-// leaf node forwards the copies of its own rejections.
+// leaf node forwards the copies of its own rejections. In a leaf cluster, the entry server does that for all.
 func (q *ingressQueue) passRejected(it *ingressItem) {
 	s := &q.publisher.source
+	if it.arrival.entry == entryElsewhere && s.leaf.EntryGroup != "" {
+		return
+	}
 	if s.leaf == nil || !pipeline.IsRejectCopy(it.Header()) {
 		var m transform.Message
 		it.exportParts(allParts, &m)

@@ -85,8 +85,9 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		return netio.More
 	}
 	m.queues, m.share = queues, 0
-	mapped := e.mapping != nil
-	if mapped || len(e.services) > 0 || len(queues) > 0 {
+	m.arrival = arrival{}
+	mayRename := e.mapping != nil || e.stage != nil
+	if mayRename || len(e.services) > 0 || len(queues) > 0 {
 		e = s.assignShare(e, m)
 		if e == nil {
 			return netio.More
@@ -97,7 +98,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	}
 	if m.StoredSubject != nil {
 		p.checkStoredSubject(e, m)
-	} else if m.share == 0 && !mapped {
+	} else if m.share == 0 && !mayRename {
 		return p.Publish(m)
 	}
 	return p.publishOrQueue(e, m)

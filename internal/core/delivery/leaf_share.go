@@ -14,11 +14,11 @@ import (
 
 // Each server of a leaf cluster has its own connection to the hub. It gets a copy of every message that its
 // subscribers want, and the hub chooses among the servers for each queue group. The hub cannot do that for what the
-// cluster's mappings and service imports make of a message, because it does not know them.
+// cluster's mappings, publish transforms and service imports make of a message, because it does not know them.
 //
 // So the servers also announce those subjects in a queue group of their own, the entry group. Any hub, also a
 // nats-server, then names that group on exactly one connection. That server is the message's entry server: it runs
-// the service imports, and serves the queue groups of a mapped subject in the whole cluster. Plain subscribers still
+// the service imports, and serves the queue groups of a new subject in the whole cluster. Plain subscribers still
 // get the copy of their own server, so the entry server's frames are marked as being for queue groups only.
 
 const entryGroupPrefix = "_sys_leaf_"
@@ -42,54 +42,107 @@ const (
 	numShares
 )
 
+// entryChoice says which copy of a message from a leaf node connection serves the queue groups of a new subject.
+type entryChoice uint8
+
+const (
+	entryNone      entryChoice = iota // the hub has chosen no entry server, so each copy keeps the groups that it names
+	entryHere                         // this copy
+	entryElsewhere                    // another copy
+)
+
+// arrival is what decides the share of a message from a leaf node connection if that is renamed.
+type arrival struct {
+	entry  entryChoice
+	random bool // a mapping or transform has drawn its subject at random
+}
+
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
 // queue groups. It returns the entry for the resulting subject, or nil if the message is left to another server.
 func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
-	groupsOnly := s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues)
-	clustered := s.leaf.EntryGroup != ""
-	entry := !groupsOnly
-	if clustered {
-		entry = peerproto.HasQueue(m.queues, s.leaf.EntryGroup)
-	}
-	if groupsOnly {
+	if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
 		m.share = shareNoPlain
 	}
-	if e.mapping == nil {
-		return e.withoutMapping(m, entry)
+	m.arrival.entry = s.entryChoice(e, m)
+	renamed := false
+	if e.mapping != nil {
+		m.arrival.random = e.mapping.isRandom()
+		e = s.matcher.applyMapping(e)
+		renamed = !bytes.Equal(e.subject, m.Subject)
 	}
-	random := e.mapping.isRandom()
-	if random && !entry { // each server would draw its own outcome
-		return nil
-	}
-	next := s.matcher.applyMapping(e)
-	switch mapped := !bytes.Equal(next.subject, m.Subject); {
-	case next == &droppedEntry:
+	if e == &droppedEntry {
 		m.share = 0
-	case random && clustered:
-		m.share, m.queues = shareClusterGroups|shareClusterPlain, everyQueue
-	case !mapped:
-		return next.withoutMapping(m, entry)
-	case !entry && groupsOnly:
+		return e
+	}
+	m.arrival.random = m.arrival.random || e.randomRename
+	if m.arrival.entry != entryHere && len(e.services) > 0 {
+		m.share |= shareNoImports
+	}
+	if !s.routeRenamed(m, renamed) {
 		return nil
-	case !entry:
-		m.share, m.queues = shareNoImports, nil
+	}
+	return e
+}
+
+// reassignShare completes assignShare for an output of publish transforms, whose entry is e. It reports false if the
+// message is left to another server.
+func (p *Publisher) reassignShare(e *matchEntry, m *Message, published []byte) bool {
+	renamed := !bytes.Equal(m.Subject, published)
+	if renamed && m.StoredSubject != nil {
+		p.checkStoredSubject(e, m)
+	}
+	return p.source.routeRenamed(m, renamed)
+}
+
+// entryChoice returns what the other side has chosen for m. e is the entry for the subject as it was sent.
+func (s *Source) entryChoice(e *matchEntry, m *Message) entryChoice {
+	switch group := s.leaf.EntryGroup; {
+	case group == "" && m.share&shareNoPlain == 0, group != "" && peerproto.HasQueue(m.queues, group):
+		return entryHere
+	case group == "", e.hasEntryServer:
+		return entryElsewhere
+	}
+	return entryNone
+}
+
+// routeRenamed sets the share and the queue groups of a message that a mapping or a publish transform may have renamed.
+// It reports false if the message is left to another server. Repeating it changes nothing.
+func (s *Source) routeRenamed(m *Message, renamed bool) bool {
+	elsewhere, random := m.arrival.entry == entryElsewhere, m.arrival.random
+	clustered := s.leaf.EntryGroup != ""
+	switch {
+	case m.arrival.entry == entryNone:
+	case random && elsewhere: // each server would draw its own outcome
+		return false
+	case random && clustered:
+		m.share = shareClusterGroups | shareClusterPlain
+		m.queues = everyQueue
+	case !renamed: // the other side has chosen its groups
+	case elsewhere && m.share&shareNoPlain != 0:
+		return false
+	case elsewhere:
+		m.share = shareNoImports
+		m.queues = nil
 	case clustered:
-		m.share, m.queues = m.share|shareClusterGroups, everyQueue
+		m.share |= shareClusterGroups
+		m.queues = everyQueue
 	default:
-		m.queues = everyQueue // the other side cannot know the groups of the mapped subject
+		m.queues = everyQueue // the other side cannot know the groups of the new subject
 	}
 	if m.share&shareClusterGroups != 0 {
 		s.addEntryPrefix(m)
 	}
-	return next
+	return true
 }
 
-// withoutMapping is assignShare for a message that keeps its subject. The other side has chosen its groups.
-func (e *matchEntry) withoutMapping(m *Message, entry bool) *matchEntry {
-	if !entry && len(e.services) > 0 {
-		m.share |= shareNoImports
+// renamesAtRandom reports whether the entry's publish transform may give equal messages different subjects.
+func (e *matchEntry) renamesAtRandom(s *Source) bool {
+	if e.rewrite != nil && !e.rewrite.isRandom() {
+		return false
 	}
-	return e
+	renames := e.stage.Renames(s.account.name)
+	random := e.rewrite != nil || renames.Random
+	return random && len(renames.Sources) > 0
 }
 
 // isRandom reports whether two messages on one subject can have different results.

@@ -3,16 +3,13 @@ package delivery
 import (
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/pipeline"
 )
-
-// userInfoSubject is answered only by the requester's own server.
-const userInfoSubject = "$SYS.REQ.USER.INFO"
 
 // interestClass says where a subscription is, which decides the leaf nodes that learn of it.
 type interestClass uint8
@@ -30,6 +27,7 @@ const (
 type leafInterest struct {
 	tracking sync.Once
 	active   atomic.Bool
+	pipeline *atomic.Pointer[pipeline.Pipeline] // the dispatcher's
 
 	mu       sync.Mutex
 	counted  map[*Subscription]int // the weight that each one has in the counts
@@ -47,11 +45,19 @@ type heldKey struct {
 	holder string
 }
 
-type leafWatcher struct {
+// LeafAnnouncer sends interest on a leaf node connection.
+type LeafAnnouncer interface {
 	InterestWatcher
-	holder     string
-	sees       [numClasses]bool
-	entryGroup string // of its connection, or ""
+	// AfterRoundTrip has the goroutine that reads the connection call done once the other side has processed the
+	// interest so far. It must not block.
+	AfterRoundTrip(done func())
+}
+
+type leafWatcher struct {
+	LeafAnnouncer
+	holder string
+	sees   [numClasses]bool
+	source *Source // of its connection
 }
 
 func holderOf(t *Target) string {
@@ -61,15 +67,15 @@ func holderOf(t *Target) string {
 	return " " + strconv.FormatUint(t.id, 10) // no cluster name has a space
 }
 
-// WatchForLeaf passes to w the interest that the leaf node connection t is to learn of, and then every change.
-func (t *Target) WatchForLeaf(w InterestWatcher) (cancel func()) {
-	link := t.peer.Leaf
+// WatchForLeaf passes to w the interest that the source's leaf node connection is to learn of, and then every change.
+func (s *Source) WatchForLeaf(w LeafAnnouncer) (cancel func()) {
+	link := s.leaf
 	a, l := link.Account, &link.Account.leafs
 	l.tracking.Do(a.trackForLeafs)
-	watcher := &leafWatcher{w, holderOf(t), [numClasses]bool{
+	watcher := &leafWatcher{w, holderOf(s.peer), [numClasses]bool{
 		classLocal: true, classServer: !link.Spoke,
 		classOwnLeaf: !link.Isolated, classRemoteLeaf: !link.Spoke && !link.Isolated,
-	}, link.EntryGroup}
+	}, s}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var all []Interest
@@ -79,7 +85,7 @@ func (t *Target) WatchForLeaf(w InterestWatcher) (cancel func()) {
 		}
 	}
 	w.InterestChanged(all)
-	watcher.announceEntryGroup(l.implied, nil, 1)
+	watcher.joinEntryGroup(l.implied)
 	l.watchers = append(l.watchers, watcher)
 	return func() {
 		l.mu.Lock()
@@ -181,56 +187,6 @@ func (l *leafInterest) visibleLocked(w *leafWatcher, key interestKey, totals *[n
 		}
 	}
 	return n
-}
-
-// refreshImplied updates the interest that mappings, service imports and their responses imply.
-func (a *Account) refreshImplied() {
-	l := &a.leafs
-	if !l.active.Load() {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var next []string
-	if rules := a.Mappings(); rules != nil {
-		next = slices.Clone(rules.Sources())
-	}
-	for _, service := range a.imports.Load().services {
-		if service.Local != userInfoSubject {
-			next = append(next, service.Local)
-		}
-	}
-	if a.local.responding.Load() {
-		next = append(next, a.responseWildcard())
-	}
-	slices.Sort(next)
-	next = slices.Compact(next)
-	for _, w := range l.watchers {
-		w.announceEntryGroup(next, l.implied, 1)
-		w.announceEntryGroup(l.implied, next, 0)
-	}
-	for _, name := range next { // first, so that a subject that stays is never withdrawn
-		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, 1)
-	}
-	for _, name := range l.implied {
-		l.addLocked(heldKey{interestKey: interestKey{subject: name}}, -1)
-	}
-	l.implied = next
-}
-
-// announceEntryGroup sets the watcher's count in its entry group for the implied subjects, except for those in a
-// sorted list. The responses to this server's service imports need no entry server.
-func (w *leafWatcher) announceEntryGroup(implied, except []string, count int) {
-	if w.entryGroup == "" {
-		return
-	}
-	var changes []Interest
-	for _, name := range implied {
-		if _, skip := slices.BinarySearch(except, name); !skip && !strings.HasPrefix(name, responsePrefix) {
-			changes = append(changes, Interest{Subject: name, Queue: w.entryGroup, Count: count})
-		}
-	}
-	w.InterestChanged(changes)
 }
 
 // OriginSupport says which interest of leaf nodes a route announces with its origin. The rest counts as local.

@@ -65,6 +65,7 @@ func (mt *matcher) build(c *matchCache, firstStage int, e *matchEntry, subject [
 	e.build(s, subject)
 	if firstStage == 0 && appliesMappings[s.kind] {
 		e.findMapping(s, s.account)
+		e.findEntryServer(s)
 	}
 	if cached {
 		c.store(e, oldSize)

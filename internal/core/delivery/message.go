@@ -28,6 +28,7 @@ type Message struct {
 	queues      []byte                // the groups that a routed message is for
 	share       share                 // of a routed message
 	kind        verdict.Kind          // set by Source.classify
+	arrival     arrival               // of a message from a leaf node connection
 	schedules   bool                  // it may define a schedule whose subjects need authorization
 	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem           // the results of its egress hooks, once they have run
@@ -69,6 +70,7 @@ func (m *Message) withHeader(name, value string) Message {
 	next.Connection, next.requester = m.Connection, m.requester
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix
+	next.arrival = m.arrival
 	return next
 }
 

@@ -260,6 +260,9 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 	if s.withheld(m) {
 		return
 	}
+	if s.leaf != nil && !p.reassignShare(e, m, result.subject) {
+		return
+	}
 	rejections, accepted := s.egress.rejections, false
 	switch {
 	case s.trace != nil:
@@ -312,6 +315,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	if p.source.leaf != nil {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues
 		it.share, it.replyPrefix = m.share, m.replyPrefix
+		it.arrival = m.arrival
 	}
 	if string(e.subject) != string(published) { // mapped; e may be reused for another subject
 		it.Subject = q.arena.Copy(e.subject)

@@ -58,6 +58,8 @@ type Source struct {
 
 	leaderWait leaderWait
 
+	entrySubjects []string // the patterns for which the hub is known to choose an entry server
+
 	split      *splitMessage            // whose parts are being delivered, or nil
 	openSplits map[uint64]*splitMessage // the peer's incomplete messages, by ID
 	heldParts  int                      // bytes in the bundles of all those

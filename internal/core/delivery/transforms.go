@@ -35,6 +35,9 @@ func (d *Dispatcher) SetStages(stages []pipeline.Stage, released func()) {
 		d.ingestChains.clear()
 		d.sweeper.schedule()
 	}
+	for _, a := range d.ActiveAccounts() {
+		a.refreshImplied()
+	}
 }
 
 // acquirePipeline returns a reference to the current pipeline, or nil if there is none.

@@ -18,8 +18,8 @@ type pingQueue struct {
 }
 
 type sentPing struct {
-	at       int64         // Unix nanoseconds
-	answered chan struct{} // closed by the PONG; nil unless the PING belongs to a flush
+	at       int64  // Unix nanoseconds
+	answered func() // called at the PONG by the goroutine that reads; nil for a PING that measures the round trip
 }
 
 // push adds a PING, and returns when the oldest was sent.
@@ -41,19 +41,25 @@ func (q *pingQueue) pop() (p sentPing) {
 	return p
 }
 
+// pingThen sends a PING whose PONG calls answered. It returns when the oldest unanswered PING was sent.
+func (c *Conn) pingThen(answered func()) (oldest int64) {
+	oldest = c.pinger.unanswered.push(sentPing{at: c.clock.Now().UnixNano(), answered: answered})
+	c.Send([]byte(peerproto.PingLine))
+	return oldest
+}
+
 // Flush implements delivery.Flusher. Silence counts from the oldest unanswered PING, so a frozen server delays only the
 // first of several flushes.
 func (c *Conn) Flush() (await func(context.Context)) {
-	ping := sentPing{at: c.clock.Now().UnixNano(), answered: make(chan struct{})}
-	oldest := c.pinger.unanswered.push(ping)
-	c.Send([]byte(peerproto.PingLine))
+	answered := make(chan struct{})
+	oldest := c.pingThen(func() { close(answered) })
 	timeLeft := func() time.Duration {
 		silence := time.Duration(c.clock.Now().UnixNano() - max(oldest, c.lastIn.Load()))
 		return maxSilence + 2*c.RTT() - silence
 	}
 	return func(ctx context.Context) {
 		for left := timeLeft(); left > 0; left = timeLeft() {
-			if c.awaitPong(ctx, ping, left) {
+			if c.awaitPong(ctx, answered, left) {
 				return
 			}
 		}
@@ -61,13 +67,13 @@ func (c *Conn) Flush() (await func(context.Context)) {
 }
 
 // awaitPong reports whether the PING is answered, or the connection or ctx ends, within a time.
-func (c *Conn) awaitPong(ctx context.Context, ping sentPing, limit time.Duration) bool {
+func (c *Conn) awaitPong(ctx context.Context, answered <-chan struct{}, limit time.Duration) bool {
 	timeout, stop := c.clock.After(limit)
 	defer stop()
 	select {
 	case <-timeout:
 		return false
-	case <-ping.answered:
+	case <-answered:
 	case <-c.released:
 	case <-ctx.Done():
 	}

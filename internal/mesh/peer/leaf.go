@@ -84,7 +84,7 @@ func (c *Conn) EstablishLeaf(r Remote, link *delivery.LeafLink, subjects []strin
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !c.Closed() {
-		l.unwatch = c.target.WatchForLeaf(w)
+		l.unwatch = l.publisher.Source().WatchForLeaf(w)
 	}
 }
 
@@ -94,6 +94,9 @@ type leafAnnouncer struct{ announcer }
 func (n *leafAnnouncer) InterestChanged(changes []delivery.Interest) {
 	n.send(changes, func(i *delivery.Interest) bool { return n.conn.leaf.role.Announces(i.Subject, i.Queue) })
 }
+
+// AfterRoundTrip implements [delivery.LeafAnnouncer].
+func (n *leafAnnouncer) AfterRoundTrip(done func()) { n.conn.pingThen(done) }
 
 // RefreshImports applies the current stream imports of the account to the interest of a leaf node.
 func (c *Conn) RefreshImports() {

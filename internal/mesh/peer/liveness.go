@@ -64,7 +64,7 @@ func (c *Conn) pong() {
 	ping := p.unanswered.pop()
 	if ping.answered != nil {
 		p.outstanding.Store(0)
-		close(ping.answered)
+		ping.answered()
 		return
 	}
 	if sent := p.sent.Load(); sent != 0 {

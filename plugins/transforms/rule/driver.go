@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/expression"
@@ -88,6 +89,14 @@ func (rs rules) apply(scope *expression.Scope, m *transform.Message, answer *tra
 		}
 	}
 	answer.Keep()
+	return nil
+}
+
+// Sources returns the patterns of the subjects that the rules may change.
+func (rs rules) Sources() []string {
+	if slices.ContainsFunc(rs, func(r rule) bool { return r.subject != nil }) {
+		return []string{">"}
+	}
 	return nil
 }
 
