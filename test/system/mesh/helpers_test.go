@@ -5,21 +5,21 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/testcluster"
-	"github.com/trellismq/trellis/test/kit/testrun"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(testrun.Main(m)) }
+func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: tableDriver{}}) }
 
 const (
 	// quiet leaves out the system account, so that a connection carries only what the test causes.

@@ -59,6 +59,7 @@ type receiver struct {
 	name, account, pattern, queue string
 	server                        int
 	internal                      bool
+	stream                        bool // the service is a stream
 }
 
 // key is the same for the members of a queue group.
@@ -118,12 +119,18 @@ func randomSystems(r *rand.Rand) (all []*system) {
 	return all
 }
 
-// accounts returns the system's accounts block.
-func (s *system) accounts() string {
-	var mappings, imports []string
+// mappingsBlock returns the system's mappings as an option.
+func (s *system) mappingsBlock() string {
+	var mappings []string
 	for _, m := range s.mappings {
 		mappings = append(mappings, fmt.Sprintf("%q: %s", m.source, m.destination))
 	}
+	return "mappings {" + strings.Join(mappings, ", ") + "}"
+}
+
+// accounts returns the system's accounts block, with further options of account A.
+func (s *system) accounts(options string) string {
+	var imports []string
 	if s.service != "" {
 		imports = append(imports, fmt.Sprintf(`{service: {account: B, subject: "s.*"}, to: %q}`, s.service))
 	}
@@ -131,12 +138,12 @@ func (s *system) accounts() string {
 		imports = append(imports, fmt.Sprintf(`{stream: {account: C, subject: "c.*"}, to: %q}`, s.stream))
 	}
 	return fmt.Sprintf(`accounts {
-  A { users: [{user: A, password: p}], mappings {%s}, imports: [%s] }
+  A { users: [{user: A, password: p}], imports: [%s], %s }
   B { users: [{user: B, password: p}], exports: [{service: "s.*", response_type: stream}] }
   C { users: [{user: C, password: p}], exports: [{stream: "c.*"}] }
   SYS {}
 }
-`, strings.Join(mappings, ", "), strings.Join(imports, ", "))
+`, strings.Join(imports, ", "), options)
 }
 
 func (s *system) String() string {
@@ -145,7 +152,7 @@ func (s *system) String() string {
 	if s.parent != nil {
 		fmt.Fprintf(&text, ", is a leaf of %s, and B is connected: %t", s.parent.name, s.linkServices)
 	}
-	fmt.Fprintf(&text, "\n%s", s.accounts())
+	fmt.Fprintf(&text, "\n%s", s.accounts(s.mappingsBlock()))
 	for _, r := range s.receivers {
 		fmt.Fprintf(&text, "%+v\n", *r)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -26,14 +27,14 @@ func testEverythingHappensOnce(t *testing.T) {
 	for seed := range uint64(testsize.Pick(testsize.PickExtended(20, 200), 3000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 34))
-			w := &onceWorld{t: t, systems: randomSystems(r), hosts: map[*system][]*onceServer{}, got: map[arrival]int{}}
+			w := newOnceWorld(t, randomSystems(r))
 			t.Cleanup(func() {
 				if t.Failed() {
 					t.Logf("%v\nto repeat: go test ./test/system/mesh -run 'TestEverythingHappensOnce//^seed_%d$'",
 						w.systems, seed)
 				}
 			})
-			w.start(r)
+			w.start(r, func(s *system, _ *onceServer) string { return s.accounts(s.mappingsBlock()) })
 			w.exchange() // once these have crossed a connection, later interest follows its initial interest
 			w.subscribe(r)
 			w.exchange()
@@ -60,22 +61,33 @@ type onceWorld struct {
 	rounds  int
 
 	mu  sync.Mutex
-	got map[arrival]int
+	got map[arrival][]string // the subject of each copy
 }
 
-func (w *onceWorld) record(key string, message []byte) {
+func newOnceWorld(t *testing.T, systems []*system) *onceWorld {
+	return &onceWorld{t: t, systems: systems, hosts: map[*system][]*onceServer{}, got: map[arrival][]string{}}
+}
+
+// payloadOf returns the message that a client of h publishes on a subject.
+func payloadOf(h *onceServer, name string) []byte {
+	return fmt.Appendf(nil, "%s from %s", name, h.Name)
+}
+
+func (w *onceWorld) record(key, name string, message []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.got[arrival{key, string(message)}]++
+	a := arrival{key, string(message)}
+	w.got[a] = append(w.got[a], name)
 }
 
 func (w *onceWorld) copies(a arrival) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.got[a]
+	return len(w.got[a])
 }
 
-func (w *onceWorld) start(r *rand.Rand) {
+// start starts the servers. config returns the accounts of one, and any further options.
+func (w *onceWorld) start(r *rand.Rand, config func(*system, *onceServer) string) {
 	c := network(w.t, nil)
 	for _, s := range w.systems {
 		w.hosts[s] = reserveSystem(c, s)
@@ -93,9 +105,11 @@ func (w *onceWorld) start(r *rand.Rand) {
 			if hubs != nil && s.linkServices {
 				remotes = append(remotes, remote("B:p@"+oneOf(r, hubs...).address, "account: B, compression: off"))
 			}
-			h.Settings.Config = "system_account: SYS, authorization { timeout: \"1h\" }\n" + s.accounts() +
+			h.Settings.Config = "system_account: SYS, authorization { timeout: \"1h\" }\n" + config(s, h) +
 				leafBlock(h.address, "", remotes...)
 			h.Start()
+		}
+		for _, h := range w.hosts[s] {
 			h.clients = map[string]*nats.Conn{linked: h.Connect(as(linked)), services: h.Connect(as(services))}
 		}
 	}
@@ -138,7 +152,7 @@ func (w *onceWorld) exchange() {
 		for _, to := range hosts {
 			for account, nc := range to.clients {
 				key := name + account + to.Name
-				must(nc.QueueSubscribe(name, key, func(m *nats.Msg) { w.record(key, m.Data) }))(w.t)
+				must(nc.QueueSubscribe(name, key, func(m *nats.Msg) { w.record(key, name, m.Data) }))(w.t)
 				for other, senders := range w.hosts {
 					for _, from := range senders {
 						if account == linked || other == s || s.linkServices {
@@ -165,23 +179,29 @@ func (w *onceWorld) exchange() {
 }
 
 func (w *onceWorld) subscribe(random *rand.Rand) {
-	for s, hosts := range w.hosts {
+	for _, s := range w.systems {
+		hosts := w.hosts[s]
 		for _, r := range s.receivers {
 			h := hosts[r.server]
+			if r.stream {
+				w.store(h, r)
+				continue
+			}
 			if r.internal {
 				w.serve(h, r)
 				continue
 			}
-			record := func(m *nats.Msg) { w.record(r.key(), m.Data) }
+			record := func(m *nats.Msg) { w.record(r.key(), m.Subject, m.Data) }
 			must(h.clients[r.account].QueueSubscribe(r.pattern, r.queue, record))(w.t)
 		}
 		for _, h := range hosts {
 			if random.IntN(4) == 0 { // an observer attracts messages that nobody else on its server wants
 				must(h.clients[oneOf(random, linked, services)].Subscribe(">", func(*nats.Msg) {}))(w.t)
 			}
-			must(h.clients[linked].Subscribe("reply-"+h.Name, func(m *nats.Msg) {
+			must(h.clients[linked].Subscribe("reply-"+h.Name+".>", func(m *nats.Msg) {
 				if len(m.Data) > 0 { // otherwise it says that there are no responders
-					w.record(responses, m.Data)
+					_, request, _ := strings.Cut(m.Subject, ".")
+					w.record(responses, m.Subject, payloadOf(h, request))
 				}
 			}))(w.t)
 		}
@@ -192,7 +212,7 @@ func (w *onceWorld) subscribe(random *rand.Rand) {
 func (w *onceWorld) serve(h *onceServer, r *receiver) {
 	var service *broker.Service
 	service = must(h.Node().Broker().NewService(broker.ServiceOptions{Name: r.name, Handle: func(m *broker.Message) {
-		w.record(r.key(), m.Body())
+		w.record(r.key(), string(m.Subject), m.Body())
 		if len(m.Reply) > 0 {
 			_ = service.Publish(m.Account, string(m.Reply), "", nil, m.Body()) // a failure shows as a missing response
 		}
@@ -202,13 +222,32 @@ func (w *onceWorld) serve(h *onceServer, r *receiver) {
 	}
 }
 
+// store creates a stream, and records what that stores.
+func (w *onceWorld) store(h *onceServer, r *receiver) {
+	stream := createStream(w.t, h.clients[r.account], "S", r.pattern)
+	consumer := must(stream.OrderedConsumer(w.t.Context(), jetstream.OrderedConsumerConfig{}))(w.t)
+	reading := must(consumer.Consume(func(m jetstream.Msg) { w.record(r.key(), m.Subject(), m.Data()) }))(w.t)
+	w.t.Cleanup(reading.Stop)
+}
+
+// createStream creates a stream in memory as soon as JetStream is ready.
+func createStream(t *testing.T, nc *nats.Conn, name string, subjects ...string) (stream jetstream.Stream) {
+	js := must(jetstream.New(nc, jetstream.WithDefaultTimeout(testcluster.Patience)))(t)
+	config := jetstream.StreamConfig{Name: name, Subjects: subjects, Storage: jetstream.MemoryStorage}
+	poll.Until(t, func() (err error) {
+		stream, err = js.CreateStream(t.Context(), config)
+		return err
+	})
+	return stream
+}
+
 // publish sends a request on every subject from every server, and a message on each stream export.
 func (w *onceWorld) publish() map[arrival]bounds {
 	want := map[arrival]bounds{}
 	for s, hosts := range w.hosts {
 		for _, h := range hosts {
 			send := func(nc *nats.Conn, account, name, reply string) {
-				message := fmt.Sprintf("%s from %s of %s", name, h.Name, s.name)
+				message := string(payloadOf(h, name))
 				if err := nc.PublishMsg(&nats.Msg{Subject: name, Reply: reply, Data: []byte(message)}); err != nil {
 					w.t.Fatal(err)
 				}
@@ -219,7 +258,7 @@ func (w *onceWorld) publish() map[arrival]bounds {
 				}
 			}
 			for _, name := range onceSubjects {
-				send(h.clients[linked], linked, name, "reply-"+h.Name)
+				send(h.clients[linked], linked, name, "reply-"+h.Name+"."+name)
 			}
 			if s.stream != "" {
 				nc := h.Connect(as(streams))
@@ -250,8 +289,8 @@ func (w *onceWorld) check(want map[arrival]bounds) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for a, n := range w.got {
-		if n > want[a].most && !strings.HasPrefix(a.key, "round-") {
+	for a, copies := range w.got {
+		if n := len(copies); n > want[a].most && !strings.HasPrefix(a.key, "round-") {
 			w.t.Errorf("%s has %d copies of %q, want %d", a.key, n, a.message, want[a].most)
 		}
 	}
