@@ -18,9 +18,12 @@ type inspectedScript interface {
 	DrawsRandom() bool
 }
 
+// optionalPlugin is the host's own wrapper around the driver of a plugin that is not required.
+type optionalPlugin interface{ Unwrap() transform.Driver }
+
 // asScript returns the driver if it is that of a script, also inside the wrapper of an optional plugin.
 func asScript(driver transform.Driver) (inspectedScript, bool) {
-	if wrapper, ok := driver.(interface{ Unwrap() transform.Driver }); ok {
+	if wrapper, ok := driver.(optionalPlugin); ok {
 		driver = wrapper.Unwrap()
 	}
 	script, ok := driver.(inspectedScript)
