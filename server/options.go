@@ -39,7 +39,7 @@ type Options struct {
 	DontListen bool
 	// Drivers replaces [BuiltinDrivers].
 	Drivers *Drivers
-	// Modules are added to the built-in ones. Experimental, like package module.
+	// Modules are added to the built-in ones.
 	Modules []module.Module
 	// Logger receives the log; nil discards it. Its level decides whether debug lines are logged. The protocol trace is
 	// logged at debug level if the configuration enables it.

@@ -7,8 +7,6 @@
 // The package owns the command line and its help, signals, the service manager, the pid file, the ports file, the
 // profiler and the tuning of the garbage collector. Package cmd/daemon/logging writes its log.
 //
-// Experimental: this package may change in the next release.
-//
 // # Signals and service managers
 //
 //   - Stop signals do not queue. Other signals run one at a time, duplicates merge, and SIGINT interrupts a stuck

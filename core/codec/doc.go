@@ -9,6 +9,4 @@
 // Every such connection has the type MODULE in allowed_connection_types and in the kinds of a transform. The set of
 // types stays closed that way, and no codec can pass for another kind of client. /connz shows the type "module", and
 // the protocol's name as lang.
-//
-// Experimental: this package may change in the next release.
 package codec

@@ -1,5 +1,3 @@
 // Package console is the module of the web console. It serves read-only pages on the monitoring port, and with the
 // block console also logins and a port of its own.
-//
-// Experimental: this package may change in the next release.
 package console

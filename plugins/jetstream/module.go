@@ -8,8 +8,6 @@ import (
 )
 
 // Module returns the module "jetstream", which serves the JetStream API on the engine of module streams.
-//
-// Experimental: it may change in the next release.
 func Module() module.Module {
 	return module.Module{
 		Name:     "jetstream",

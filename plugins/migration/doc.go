@@ -1,5 +1,3 @@
 // Package migration is the module that imports, at the start, the streams that nats-server has left in the store
 // directory. The servers of a cluster import together.
-//
-// Experimental: this package may change in the next release.
 package migration

@@ -9,6 +9,4 @@
 // reloads and stops those together with its own. A [Host] is a module's access to that server. Modules reach each
 // other through [Provide] and [Find]. Package core/codec serves a client protocol, and
 // package moduletest checks the life cycle. See docs/plugins/modules.md.
-//
-// Experimental: this package may change in the next release.
 package module

@@ -2,6 +2,4 @@
 // streams. It implements the block storage, online backups and moves between stores. It has no storage driver.
 //
 // Other modules find its *store.Stores and, if they set UsesEngine, its *engine.Engine with module.Find.
-//
-// Experimental: this package may change in the next release.
 package streams

@@ -7,6 +7,4 @@
 //   - A start that fails before, between or after the module's own steps leaves nothing behind.
 //   - Two servers in one process share nothing.
 //   - No goroutine is left. Goroutines are traced by profiler labels, so other tests may run in parallel.
-//
-// Experimental: this package may change in the next release.
 package moduletest

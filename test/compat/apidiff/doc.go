@@ -1,11 +1,18 @@
 // Command apidiff fails when the exported Go API is incompatible with that of the last release.
 //
 // It applies the rules of golang.org/x/exp/apidiff to the packages that other modules can import, except those below
-// test/, examples/ and bench/. The released API is read from released.zip, so no git history is needed. From the top
-// of the repository:
+// test/, examples/ and bench/. The released API is read from released.zip, so no git history is needed. It also
+// fails if:
+//
+//   - an alias of an internal type loses or changes a member, or an internal type in one of its fields does;
+//   - a name that was not released mentions an internal type;
+//   - exports.txt does not list exactly the exported names. So every new one shows in a diff.
+//
+// From the top of the repository:
 //
 //	go run -C test/compat/apidiff .           compare the working tree with the release
-//	go run -C test/compat/apidiff . -write    replace released.zip with the API of the working tree, for a new release
+//	go run -C test/compat/apidiff . -list     update exports.txt
+//	go run -C test/compat/apidiff . -write    also replace released.zip, for a new release
 //
-// released.zip holds the API of commit af61cc94.
+// released.zip holds the API of commit 315fa5e5.
 package main

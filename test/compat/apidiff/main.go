@@ -7,23 +7,39 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
 )
 
-var errIncompatible = errors.New("the exported API is incompatible with the release")
+var (
+	errIncompatible = errors.New("the exported API is incompatible with the release")
+	errLeak         = errors.New("a new export mentions an internal type; move it to an internal package")
+	errUnlisted     = errors.New("the exported names have changed; if users must call the new ones, run: " +
+		"go run -C test/compat/apidiff . -list")
+)
+
+// paths locate a module and the records of its API.
+type paths struct{ module, snapshot, exports string }
 
 func main() {
-	dir := flag.String("module", "../../..", "`directory` of the module")
-	snapshot := flag.String("snapshot", "released.zip", "`file` with the released API")
-	write := flag.Bool("write", false, "replace the snapshot with the module's API")
+	var p paths
+	flag.StringVar(&p.module, "module", "../../..", "`directory` of the module")
+	flag.StringVar(&p.snapshot, "snapshot", "released.zip", "`file` with the released API")
+	flag.StringVar(&p.exports, "exports", "exports.txt", "`file` with the exported names")
+	write := flag.Bool("write", false, "replace the snapshot and the list of names with the module's API")
+	list := flag.Bool("list", false, "replace only the list of names")
 	flag.Parse()
-	var err error
-	if *write {
-		err = record(*dir, *snapshot)
-	} else {
-		err = check(os.Stdout, *dir, *snapshot)
+	current, err := loadAPI(p.module)
+	switch {
+	case err != nil:
+	case *write:
+		err = record(current, p)
+	case *list:
+		err = writeExports(p.exports, surfaceOf(current))
+	default:
+		err = check(os.Stdout, current, p)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "apidiff:", err)
@@ -31,40 +47,46 @@ func main() {
 	}
 }
 
-// record writes the API of the module in dir to the snapshot file.
-func record(dir, snapshot string) error {
-	current, err := loadAPI(dir)
-	if err != nil {
-		return err
-	}
-	return writeSnapshot(snapshot, current)
+// record makes an API the released one.
+func record(current api, p paths) error {
+	return errors.Join(writeSnapshot(p.snapshot, current), writeExports(p.exports, surfaceOf(current)))
 }
 
-// check prints each incompatible change of the module in dir, and returns errIncompatible if there is one.
-func check(w io.Writer, dir, snapshot string) error {
-	released, err := readSnapshot(snapshot)
+// check prints each change of the API that is not allowed, and returns an error for each kind.
+func check(w io.Writer, current api, p paths) error {
+	released, err := readSnapshot(p.snapshot)
 	if err != nil {
-		return fmt.Errorf("reading %s: %w", snapshot, err)
+		return fmt.Errorf("reading %s: %w", p.snapshot, err)
 	}
-	current, err := loadAPI(dir)
+	before, after := surfaceOf(released), surfaceOf(current)
+	unlisted, err := compareExports(p.exports, after)
 	if err != nil {
 		return err
 	}
-	compatible := true
+	breaks := brokenAliases(before, after)
 	for _, target := range targets {
-		before, after := released[target.goos], current[target.goos]
-		for _, change := range apidiff.ModuleChanges(before, after).Changes {
+		for _, change := range apidiff.ModuleChanges(released[target.goos], current[target.goos]).Changes {
 			if !change.Compatible && !movesInternalType(change.Message) {
-				compatible = false
-				fmt.Fprintf(w, "%s: %s\n", target.goos, change.Message)
+				breaks = append(breaks, target.goos+": "+change.Message)
 			}
 		}
-		fmt.Fprintf(w, "%s: compared %d released packages\n", target.goos, len(before.Packages))
+		fmt.Fprintf(w, "%s: compared %d released packages\n", target.goos, len(released[target.goos].Packages))
 	}
-	if !compatible {
-		return errIncompatible
+	return errors.Join(
+		report(w, breaks, errIncompatible),
+		report(w, newLeaks(before, after), errLeak),
+		report(w, unlisted, errUnlisted),
+	)
+}
+
+// report prints findings, and returns err if there are any.
+func report(w io.Writer, findings []string, err error) error {
+	if len(findings) == 0 {
+		return nil
 	}
-	return nil
+	slices.Sort(findings)
+	fmt.Fprintln(w, strings.Join(findings, "\n"))
+	return err
 }
 
 // internalFolders matches the folders from "internal" down to a package, without the package's own.

@@ -9,17 +9,31 @@ import (
 	"testing"
 )
 
+const (
+	importOfD = "package core\nimport `example.test/m/core/internal/d`\n"
+	aliased   = `package d
+type S struct { Rows []*Row; base }
+func (*S) Stop(code int) {}
+type base struct{ Promoted int }
+type Row struct{ Name string; Next *Row }
+type J interface{ M() }
+type Other struct{ Field int }
+`
+)
+
 var releasedFiles = map[string]string{
 	"go.mod":                    "module example.test/m\n\ngo 1.26\n",
 	"core/a.go":                 "package core\ntype I interface{ M() }\nfunc F(int) {}\n",
 	"core/internal/b/b.go":      "package b\nfunc F() {}\n",
+	"core/alias.go":             importOfD + "type S = d.S\ntype J = d.J\nfunc Leak(d.Other) {}\n",
+	"core/internal/d/d.go":      aliased,
 	"test/c/c.go":               "package c\nfunc F() {}\n",
 	"sdk/guest/guest.go":        "package guest\n",
 	"sdk/guest/guest_wasip1.go": "package guest\nfunc Serve() {}\n",
 }
 
-// module writes the released files with some of them replaced, and returns the directory.
-func module(t *testing.T, changed map[string]string) string {
+// module writes the released files with some of them replaced, and returns their API.
+func module(t *testing.T, changed map[string]string) api {
 	t.Helper()
 	dir := t.TempDir()
 	files := maps.Clone(releasedFiles)
@@ -30,15 +44,47 @@ func module(t *testing.T, changed map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	return dir
+	loaded, err := loadAPI(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return loaded
+}
+
+func release(t *testing.T) paths {
+	t.Helper()
+	p := paths{snapshot: filepath.Join(t.TempDir(), "released.zip"), exports: filepath.Join(t.TempDir(), "exports.txt")}
+	if err := record(module(t, nil), p); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestNewExportMustBeListedAndMentionNoInternalType(t *testing.T) {
+	t.Parallel()
+	p := release(t)
+	for text, leaks := range map[string]bool{
+		"func G(S) { Leak(d.Other{}) }":          false,
+		"type G struct{ hidden d.Other }":        false,
+		"func G() map[int]*d.Other { panic(0) }": true,
+		"type G struct{ F func(d.Other) }":       true,
+		"type G []d.Other":                       true,
+		"type G = d.Other":                       true,
+	} {
+		var report strings.Builder
+		err := check(&report, module(t, map[string]string{"core/new.go": importOfD + text}), p)
+		unlisted := errors.Is(err, errUnlisted) && strings.Contains(report.String(), "+ core.G")
+		if !unlisted || errors.Is(err, errLeak) != leaks {
+			t.Errorf("%s: got %v:\n%s", text, err, &report)
+		}
+	}
 }
 
 func TestOnlyIncompatibleChangesOfPublicPackagesFail(t *testing.T) {
 	t.Parallel()
-	snapshot := filepath.Join(t.TempDir(), "released.zip")
-	if err := record(module(t, nil), snapshot); err != nil {
-		t.Fatal(err)
-	}
+	snapshot := release(t).snapshot
+	const d = "core/internal/d/d.go"
+	edit := func(from, to string) string { return strings.Replace(aliased, from, to, 1) }
 	for _, test := range []struct{ name, file, text, want string }{
 		{"added function", "core/new.go", "package core\nfunc G() {}\n", ""},
 		{"internal package", "core/internal/b/b.go", "package b\n", ""},
@@ -46,11 +92,24 @@ func TestOnlyIncompatibleChangesOfPublicPackagesFail(t *testing.T) {
 		{"removed function", "core/a.go", "package core\ntype I interface{ M() }\n", "core.F: removed"},
 		{"added method", "core/a.go", "package core\ntype I interface{ M(); N() }\nfunc F(int) {}\n", "I.N: added"},
 		{"removed guest function", "sdk/guest/guest_wasip1.go", "package guest\n", "guest.Serve: removed"},
+		{"removed method of an alias", d, edit("Stop", "stop"), "core.S.Stop: removed"},
+		{"changed method of an alias", d, edit("code int", "code string"), "core.S.Stop: changed"},
+		{"renamed parameter", d, edit("code int", "status int"), ""},
+		{"removed promoted field", d, edit("Promoted", "promoted"), "core.S.Promoted: removed"},
+		{"removed nested field", d, edit("Name string;", ""), "core.S.Rows.Name: removed"},
+		{"added field", d, edit("Name string;", "Name, Title string;"), ""},
+		{"added method of an aliased interface", d, edit("M()", "M(); N()"), "core.J: changed"},
+		{"internal type without an alias", d, edit("Field int", ""), ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			var report strings.Builder
-			err := check(&report, module(t, map[string]string{test.file: test.text}), snapshot)
+			current := module(t, map[string]string{test.file: test.text})
+			p := paths{snapshot: snapshot, exports: filepath.Join(t.TempDir(), "exports.txt")}
+			if err := writeExports(p.exports, surfaceOf(current)); err != nil {
+				t.Fatal(err)
+			}
+			err := check(&report, current, p)
 			var want error
 			if test.want != "" {
 				want = errIncompatible
