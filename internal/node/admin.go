@@ -10,7 +10,8 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"path/filepath"
+	"strings"
+	"syscall"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
@@ -20,8 +21,8 @@ import (
 )
 
 const (
-	// adminSocketMode restricts the socket to the owner of the process.
-	adminSocketMode fs.FileMode = 0o600
+	// maxSocketPath is the longest path of a socket, in bytes: 107 on Linux and Windows, 103 on macOS.
+	maxSocketPath = len(syscall.RawSockaddrUnix{}.Path) - 1
 	// maxAdminRequest is the largest request body, in bytes.
 	maxAdminRequest = 1 << 20
 )
@@ -92,37 +93,27 @@ func (a *adminSocket) stop(context.Context) {
 
 func (a *adminSocket) listen(ctx context.Context) (net.Listener, error) {
 	if hostnet.IsSystem(a.network) {
-		return listenPrivately(a.path)
+		return listenOnSocketFile(a.path)
 	}
 	return a.network.Listen(ctx, "unix", a.path)
 }
 
-// listenPrivately binds the socket in a private directory and moves it into place after setting its mode, so that other
-// users can never connect. It replaces a stale socket.
-func listenPrivately(path string) (net.Listener, error) {
+// listenOnSocketFile creates a socket that only this user can open. It replaces a stale one.
+func listenOnSocketFile(path string) (net.Listener, error) {
+	if strings.HasPrefix(path, "@") { // Linux would make an abstract socket, which has no permissions
+		path = "./" + path
+	}
+	if len(path) > maxSocketPath {
+		return nil, fmt.Errorf("%s: the path has %d bytes, and this system allows %d", path, len(path), maxSocketPath)
+	}
 	if conn, err := net.Dial("unix", path); err == nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: another server is listening on it", path)
 	}
-	dir, err := os.MkdirTemp(filepath.Dir(path), ".admin-")
-	if err != nil {
-		return nil, err
+	if err := syscall.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, &fs.PathError{Op: "replace", Path: path, Err: err}
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // at worst an empty directory remains
-	staged := filepath.Join(dir, "s")
-	l, err := net.Listen("unix", staged)
-	if err != nil {
-		return nil, err
-	}
-	l.(*net.UnixListener).SetUnlinkOnClose(false)
-	if err = os.Chmod(staged, adminSocketMode); err == nil {
-		err = os.Rename(staged, path)
-	}
-	if err != nil {
-		_ = l.Close()
-		return nil, err
-	}
-	return l, nil
+	return listenPrivately(path)
 }
 
 func endpointHandler(e system.Endpoint) http.Handler {
