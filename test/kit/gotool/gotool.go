@@ -1,8 +1,6 @@
 package gotool
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,27 +14,14 @@ import (
 // file of its module. Call it from a test, since go test does not record what TestMain opens.
 func Command(args ...string) *exec.Cmd {
 	cmd := exec.Command("go", args...)
-	if err := walkSources(func(string, fs.DirEntry) {}); err != nil {
+	if err := walkSources(); err != nil {
 		cmd.Err = fmt.Errorf("listing the module's sources: %w", err)
 	}
 	return cmd
 }
 
-// fingerprint returns a digest of the name, size and time of every file of the module. Like [Command], it makes the
-// cached result of the calling test depend on them.
-func fingerprint() (string, error) {
-	sum := sha256.New()
-	err := walkSources(func(path string, entry fs.DirEntry) {
-		if info, err := entry.Info(); err == nil { // otherwise the file is gone
-			fmt.Fprintln(sum, path, info.Size(), info.ModTime().UnixNano())
-		}
-	})
-	return hex.EncodeToString(sum.Sum(nil)), err
-}
-
-// walkSources opens each folder of the module, and visits its files. For a folder, go test records the name, size and
-// time of every entry.
-func walkSources(visit func(path string, entry fs.DirEntry)) error {
+// walkSources opens each folder of the module. For a folder, go test records the name, size and time of every entry.
+func walkSources() error {
 	root, err := ModuleRoot()
 	if err != nil {
 		return err
@@ -49,8 +34,6 @@ func walkSources(visit func(path string, entry fs.DirEntry)) error {
 			return err
 		case entry.IsDir() && path != root && hasNoSources(entry.Name()):
 			return fs.SkipDir
-		case !entry.IsDir():
-			visit(path, entry)
 		}
 		return nil
 	})

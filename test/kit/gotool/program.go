@@ -1,6 +1,7 @@
 package gotool
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -9,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/gofrs/flock"
@@ -31,7 +32,7 @@ func (p Program) Guest() Program {
 }
 
 // Build writes the program to a file. It keeps a copy in the user's cache folder, because go links nothing again that
-// is up to date. Like [Command], it makes the cached result of the calling test depend on the sources.
+// is up to date. It makes the cached result of the calling test depend on the program's sources.
 func (p Program) Build(to string) error {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -51,7 +52,7 @@ func (p Program) Build(to string) error {
 	}
 	defer lock.Unlock()
 	kept := filepath.Join(folder, "program")
-	if err := compileOnce(kept, func(path string) error { return p.compile(root, path) }); err != nil {
+	if err := p.update(root, kept); err != nil {
 		return err
 	}
 	return copyProgram(kept, to)
@@ -68,7 +69,8 @@ func (p Program) cacheFolder(root string) (string, error) {
 	return folder, os.MkdirAll(folder, 0o755)
 }
 
-func (p Program) compile(root, path string) error {
+// update compiles the program into a file of its cache folder, unless that is up to date.
+func (p Program) update(root, path string) error {
 	target := p.Package
 	if p.Source != "" {
 		target = filepath.Join(filepath.Dir(path), "main.go")
@@ -76,49 +78,31 @@ func (p Program) compile(root, path string) error {
 			return err
 		}
 	}
-	args := append([]string{"build", "-o", path}, p.Flags...)
-	build := Command(append(args, target)...)
-	build.Dir = root
-	build.Env = append(os.Environ(), p.Env...)
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("building %s: %w\n%s", target, err, out)
+	list := func() ([]string, error) {
+		packages, err := p.run(root, target, "list", "-deps", "-json="+listedFields)
+		if err != nil {
+			return nil, err
+		}
+		return sourcePaths(root, packages)
 	}
-	return nil
+	return compileOnce(path, list, func() error {
+		_, err := p.run(root, target, "build", "-o", path)
+		return err
+	})
 }
 
-// compileOnce calls compile, unless a test has done so from the same sources and with the same settings. Even for a
-// program that is up to date, go build takes seconds. The caller holds the program's lock.
-func compileOnce(path string, compile func(path string) error) error {
-	sources, err := fingerprint()
+// run runs the go command on a target with the program's settings, and returns its standard output.
+func (p Program) run(root, target string, args ...string) ([]byte, error) {
+	var stderr bytes.Buffer
+	command := exec.Command("go", slices.Concat(args, p.Flags, []string{target})...)
+	command.Dir = root
+	command.Env = append(command.Environ(), p.Env...)
+	command.Stderr = &stderr
+	out, err := command.Output()
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("building %s: %w\n%s", target, err, &stderr)
 	}
-	settings, err := buildSettings()
-	if err != nil {
-		return err
-	}
-	stampPath := path + ".stamp"
-	stamp := fmt.Sprintln(runtime.Version(), settings, sources)
-	found, _ := os.ReadFile(stampPath) // a missing stamp matches nothing
-	if _, err := os.Stat(path); err == nil && string(found) == stamp {
-		return nil
-	}
-	if err := os.WriteFile(stampPath, nil, 0o644); err != nil {
-		return err
-	}
-	if err := compile(path); err != nil {
-		return err
-	}
-	return os.WriteFile(stampPath, []byte(stamp), 0o644)
-}
-
-// buildSettings returns a digest of the go command's settings, whether from the environment or from its own file.
-func buildSettings() (string, error) {
-	out, err := exec.Command("go", "env", "-changed").Output()
-	if err != nil {
-		return "", fmt.Errorf("reading the settings of the go command: %w", err)
-	}
-	return fmt.Sprintf("%x", sha256.Sum256(out)), nil
+	return out, nil
 }
 
 func copyProgram(from, to string) error {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -16,12 +17,13 @@ func TestProgramIsCompiledAgainOnlyAfterAChangeOrAFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	list := func() ([]string, error) { return []string{"go.mod", "main.go"}, nil }
 	expect := func(when string, wantCompiled bool, failure error) {
 		t.Helper()
 		compiled := false
-		err := compileOnce(program, func(path string) error {
+		err := compileOnce(program, list, func() error {
 			compiled = true
-			write(path, "program")
+			write(program, "program")
 			return failure
 		})
 		if compiled != wantCompiled || !errors.Is(err, failure) {
@@ -36,6 +38,8 @@ func TestProgramIsCompiledAgainOnlyAfterAChangeOrAFailure(t *testing.T) {
 	expect("after a failure", true, nil)
 	write("main.go", "package main")
 	expect("with a changed file", true, nil)
+	write("README.md", "a page")
+	expect("with a file that is no source", false, nil)
 	if err := os.Remove(program); err != nil {
 		t.Fatal(err)
 	}
@@ -43,4 +47,39 @@ func TestProgramIsCompiledAgainOnlyAfterAChangeOrAFailure(t *testing.T) {
 	t.Setenv("GOFLAGS", "-tags=other")
 	expect("with other settings", true, nil)
 	expect("at last", false, nil)
+}
+
+func TestSourcesAreTheFilesAndFoldersOfImportedPackages(t *testing.T) {
+	t.Parallel()
+	root, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"go.mod":              "module m\ngo 1.26\n",
+		"cmd/main.go":         "package main\nimport _ `m/used`\n",
+		"used/used.go":        "package used\nimport `embed`\n//go:embed pages\nvar pages embed.FS\n",
+		"used/other.go":       "//go:build other\n\npackage used\n",
+		"used/pages/a/x.html": "",
+		"used/used_test.go":   "package used\n",
+		"used/other_test.go":  "//go:build other\n\npackage used\n",
+		"used/README.md":      "",
+		"unused/unused.go":    "package unused\n",
+	} {
+		write(t, root, name, text)
+	}
+	packages, err := Program{}.run(root, "./cmd", "list", "-deps", "-json="+listedFields)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var want []string
+	for _, name := range []string{
+		"cmd", "cmd/main.go", "go.mod", "go.sum", "used", "used/other.go", "used/pages", "used/pages/a",
+		"used/pages/a/x.html", "used/used.go",
+	} {
+		want = append(want, filepath.Join(root, name))
+	}
+	if got, err := sourcePaths(root, packages); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
 }
