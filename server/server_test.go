@@ -26,6 +26,7 @@ import (
 	"github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/server/servertest"
 	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
@@ -109,7 +110,7 @@ func resources() (goroutines, files int) {
 func TestShutdownReleasesEverything(t *testing.T) {
 	taken := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer taken.Close()
-	socket, temp := filepath.Join(t.TempDir(), "a"), t.TempDir()
+	socket, temp := filepath.Join(shortdir.New(t), "a"), t.TempDir()
 	t.Setenv("TMPDIR", temp)
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	text := fmt.Sprintf("http: \"127.0.0.1:-1\"\nadmin_socket: %q\nauthorization { token: t }\n", socket)

@@ -64,3 +64,26 @@ func TestSystemAccountComesLate(t *testing.T) {
 	answers <- r.revoking()
 	r.expectRevoked(t, a)
 }
+
+// silent is an account server that never answers.
+type silent struct{ memory }
+
+func (silent) load(ctx context.Context, _ string) (string, error) {
+	<-ctx.Done()
+	return "", ctx.Err()
+}
+
+func TestLookupEndsBeforeTheLoginTimesOut(t *testing.T) {
+	t.Parallel()
+	r := newRealm(t)
+	a := r.open(t)
+	a.store = silent{}
+	a.timeout = defaultTimeout
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, err := a.Resolve(t.Context(), r.account.public)
+		if took := time.Since(began); err == nil || took != 1900*time.Millisecond {
+			t.Errorf("got %v after %v", err, took)
+		}
+	})
+}

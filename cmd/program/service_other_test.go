@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/test/kit/shortdir"
 	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
 // A service manager that waits for it is told once clients are let in.
 func TestReadiness(t *testing.T) {
-	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
+	address := &net.UnixAddr{Name: filepath.Join(shortdir.New(t), "notify"), Net: "unixgram"}
 	manager, err := net.ListenUnixgram("unixgram", address)
 	if err != nil {
 		t.Fatal(err)

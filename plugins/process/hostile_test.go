@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 // Whatever a program does instead of serving, the error says what that was.
@@ -44,7 +45,7 @@ func TestProgramsThatDoNotStart(t *testing.T) {
 
 // A plugin that is reached by address prints no version. The names of its services have it.
 func TestOtherVersionsByAddress(t *testing.T) {
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(shortdir.New(t), "s")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)

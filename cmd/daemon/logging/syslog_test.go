@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 	"github.com/trellismq/trellis/test/kit/transcript"
 )
 
@@ -223,7 +224,7 @@ func TestRemoteSyslogThatCannotBeReached(t *testing.T) {
 // socket listens at a path for datagrams.
 func socket(t *testing.T) (path string, conn net.PacketConn) {
 	t.Helper()
-	path = filepath.Join(t.TempDir(), "s")
+	path = filepath.Join(shortdir.New(t), "s")
 	conn, err := net.ListenPacket("unixgram", path)
 	if err != nil {
 		t.Skip("no sockets with a path here:", err)

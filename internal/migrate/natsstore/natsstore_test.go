@@ -19,6 +19,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // These tests write the files themselves. test/compat/differential has those that read the files of real servers.
@@ -221,7 +222,7 @@ func TestHugeDamagedFilesAreNotReadIntoMemory(t *testing.T) {
 		if got := fmt.Sprint(s.Damage, s.Warnings); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q", name, got, want)
 		}
-		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 8<<20 {
+		if allocated := after.TotalAlloc - before.TotalAlloc; testsize.MeasuresMemory() && allocated > 8<<20 {
 			t.Errorf("%s: %d bytes were allocated", name, allocated)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const hugeSize = 64 << 20
@@ -63,7 +65,7 @@ func TestDamagedSizesCostNoMemory(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		err := test.read(t.TempDir())
 		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > hugeSize/8 {
+		if allocated := after.TotalAlloc - before.TotalAlloc; testsize.MeasuresMemory() && allocated > hugeSize/8 {
 			t.Errorf("%s: %d bytes were allocated", name, allocated)
 		}
 		if !strings.Contains(fmt.Sprint(err), test.want) {

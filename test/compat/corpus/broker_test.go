@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 const patience = time.Minute
@@ -48,7 +49,8 @@ func startPlugin(t *testing.T) *grpc.ClientConn {
 	command := exec.Command(program)
 	command.Stderr = t.Output()
 	command.Env = []string{
-		"TRELLIS_PLUGIN=6b1f0c5d-process-driver", "PLUGIN_PROTOCOL_VERSIONS=1", "PLUGIN_UNIX_SOCKET_DIR=" + t.TempDir(),
+		"TRELLIS_PLUGIN=6b1f0c5d-process-driver", "PLUGIN_PROTOCOL_VERSIONS=1",
+		"PLUGIN_UNIX_SOCKET_DIR=" + shortdir.New(t),
 		"TRELLIS_PLUGIN_CERT=" + text(t, its.CertFile), "TRELLIS_PLUGIN_KEY=" + text(t, its.KeyFile), "PLUGIN_CLIENT_CERT=" + text(t, authority.Pair().CertFile),
 	}
 	stdin, err := command.StdinPipe()

@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/test/compat/corpus/script"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 var record = flag.String("record", "", "folder of the corpus in which conversations of today's broker and plugins are written down")
@@ -74,7 +75,7 @@ func listening(t *testing.T) *grpc.ClientConn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	socket := "unix:" + filepath.Join(t.TempDir(), "plugin")
+	socket := "unix:" + filepath.Join(shortdir.New(t), "plugin")
 	command := exec.Command(program, "listen", "-address", socket)
 	stderr, err := command.StderrPipe()
 	if err == nil {
@@ -108,7 +109,7 @@ type recorder struct {
 // listen makes the recorder a plugin, and returns where it is.
 func (r *recorder) listen(t *testing.T) (socket string) {
 	t.Helper()
-	socket = filepath.Join(t.TempDir(), "recorder")
+	socket = filepath.Join(shortdir.New(t), "recorder")
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/testrun"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // BinaryVariable is the environment variable that names the program under test.
@@ -17,6 +19,7 @@ const BinaryVariable = "TRELLIS_TEST_BINARY"
 
 const (
 	shippedProgram   = "github.com/trellismq/trellis/cmd/trellis"
+	coreProgram      = "github.com/trellismq/trellis/cmd/trellis-core"
 	replayingProgram = "github.com/trellismq/trellis/test/kit/server/replaying"
 )
 
@@ -26,7 +29,7 @@ var programFolder = os.TempDir()
 
 // built is the program made by this test run: at most one, whichever test asks first.
 var built struct {
-	replaying bool // see MainReplaying
+	program string // its package, unless that is shippedProgram
 
 	once sync.Once
 	dir  string
@@ -54,6 +57,24 @@ func MainOfShortRuns(m *testing.M) int {
 	return Main(m)
 }
 
+// MainOfCore is [Main] for tests that need no module. At the default size, the program under test is trellis-core,
+// which starts in a third of the time.
+func MainOfCore(m *testing.M) int {
+	if !testsize.Full() {
+		built.program = coreProgram
+	}
+	return Main(m)
+}
+
+// WithModules returns the path of a program that has the built-in modules, also under [MainOfCore].
+func WithModules(tb testing.TB) string {
+	tb.Helper()
+	if built.program == coreProgram && os.Getenv(BinaryVariable) == "" {
+		return Build(tb, shippedProgram)
+	}
+	return Binary(tb)
+}
+
 // Binary returns the path of the program under test, building it on the first call if the
 // environment names none. Safe for concurrent use.
 func Binary(tb testing.TB) string {
@@ -78,10 +99,7 @@ func build() (string, error) {
 		return "", err
 	}
 	built.dir = dir
-	if built.replaying {
-		return buildInto(dir, "trellis", replayingProgram)
-	}
-	return buildInto(dir, "trellis", shippedProgram)
+	return buildInto(dir, "trellis", cmp.Or(built.program, shippedProgram))
 }
 
 // Build makes another main package of the module in the way of the program under test, and returns its path. The file

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 // Patience is how long a test waits for something that is bound to happen. It only passes in full
@@ -60,7 +61,9 @@ type Server struct {
 
 	timeout time.Duration // see Options.Timeout
 
-	exitCode int // valid once exited is closed
+	// These are valid once exited is closed.
+	exitCode int
+	cpuTime  time.Duration
 }
 
 // listening is what the log says before the address of the client listener.
@@ -82,7 +85,7 @@ func Launch(tb testing.TB, o Options) *Server {
 	tb.Helper()
 	s := &Server{tb: tb, dir: o.Dir, stderr: newLog(), exited: make(chan struct{})}
 	if s.dir == "" {
-		s.dir = tb.TempDir()
+		s.dir = shortdir.New(tb)
 	}
 	if o.InProcess != nil {
 		s.runInProcess(o.InProcess, s.arguments(o))
@@ -95,7 +98,10 @@ func Launch(tb testing.TB, o Options) *Server {
 
 func (s *Server) runChild(o Options) {
 	s.tb.Helper()
-	cmd := exec.Command(cmp.Or(o.Program, Binary(s.tb)), s.arguments(o)...)
+	if o.Program == "" {
+		o.Program = Binary(s.tb)
+	}
+	cmd := exec.Command(o.Program, s.arguments(o)...)
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), o.Env...)
 	cmd.Stdout = &s.stdout
@@ -112,6 +118,7 @@ func (s *Server) runChild(o Options) {
 		s.stderr.read(pipe)
 		_ = cmd.Wait() // a failing exit is for the test to judge
 		s.exitCode = cmd.ProcessState.ExitCode()
+		s.cpuTime = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 		close(s.exited)
 	}()
 }
@@ -252,6 +259,13 @@ func (s *Server) Wait() int {
 		s.tb.Fatalf("the program did not end within %s; its log:\n%s", Patience, s.stderr)
 	}
 	return s.exitCode
+}
+
+// CPUTime returns the processor time that an ended child process has used.
+func (s *Server) CPUTime() time.Duration {
+	s.tb.Helper()
+	s.Wait()
+	return s.cpuTime
 }
 
 // Stdout returns what an ended process wrote to its standard output.

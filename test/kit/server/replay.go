@@ -9,6 +9,8 @@ import (
 // reproduce the state of the engine. Benchmarks get the shipped program.
 func MainReplaying(m *testing.M) int {
 	flag.Parse()
-	built.replaying = flag.Lookup("test.bench").Value.String() == ""
+	if flag.Lookup("test.bench").Value.String() == "" {
+		built.program = replayingProgram
+	}
 	return Main(m)
 }

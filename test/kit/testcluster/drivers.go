@@ -22,20 +22,22 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/objects/dir"
+	"github.com/trellismq/trellis/storage-drivers/objects/s3"
 	"github.com/trellismq/trellis/storage-drivers/tiered"
 	"github.com/trellismq/trellis/wasm"
 	"github.com/trellismq/trellis/wasm/script"
 )
 
-// Drivers returns the built-in drivers except those of SQL, S3 and LDAP, which few tests need and are slow to link.
-func Drivers() host.Drivers {
-	stores := []storage.Driver{file.Driver{}, memory.Driver{}}
+// Drivers returns the built-in drivers except those of SQL and LDAP, which few tests need and are slow to link.
+// Further storage drivers are added to them.
+func Drivers(further ...storage.Driver) host.Drivers {
+	stores := append([]storage.Driver{file.Driver{}, memory.Driver{}}, further...)
 	return host.Drivers{
 		Auth: []auth.Driver{
 			jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, userpass.Driver{}, token.Driver{}, callout.Driver{},
 			oidc.Driver{}, http.Driver{},
 		},
-		Storage: append(stores, tiered.New(stores, dir.Driver{})),
+		Storage: append(stores, tiered.New(stores, dir.Driver{}, s3.Driver{})),
 		Transform: []transform.Driver{
 			mapping.Driver{}, identity.Driver{}, ratelimit.Driver{}, schema.Driver{}, rule.Driver{},
 		},

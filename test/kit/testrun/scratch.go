@@ -2,6 +2,7 @@ package testrun
 
 import (
 	"os"
+	"strings"
 
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -16,10 +17,12 @@ func KeepOnDisk() { onDisk = true }
 // InMemory calls run with temporary files on a memory file system, which saves a fifth of the CPU time of tests that
 // start servers. It changes nothing at full size, if TMPDIR is set, or if there is no such file system with room.
 func InMemory(run func() int) int {
-	if onDisk || testsize.Full() || os.Getenv("TMPDIR") != "" || !usable(memoryFolder) {
+	chosenByUser := os.Getenv("TMPDIR") != os.Getenv(imitationVariable)
+	if onDisk || testsize.Full() || chosenByUser || !usable(memoryFolder) {
 		return run()
 	}
-	dir, err := os.MkdirTemp(memoryFolder, "t")
+	padding := len(os.Getenv(imitationVariable)) - len(memoryFolder+"/") - randomDigits
+	dir, err := os.MkdirTemp(memoryFolder, strings.Repeat("t", max(padding, 1)))
 	if err != nil {
 		return run()
 	}
@@ -30,4 +33,10 @@ func InMemory(run func() int) int {
 	return run()
 }
 
-const memoryFolder = "/dev/shm"
+const (
+	memoryFolder = "/dev/shm"
+	// imitationVariable repeats a TMPDIR that was chosen only for its length, which the folder in memory then gets too.
+	imitationVariable = "TRELLIS_TEST_LONG_TMPDIR"
+	// randomDigits is the most that os.MkdirTemp adds to a name.
+	randomDigits = 10
+)

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
@@ -238,7 +237,7 @@ func TestURLResolver(t *testing.T) {
 		admin := administrator(t, s, r)
 		hold := make(chan struct{})
 		accounts.slow.Store(&hold)
-		server.Punctual(t, 0, 4*time.Second, func() { shutOut(t, s, a.User()) })
+		shutOut(t, s, a.User()) // the tests of the driver check how soon
 		natsgo.Flush(t, admin)
 		accounts.slow.Store(nil)
 		close(hold)

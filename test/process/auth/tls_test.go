@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -179,13 +178,6 @@ func TestTLSMappingAndConnect(t *testing.T) {
 func TestTLSAndAuthentication(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
-	t.Run("spec 03 #7 TLS extends the authentication timeout", func(t *testing.T) {
-		// The handshake takes part of the time before, not of this.
-		s := start(t, a.block(t, "timeout: 2.5")+"authorization { token: t }")
-		server.Punctual(t, 3500*time.Millisecond, 4900*time.Millisecond, func() {
-			wire.OpenSecure(t, s.Addr(), a.Client(nil)).ExpectFatal("Authentication Timeout")
-		})
-	})
 	t.Run("spec 03 #32 missing or unpinned certificate fails the handshake", func(t *testing.T) {
 		const (
 			closed   = "Client connection closed: TLS Handshake Failure"

@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfCore(m)) }
 
 const (
 	unknownOperation = "Unknown Protocol Operation"

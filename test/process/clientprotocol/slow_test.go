@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -205,7 +206,7 @@ func memoryOfDeadReceiver(t *testing.T) {
 	flood(publisher, "dead", 12*pending)
 	s.WaitFor("Slow Consumer Detected")
 	// A broker that kept everything would grow by twelve times the limit and what its collector adds.
-	if grown := (peakMemory(t, s.PID()) - before) / server.MemoryFactor; grown > 8*pending {
+	if grown := peakMemory(t, s.PID()) - before; testsize.MeasuresMemory() && grown > 8*pending {
 		t.Errorf("the process grew by %d MiB for a receiver that may hold %d MiB", grown>>20, pending>>20)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/virtual"
+	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
@@ -66,19 +68,6 @@ func TestTLS(t *testing.T) {
 		sub := natsgo.Subscribe(t, nc, "b")
 		natsgo.Publish(t, nc, "b", "over TLS")
 		natsgo.Expect(t, sub, "b", "over TLS")
-	})
-	t.Run("spec 01 #57 plain bytes or silence on a TLS listener close it", func(t *testing.T) {
-		t.Parallel()
-		s, _ := withTLS(t, "timeout: 1", "")
-		for _, says := range []string{"", wire.Login() + "PING\r\n", "\x16\x03"} {
-			server.Punctual(t, 0, 3*time.Second, func() {
-				c := wire.Open(t, s.Addr())
-				if says != "" {
-					c.Send(says)
-				}
-				c.ExpectClosed()
-			})
-		}
 	})
 	t.Run("spec 01 #58 allow_non_tls serves both kinds of client", func(t *testing.T) {
 		t.Parallel()
@@ -223,4 +212,22 @@ func TestTLSFirstIsSilent(t *testing.T) {
 		}
 		conn.Close()
 	}
+}
+
+func TestTLSHandshakeTimeout(t *testing.T) { vnet.Test(t, testTLSHandshakeTimeout) }
+
+func testTLSHandshakeTimeout(t *testing.T) {
+	t.Run("spec 01 #57 plain bytes or silence on a TLS listener close it", func(t *testing.T) {
+		config, _ := tlsConfigs(t, "timeout: 1", "")
+		s := virtual.Start(t, nil, server.Options{Config: config})
+		for _, says := range []string{"", wire.Login() + "PING\r\n", "\x16\x03"} {
+			vnet.ExpectDuration(t, 0, 3*time.Second, func() {
+				c := wire.Open(t, s.Addr())
+				if says != "" {
+					c.Send(says)
+				}
+				c.ExpectClosed()
+			})
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -55,7 +56,7 @@ func TestPluginCases(t *testing.T) {
 
 func TestPluginExplain(t *testing.T) {
 	t.Parallel()
-	socket := filepath.ToSlash(filepath.Join(t.TempDir(), "admin"))
+	socket := filepath.ToSlash(filepath.Join(shortdir.New(t), "admin"))
 	s := server.Start(t, server.Options{Args: web.AnyPort, File: "server.conf", Config: `
 		admin_socket: "` + socket + `"
 		accounts: { A: { users: [ { user: a, password: a } ] }, $SYS: { users: [ { user: s, password: s } ] } }

@@ -15,7 +15,7 @@ import (
 func TestIdleServerIsSmall(t *testing.T) {
 	t.Parallel()
 	const limitKB = 12_000
-	s := server.Start(t, server.Options{Config: "jetstream { store_dir: data }"})
+	s := server.Start(t, server.Options{Program: server.WithModules(t), Config: "jetstream { store_dir: data }"})
 	// The server returns the memory that its start has used just after it logs that it is ready.
 	for deadline := time.Now().Add(server.Patience); ; time.Sleep(5 * time.Millisecond) {
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.PID()))

@@ -103,9 +103,10 @@ func TestMonitoring(t *testing.T) {
 		} {
 			web.Of(server.Start(t, o), t).Get("/varz")
 		}
+		program := server.WithModules(t)
 		for _, args := range [][]string{{"-js", "-sd"}, {"--js", "--sd"}, {"-jetstream", "-store_dir"}, {"--jetstream", "--store_dir"}} {
 			dir := t.TempDir()
-			s := server.Start(t, server.Options{Args: []string{args[0], args[1], dir}})
+			s := server.Start(t, server.Options{Program: program, Args: []string{args[0], args[1], dir}})
 			s.WaitFor(`Store Directory: "` + dir)
 		}
 	})

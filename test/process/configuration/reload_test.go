@@ -308,7 +308,7 @@ func TestReloadedConnections(t *testing.T) {
 		c.ExpectFatal("Authorization Violation")
 	})
 	t.Run("hashed passwords", func(t *testing.T) {
-		// To hash the passwords of all who stay would take as long as their logins did.
+		// A reload that hashed the passwords of all who stay would cost as much as their logins did.
 		const cost, staying = 9, 8
 		password, err := bcrypt.GenerateFromPassword([]byte("s"), cost)
 		if err != nil {
@@ -321,25 +321,25 @@ func TestReloadedConnections(t *testing.T) {
 			}
 			return users(entries...)
 		}
-		names := []string{"goes1", "goes2", "goes3", "goes4", "goes5", "stays"} // one for each measurement
-		s := server.Start(t, server.Options{Config: config(names...)})
-		goes := make(map[string]*wire.Conn)
-		for _, name := range names[:len(names)-1] {
-			goes[name] = wire.Ready(t, s.Addr(), as(name, "s"))
+		names := []string{"goes1", "goes2", "goes3", "goes4", "goes5", "stays"}
+		cpuTime := func(reloads int) time.Duration {
+			s := server.Start(t, server.Options{Config: config(names...)})
+			var conns []*wire.Conn
+			for _, name := range slices.Concat(names, slices.Repeat([]string{"stays"}, staying-1)) {
+				conns = append(conns, wire.Ready(t, s.Addr(), as(name, "s")))
+			}
+			for i := range reloads {
+				reloaded(t, s, config(names[i+1:]...))
+				conns[i].ExpectClosed()
+			}
+			for _, c := range conns[reloads:] {
+				c.Sync()
+			}
+			s.Stop()
+			return s.CPUTime()
 		}
-		var conns []*wire.Conn
-		before := time.Now()
-		for range staying {
-			conns = append(conns, wire.Ready(t, s.Addr(), as("stays", "s")))
-		}
-		logins := time.Since(before)
-		server.Punctual(t, 0, logins/2, func() {
-			reloaded(t, s, config(names[1:]...))
-			goes[names[0]].ExpectClosed()
-			names = names[1:]
-		})
-		for _, c := range conns {
-			c.Sync()
+		if logins, withReloads := cpuTime(0), cpuTime(5); withReloads > logins*5/2 {
+			t.Errorf("the logins take %v of CPU time, and %v with five reloads", logins, withReloads)
 		}
 	})
 	t.Run("spec 02 #109 reduced permissions drop only subscriptions", func(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfCore(m)) }
 
 func TestLimits(t *testing.T) {
 	t.Parallel()

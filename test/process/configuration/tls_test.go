@@ -3,7 +3,6 @@ package configuration
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -39,37 +38,6 @@ func TestTLSFlags(t *testing.T) {
 		failed := server.Launch(t, server.Options{Args: []string{"--tlsverify"}})
 		if code := failed.Wait(); code != 1 || failed.Stderr() != "trellis: TLS Server certificate must be present and valid\n" {
 			t.Errorf("exit code %d\n%s", code, failed.Stderr())
-		}
-	})
-}
-
-func TestAuthenticationTimeout(t *testing.T) {
-	t.Parallel()
-	ca := certstest.NewAuthority(t, "root")
-	pair := ca.Issue(t, certstest.Localhost())
-	const auth = "authorization { token: t }\n"
-	t.Run("spec 02 #66 default authorization timeout", func(t *testing.T) {
-		for _, test := range []struct {
-			config string
-			secure bool
-			after  time.Duration
-		}{
-			{auth, false, 2 * time.Second},
-			{auth + tlsBlock(pair, ca, ""), true, 3 * time.Second},
-			{auth + tlsBlock(pair, ca, "timeout: 3.5"), true, 4500 * time.Millisecond},
-			{"authorization { token: t, timeout: 0.5 }\n" + tlsBlock(pair, ca, "timeout: 5"), true, 500 * time.Millisecond},
-		} {
-			t.Run(test.after.String(), func(t *testing.T) {
-				t.Parallel()
-				s := server.Start(t, server.Options{Config: test.config})
-				server.Punctual(t, test.after, test.after+time.Second, func() {
-					c := wire.Open(t, s.Addr())
-					if test.secure {
-						c.Secure(ca.Client(nil))
-					}
-					c.ExpectFatal("Authentication Timeout")
-				})
-			})
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 // listening runs an authenticator of the program under test for brokers that reach it by
@@ -75,7 +76,7 @@ func TestAuthenticatorByAddress(t *testing.T) {
 
 func TestAddressOnThisMachine(t *testing.T) {
 	t.Parallel()
-	address, _ := listening(t, "-address", "unix:"+t.TempDir()+"/s")
+	address, _ := listening(t, "-address", "unix:"+shortdir.New(t)+"/s")
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(
 		`auth: [ { address: "unix:%s", config: { users: [ { user: derek, password: derek-secret } ] } } ]`, address)})
 	natsgo.Flush(t, natsgo.Connect(t, s.URL("derek:derek-secret")))

@@ -112,13 +112,15 @@ func userInFile(t *testing.T, d *howto.Dir) {
 	if v := web.Of(s, t).Object("/varz"); v["auth_required"] != true || web.Number(t, v, "auth_timeout") != 1 {
 		t.Errorf("auth_required %v, auth_timeout %v", v["auth_required"], v["auth_timeout"])
 	}
-	server.Punctual(t, time.Second, 1900*time.Millisecond, func() {
-		c := wire.Open(t, s.Addr())
-		if c.Info()["auth_required"] != true {
-			t.Errorf("INFO is %v", c.Info())
-		}
-		c.ExpectFatal("Authentication Timeout")
-	})
+	began := time.Now()
+	c := wire.Open(t, s.Addr())
+	if c.Info()["auth_required"] != true {
+		t.Errorf("INFO is %v", c.Info())
+	}
+	c.ExpectFatal("Authentication Timeout")
+	if took := time.Since(began); took < time.Second { // test/process/auth has the upper bound, in virtual time
+		t.Errorf("the timeout came after %v", took)
+	}
 }
 
 func TestSeveralUsers(t *testing.T) {

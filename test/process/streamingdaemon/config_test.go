@@ -10,9 +10,11 @@ import (
 	"github.com/nats-io/nkeys"
 	"github.com/nats-io/stan.go"
 
+	"github.com/trellismq/trellis/cmd/program"
 	"github.com/trellismq/trellis/core/certs/certstest"
-	embedded "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
@@ -139,7 +141,8 @@ func TestEmbeddedServerServesTheAccountOfItsCredentials(t *testing.T) {
 	seed, _ := key.Seed()
 	nkey := "nkey_seed_file: '" + file(t, string(seed)) + "'"
 	for _, login := range []string{"account: A", "user: a, password: a", nkey} {
-		s, err := embedded.New(embedded.Options{
+		s, err := program.New(program.Options{
+			Modules:    standard.With(testcluster.Drivers()),
 			DontListen: true,
 			Config: "accounts { A { users: [{user: a, password: a}, {nkey: " + public + "}] }\n" +
 				"B { users: [{user: b, password: b}] } }\nstreaming { " + login + " }",

@@ -20,9 +20,10 @@ import (
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
-	embedded "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/enginetest"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/shortdir"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
 // writeOldFile writes a file of nats-streaming-server's store.
@@ -44,7 +45,7 @@ func TestImportAsksTheServiceManagerToWait(t *testing.T) {
 	writeOldFile(t, filepath.Join(dir, "server.dat"), []byte("\x0a\x0ctest-cluster"))
 	writeOldFile(t, filepath.Join(dir, "clients.dat"))
 	writeOldFile(t, filepath.Join(dir, "orders", "msgs.1.dat"), message)
-	socket := filepath.Join(t.TempDir(), "notify")
+	socket := filepath.Join(shortdir.New(t), "notify")
 	manager, err := net.ListenPacket("unixgram", socket)
 	if err != nil {
 		t.Skipf("NOT TESTED: %v", err)
@@ -88,7 +89,7 @@ func TestLongRecoveryAsksTheServiceManagerToWait(t *testing.T) {
 			}
 			hooks := node.Hooks{Provide: streamhost.EngineOpener(recoverSlowly).Provide}
 			ctx := node.WithHooks(context.Background(), hooks)
-			return daemon.Run(ctx, p, embedded.BuiltinDrivers())
+			return daemon.Run(ctx, p, testcluster.Drivers())
 		},
 	}).WaitFor(ready)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
-	trellis "github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -69,7 +69,7 @@ func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 		routes = append(routes, c.Reserve().RouteURL())
 	}
 	for _, s := range c.Servers {
-		s.Drivers = new(trellis.BuiltinDrivers())
+		s.Drivers = new(testcluster.Drivers(sqlite.Driver{}))
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
 			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s",
 			dir+"/"+s.Name, "at:"+s.Name, accounts, strings.Join(extra, "\n"))}

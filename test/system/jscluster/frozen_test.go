@@ -12,7 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
-	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -50,7 +50,7 @@ func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
 	c := reserveCluster(t, 3)
 	locks := make(map[string]*wait.RWMutex)
 	for _, s := range c.Servers {
-		drivers := server.BuiltinDrivers()
+		drivers := testcluster.Drivers()
 		locks[s.Name] = new(wait.RWMutex)
 		for i, d := range drivers.Storage {
 			drivers.Storage[i] = freezingDriver{d, locks[s.Name]}

@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/storage"
-	trellis "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
+	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -184,7 +184,8 @@ func testMessagesSurviveFaults(t *testing.T) {
 		config, addr := mqttConfig(t, "", "")
 		config += fmt.Sprintf("storage { db { driver: sqlite, file: %q } }", filepath.Join(t.TempDir(), "mqtt.db"))
 		s := testcluster.Start(t, testcluster.Options{}).Reserve()
-		s.Settings, s.Drivers = testcluster.Settings{Standalone: true, Config: config}, new(trellis.BuiltinDrivers())
+		s.Settings = testcluster.Settings{Standalone: true, Config: config}
+		s.Drivers = new(testcluster.Drivers(sqlite.Driver{}))
 		s.Start()
 		Open(t, addr, 4, Connect{}).Publish(retainedAt(1, "kept", "x"))
 		runWorkload(t, testsize.Pick(2, 40), func() string { return addr }, func(round int) {
@@ -205,7 +206,7 @@ func testMessagesSurviveFaults(t *testing.T) {
 		s.Settings = testcluster.Settings{Standalone: true, Config: config}
 		disk := faulty.New()
 		boot := func() {
-			s.Drivers = new(trellis.BuiltinDrivers())
+			s.Drivers = new(testcluster.Drivers())
 			i := slices.IndexFunc(s.Drivers.Storage, func(d storage.Driver) bool { return d.Describe().Name == "file" })
 			s.Drivers.Storage[i] = file.Driver{Disk: disk}
 			s.Start()

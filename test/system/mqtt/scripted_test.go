@@ -8,7 +8,6 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
-	trellis "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
 
@@ -51,7 +50,7 @@ func (scripted) Close(context.Context) error { return nil }
 
 // startScripted starts a reserved server that has the driver "scripted".
 func startScripted(s *testcluster.Server, config string) {
-	s.Drivers = new(trellis.BuiltinDrivers())
+	s.Drivers = new(testcluster.Drivers())
 	s.Drivers.Transform = append(s.Drivers.Transform, scripted{}, words{})
 	s.Settings = testcluster.Settings{Standalone: true, Config: config}
 	s.Start()

@@ -8,7 +8,6 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
-	trellis "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -40,7 +39,7 @@ func testSubscriberPassesDroppedMessagesAndGetsFailedOnesLater(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		config, addr := mqttConfig(t, "", "ack_wait: 1s, max_ack_pending: 2")
 		s, driver := testcluster.Start(t, testcluster.Options{}).Reserve(), recovering{repaired: new(atomic.Bool)}
-		s.Drivers = new(trellis.BuiltinDrivers())
+		s.Drivers = new(testcluster.Drivers())
 		s.Drivers.Transform = append(s.Drivers.Transform, driver)
 		s.Settings = testcluster.Settings{
 			Standalone: true,

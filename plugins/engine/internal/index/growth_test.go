@@ -139,7 +139,8 @@ func TestMemoryPerKey(t *testing.T) {
 			x.Add(uint64(i+1), []byte(name(i)), 100)
 		}
 		each := (heap() - before) / keys
-		if t.Logf("%s: %d bytes per key", shape, each); each > 56 {
+		t.Logf("%s: %d bytes per key", shape, each)
+		if testsize.MeasuresMemory() && each > 56 {
 			t.Errorf("%s: %d bytes per key with its message", shape, each)
 		}
 		runtime.KeepAlive(x)

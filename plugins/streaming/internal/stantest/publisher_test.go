@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	embedded "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/system/plugins/probe"
 )
@@ -16,7 +15,7 @@ func TestTransformsKnowThePublisherOfAChannel(t *testing.T) {
 
 func testTransformsKnowThePublisherOfAChannel(t *testing.T) {
 	for _, hook := range []string{"publish", "ingest"} {
-		s, drivers := testcluster.Start(t, testcluster.Options{}).Reserve(), embedded.BuiltinDrivers()
+		s, drivers := testcluster.Start(t, testcluster.Options{}).Reserve(), testcluster.Drivers()
 		drivers.Transform = append(drivers.Transform, probe.Driver{})
 		s.Drivers = &drivers
 		s.Settings = testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`

@@ -20,6 +20,7 @@ import (
 	"github.com/trellismq/trellis/internal/streaming/store"
 	"github.com/trellismq/trellis/plugins/streaming/internal/cluster"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 // rescue waits until the node finds so many groups without a majority, and rescues them.
@@ -113,7 +114,7 @@ func testRescueSkipsLostSequences(t *testing.T) {
 func TestRescueCommandPlansAndRescues(t *testing.T) {
 	t.Parallel()
 	url := server.Start(t, server.Options{}).URL("")
-	socket := filepath.Join(t.TempDir(), "s")
+	socket := filepath.Join(shortdir.New(t), "s")
 	node := func(id, more string) *server.Server {
 		return server.Start(t, server.Options{Config: more + fmt.Sprintf(
 			"streaming { store: file, dir: %q, ns: %q, cluster { node_id: %s, peers: [a, b] } }",

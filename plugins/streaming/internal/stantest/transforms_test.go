@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
-	embedded "github.com/trellismq/trellis/server"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
@@ -61,7 +60,7 @@ func (obedient) Close(context.Context) error { return nil }
 
 // withTransform returns a client of a server whose channels t.> pass the obedient transform at one hook.
 func withTransform(t *testing.T, hook, streaming string) stan.Conn {
-	s, drivers := testcluster.Start(t, testcluster.Options{}).Reserve(), embedded.BuiltinDrivers()
+	s, drivers := testcluster.Start(t, testcluster.Options{}).Reserve(), testcluster.Drivers()
 	drivers.Transform = append(drivers.Transform, obedient{new(atomic.Int64)})
 	s.Drivers, s.Settings = &drivers, testcluster.Settings{Standalone: true, Config: fmt.Sprintf(`
 		transforms: [{name: obedient, driver: obedient, on: %s, subjects: "t.>"}]
