@@ -152,15 +152,14 @@ func checkClusterFixture(t *testing.T, format, stop string) {
 
 func TestClustersOfEveryFormatOpenWhole(t *testing.T) {
 	t.Parallel()
-	formats := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
-	for n := firstClusterFormat; n <= max(formats, firstClusterFormat); n++ {
+	for _, release := range archive.Releases(t, "testdata", firstClusterFormat) {
 		for _, stop := range []string{clean, killed} {
-			t.Run(fmt.Sprint("format", n, "/", stop), func(t *testing.T) {
-				if n < formats {
+			t.Run(release.Name+"/"+stop, func(t *testing.T) {
+				if release.Name != currentFormat {
 					testsize.ExtendedOnly(t)
 				}
 				t.Parallel()
-				checkClusterFixture(t, filepath.Join("testdata", fmt.Sprint("format", n)), stop)
+				checkClusterFixture(t, release.Dir, stop)
 			})
 		}
 	}

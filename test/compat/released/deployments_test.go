@@ -83,12 +83,11 @@ func expectOrder(t *testing.T, servers []*server.Server, want string) {
 
 func TestDeploymentsOfEveryFormatRun(t *testing.T) {
 	t.Parallel()
-	formats := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
-	for n := firstDeploymentsFormat; n <= formats; n++ {
+	for _, release := range archive.Releases(t, "testdata", firstDeploymentsFormat) {
 		for _, site := range deploymentSites {
-			t.Run(fmt.Sprint("format", n, "/", site.name), func(t *testing.T) {
+			t.Run(release.Name+"/"+site.name, func(t *testing.T) {
 				t.Parallel()
-				site.checkFixture(t, filepath.Join("testdata", fmt.Sprint("format", n)))
+				site.checkFixture(t, release.Dir)
 			})
 		}
 	}

@@ -6,16 +6,23 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/auth-drivers/callout"
+	"github.com/trellismq/trellis/auth-drivers/http"
 	"github.com/trellismq/trellis/auth-drivers/jwt"
 	"github.com/trellismq/trellis/auth-drivers/ldap"
 	"github.com/trellismq/trellis/auth-drivers/nkey"
 	"github.com/trellismq/trellis/auth-drivers/oidc"
+	"github.com/trellismq/trellis/auth-drivers/sql"
 	"github.com/trellismq/trellis/auth-drivers/tlsmap"
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/plugins/transforms/identity"
+	"github.com/trellismq/trellis/plugins/transforms/ratelimit"
+	"github.com/trellismq/trellis/plugins/transforms/rule"
+	"github.com/trellismq/trellis/plugins/transforms/schema"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -36,11 +43,15 @@ func driverOptionNames() []string {
 	}
 	for _, driver := range []auth.Driver{
 		callout.Driver{}, jwt.Driver{}, nkey.Driver{}, tlsmap.Driver{}, token.Driver{}, userpass.Driver{},
-		ldap.Driver{}, oidc.Driver{},
+		ldap.Driver{}, oidc.Driver{}, http.Driver{}, sql.Driver{},
 	} {
 		walk("auth("+driver.Describe().Name+").", driver.Describe().Options)
 	}
-	walk("transforms(mapping).", mapping.Driver{}.Describe().Options)
+	for _, driver := range []transform.Driver{
+		mapping.Driver{}, identity.Driver{}, ratelimit.Driver{}, rule.Driver{}, schema.Driver{},
+	} {
+		walk("transforms("+driver.Describe().Name+").", driver.Describe().Options)
+	}
 	return names
 }
 

@@ -8,15 +8,22 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/test/compat/released/archive"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
+// currentFormat names the stores and clusters that are opened without the extended tests too.
+var currentFormat = fmt.Sprint("format", buildinfo.StoredFormat)
+
 func TestVersionPrintsTheNewestFormat(t *testing.T) {
 	t.Parallel()
-	newest := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
+	newest := 0
+	for _, release := range archive.Releases(t, "testdata", 1) {
+		newest = max(newest, release.Format)
+	}
 	got := trellis(t, "", "version", "--stored-format")
 	if got != fmt.Sprintln(newest) {
 		t.Errorf("the program prints %q, and the newest fixtures have format %d", got, newest)
@@ -25,25 +32,21 @@ func TestVersionPrintsTheNewestFormat(t *testing.T) {
 
 func TestStoresOfEveryFormatOpenWhole(t *testing.T) {
 	t.Parallel()
-	formats := must(filepath.Glob(filepath.Join("testdata", "format*")))(t)
-	if len(formats) == 0 {
-		t.Fatal("there are no fixtures")
-	}
 	for _, kind := range storeKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			database := kind.startDatabase(t)
-			for i, format := range formats {
-				if kind.tiered && i+1 < 4 {
+			for _, release := range archive.Releases(t, "testdata", 1) {
+				if kind.tiered && release.Format < 4 {
 					continue
 				}
 				for _, stop := range kind.stops() {
-					t.Run(filepath.Base(format)+"/"+stop, func(t *testing.T) {
-						if i+1 < len(formats) {
+					t.Run(release.Name+"/"+stop, func(t *testing.T) {
+						if release.Name != currentFormat {
 							testsize.ExtendedOnly(t)
 						}
 						t.Parallel()
-						checkFixture(t, kind, database, format, stop)
+						checkFixture(t, kind, database, release.Dir, stop)
 					})
 				}
 			}
@@ -59,7 +62,7 @@ func fixturePath(dir string, kind storeKind, stop string) string {
 func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format, stop string) {
 	dir := archive.Unpack(t, fixturePath(format, kind, stop))
 	if database != nil {
-		database.restore(t, filepath.Base(format)+"_"+stop, dir)
+		database.restore(t, strings.ReplaceAll(filepath.Base(format), "-", "_")+"_"+stop, dir)
 	}
 	if kind.backup {
 		trellis(t, dir, "store", "restore", "-c", "server.conf", "--from", backupFile)

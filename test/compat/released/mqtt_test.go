@@ -148,11 +148,10 @@ func checkFilters(t *testing.T, c, pub *mqtt.Client) {
 
 func TestMQTTSessionsOfEveryFormatResumeWhole(t *testing.T) {
 	t.Parallel()
-	formats := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
-	for n := firstMQTTFormat; n <= max(formats, firstMQTTFormat); n++ {
-		t.Run(fmt.Sprint("format", n), func(t *testing.T) {
+	for _, release := range archive.Releases(t, "testdata", firstMQTTFormat) {
+		t.Run(release.Name, func(t *testing.T) {
 			t.Parallel()
-			checkMQTTFixture(t, filepath.Join("testdata", fmt.Sprint("format", n)))
+			checkMQTTFixture(t, release.Dir)
 		})
 	}
 }

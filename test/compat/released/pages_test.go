@@ -82,11 +82,10 @@ func checkPagesFixture(t *testing.T, format string) {
 
 func TestIndexPagesOfEveryFormatAreUsed(t *testing.T) {
 	t.Parallel()
-	formats := len(must(filepath.Glob(filepath.Join("testdata", "format*")))(t))
-	for n := firstPagesFormat; n <= formats; n++ {
-		t.Run(fmt.Sprint("format", n), func(t *testing.T) {
+	for _, release := range archive.Releases(t, "testdata", firstPagesFormat) {
+		t.Run(release.Name, func(t *testing.T) {
 			t.Parallel()
-			checkPagesFixture(t, filepath.Join("testdata", fmt.Sprint("format", n)))
+			checkPagesFixture(t, release.Dir)
 		})
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,11 +18,9 @@ type listener struct{ network, address string }
 
 // httpListeners starts a broker and an account server, and returns their listeners by the names in routes.txt.
 func httpListeners(t *testing.T) map[string]listener {
-	dir := must(os.MkdirTemp("", "admin"))(t) // t.TempDir can be too long for a socket
-	t.Cleanup(func() { os.RemoveAll(dir) })
 	broker := server.Start(t, server.Options{
-		Dir: dir, Config: "admin_socket: admin.sock\nstreaming { cluster_id: routes }",
-		Args: append([]string{"--profile", "-1"}, web.AnyPort...),
+		Config: "admin_socket: admin.sock\nstreaming { cluster_id: routes }",
+		Args:   append([]string{"--profile", "-1"}, web.AnyPort...),
 	})
 	const profiling, resolver = "profiling port: ", "resolver: URL(http://"
 	profilerPort := strings.TrimPrefix(broker.WaitFor(profiling).Text, profiling)
@@ -37,7 +33,7 @@ func httpListeners(t *testing.T) map[string]listener {
 	return map[string]listener{
 		"monitor":        {"tcp", strings.TrimPrefix(web.Of(broker, t).URL(), "http://")},
 		"profiler":       {"tcp", "127.0.0.1:" + profilerPort},
-		"admin":          {"unix", filepath.Join(dir, "admin.sock")},
+		"admin":          {"unix", broker.Path("admin.sock")},
 		"account-server": {"tcp", accountsAddress},
 	}
 }

@@ -3,7 +3,6 @@ package released
 import (
 	"encoding/json"
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,15 +13,15 @@ import (
 	"github.com/trellismq/trellis/test/kit/web"
 )
 
-var writeFormat = flag.Int("write-format", 0, "write the fixtures of this new format `number` into testdata")
+var writeFormat = flag.String("write-format", "", "write the fixtures of a new release into testdata/format`NAME`")
 
 // TestWriteFixtures writes fixtures with the program under test and checks them. Without -write-format they go to a
 // temporary directory, which keeps the command working between formats.
 func TestWriteFixtures(t *testing.T) {
 	t.Parallel()
 	format := filepath.Join(t.TempDir(), "current")
-	if *writeFormat > 0 {
-		format = filepath.Join("testdata", fmt.Sprint("format", *writeFormat))
+	if *writeFormat != "" {
+		format = filepath.Join("testdata", "format"+*writeFormat)
 	} else if !testsize.Full() {
 		t.Skip("runs at full size and with -write-format")
 	}
@@ -91,7 +90,7 @@ func writeFixture(t *testing.T, kind storeKind, database *databaseServer, format
 	} else if code := s.Stop(); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, s.Stderr())
 	}
-	if *writeFormat > 0 && time.Now().After(due) {
+	if *writeFormat != "" && time.Now().After(due) {
 		t.Fatal("the schedule became due before the server stopped; remove the new fixtures and try again")
 	}
 

@@ -20,13 +20,10 @@ import (
 // firstStreamingFormat is the first format that has NATS Streaming fixtures.
 const firstStreamingFormat = 3
 
-var writeFormat = flag.Int("write-format", 0,
-	"write the fixtures of this new format `number` into test/compat/released")
+var writeFormat = flag.String("write-format", "", "write the fixtures of a new release into the folder format`NAME`")
 
-// formatDir returns the folder of a format's fixtures; see test/compat/released.
-func formatDir(number any) string {
-	return filepath.Join("..", "..", "compat", "released", "testdata", fmt.Sprint("format", number))
-}
+// fixturesDir has the fixtures of all releases; see test/compat/released.
+var fixturesDir = filepath.Join("..", "..", "compat", "released", "testdata")
 
 // streamingKind is one way to store NATS Streaming data.
 type streamingKind struct {
@@ -171,14 +168,12 @@ func checkStreamingFixture(t *testing.T, kind streamingKind, format, stop string
 
 func TestStreamingDataOfEveryFormatOpensWhole(t *testing.T) {
 	t.Parallel()
-	formats, err := filepath.Glob(formatDir("*"))
-	must(t, err)
-	for n := firstStreamingFormat; n <= max(len(formats), firstStreamingFormat); n++ {
+	for _, release := range archive.Releases(t, fixturesDir, firstStreamingFormat) {
 		for _, kind := range streamingKinds {
 			for _, stop := range kind.stops {
-				t.Run(fmt.Sprint("format", n, "/", kind.name, "/", stop), func(t *testing.T) {
+				t.Run(release.Name+"/"+kind.name+"/"+stop, func(t *testing.T) {
 					t.Parallel()
-					checkStreamingFixture(t, kind, formatDir(n), stop)
+					checkStreamingFixture(t, kind, release.Dir, stop)
 				})
 			}
 		}
@@ -189,8 +184,8 @@ func TestStreamingDataOfEveryFormatOpensWhole(t *testing.T) {
 func TestWriteFixtures(t *testing.T) {
 	t.Parallel()
 	format := t.TempDir()
-	if *writeFormat > 0 {
-		format = formatDir(*writeFormat)
+	if *writeFormat != "" {
+		format = filepath.Join(fixturesDir, "format"+*writeFormat)
 	} else if !testsize.Full() {
 		t.Skip("runs at full size and with -write-format")
 	}
