@@ -359,9 +359,9 @@ func TestRollingUpgradeKeepsAndChangesDeployments(t *testing.T) {
 
 func TestRollingUpgradeAcknowledgesNoSplitThatAnEarlierVersionWouldStore(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
+	released := os.Getenv("TRELLIS_TEST_FORMAT4")
 	if released == "" {
-		t.Skip("runs with the program of the last release in TRELLIS_TEST_RELEASED")
+		t.Skip("runs with the first release of format 4, which cannot store a split, in TRELLIS_TEST_FORMAT4")
 	}
 	all := newCluster(t, 2, jetStream+block)
 	old, upgraded := all[0], all[1]
