@@ -74,7 +74,7 @@ func expectWithinEstimate(ctx context.Context, t *testing.T, module []byte) {
 	for range 5 {
 		used, estimated := measureCompilation(ctx, t, module)
 		t.Logf("%d KiB are used, and %d estimated", used>>10, estimated>>10)
-		if used <= estimated+noise {
+		if used <= estimated+noise || !testsize.MeasuresMemory() {
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 var (
@@ -274,7 +275,8 @@ func TestLeaseCoversTheMemoryOfPrograms(t *testing.T) {
 		for i := range programs {
 			programs[i], _ = expression.CompilePayloadWithin(source, budgets.Of("A").NewLease())
 		}
-		if used, charged := liveHeap()-before, budgets.Usage()["A"].Memory; used > charged {
+		used, charged := liveHeap()-before, budgets.Usage()["A"].Memory
+		if testsize.MeasuresMemory() && used > charged {
 			t.Errorf("a list of %s takes %d bytes, and %d are charged", element, used/copies, charged/copies)
 		}
 		runtime.KeepAlive(programs)

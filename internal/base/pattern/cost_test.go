@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/pattern"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 func liveHeap() int64 {
@@ -39,7 +40,8 @@ func TestLeaseCoversTheMemoryOfPatterns(t *testing.T) {
 			p.MatchString(text)
 			all = append(all, p)
 		}
-		if used, charged := liveHeap()-before, budgets.Usage()["A"].Memory; used > charged+noise {
+		used, charged := liveHeap()-before, budgets.Usage()["A"].Memory
+		if testsize.MeasuresMemory() && used > charged+noise {
 			t.Errorf("%.30s takes %d bytes, and %d are charged", source, used/copies, charged/copies)
 		}
 		runtime.KeepAlive(all)

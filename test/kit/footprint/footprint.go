@@ -12,7 +12,7 @@ import (
 // calling test must not be parallel. It is skipped under the race detector.
 func Check(t *testing.T, name string, copies int, create func(*budget.Account) (any, error)) {
 	t.Helper()
-	if testsize.ForRace(false, true) {
+	if !testsize.MeasuresMemory() {
 		t.Skip("measures memory: tested without the race detector")
 	}
 	var budgets budget.Table

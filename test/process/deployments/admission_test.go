@@ -40,9 +40,7 @@ func startWithin(t *testing.T, mebibytes int, tenants ...string) *process {
 // expectPeakNear checks the peak memory against GOMEMLIMIT, which is soft, and omits the program and machine code.
 func expectPeakNear(p *process, mebibytes int) {
 	const program = 96
-	if testsize.ForRace(true, false) {
-		expectPeakBelow(p, (mebibytes+program)<<10)
-	}
+	expectPeakBelow(p, (mebibytes+program)<<10)
 }
 
 func (u *user) expectMask() {

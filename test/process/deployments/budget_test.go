@@ -36,7 +36,7 @@ func expectPeakBelow(p *process, kibibytes int) {
 	if found := regexp.MustCompile(`VmHWM:\s+(\d+) kB`).FindSubmatch(status); found != nil {
 		peak, _ := strconv.Atoi(string(found[1]))
 		p.t.Logf("%s has had %d MiB", p.name, peak>>10)
-		if peak > testsize.ForRace(1, 5)*kibibytes {
+		if testsize.MeasuresMemory() && peak > kibibytes {
 			p.t.Errorf("%s has exceeded the memory cap", p.name)
 		}
 	}

@@ -132,9 +132,9 @@ func TestNATSCommandChangesTheStore(t *testing.T) {
 
 func TestReplicatedStreamNamesItsStoreOnceAllServersAreUpgraded(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv(releasedVariable)
+	released := os.Getenv("TRELLIS_TEST_FORMAT3")
 	if released == "" {
-		t.Skipf("runs with the program of the last release in %s", releasedVariable)
+		t.Skip("runs with the release of format 3, whose replicas cannot name a store, in TRELLIS_TEST_FORMAT3")
 	}
 	all := startProgram(t, 3, released)
 	all[0].connect("app").create("S", 3, "")
