@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/storage"
@@ -58,6 +59,8 @@ type proposer struct {
 	lastCommit  time.Duration // how long the last committed entry took
 	gatherTimer *time.Timer   // see gatherLimit
 	gatherAfter uint64        // the last entry when the timer was started; 0 while it is not running
+
+	transferring atomic.Bool // a task of startTransfer is running
 }
 
 // Submit is SubmitStep for the operations of a batch. The batch's other fields are ignored.

@@ -123,9 +123,14 @@ func (in *instance) probe(server string) uint64 {
 	return 0
 }
 
-// startTransfer passes the leadership on in the background, unless an earlier attempt is still running.
+// startTransfer passes the leadership on in the background, unless an attempt of this term is still running. One of
+// an earlier term may wait until its timeout, if this replica was removed before it heard of its successor.
 func (s *supervisor) startTransfer(server string) {
-	running := s.transferring.Swap(true)
+	p := s.currentProposer()
+	if p == nil {
+		return
+	}
+	running := p.transferring.Swap(true)
 	if running {
 		return
 	}
@@ -134,7 +139,7 @@ func (s *supervisor) startTransfer(server string) {
 		transfer = s.Transfer
 	}
 	s.tasks.Go(func() {
-		defer s.transferring.Store(false)
+		defer p.transferring.Store(false)
 		_ = transfer(s.ctx, server) // a failure is tried again
 	})
 }

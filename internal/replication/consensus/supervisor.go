@@ -3,7 +3,6 @@ package consensus
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -48,8 +47,6 @@ type supervisor struct {
 	catchUp  catchUp
 	survey   survey
 	scrub    scrub
-
-	transferring atomic.Bool // a task of startTransfer is running
 }
 
 func (s *supervisor) run() {
