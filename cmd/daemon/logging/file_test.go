@@ -182,7 +182,7 @@ func TestLargeFileAtTheStart(t *testing.T) {
 // A rotation that fails is told in the file that goes on, and tried again later.
 func TestRotationThatFails(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "server.log")
-	f, err := openFile(path, 300, 0)
+	f, err := openFile(path, 1000, 0) // with room for an error that quotes two paths
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,14 +195,14 @@ func TestRotationThatFails(t *testing.T) {
 		}
 	}
 	f.path = filepath.Join(t.TempDir(), "no", "server.log") // nothing can be renamed to that
-	long := strings.Repeat("x", 300)
+	long := strings.Repeat("x", 1000)
 	f.add(entry{level: levelInfo, text: []byte(long)}, plain{pid: 7})
 	if err := f.flush(); err == nil {
 		t.Error("a file was created in a directory that does not exist")
 	}
 	f.path = path
 	add("next")
-	want := regexp.MustCompile(`^\[7\] \[INF\] x{300}\n\[7\] \[ERR\] Unable to rename logfile for rotation \(rename .*\), will attempt next rotation at size 611\n\[7\] \[INF\] next\n$`)
+	want := regexp.MustCompile(`^\[7\] \[INF\] x{1000}\n\[7\] \[ERR\] Unable to rename logfile for rotation \(rename .*\), will attempt next rotation at size 2011\n\[7\] \[INF\] next\n$`)
 	if got := content(t, path); !want.MatchString(got) {
 		t.Errorf("the file holds %q", got)
 	}
