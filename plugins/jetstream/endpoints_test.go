@@ -17,7 +17,8 @@ func TestEndpointsDeclareTheirArgumentsAndAccess(t *testing.T) {
 		"STREAM.CREATE.S":           {"S", dispatch.WriteCatalog},
 		"STREAM.INFO.S":             {"S", dispatch.ReadStream},
 		"STREAM.MSG.GET.S":          {"S", dispatch.ReadMessages},
-		"STREAM.PURGE.S":            {"S", dispatch.WriteStream},
+		"STREAM.PURGE.S":            {"S", dispatch.PurgeMessages},
+		"STREAM.SNAPSHOT.S":         {"S", dispatch.WriteStream},
 		"CONSUMER.CREATE.S.C.a.*.>": {"S C a.*.>", dispatch.WriteConsumer},
 	} {
 		e := findEndpoint(name)
