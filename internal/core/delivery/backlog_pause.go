@@ -10,9 +10,8 @@ import (
 // paused while the backlog is long.
 
 const (
-	// Publishers pause when the backlog has maxPauseMark bytes, or the account's memory limit divided by pauseDivisor.
-	// The rest of the budget is for the messages that are already on their way.
-	maxPauseMark = 16 << 20
+	// Publishers pause when the backlog is large, or has the account's memory limit divided by pauseDivisor. The rest
+	// of the budget is for the messages that are already on their way.
 	pauseDivisor = 8
 	// maxBacklogPauses is the number of pauses for one backlog above which a further one covers all subjects.
 	maxBacklogPauses = 64
@@ -23,7 +22,7 @@ type backlogPause struct{ server, subject string }
 
 func (b *backlog) needsPauseLocked() bool {
 	limit := budget.Payer{Account: b.worker.budget}.MaxMemory()
-	return b.bytes > min(cmp.Or(limit/pauseDivisor, maxPauseMark), maxPauseMark)
+	return b.bytes > min(cmp.Or(limit/pauseDivisor, largeBacklog), largeBacklog)
 }
 
 // pausePublishersLocked asks the server behind s to pause the publishers of an entry, if they are the tenant's own.
