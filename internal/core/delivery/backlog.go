@@ -63,10 +63,15 @@ type backlogEntry struct {
 
 	subjectSize, replySize, headerSize int
 
-	kind       verdict.Kind
 	connection uint64
-	origin     *Account            // in which it was published
-	publisher  *transform.Identity // nil if unknown, or no transform reads it
+	provenance
+}
+
+// provenance is what transforms must know of a message besides its content. The messages of a run share it.
+type provenance struct {
+	kind      verdict.Kind
+	origin    *Account            // in which it was published
+	publisher *transform.Identity // nil if unknown, or no transform reads it
 }
 
 type backlogReceiver struct{ sub, shadow *Subscription }
@@ -157,7 +162,8 @@ func (s *Source) stageForBacklog(d *destination, m *Message) {
 		memory: built.Subject[:cap(built.Subject)],
 		stored: bytes.Clone(m.StoredSubject), exported: bytes.Clone(exported),
 		subjectSize: len(name), replySize: len(m.Reply), headerSize: m.HeaderSize,
-		receivers: []backlogReceiver{receiver}, connection: m.Connection, origin: s.account, kind: m.kind,
+		receivers: []backlogReceiver{receiver}, connection: m.Connection,
+		provenance: provenance{kind: m.kind, origin: s.account},
 	}
 	if s.stagesActive() {
 		e.publisher = s.identity(s.pipeline.Reads(transform.OnDeliver))

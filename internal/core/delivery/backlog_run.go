@@ -22,7 +22,7 @@ func (e *backlogEntry) contentSize() int { return len(e.memory) + len(e.stored) 
 // canPack reports whether next may join the run of e.
 func (e *backlogEntry) canPack(next *backlogEntry) bool {
 	fits := next.contentSize() <= maxPackedMessage && len(e.run) < maxRun
-	return fits && e.origin == next.origin && e.publisher == next.publisher && slices.Equal(e.receivers, next.receivers)
+	return fits && e.provenance == next.provenance && slices.Equal(e.receivers, next.receivers)
 }
 
 // pack appends the message of next to the run of e.
@@ -39,7 +39,7 @@ func (e *backlogEntry) pack(next *backlogEntry) {
 
 // unpack returns an entry for the first message of the run, which takes over the rest of it and the place of e.
 func (e *backlogEntry) unpack() *backlogEntry {
-	next := &backlogEntry{next: e.next, receivers: e.receivers, origin: e.origin, publisher: e.publisher, packed: true}
+	next := &backlogEntry{next: e.next, receivers: e.receivers, provenance: e.provenance, packed: true}
 	in := varint.NewReader(e.run)
 	next.connection = in.Uint()
 	for _, size := range [...]*int{&next.subjectSize, &next.replySize, &next.headerSize} {

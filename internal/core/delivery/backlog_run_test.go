@@ -5,11 +5,13 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // checkRun packs a message for each line of data, and expects to take the same messages from the backlog.
 func checkRun(t *testing.T, data []byte, connection uint64) {
-	first := new(backlogEntry)
+	first := &backlogEntry{provenance: provenance{kind: verdict.GetResponse}}
 	var packed []*backlogEntry
 	for line := range bytes.Lines(data) {
 		n := len(line)
@@ -17,6 +19,10 @@ func checkRun(t *testing.T, data []byte, connection uint64) {
 			memory: line, subjectSize: n / 2, replySize: n / 5, headerSize: n / 7, connection: connection, packed: true,
 			stored: append([]byte(nil), line[:n%2]...), exported: append([]byte(nil), line[:n%3]...),
 		}
+		if first.canPack(e) {
+			t.Fatal("a published message may join the run of a get's response")
+		}
+		e.provenance = first.provenance
 		first.pack(e)
 		packed = append(packed, e)
 	}

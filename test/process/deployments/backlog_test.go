@@ -237,6 +237,28 @@ func TestConsumersKeepThePaceOfTheirTenantsDeliverScript(t *testing.T) {
 	}
 }
 
+func TestTenantsMaskCoversEveryResponseOfABatchedGet(t *testing.T) {
+	t.Parallel()
+	const messages = 100
+	app := startSingle(t, jetStream+block).as("app")
+	js, err := jetstream.New(app.conn, jetstream.WithDefaultTimeout(server.Patience))
+	check(t, err)
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", AllowDirect: true})
+	check(t, err)
+	for range messages {
+		_, err := js.Publish(t.Context(), "S", []byte("secret"))
+		check(t, err)
+	}
+	app.deploy(scriptOn("deliver", "S"), scriptOf(t, `export default m => ({ text: "masked" })`))
+	sub := app.subscribe("got")
+	check(t, app.conn.PublishRequest("$JS.API.DIRECT.GET.S", "got", fmt.Appendf(nil, `{"seq":1,"batch":%d}`, messages)))
+	for n := range messages {
+		if m := next(t, sub); string(m.Data) != "masked" || m.Reply != "" {
+			t.Fatalf("response %d is %q, with the reply subject %q", n, m.Data, m.Reply)
+		}
+	}
+}
+
 func TestOperatorsMaskHoldsBehindTheBacklog(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t, "n1", jetStream+block+`transforms: [
