@@ -7,20 +7,18 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// MQTTWarnings returns a line for each way in which MQTT stores a message before a mask at the given hooks has run.
-// Such a message must survive a restart, but is not published yet. mqtt may be nil.
-func MQTTWarnings(mqtt *config.MQTT, name string, masks transform.Hooks) (lines []string) {
+// MQTTWarnings returns one line if MQTT stores originals despite a mask at the given hooks. mqtt may be nil.
+func MQTTWarnings(mqtt *config.MQTT, name string, masks transform.Hooks) []string {
 	if mqtt == nil || mqtt.Port == 0 {
 		return nil
 	}
-	const format = "transform %q cannot keep data out of the store in MQTT's %s"
-	if masks&(transform.OnPublish|transform.OnIngest) != 0 && !mqtt.RejectQoS2Publish {
-		lines = append(lines, fmt.Sprintf(format, name,
-			"QoS 2 messages, which are stored before they are published; if it is a mask, set reject_qos2_publish"))
+	const format = "transform %q: MQTT's stored copies of %s keep the original; if it is a mask, %s"
+	onPublish := masks&transform.OnPublish != 0
+	switch {
+	case onPublish && !mqtt.RejectQoS2Publish:
+		return []string{fmt.Sprintf(format, name, "QoS 2 messages", "set reject_qos2_publish")}
+	case !onPublish && masks&transform.OnIngest != 0:
+		return []string{fmt.Sprintf(format, name, "messages", "run it on publish, with reject_qos2_publish")}
 	}
-	if masks&transform.OnIngest != 0 && masks&transform.OnPublish == 0 {
-		lines = append(lines, fmt.Sprintf(format, name,
-			"delayed wills, which are stored before ingest; if it is a mask, run it on publish"))
-	}
-	return lines
+	return nil
 }

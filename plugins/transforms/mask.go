@@ -2,9 +2,7 @@ package transforms
 
 import (
 	"slices"
-	"strings"
 
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -22,12 +20,6 @@ func (s *stage) MayMask() bool {
 
 // MayMask forwards to the transform's stage.
 func (r *recorder) MayMask() bool { return stageOf(&r.inner).MayMask() }
-
-// ingests reports whether the transform sees some of the messages that a stream stores on a pattern.
-func (s *stage) ingests(pattern string) bool {
-	holdsCopies := strings.HasPrefix(pattern, mqttcopy.Messages) || strings.HasPrefix(pattern, mqttcopy.Retained)
-	return s.overlaps(pattern) || (holdsCopies && s.MayMask())
-}
 
 // warnOfMasksLocked logs what the masks of the current pipeline cannot cover, unless the previous one, which may be
 // nil, had the same warning.

@@ -60,7 +60,7 @@ func publicReason(err error) string {
 	case errors.Is(err, errReserved):
 		return errInvalidSubject.Error()
 	case errors.Is(err, transform.ErrUnavailable):
-		return pipeline.NotRunning
+		return "plugin is not running"
 	case errors.Is(err, context.DeadlineExceeded):
 		return pipeline.TimedOut
 	}

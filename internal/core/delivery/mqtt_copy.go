@@ -150,16 +150,6 @@ func (d *Dispatcher) DeliverReadsSubscriber() bool {
 	return p != nil && p.Reads(transform.OnDeliver)&transform.Subscriber != 0
 }
 
-// replaceDroppedCopy returns what a stream stores for a message that an ingest transform has dropped: nothing, or an
-// empty copy if an MQTT client waits for the acknowledgement.
-func replaceDroppedCopy(m *transform.Message) []transform.Message {
-	prefix, _, isCopy := mqttcopy.CutStream(m.Subject)
-	if !isCopy || len(m.Reply) == 0 {
-		return nil
-	}
-	return []transform.Message{{Subject: []byte(prefix + mqttcopy.Withheld), Reply: m.Reply}}
-}
-
 // MaskHooks returns the hooks before the store at which the named transform may remove data from messages.
 func (d *Dispatcher) MaskHooks(name string) (hooks transform.Hooks) {
 	p := d.pipeline.Load()

@@ -150,8 +150,6 @@ func (d *Dispatcher) Ingest(
 	for n, r := range run.Results(batch, nil) { // the stream's window bounds the copies
 		if r.Stage != "" {
 			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
-		} else if len(r.Outputs) == 0 {
-			r.Outputs = replaceDroppedCopy(&batch[n])
 		}
 		result(n, r.Outputs, r.Stage, r.Reason)
 	}

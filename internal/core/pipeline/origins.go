@@ -19,13 +19,10 @@ type otherSubjects struct {
 	exported []byte   // the subject in the exporting account, or nil
 }
 
-// otherSubjectsOf returns nil unless m is a copy that stages at the hook select by its origins.
+// otherSubjectsOf returns nil unless m is a copy on its way to a receiver.
 func (c *Chain) otherSubjectsOf(m *transform.Message) *otherSubjects {
-	if c.IgnoresOrigins || c.Hook == transform.OnPublish {
+	if c.IgnoresOrigins || c.Hook == transform.OnPublish || c.Hook == transform.OnIngest {
 		return nil
-	}
-	if c.Hook == transform.OnIngest {
-		return originsOnIngest(m)
 	}
 	origins, verified := origin.Verified(m.Subject, m.Header)
 	if len(origins) == 0 {
@@ -48,9 +45,6 @@ func (r *Run) SetExported(subject []byte) {
 // otherSubject returns the subject under which a stage sees an item, or nil if that is its own or it does not see it.
 func (c *Chain) otherSubject(s *Stage, item *Item) []byte {
 	if item.others == nil {
-		return nil
-	}
-	if c.Hook == transform.OnIngest && !s.MayMask() {
 		return nil
 	}
 	selects := func(subject []byte) bool { return s.Concerns(c.Account, c.Connection, subject) }

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -334,10 +333,6 @@ func (r *Run) replace(s *Stage, item *Item, result transform.Result) {
 			if s.Hook != transform.OnDeliver {
 				next.Header = origin.Keep(item.Header, next.Header)
 			}
-		}
-		if r.chain.masksRecord(s, item) {
-			next.Header = mqttcopy.KeepRecordFields(item.Header, next.Header)
-			next.Reply = item.Reply
 		}
 		if result.Changes(n)&transform.Subject != 0 && r.chain.otherSubject(s, item) != nil {
 			keepOwnSubject(item, &next)

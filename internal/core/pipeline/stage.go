@@ -2,8 +2,6 @@ package pipeline
 
 import (
 	"context"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -19,15 +17,7 @@ const (
 	NoResult = "no answer"
 	// TimedOut is the reason given if the transform did not return in time.
 	TimedOut = "timeout"
-	// NotRunning is the reason given while the transform's plugin is down.
-	NotRunning = "plugin is not running"
 )
-
-// IsTransient reports whether the reason of a rejection is the state of the server or the plugin, and not the message.
-func IsTransient(reason string) bool {
-	overBudget := strings.Contains(reason, " budgets.")
-	return overBudget || slices.Contains([]string{NoResult, TimedOut, NotRunning, "process exited"}, reason)
-}
 
 // FailRest gives a reason to the messages of a batch of n that come after the answered ones.
 func FailRest(answer *transform.Answer, n int, reason string) {

@@ -10,13 +10,13 @@ import (
 
 func TestDeploymentWarnsOfWhatMQTTStoresBeforeAMask(t *testing.T) {
 	t.Parallel()
-	const warning = "cannot keep data out of the store in MQTT's QoS 2 messages"
+	const warning = "stored copies of messages keep the original"
 	p := startSingle(t, jetStream+block+fmt.Sprintf("mqtt { listen: %q }", freeport.Addr(t)))
 	if result := p.as("app").deploy(mapping("rename", "a", "b"), nil); len(result.Warnings) > 0 {
 		t.Errorf("warnings for a mapping: %q", result.Warnings)
 	}
 	result := p.as("app").deploy(scriptOn("ingest", "orders.>"), scriptOf(t, `export default m => ({data: "x"})`))
-	if len(result.Warnings) != 2 || !strings.Contains(result.Warnings[0], warning) {
+	if len(result.Warnings) != 1 || !strings.Contains(result.Warnings[0], warning) {
 		t.Errorf("warnings for a mask: %q", result.Warnings)
 	}
 	p.WaitFor(warning)

@@ -137,9 +137,7 @@ func (in *inbound) endOperation(op *operation) netio.Status {
 
 // completeLocked ends one request of an operation, and writes the responses that are due.
 func (in *inbound) completeLocked(op *operation, err error) {
-	if op.kind != PubRec && isRejection(err) { // a held message is no copy, and must be stored
-		in.rejectLocked(op, err)
-	} else if op.err == nil {
+	if op.err == nil {
 		op.err = err
 	}
 	op.waiting--
@@ -157,15 +155,6 @@ func (in *inbound) completeLocked(op *operation, err error) {
 		in.count--
 		in.bytes -= op.bytes
 		in.respondLocked(op)
-	}
-}
-
-// rejectLocked lets an exchange end although an ingest transform has rejected its message. After a failure, the client
-// would repeat it for ever.
-func (in *inbound) rejectLocked(op *operation, err error) {
-	in.session.conn.Errorf("The message (pi=%d) was not stored: %s", op.id, redact.Rejection(err))
-	if op.kind != PubComp { // which cannot report a refusal
-		op.reason = Unspecified
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/jsclient"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -21,16 +20,6 @@ func (r refusal) Unwrap() error { return r.cause }
 
 // storeLimits begin the descriptions of the limits that share api.ErrStreamStoreFailed with failures and rejections.
 var storeLimits = []string{"maximum messages", "maximum bytes", "message too large", storage.ErrFull.Error()}
-
-// isRejection reports whether an ingest transform has refused a message for its content, so that a retry cannot help.
-func isRejection(err error) bool {
-	e, ok := errors.AsType[*api.Error](err)
-	if !ok || e.Code != api.ErrStreamStoreFailed.Code {
-		return false
-	}
-	by, reason, _ := strings.Cut(e.Description, ": ")
-	return strings.HasPrefix(by, "rejected by ") && !pipeline.IsTransient(reason)
-}
 
 func (r refusal) Is(target error) bool {
 	if target != ErrQuota {
