@@ -4,7 +4,6 @@ package script
 
 import (
 	"bytes"
-	"regexp"
 
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -18,17 +17,10 @@ type inspectedDriver struct {
 func inspect(driver transform.Driver, code []byte) inspectedDriver {
 	return inspectedDriver{
 		Driver:      driver,
-		setsSubject: bytes.Contains(code, []byte("subject")) && regexp.MustCompile(subjectWrite).Match(code),
+		setsSubject: bytes.Contains(code, []byte("subject")) && setsSubject(string(code)),
 		drawsRandom: bytes.Contains(code, []byte("Math.random")),
 	}
 }
-
-// subjectWrite matches the uses of the name "subject" that may set such a property, in the bundler's formatting. A
-// false match only costs traffic.
-const subjectWrite = `[^.\w]subject\s*[:,}/]` + // in an object literal
-	`|\bsubject\s*(\(|(\+|\|\||&&|\?\?)?=[^=>])` + // as a getter, or the target of an assignment
-	`|\.subject\b[^;\n]*[\]}]\s*=[^=>]` + // as a target of destructuring
-	"|[\"'`]subject[\"'`]" // as a string
 
 // SetsSubject reports whether the code may set a property "subject" by that name.
 func (d inspectedDriver) SetsSubject() bool { return d.setsSubject }
