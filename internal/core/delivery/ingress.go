@@ -98,9 +98,7 @@ func (q *ingressQueue) resolve(it *ingressItem) *matchEntry {
 		return nil
 	}
 	e := q.publisher.source.matcher.lookupFrom(it.nextStage, it.Subject)
-	if e.randomRename {
-		it.arrival.random = true
-	}
+	it.arrival.noteTransform(e)
 	if e.stage == nil || e.rewrite != nil {
 		return e
 	}

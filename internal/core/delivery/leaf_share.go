@@ -54,7 +54,23 @@ const (
 // arrival is what decides the share of a message from a leaf node connection if that is renamed.
 type arrival struct {
 	entry  entryChoice
-	random bool // a mapping or transform has drawn its subject at random
+	random randomSource
+}
+
+// randomSource says what draws the subject of a message at random. A mapping takes precedence over a transform.
+type randomSource uint8
+
+const (
+	randomNone randomSource = iota
+	randomTransform
+	randomMapping
+)
+
+// noteTransform records whether the publish transform of e renames at random.
+func (a *arrival) noteTransform(e *matchEntry) {
+	if e.randomRename && a.random == randomNone {
+		a.random = randomTransform
+	}
 }
 
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
@@ -63,10 +79,12 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 	if s.leaf.Spoke && s.peer.peer.forGroupsOnly(m.queues) {
 		m.share = shareNoPlain
 	}
-	m.arrival.entry = s.entryChoice(e, m)
+	m.arrival = arrival{entry: s.entryChoice(e, m)}
 	renamed := false
 	if e.mapping != nil {
-		m.arrival.random = e.mapping.isRandom()
+		if e.mapping.isRandom() {
+			m.arrival.random = randomMapping
+		}
 		e = s.matcher.applyMapping(e)
 		renamed = !bytes.Equal(e.subject, m.Subject)
 	}
@@ -74,7 +92,7 @@ func (s *Source) assignShare(e *matchEntry, m *Message) *matchEntry {
 		m.share = 0
 		return e
 	}
-	m.arrival.random = m.arrival.random || e.randomRename
+	m.arrival.noteTransform(e)
 	if m.arrival.entry != entryHere && len(e.services) > 0 {
 		m.share |= shareNoImports
 	}
@@ -108,10 +126,19 @@ func (s *Source) entryChoice(e *matchEntry, m *Message) entryChoice {
 // routeRenamed sets the share and the queue groups of a message that a mapping or a publish transform may have renamed.
 // It reports false if the message is left to another server. Repeating it changes nothing.
 func (s *Source) routeRenamed(m *Message, renamed bool) bool {
-	elsewhere, random := m.arrival.entry == entryElsewhere, m.arrival.random
+	elsewhere, random := m.arrival.entry == entryElsewhere, m.arrival.random != randomNone
+	keptByTransform := m.arrival.random == randomTransform && !renamed
 	clustered := s.leaf.EntryGroup != ""
 	switch {
 	case m.arrival.entry == entryNone:
+	case keptByTransform && !clustered:
+	case keptByTransform && elsewhere:
+		m.share = shareNoPlain | shareNoImports
+		m.queues = s.groupsOfKeptSubject(m)
+		return len(m.queues) > 0
+	case keptByTransform:
+		m.share = shareClusterGroups | shareClusterPlain
+		m.queues = s.groupsOfKeptSubject(m)
 	case random && elsewhere: // each server would draw its own outcome
 		return false
 	case random && clustered:
@@ -133,6 +160,26 @@ func (s *Source) routeRenamed(m *Message, renamed bool) bool {
 		s.addEntryPrefix(m)
 	}
 	return true
+}
+
+// groupsOfKeptSubject returns the queue list of a message that a random transform has not renamed. The hub's choice
+// holds for a group with members on its side. Any other group is served in this cluster whatever the hub chose, and the
+// entry server does that, so that a single draw decides.
+func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
+	found := &s.matcher.result
+	s.account.interest.Match(subject.View(m.Subject), found)
+	isBehindHub := func(sub *Subscription) bool { return sub.target.leafLink() == s.leaf }
+	for _, group := range found.Queues {
+		name := group.Queue
+		served := m.arrival.entry == entryHere
+		if slices.ContainsFunc(group.Members, isBehindHub) {
+			served = peerproto.HasQueue(m.queues, name) || bytes.Equal(m.queues, everyQueue)
+		}
+		if served {
+			queues = append(append(queues, name...), ' ')
+		}
+	}
+	return bytes.TrimSuffix(queues, []byte{' '})
 }
 
 // renamesAtRandom reports whether the entry's publish transform may give equal messages different subjects.

@@ -192,7 +192,7 @@ func TestLeafClusterDrawsARandomSubjectOnce(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		for name, config := range map[string]string{
 			"weights": onPublish(jobs + weightedJobs),
-			"script":  onPublish(jobs + random),
+			"script":  onPublish(jobs + `emit: "job.*", ` + random),
 			"weights after another transform": "\ntransforms: [{name: first, " + jobs + "driver: identity}, " +
 				"{name: second, " + jobs + weightedJobs + "}]",
 		} {
@@ -212,6 +212,46 @@ func TestLeafClusterDrawsARandomSubjectOnce(t *testing.T) {
 				}
 			})
 		}
+	})
+}
+
+func TestLeafClusterKeepsTheHubsGroupsForAnUnchangedSubject(t *testing.T) {
+	const keep = `driver: mapping
+		config {mappings {"job.*": [{destination: "job.$1", weight: 50}, {destination: job.new, weight: 50}]}}`
+	sample := scriptOption(t, `export default (m, ctx) => { if (Math.random() < 0.01) ctx.log({subject: m.subject}) }`)
+	vnet.Test(t, func(t *testing.T) {
+		for name, options := range map[string]string{
+			"weights":          keep,
+			"script":           sample,
+			"script with emit": `emit: "job.*", ` + sample,
+		} {
+			t.Run(name, func(t *testing.T) {
+				if name != "weights" {
+					testsize.ExtendedOnly(t) // compiling the interpreter takes seconds
+				}
+				e := startEdgeCluster(t, false)
+				e.reloadWith(onPublish(`subjects: "job.*", ` + options))
+				inCluster := e.join("job.*", "local")
+				onBothSides := e.join("job.*", "workers")
+				must(e.nc.ChanQueueSubscribe("job.*", "workers", onBothSides))(t)
+				e.sync()
+				e.publish("job.new", 100)
+				e.expectOnce(inCluster, 100)
+				e.expectOnce(onBothSides, 100)
+			})
+		}
+	})
+}
+
+func TestLeafClusterServesOneGroupIfARandomRenameMayKeepTheSubject(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		e := startEdgeCluster(t, false)
+		e.reloadWith(onPublish(`subjects: "job.*", ` + strings.Replace(weightedJobs, "job.a", "job.new", 1)))
+		messages := e.join("job.new", "workers")
+		must(e.apps[0].ChanQueueSubscribe("job.b", "canary", messages))(t)
+		e.sync()
+		e.publish("job.new", 100)
+		e.expectOnce(messages, 100)
 	})
 }
 
