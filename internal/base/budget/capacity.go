@@ -36,6 +36,10 @@ func (s *Server) AccountsCapacity() int64 {
 	return max(free, s.Accounts.Limit())
 }
 
+// leaseCapacity returns how many bytes all leases may hold. They cannot be reclaimed, so they must leave room for
+// atomic batches, slow clients and inboxes even while those hold nothing.
+func (s *Server) leaseCapacity() int64 { return s.Limit() / 5 * 2 }
+
 // A watermark is how full the accounts' capacity may become, in sixteenths. The gaps keep room for admitted work when
 // new work is refused, and for small accounts when a large one is.
 type watermark int64

@@ -83,6 +83,38 @@ func TestAccountsAndBatchesGetTheMemoryThatIsFree(t *testing.T) {
 	}
 }
 
+//nolint:paralleltest // the heap belongs to the process
+func TestFreeMemoryIsLentToWorkingSetsButNotToLeases(t *testing.T) {
+	defer SetLiveHeap(0)
+	table := sharing()
+	table.Server().SetLimit(400 * mib)
+	table.Server().SetHeapLimited(true)
+	SetLiveHeap(chargedHeap.Load() + mib)
+	large, small := table.Of("large"), table.Of("small")
+	filters := Payer{Account: large}.NewLease()
+	got := [...]int{fill(filters), fill(large.NewLease()), fill(small.NewLease())}
+	if want := [...]int{120, 20, 20}; got != want {
+		t.Errorf("got %v MiB, want %v", got, want)
+	}
+	w := WorkingSet{Account: large}
+	err := w.Grow(t.Context(), 100*mib)
+	if err != nil || w.Overdrawn() {
+		t.Errorf("a working set gets %v, overdrawn: %v", err, w.Overdrawn())
+	}
+	w.Release()
+	stored := Payer{Account: large, Committed: true}.NewLease()
+	loaded := stored.Take(mib)
+	confirmed := stored.Confirm()
+	if loaded != nil || !IsRefusal(confirmed) {
+		t.Errorf("a stored filter gets %v, and then %v", loaded, confirmed)
+	}
+	filters.Return(50 * mib)
+	again := fill(filters)
+	if again != 10 {
+		t.Errorf("50 MiB less make room for %d, want 10", again)
+	}
+}
+
 func TestIdleMemoryIsReclaimedOldestFirstAndOnlyAsNeeded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -21,12 +21,42 @@ func (l *Lease) Take(bytes int64) error {
 	if l == nil {
 		return nil
 	}
-	err := l.account.reserve(bytes, l.priority)
+	return l.take(bytes, l.priority)
+}
+
+func (l *Lease) take(bytes int64, p priority) error {
+	a := l.account
+	if a == nil {
+		return nil
+	}
+	if !a.mayLease(bytes, p) {
+		refusal := a.shortage(bytes)
+		refusal.Limit = min(refusal.Limit, a.server.leaseCapacity())
+		return a.refuse(refusal)
+	}
+	err := a.reserve(bytes, p)
 	if err != nil {
 		return err
 	}
+	a.server.leased.Add(bytes)
 	l.bytes.Add(bytes)
 	return nil
+}
+
+// mayLease reports whether more bytes keep the server's leases below the account's watermark.
+func (a *Account) mayLease(bytes int64, p priority) bool {
+	if bytes <= 0 || p == committedWork || !a.sharesServer() {
+		return true
+	}
+	room := a.server.leaseCapacity()/16*int64(a.watermark(bytes, p)) - a.server.leased.Load()
+	return bytes <= max(room, a.guaranteedRoom())
+}
+
+func (a *Account) releaseLeased(bytes int64) {
+	if a != nil {
+		a.server.leased.Add(-bytes)
+		a.Release(bytes)
+	}
 }
 
 // Return gives back a part of what was taken, unless Release has.
@@ -36,7 +66,7 @@ func (l *Lease) Return(bytes int64) {
 		bytes = min(bytes, held)
 		returned := l.bytes.CompareAndSwap(held, held-bytes)
 		if returned {
-			l.account.Release(bytes)
+			l.account.releaseLeased(bytes)
 			return
 		}
 	}
@@ -45,7 +75,7 @@ func (l *Lease) Return(bytes int64) {
 // Release gives back all that was taken. The lease can be used again.
 func (l *Lease) Release() {
 	if l != nil {
-		l.account.Release(l.bytes.Swap(0))
+		l.account.releaseLeased(l.bytes.Swap(0))
 	}
 }
 
@@ -54,9 +84,5 @@ func (l *Lease) Release() {
 func (l *Lease) Confirm() error {
 	bytes := l.bytes.Load()
 	l.Release()
-	err := l.account.reserve(bytes, newWork)
-	if err == nil {
-		l.bytes.Add(bytes)
-	}
-	return err
+	return l.take(bytes, newWork)
 }

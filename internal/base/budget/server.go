@@ -5,13 +5,14 @@ import "sync/atomic"
 // The parts of a server's memory, as divisors. The rest is for connections, the indexes of streams, memory stores, the
 // copies that a write makes on its way to the disk, and the garbage collector.
 const (
-	inboxPart    = 16
-	routePart    = 64
-	writePart    = 32
-	cachePart    = 32 // for each kind of cache or buffer
-	accountsPart = 3  // and more while memory is free
-	clientsPart  = 2
-	batchPart    = 4 // and more while memory is free
+	inboxPart     = 16
+	routePart     = 64
+	writePart     = 32
+	cachePart     = 32 // for each kind of cache or buffer
+	accountsPart  = 3  // and more while memory is free
+	clientsPart   = 2
+	probationPart = 16
+	batchPart     = 4 // and more while memory is free
 
 	guaranteedPart = 16 // of which each account gets an equal share in any shortage
 	scratchPart    = 8  // for compilations, beside the free capacity: their estimates are upper bounds
@@ -33,12 +34,15 @@ type Server struct {
 	Writes      Pool // messages that streams have taken, and not yet committed
 	Replication Pool // committed Raft entries that are kept for followers
 	Accounts    Pool // the accounts' budgets; its limit is the least AccountsCapacity
+	History     Pool // samples of the messages that deployed transforms have accepted
+	Probation   Pool // samples of the messages of versions that may be rolled back
 
 	cache       part
 	limit       atomic.Int64
 	heapLimited atomic.Bool
 	batches     atomic.Int64 // bytes in open atomic batches
 	working     atomic.Int64 // bytes in working sets, which bound the idle ones
+	leased      atomic.Int64 // bytes in leases
 	scratch     atomic.Int64 // bytes of running compilations
 	idle        idleList
 
@@ -58,6 +62,8 @@ func (s *Server) SetLimit(bytes int64) {
 	s.Writes.set(bytes/writePart, pressure)
 	s.Replication.set(bytes/cachePart, pressure)
 	s.Accounts.set(bytes/accountsPart, 0)
+	s.History.set(bytes/cachePart, pressure)
+	s.Probation.set(bytes/probationPart, pressure)
 	s.cache.set(bytes/cachePart, pressure)
 }
 
