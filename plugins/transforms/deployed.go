@@ -50,7 +50,8 @@ func (t *Transforms) OpenDeployed(ctx context.Context, d Deployment, drivers Dri
 	if err != nil {
 		return nil, err
 	}
-	g.history.due.Store(true)
+	forHistory, _ := t.samplePools()
+	g.history.start(forHistory)
 	return &Deployed{owner: t, generation: g}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -24,6 +25,19 @@ type history struct {
 	list    sampleList
 }
 
+// start begins the sampling, within a pool.
+func (h *history) start(pool *budget.Pool) {
+	h.list.share = &budget.Share{Pool: pool}
+	h.due.Store(true)
+}
+
+// release removes the samples of a version that gets no more calls.
+func (h *history) release() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.list.release()
+}
+
 // record samples the first accepted message of a batch.
 func (h *history) record(batch *transform.Batch, answer *transform.Answer) {
 	h.mu.Lock()
@@ -39,7 +53,7 @@ func (h *history) record(batch *transform.Batch, answer *transform.Answer) {
 	for i := range batch.Messages {
 		if accepts(answer.Result(i, 0)) {
 			h.list.makeRoom(historySamples, historyBytes)
-			h.list.add(sighting{batch: batch, answer: answer}, i)
+			h.list.add(sighting{batch: batch, answer: answer}, i, nil)
 			return
 		}
 	}

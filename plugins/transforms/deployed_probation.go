@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
 const (
-	// Limits on each list of samples. The latest sample is always kept, whatever its size.
+	// Limits on each list of samples. The latest sample may exceed them, if its pool has room.
 	probationSamples, probationBytes = 64, 16 << 20
 	// replayTime bounds the replay of the failures in one comparison.
 	replayTime = time.Second
@@ -25,13 +26,14 @@ var errNoPrevious = errors.New("this server has not run the previous version sin
 // probation samples the messages of a fresh version, to find out whether the previous one would do better. That is
 // opened only for a comparison, and without effects, like the candidate of a shadow run.
 type probation struct {
-	fresh    *generation
-	previous planned
-	earlier  []probationSample // from the history of the previous version
+	fresh        *generation
+	previous     planned
+	earlier      []probationSample // from the history of the previous version
+	earlierShare budget.Share      // pays for them, because they outlive that version
 
 	mu                  sync.Mutex // guards this group
 	failures, successes sampleList
-	// incomplete is set once a success has found its list full. Publishers must not choose which ones are compared.
+	// incomplete is set once a success may have gone unsampled. Publishers must not choose which ones are compared.
 	incomplete bool
 
 	comparing sync.Mutex // held during a comparison; guards this group
@@ -40,50 +42,14 @@ type probation struct {
 	result    observe.Comparison
 }
 
-// probationSample is one message with the result of the fresh version.
-type probationSample struct {
-	batch    transform.Batch
-	consumer bool
-	outputs  []transform.Message
-	size     int
-}
-
-// sampleList holds the latest samples.
-type sampleList struct {
-	samples []probationSample
-	bytes   int
-}
-
-func (l *sampleList) full() bool {
-	return len(l.samples) >= probationSamples || l.bytes >= probationBytes
-}
-
-// makeRoom removes the oldest samples until the list is below both limits.
-func (l *sampleList) makeRoom(samples, bytes int) {
-	for len(l.samples) >= samples || l.bytes >= bytes {
-		l.bytes -= l.samples[0].size
-		l.samples = slices.Delete(l.samples, 0, 1)
-	}
-}
-
-// add copies message i of a batch.
-func (l *sampleList) add(seen sighting, i int) {
-	l.makeRoom(probationSamples, probationBytes)
-	input := *seen.batch
-	input.Messages = input.Messages[i : i+1]
-	output := transform.Batch{Messages: resultMessages(seen.answer.Result(i, 0), input.Messages[0])}
-	size := batchSize(&input) + batchSize(&output)
-	sample := probationSample{cloneBatch(&input), seen.consumer, cloneBatch(&output).Messages, size}
-	l.samples = append(l.samples, sample)
-	l.bytes += size
-}
-
 // BeginProbation samples the version's messages for Compare, until EndProbation or Close. Call it before Install.
 // Internal use: only the server needs it.
 func (d *Deployed) BeginProbation(previous *Deployed) {
 	p := &probation{fresh: d.generation, previous: previous.generation.planned}
 	p.earlier = usableHistory(previous.generation, d.generation)
+	p.chargeTo(d.owner.samplePools())
 	p.result.Gap = coverageGap(&p.previous, &p.fresh.planned)
+	d.EndProbation()
 	d.probation.Store(p)
 	if p.result.Gap == "" {
 		_ = d.owner.attach(p) // fails only if there is no pipeline any more
@@ -95,7 +61,31 @@ func (d *Deployed) EndProbation() {
 	p := d.probation.Swap(nil)
 	if p != nil {
 		d.owner.detach(p)
+		p.release()
 	}
+}
+
+func (p *probation) chargeTo(forHistory, forProbation *budget.Pool) {
+	p.failures.share = &budget.Share{Pool: forProbation}
+	p.successes.share = &budget.Share{Pool: forProbation}
+	p.earlierShare.Pool = forHistory
+	for _, s := range p.earlier {
+		p.earlierShare.Add(int64(s.size))
+	}
+}
+
+// release returns the memory of all samples.
+func (p *probation) release() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopSamplingLocked()
+	p.earlierShare.Set(0)
+}
+
+func (p *probation) stopSamplingLocked() {
+	p.incomplete = true
+	p.failures.release()
+	p.successes.release()
 }
 
 // Compare runs the previous version on the new samples, and returns the findings since BeginProbation. Internal use:
@@ -141,32 +131,45 @@ func (p *probation) see(seen sighting) {
 	var r transform.Result
 	for i := range seen.batch.Messages {
 		seen.answer.Read(i, 0, &r)
-		switch {
-		case r.Verdict == transform.Unanswered:
-			p.failures.add(seen, i)
-		case r.Verdict == transform.Unchanged:
-		case p.successes.full():
-			p.incomplete = true
+		complete := p.sampleLocked(seen, i, r)
+		if !complete {
+			p.stopSamplingLocked()
 			go p.fresh.host.owner.detach(p)
 			return
-		default:
-			p.successes.add(seen, i)
 		}
 	}
 }
 
-func (p *probation) isIncomplete() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.incomplete
+// sampleLocked samples message i of a batch. It returns false for a success that it cannot keep.
+func (p *probation) sampleLocked(seen sighting, i int, r transform.Result) bool {
+	switch {
+	case r.Verdict == transform.Unanswered:
+		p.failures.add(seen, i, nil)
+		return true
+	case r.Verdict == transform.Unchanged:
+		return true
+	case p.successes.full():
+		return false
+	}
+	return p.successes.add(seen, i, resultMessages(r, seen.batch.Messages[i]))
 }
 
-func (p *probation) take(l *sampleList) []probationSample {
+// checkComplete rules out a rollback if samples are missing. The caller holds p.comparing.
+func (p *probation) checkComplete() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	samples := l.samples
-	*l = sampleList{}
-	return samples
+	if p.incomplete {
+		p.result.Gap = "the new one has handled more messages than can be compared"
+	}
+}
+
+// take moves the samples to a new list, which the caller must release.
+func (p *probation) take(l *sampleList) sampleList {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	taken := *l
+	*l = sampleList{share: l.share}
+	return taken
 }
 
 func (p *probation) hasSamples() bool {
@@ -176,9 +179,8 @@ func (p *probation) hasSamples() bool {
 }
 
 func (p *probation) compare(ctx context.Context, t *Transforms) error {
-	if p.isIncomplete() {
-		p.result.Gap = "the new one has handled more messages than can be compared"
-	}
+	p.checkComplete()
+	defer p.checkComplete() // the samples may be released meanwhile
 	if p.result.Gap != "" || !p.hasSamples() && (p.tried || len(p.earlier) == 0) {
 		return nil
 	}
@@ -192,7 +194,9 @@ func (p *probation) compare(ctx context.Context, t *Transforms) error {
 		return fmt.Errorf("opening the previous version: %w", err)
 	}
 	defer previous.Release()
-	for _, s := range p.take(&p.successes) {
+	successes := p.take(&p.successes)
+	defer successes.release()
+	for _, s := range successes.samples {
 		outputs, answered := s.replay(ctx, previous, current.plan)
 		if !answered || revealsMore(s.batch.Messages[0], outputs, s.outputs) {
 			p.result.Gap = "it fails on a message that the new one handles, or passes data that the new one withholds"
@@ -200,12 +204,13 @@ func (p *probation) compare(ctx context.Context, t *Transforms) error {
 		}
 	}
 	failures := p.take(&p.failures)
+	defer failures.release()
 	if !p.tried {
-		p.finding, err = p.try(ctx, t, current.plan, failures)
+		p.finding, err = p.try(ctx, t, current.plan, failures.samples)
 		if err != nil {
 			return err
 		}
-		p.tried = len(failures) > 0
+		p.tried = len(failures.samples) > 0
 		p.result.Broken = p.finding == broken || p.finding == alwaysFails
 	}
 	if p.finding == handlesEarlier {
@@ -213,7 +218,7 @@ func (p *probation) compare(ctx context.Context, t *Transforms) error {
 		return nil
 	}
 	deadline := time.Now().Add(replayTime)
-	for i, s := range failures {
+	for i, s := range failures.samples {
 		if i >= probationSamples/4 && time.Now().After(deadline) {
 			break
 		}

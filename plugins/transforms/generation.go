@@ -59,5 +59,6 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 
 func (g *generation) close(ctx context.Context) error {
 	defer g.host.Close()
+	g.history.release()
 	return g.transformer.Close(ctx)
 }
