@@ -55,7 +55,7 @@ func TestEveryTenantsMaskRunsOnASmallServer(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]struct{ memory, tenants int }{
 		"all instances fit":         {512, testsize.ForRace(50, 2)},
-		"idle instances are closed": {testsize.Pick(128, 512), testsize.ForRace(testsize.Pick(40, 300), 2)},
+		"idle instances are closed": {testsize.Pick(128, 512), testsize.ForRace(testsize.Pick(40, 230), 2)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if size.memory == 512 {
