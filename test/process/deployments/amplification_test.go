@@ -285,7 +285,7 @@ func TestConsumersOfMirrorsAreBoundedBesideMaxConsumers(t *testing.T) {
 
 func TestCopiesOfBucketsThatCannotFitAreNotLoaded(t *testing.T) {
 	t.Parallel()
-	p := startSingle(t, jetStream+"budgets { max_memory: 16MB }\n"+
+	p := startSingle(t, jetStream+"budgets { max_memory: 12MB }\n"+
 		"deployments { accounts: [APP], rollback_window: 0s, max_grants { kv: [K] } }")
 	app := p.as("app")
 	bucket, err := app.jetStream().CreateKeyValue(t.Context(), jetstream.KeyValueConfig{Bucket: "K"})
