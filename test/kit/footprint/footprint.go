@@ -1,7 +1,11 @@
 package footprint
 
 import (
+	"os"
+	"os/exec"
 	"runtime"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -9,11 +13,16 @@ import (
 )
 
 // Check creates copies of an object, and fails unless their charge is within a factor of two of the heap's growth. The
-// calling test must not be parallel. It is skipped under the race detector.
+// calling test runs again in a process of its own, where no earlier test can free memory meanwhile.
+// It is skipped under the race detector.
 func Check(t *testing.T, name string, copies int, create func(*budget.Account) (any, error)) {
 	t.Helper()
 	if !testsize.MeasuresMemory() {
 		t.Skip("measures memory: tested without the race detector")
+	}
+	if os.Getenv(aloneVariable) == "" {
+		runAlone(t)
+		return
 	}
 	var budgets budget.Table
 	objects := make([]any, 0, copies+1)
@@ -35,6 +44,28 @@ func Check(t *testing.T, name string, copies int, create func(*budget.Account) (
 	t.Logf("%.60s: %d bytes are used, and %d charged", name, used, charged)
 	if charged > 2*used || used > 2*charged {
 		t.Fail()
+	}
+}
+
+// aloneVariable is set in the process that runAlone starts.
+const aloneVariable = "TRELLIS_TEST_ALONE"
+
+// started holds each *testing.T for which runAlone has started a process.
+var started sync.Map
+
+// runAlone runs a whole test in a new process, however many checks it has.
+func runAlone(t *testing.T) {
+	t.Helper()
+	_, again := started.LoadOrStore(t, true)
+	if again {
+		return
+	}
+	command := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	command.Env = append(os.Environ(), aloneVariable+"=1")
+	out, err := command.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
+		t.Errorf("the measurement has failed: %v", err)
 	}
 }
 
