@@ -13,7 +13,7 @@ const (
 	timeout = 30 * time.Second
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // build returns the program of an example. Programs are kept between runs, whereas a test beside each example would
 // link the whole server every time.

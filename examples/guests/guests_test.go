@@ -24,7 +24,7 @@ import (
 
 const patience = 15 * time.Second
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // start runs the broker as the configurations tell: in the top folder of the repository.
 func start(t *testing.T, configuration string) *server.Server {

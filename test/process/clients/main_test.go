@@ -7,7 +7,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 func start(t *testing.T, config string) *server.Server {
 	t.Helper()

@@ -54,7 +54,7 @@ func (u *user) expectMask() {
 func TestEveryTenantsMaskRunsOnASmallServer(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]struct{ memory, tenants int }{
-		"all instances fit":         {512, testsize.ForRace(50, 2)},
+		"all instances fit":         {512, testsize.ForRace(testsize.PickExtended(10, 50), 2)},
 		"idle instances are closed": {testsize.Pick(128, 512), testsize.ForRace(testsize.Pick(40, 230), 2)},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
 
 // results holds what each receiver saw, in the order that the protocol guarantees.
 type results map[string][]string

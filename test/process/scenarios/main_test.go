@@ -16,7 +16,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, write(configuration)) // it does not end by itself
 		os.Exit(1)
 	}
-	code := server.Main(m)
+	code := server.MainOfShortRuns(m)
 	if modules.dir != "" {
 		os.RemoveAll(modules.dir)
 	}
