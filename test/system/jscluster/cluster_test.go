@@ -19,6 +19,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/storage-drivers/sql/mysql"
+	"github.com/trellismq/trellis/storage-drivers/sql/postgres"
 	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -69,7 +71,7 @@ func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 		routes = append(routes, c.Reserve().RouteURL())
 	}
 	for _, s := range c.Servers {
-		s.Drivers = new(testcluster.Drivers(sqlite.Driver{}))
+		s.Drivers = new(testcluster.Drivers(sqlite.Driver{}, postgres.Driver{}, mysql.Driver{}))
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
 			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s",
 			dir+"/"+s.Name, "at:"+s.Name, accounts, strings.Join(extra, "\n"))}
