@@ -28,6 +28,7 @@ type selectiveFetch struct {
 
 	next    uint64 // the consumer's position at planning time; lower sequences are pending or held
 	room    int    // how many held and new messages may still be delivered
+	maxHeld int    // how many messages the budget lets the consumer hold when the plan is applied
 	skipped ackstate.Skipped
 	passed  []uint64 // skipped new messages that interest retention may now remove
 	awaited uint64   // the write batch that must be committed before the deliveries are sent
@@ -216,6 +217,9 @@ func (f *selectiveFetch) applyLocked() {
 	if c.settings.Ack != AckNone && !f.keysOnly {
 		c.acks.SetClock(c.stream.engine.now())
 	}
+	if c.acks.TracksKeys() {
+		f.maxHeld = c.heldLimitLocked() // other consumers may have taken the room that the plan counted on
+	}
 	c.remaining.getLocked()
 	c.selection.newest = c.selection.newest[:0]
 	records, verdicts := p.frame.Records, p.verdicts
@@ -319,6 +323,9 @@ func (f *selectiveFetch) applyToNewLocked(r *storage.Record, v Verdict) bool {
 	case !c.acks.TracksKeys():
 		f.deliverStoredLocked(r, false)
 	case c.acks.KeyInUse(key):
+		if c.acks.NumHeld() >= f.maxHeld {
+			return false
+		}
 		c.acks.HoldNew(r.Seq)
 		c.acks.SetKey(key)
 		c.remaining.count--

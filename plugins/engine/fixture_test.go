@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/enginetest"
@@ -35,6 +36,7 @@ type fixture struct {
 	clock    *clocktest.Manual
 	stores   storeSet
 	faults   *faultyStores
+	budgets  *budget.Table // nil: no limits
 	engine   *engine.Engine
 	stream   *engine.Stream
 	frontend *eventFrontend
@@ -61,7 +63,8 @@ func build(t testing.TB, on *enginetest.Store, settings engine.Settings) *fixtur
 
 func (h *fixture) open() {
 	h.faults = &faultyStores{storeSet: h.stores}
-	e, err := engine.Open(context.Background(), engine.Options{Stores: h.faults, Clock: h.clock}.OftenCheckpointed())
+	ctx := budget.With(context.Background(), h.budgets)
+	e, err := engine.Open(ctx, engine.Options{Stores: h.faults, Clock: h.clock}.OftenCheckpointed())
 	if err != nil {
 		h.Fatal(err)
 	}
