@@ -11,7 +11,7 @@ const trimInterval = time.Second
 
 // idleList holds a server's offers of idle memory, oldest first.
 type idleList struct {
-	// reclaiming is held while an offer is taken up, so that nobody is refused memory that is about to be released. It
+	// reclaiming is held while an offer is taken up, so that no caller is refused memory that will be released. It
 	// is taken before the locks of the offers' owners, and those before mu.
 	reclaiming sync.Mutex
 

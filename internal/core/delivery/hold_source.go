@@ -53,7 +53,7 @@ func (h *hold) covers(name []byte) bool {
 	return slices.ContainsFunc(h.patterns, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
 
-// mayDefer reports whether m is a service's message that nobody would repeat, and that any service may send.
+// mayDefer reports whether m is a service's message that would not be resent, and that any service may send.
 func (s *Source) mayDefer(e *matchEntry, m *Message) bool {
 	if s.kind != KindService || s.own == nil || s.reachesServices != nil {
 		return false

@@ -9,7 +9,7 @@ import (
 )
 
 // A leaf node connection carries only the subjects that the other side has announced. So an account announces those
-// that it may rename or forward, although nobody subscribes to them. Routes and gateways need no such interest: their
+// that it may rename or forward, although they have no subscriber. Routes and gateways need no such interest: their
 // messages have been renamed where they entered.
 
 // userInfoSubject is answered only by the requester's own server.

@@ -26,7 +26,7 @@ type buckets struct {
 	byKey map[string]*bucket
 	// ends joins both ends of the list: its older is the newest bucket, and its newer the oldest.
 	ends bucket
-	// lease pays for each bucket. It is nil if nobody pays, or Reserve has.
+	// lease pays for each bucket. It is nil without a payer, or if Reserve has paid.
 	lease *budget.Lease
 }
 
