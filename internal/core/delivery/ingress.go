@@ -176,6 +176,9 @@ func (q *ingressQueue) reject(result *publishResult, reply []byte, stage, reason
 	result.rejected = true
 	q.publisher.source.reportRefusal()
 	q.publisher.source.sender.Rejected(result.subject, reply, stage, reason)
+	if q.publisher.source.leaf != nil {
+		q.publisher.rejectLeafRequest(result.subject, reply, "rejected by "+stage+": "+reason)
+	}
 }
 
 // passRejected gives a rejected message to its stage. A client's message is always new, whatever its header says, but a

@@ -1,0 +1,71 @@
+package delivery
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// publishError is the error with which a stream answers a rejection on ingest. JetStream clients ignore the status of
+// a publish response, and read only its body.
+const publishError = `{"error":{"code":503,"err_code":10077,"description":%s}}`
+
+// RejectionResponse returns the response to a request on the subject name that a transform has rejected. The body does
+// not depend on a stream being known here: one may be behind an import, another server or a later transform.
+func RejectionResponse(name []byte, detail string) (payload []byte, headerSize int) {
+	detail = strings.Join(strings.FieldsFunc(detail, unicode.IsControl), " ")
+	payload = header.AppendStatus(nil, "403 "+detail)
+	headerSize = len(payload)
+	if !asksForStoredMessages(name) {
+		description, _ := json.Marshal(detail) // a string always encodes
+		payload = fmt.Appendf(payload, publishError, description)
+	}
+	return payload, headerSize
+}
+
+// asksForStoredMessages reports whether name is the subject of a pull or a direct get, under any API prefix. Clients
+// take every response to those that has a body for a stored message.
+func asksForStoredMessages(name []byte) bool {
+	return bytes.Contains(name, []byte(".CONSUMER.MSG.NEXT.")) || bytes.Contains(name, []byte(".DIRECT.GET."))
+}
+
+// rejectLeafRequest answers a rejected request of a leaf node connection. It sends nothing if the other side has a
+// receiver of its own, whose response the rejection could overtake.
+func (p *Publisher) rejectLeafRequest(name, reply []byte, detail string) {
+	s := &p.source
+	awaited := p.FindReplySubscription(reply) != nil && !peerproto.IsAck(reply)
+	if !awaited || !s.own.headers.Load() || !s.leaf.Gate.MaySend(reply, "") || s.hasReceiverBehindLeaf(name) {
+		return
+	}
+	payload, headerSize := RejectionResponse(name, detail)
+	peer := s.own.peer
+	frame := peer.Dialect.AppendMessageLine(nil, peerproto.AppendPrefix(nil, "", reply),
+		&peerproto.MessageLine{HeaderSize: headerSize, Size: len(payload)})
+	if limits := peer.Limits(); len(frame) > limits.Line || len(payload) > limits.Payload {
+		return
+	}
+	if s.own.logged.Load() {
+		peer.Log(s.account.name, frame, payload)
+	}
+	s.own.Outbox().Post(slices.Concat(frame, payload, []byte("\r\n")))
+}
+
+// hasReceiverBehindLeaf reports whether the other side of the source's connection, or its cluster, wants a subject.
+func (s *Source) hasReceiverBehindLeaf(name []byte) bool {
+	found := &s.matcher.result
+	s.account.interest.Match(subject.View(name), found)
+	isBehindLeaf := func(sub *Subscription) bool { return sub.target == s.own || s.fromCluster(sub) }
+	for _, group := range found.Queues {
+		if slices.ContainsFunc(group.Members, isBehindLeaf) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(found.Plain, isBehindLeaf)
+}
