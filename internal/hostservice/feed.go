@@ -305,6 +305,7 @@ func (f *feed) compareWith(info *api.StreamInfo) error {
 	}
 	f.copy.mu.Lock()
 	f.table.removeBefore(state.FirstSeq, f.copy.now().UnixNano())
+	_ = f.table.charge() // it can only shrink
 	f.copy.mu.Unlock()
 	if f.table.countUpTo(state.LastSeq) > state.NumSubjects {
 		return errChanged
