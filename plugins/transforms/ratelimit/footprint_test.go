@@ -10,7 +10,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/footprint"
 )
 
-// fill returns a limiter that has seen so many subjects of one length. reserved pays in advance, and lease for each key.
+// fill returns a limiter that has seen so many subjects of one length.
+// reserved pays in advance, and lease for each key.
 func fill(t *testing.T, keys, length int, reserved, lease *budget.Lease) (any, error) {
 	config := fmt.Sprintf(`{"per": "subject", "rate": 2, "interval": "1h", "max_keys": %d}`, keys)
 	settings, err := conformance.Settings(t, table, config)
