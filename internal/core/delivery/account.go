@@ -40,22 +40,6 @@ type Account struct {
 // Interest returns the account's subscriptions. Callers may match and observe, but not change the list.
 func (a *Account) Interest() *sublist.List[*Subscription] { return a.interest }
 
-// HasReceiver reports whether a message on a subject would reach a subscription, directly or as the response to a
-// request that came through service imports.
-func (a *Account) HasReceiver(name string) bool {
-	for range maxImportDepth + 1 {
-		if _, mapped := a.replies.find([]byte(name)); mapped || a.interest.HasInterest(name) {
-			return true
-		}
-		r := a.responses.find([]byte(name))
-		if r == nil {
-			break
-		}
-		a, name = r.requester, r.reply
-	}
-	return false
-}
-
 // ImportsService reports whether the account imports a service on a subject that overlaps pattern.
 func (a *Account) ImportsService(pattern string) bool {
 	for _, service := range a.imports.Load().services {

@@ -61,11 +61,5 @@ func (p *Publisher) rejectLeafRequest(name, reply []byte, detail string) {
 func (s *Source) hasReceiverBehindLeaf(name []byte) bool {
 	found := &s.matcher.result
 	s.account.interest.Match(subject.View(name), found)
-	isBehindLeaf := func(sub *Subscription) bool { return sub.target == s.own || s.fromCluster(sub) }
-	for _, group := range found.Queues {
-		if slices.ContainsFunc(group.Members, isBehindLeaf) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(found.Plain, isBehindLeaf)
+	return anySubscription(found, func(sub *Subscription) bool { return sub.target == s.own || s.fromCluster(sub) })
 }

@@ -215,3 +215,8 @@ func (o demandOwner) NewFlowSubject() string      { return o.c.flowPrefix + wire
 func (o demandOwner) HasInterest(inbox []byte) bool {
 	return o.c.env.Broker.Interested(o.c.env.Account, subject.View(inbox))
 }
+
+func (o demandOwner) HasSpecificInterest(inbox []byte) bool {
+	account := o.c.env.Broker.Sessions().Dispatcher().ActiveAccount(o.c.env.Account)
+	return account != nil && account.HasSpecificReceiver(subject.View(inbox))
+}

@@ -34,6 +34,7 @@ func (p *Pull) Admit(options api.PullRequest, inbox []byte, paused bool, now int
 }
 
 func (p *Pull) admit(r *request, now int64) {
+	r.specific = p.consumer.HasSpecificInterest(r.inbox)
 	p.renewPin(r.ID, now)
 	p.enqueue(r)
 	p.lastAdmitted = r

@@ -41,6 +41,8 @@ type Consumer interface {
 	State() engine.ConsumerState
 	// HasInterest reports whether a message sent to the inbox would reach a subscriber.
 	HasInterest(inbox []byte) bool
+	// HasSpecificInterest is HasInterest without the interest of other servers in all subjects.
+	HasSpecificInterest(inbox []byte) bool
 	// Pinned and Unpinned announce a change of the pinned client.
 	Pinned(id string)
 	Unpinned(reason string)

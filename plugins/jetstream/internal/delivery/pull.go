@@ -281,5 +281,8 @@ func (p *Pull) hasInterest(r *request) bool {
 		return true
 	}
 	r.checked = p.generation
+	if r.specific {
+		return p.consumer.HasSpecificInterest(r.inbox)
+	}
 	return p.consumer.HasInterest(r.inbox)
 }

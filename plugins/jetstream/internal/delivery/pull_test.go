@@ -33,6 +33,8 @@ func (c *fakeConsumer) HasInterest(inbox []byte) bool {
 	return !c.gone[string(inbox)]
 }
 
+func (c *fakeConsumer) HasSpecificInterest(inbox []byte) bool { return !c.gone[string(inbox)] }
+
 func (c *fakeConsumer) Pinned(id string) {
 	if id != "" {
 		c.pinEvents = append(c.pinEvents, "pinned")

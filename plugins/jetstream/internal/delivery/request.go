@@ -13,6 +13,8 @@ import (
 type request struct {
 	api.PullRequest
 	inbox []byte
+	// specific is set if the inbox had specific interest on arrival. The client has left when that ends.
+	specific bool
 
 	messagesLeft int
 	bytesLeft    int    // meaningful only if MaxBytes is set
