@@ -48,8 +48,7 @@ func (s *stage) findRenames() pipeline.Renames {
 		sources = lister.Sources()
 	}
 	script, isScript := asScript(s.driver)
-	// Scripts also draw samples and identifiers, so Math.random alone says nothing about the subject.
-	renames := pipeline.Renames{Random: isScript && len(s.config.Emit) > 0 && script.DrawsRandom()}
+	renames := pipeline.Renames{Random: isScript && script.DrawsRandom()}
 	for _, selected := range s.config.Subjects {
 		for _, source := range sources {
 			pattern, overlap := subject.Intersection(selected, source)

@@ -18,12 +18,12 @@ func inspect(driver transform.Driver, code []byte) inspectedDriver {
 	return inspectedDriver{
 		Driver:      driver,
 		setsSubject: bytes.Contains(code, []byte("subject")) && setsSubject(string(code)),
-		drawsRandom: bytes.Contains(code, []byte("Math.random")),
+		drawsRandom: bytes.Count(code, []byte("Math.random")) > bytes.Count(code, []byte("Math.random().toString(")),
 	}
 }
 
 // SetsSubject reports whether the code may set a property "subject" by that name.
 func (d inspectedDriver) SetsSubject() bool { return d.setsSubject }
 
-// DrawsRandom reports whether the code uses Math.random.
+// DrawsRandom reports whether the code uses Math.random for more than the text of an identifier.
 func (d inspectedDriver) DrawsRandom() bool { return d.drawsRandom }

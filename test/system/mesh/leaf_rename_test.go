@@ -191,13 +191,14 @@ func TestLeafClusterDrawsARandomSubjectOnce(t *testing.T) {
 	random := scriptOption(t, `export default () => ({subject: Math.random() < 0.5 ? "job.a" : "job.b"})`)
 	vnet.Test(t, func(t *testing.T) {
 		for name, config := range map[string]string{
-			"weights": onPublish(jobs + weightedJobs),
-			"script":  onPublish(jobs + `emit: "job.*", ` + random),
+			"weights":          onPublish(jobs + weightedJobs),
+			"script":           onPublish(jobs + random),
+			"script with emit": onPublish(jobs + `emit: "job.*", ` + random),
 			"weights after another transform": "\ntransforms: [{name: first, " + jobs + "driver: identity}, " +
 				"{name: second, " + jobs + weightedJobs + "}]",
 		} {
 			t.Run(name, func(t *testing.T) {
-				if name == "script" {
+				if strings.HasPrefix(name, "script") {
 					testsize.ExtendedOnly(t) // compiling the interpreter takes seconds
 				}
 				e := startEdgeCluster(t, false)
@@ -310,6 +311,44 @@ func TestLeafClusterRoutesEachPartOfASplitMessage(t *testing.T) {
 		e.expectOnce(copies, 30)
 		if stored := must(stream.Info(t.Context()))(t).State.Msgs; stored != 60 {
 			t.Errorf("the stream has %d messages, want 60", stored)
+		}
+	})
+}
+
+func TestRenameOfAllSubjectsKeepsNoPullOfAWorkerThatHasLeft(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const options = `subjects: ">", except: ["$JS.>", "$SYS.>", "_INBOX.>"], driver: rule
+			config {rules: [{when: "subject == 'old'", subject: "'new'"}]}`
+		c := network(t, nil)
+		hub, address := addHub(c, "jetstream {}\n", "")
+		spoke := addSpoke(c, onPublish(options), remote(address, ""))
+		hub.AwaitLeafInterest(">", 1)
+		nc := hub.Connect()
+		config := jetstream.ConsumerConfig{Durable: "C", MaxDeliver: 1}
+		consumer := must(createStream(t, nc, "S", "job").CreateConsumer(t.Context(), config))(t)
+		pull := func(inbox string) {
+			if err := nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", inbox, []byte("1")); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+
+		left := natsgo.Subscribe(t, nc, nats.NewInbox())
+		pull(left.Subject)
+		if err := left.Unsubscribe(); err != nil {
+			t.Fatal(err)
+		}
+		must(nc.Request("job", []byte("1"), time.Minute))(t)
+		if m := must(consumer.Next())(t); string(m.Data()) != "1" {
+			t.Errorf("the next worker got %q", m.Data())
+		}
+
+		must(nc.Request("job", []byte("2"), time.Minute))(t)
+		time.Sleep(time.Second)
+		bridge := natsgo.Subscribe(t, spoke.Connect(), ">") // its only subscription
+		pull(nats.NewInbox())
+		for m := must(bridge.NextMsg(time.Minute))(t); string(m.Data) != "2"; {
+			m = must(bridge.NextMsg(time.Minute))(t)
 		}
 	})
 }
