@@ -87,6 +87,9 @@ func (r *Relay) Forward() {
 			m := remainder.Message(subject, e.Now())
 			if len(m.Reply) > 0 {
 				requests = append(requests, m)
+				if heartbeat, expected := remainder.Heartbeat(); expected {
+					statuses = append(statuses, heartbeat)
+				}
 			} else {
 				statuses = append(statuses, m)
 			}

@@ -9,15 +9,26 @@ import (
 )
 
 // Remainder is the unserved part of a pull request, on its way to the next leader.
-type Remainder struct{ r *request }
+type Remainder struct {
+	r         *request
+	heartbeat []byte // the header of one
+}
 
 // TakeRemainders removes the waiting requests without a status, and returns them in order.
 func (p *Pull) TakeRemainders() (all []Remainder) {
+	w := newHeartbeat(p.consumer.State())
+	heartbeat := w.End()
 	for r := range p.queue.all {
 		p.queue.remove(r)
-		all = append(all, Remainder{new(*r)}) // the history may still change the original
+		all = append(all, Remainder{new(*r), heartbeat}) // the history may still change the original
 	}
 	return all
+}
+
+// Heartbeat returns a heartbeat if the client expects them. It must accompany the forwarded request, because the next
+// leader starts a new interval.
+func (m Remainder) Heartbeat() (heartbeat broker.Outgoing, expected bool) {
+	return broker.Outgoing{Subject: m.r.inbox, Header: m.heartbeat}, m.r.IdleHeartbeat > 0
 }
 
 // Message returns the pull request for the remainder or, if that has expired, the status for its client.
