@@ -94,15 +94,18 @@ func TestIndependentRequestsOfOneConnectionShareCommits(t *testing.T) {
 		app.createDurable("PLAIN", "")
 		app.createDurable("KEYED", `,"metadata":{"trellis.order_by":"subject"}`)
 		app.createDurable("OVERFLOW", `,"priority_policy":"overflow","priority_groups":["g"]`)
+		app.createDurable("RANKED", `,"priority_policy":"prioritized","priority_groups":["g"]`)
 		follower := connect(t, c.except(app.server.Name)[0], "app")
 		const next = "$JS.API.CONSUMER.MSG.NEXT.S."
 		for _, test := range []struct {
 			from          *client
-			subject, body string // # stands for two digits that differ between the requests
+			subject, body string // # stands for two digits that differ between the requests, and @ for one
 		}{
 			{app, next + "PLAIN", `{"batch":1,"no_wait":true}`},
 			{app, next + "KEYED", ""},
 			{app, next + "OVERFLOW", `{"batch":1,"group":"g","min_pending":10}`},
+			{app, next + "RANKED", `{"batch":1,"group":"g","priority":@}`},
+			{app, next + "PLAIN", `{"batch":1000000,"max_bytes":100}`},
 			{app, "S.more", ""},
 			{app, "$JS.API.CONSUMER.INFO.S.PLAIN", ""},
 			{app, "$JS.API.STREAM.MSG.GET.S", `{"seq":1#}`},
@@ -113,7 +116,7 @@ func TestIndependentRequestsOfOneConnectionShareCommits(t *testing.T) {
 			stopWriter := repeatCall(t, func(int) error { return app.nc.Publish("S.more", nil) })
 			time.Sleep(2 * replicaRoundTrip)
 			took := concurrently(t, requests, func(i int) error {
-				number := strings.NewReplacer("#", fmt.Sprintf("%02d", i)).Replace
+				number := strings.NewReplacer("#", fmt.Sprintf("%02d", i), "@", fmt.Sprint(i%3)).Replace
 				m, err := test.from.nc.Request(number(test.subject), []byte(number(test.body)), testcluster.Patience)
 				if err == nil && (m.Header.Get("Status") != "" || strings.Contains(string(m.Data), `"error"`)) {
 					return fmt.Errorf("%s: %v %s", test.subject, m.Header, m.Data)
@@ -194,6 +197,24 @@ func TestPipelinedRemovalsOfTheSameMessageKeepTheirOrder(t *testing.T) {
 			if got := string(app.next(responses[i]).Data); !strings.Contains(got, step.want) {
 				t.Errorf("%+v: got %s", step, got)
 			}
+		}
+	})
+}
+
+func TestPullThatOutlivesAStepDownMissesNoHeartbeat(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		_, app := startDistant(t, 0)
+		consumer, err := app.CreateConsumer(app.ctx, "S", jetstream.ConsumerConfig{Durable: "C"})
+		check(t, err)
+		heartbeat := jetstream.FetchHeartbeat(2500 * time.Millisecond)
+		batch, err := consumer.Fetch(1, jetstream.FetchMaxWait(6*time.Second), heartbeat)
+		check(t, err)
+		time.Sleep(1500 * time.Millisecond)
+		app.must("STREAM.LEADER.STEPDOWN.S", "", nil)
+		time.Sleep(3600 * time.Millisecond)
+		check(t, app.nc.Publish("S.1", nil))
+		if m := <-batch.Messages(); m == nil {
+			t.Errorf("the pull has ended without the message: %v", batch.Error())
 		}
 	})
 }

@@ -3,7 +3,7 @@ package delivery
 import "github.com/trellismq/trellis/plugins/jetstream/api"
 
 // The requests that one connection pipelines get what they would get one by one. In a replicated stream each read waits
-// for a commit, so they share a read wherever that gives the same result.
+// for a commit, so they share a read wherever that gives the same result. Only their priorities may reorder them.
 
 // AdmitPipelined queues a request behind the last admitted one, for which no messages have been read yet. It returns
 // false if the outcome depends on that read. The caller must then do it, and use Admit. It keeps inbox.
@@ -12,15 +12,20 @@ func (p *Pull) AdmitPipelined(options api.PullRequest, inbox []byte, paused bool
 		return false
 	}
 	r := newRequest(options, inbox, now)
-	r.predecessor = p.lastAdmitted
-	r.catchUps = p.catchUps
+	if r.Priority == p.lastAdmitted.Priority {
+		r.predecessor = p.lastAdmitted
+		r.catchUps = p.catchUps
+	}
 	p.admit(r, now)
 	return true
 }
 
 func (p *Pull) canShareRead(r *api.PullRequest) bool {
 	last := p.lastAdmitted
-	if last == nil || !last.queued || !samePriority(r, &last.PullRequest) {
+	if last == nil || !last.queued || !sameEligibility(r, &last.PullRequest) {
+		return false
+	}
+	if r.Priority != last.Priority && !p.hasMessagesForAll(r) {
 		return false
 	}
 	mayBeRejected := p.queue.length >= p.config.MaxWaiting || p.checkLimits(r) != ""
@@ -31,9 +36,15 @@ func (p *Pull) canShareRead(r *api.PullRequest) bool {
 	return !r.NoWait || p.readDecidesNoWait(r)
 }
 
-func samePriority(a, b *api.PullRequest) bool {
+func sameEligibility(a, b *api.PullRequest) bool {
 	sameThresholds := a.MinPending == b.MinPending && a.MinAckPending == b.MinAckPending
-	return a.ID == b.ID && a.Priority == b.Priority && sameThresholds
+	return a.ID == b.ID && sameThresholds
+}
+
+// hasMessagesForAll reports whether the backlog fills r and all waiting requests, in whichever order they are served.
+func (p *Pull) hasMessagesForAll(r *api.PullRequest) bool {
+	state := p.consumer.State()
+	return state.Remaining+uint64(state.Queued) >= uint64(p.queue.messages)+uint64(r.Batch)
 }
 
 // readDecidesNoWait reports whether a no_wait request needs no status on arrival: either there are messages for it, or
