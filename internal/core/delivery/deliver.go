@@ -10,9 +10,10 @@ import (
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if e.hold != nil {
-		e = s.obeyHold(e, m)
+		var deferred bool
+		e, deferred = s.obeyHold(e, m)
 		if e == nil {
-			return true
+			return deferred
 		}
 	}
 	if e.leaderless != nil && len(m.Reply) == 0 {

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // Clients and leaf nodes wait for the end of a hold. A service must not, because the handover may need it, so its
@@ -15,15 +16,19 @@ import (
 // maxDeferredBytes bounds the messages of services in one hold.
 const maxDeferredBytes = 8 << 20
 
-// obeyHold returns the entry with which to deliver a message on a held subject, or nil if the hold has taken it.
-func (s *Source) obeyHold(e *matchEntry, m *Message) *matchEntry {
-	if s.mayDefer(e, m) {
-		if e.hold.deferred.add(s.account, m) {
-			return nil
-		}
-		return e.rebuiltCopy(s)
+// obeyHold returns the entry with which to deliver a message on a held subject, or nil if that is deferred or refused.
+// A request that finds the queue full is refused, because it would overtake the deferred ones.
+func (s *Source) obeyHold(e *matchEntry, m *Message) (next *matchEntry, deferred bool) {
+	if !s.mayDefer(e, m) {
+		return s.awaitRelease(e), false
 	}
-	return s.awaitRelease(e)
+	if e.hold.deferred.add(s.account, m) {
+		return nil, true
+	}
+	if len(m.Reply) > 0 && !e.hold.deferred.isClosed() {
+		return nil, false
+	}
+	return e.rebuiltCopy(s), false
 }
 
 // awaitRelease waits while the subject of e is held, if the source can. It returns the entry with which to deliver.
@@ -53,13 +58,13 @@ func (h *hold) covers(name []byte) bool {
 	return slices.ContainsFunc(h.patterns, func(pattern string) bool { return subject.Matches(pattern, name) })
 }
 
-// mayDefer reports whether m is a service's message that would not be resent, and that any service may send.
+// mayDefer reports whether m is a service's message or request for the stream that any service may send.
 func (s *Source) mayDefer(e *matchEntry, m *Message) bool {
 	if s.kind != KindService || s.own == nil || s.reachesServices != nil {
 		return false
 	}
 	echoes := slices.ContainsFunc(e.plain, func(d destination) bool { return d.sub.target == s.own })
-	standsAlone := len(m.Reply) == 0 && s.split == nil
+	standsAlone := m.kind != verdict.GetResponse && !m.expectsAck() && s.split == nil
 	imported := e.scope != nil || len(e.services) > 0
 	isProtocol := reserved.Request.Covers(e.subject) || isReplySubject(e.subject) || peerproto.IsAck(e.subject)
 	return standsAlone && !echoes && !imported && !isProtocol
@@ -86,9 +91,16 @@ func (q *deferredMessages) add(a *Account, m *Message) bool {
 	if q.closed || q.bytes >= maxDeferredBytes {
 		return false
 	}
-	q.messages = append(q.messages, deferredMessage{a, BuildMessage(nil, a.name, m.Subject, nil, m.Header(), m.Body())})
-	q.bytes += len(m.Subject) + len(m.Payload) + overhead
+	kept := BuildMessage(nil, a.name, m.Subject, m.Reply, m.Header(), m.Body())
+	q.messages = append(q.messages, deferredMessage{a, kept})
+	q.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload) + overhead
 	return true
+}
+
+func (q *deferredMessages) isClosed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.closed
 }
 
 // take empties the queue, or closes it if it is empty.
