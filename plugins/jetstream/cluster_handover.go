@@ -15,6 +15,9 @@ import (
 // handOverTimeout bounds each wait for a successor.
 const handOverTimeout = 2 * time.Second
 
+// candidateTimeout is how long a candidate for the leadership may take to answer before others are preferred.
+const candidateTimeout = 500 * time.Millisecond
+
 // LameDuck passes the leadership of all replicated streams to other servers, now and whenever this server is elected
 // again. It does nothing on a single server.
 func (js *JetStream) LameDuck() {
@@ -81,7 +84,7 @@ func (c *cluster) writableMembers(a *meta.Assignment) (writable []string) {
 }
 
 // successor chooses the next leader. It prefers replicas that are current, that stay, and whose stores have room,
-// and then those that are not being drained.
+// then those that answer, and then those that are not being drained.
 func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, error) {
 	members, best := l.membersWithRoom(r), make(map[string]bool)
 	var voters []string
@@ -105,6 +108,18 @@ func (l *localCopy) successor(r *replica.Replica, p api.Placement) (string, erro
 	}
 	drained := l.drained.get(l.env.Clock.Now())
 	suitable = prefer(suitable, func(server string) bool { return best[server] })
+	suitable = l.preferAnswering(r, suitable)
 	suitable = prefer(suitable, func(server string) bool { return server != drained })
 	return suitable[rand.IntN(len(suitable))], nil
+}
+
+// preferAnswering leaves out candidates that have frozen too recently to count as down, unless none answers.
+func (l *localCopy) preferAnswering(r *replica.Replica, candidates []string) []string {
+	if len(candidates) == 1 {
+		return candidates
+	}
+	ctx, cancel := context.WithTimeout(l.cluster.js.ctx, candidateTimeout)
+	defer cancel()
+	answering := r.Group().Answering(ctx, candidates)
+	return prefer(candidates, func(server string) bool { return slices.Contains(answering, server) })
 }

@@ -77,7 +77,7 @@ func (l *localCopy) transferFor(ctx context.Context, r *replica.Replica, success
 	if s == nil || successor == l.cluster.name {
 		return l.transferGroup(ctx, r, successor)
 	}
-	if err := r.Group().CheckTransfer(successor); err != nil { // before any client has to wait
+	if err := r.Group().CheckTransfer(ctx, successor); err != nil { // before any client has to wait
 		return err
 	}
 	finish := l.interrupt(ctx, s, consumer)
@@ -132,6 +132,7 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, consumer string) (
 		l.awaitLeader(s.js.ctx)
 		release()
 		s.dispatcher().FlushPeers(s.js.ctx) // the relay needs the successor's interest
+		s.flushHubs()
 		relay.Forward()
 	}
 }
@@ -179,6 +180,14 @@ func (l *localCopy) awaitLeader(ctx context.Context) {
 }
 
 func (s *stream) dispatcher() *delivery.Dispatcher { return s.Broker.Sessions().Dispatcher() }
+
+// flushHubs waits for the acknowledgements that a hub has sent to this server alone, before it learnt that the others
+// want them. Only the relay takes those to the successor.
+func (s *stream) flushHubs() {
+	if account := s.dispatcher().ActiveAccount(s.Account); account != nil {
+		account.FlushHubs(s.js.ctx)
+	}
+}
 
 // holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
 func (s *stream) holdMessages() (release func()) {

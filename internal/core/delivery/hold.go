@@ -93,6 +93,7 @@ func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest) error {
 
 // runHold ends a hold when it is released or has expired.
 func (d *Dispatcher) runHold(id string, h *hold) {
+	d.pingPeers() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
 	for renewed := true; renewed; {
 		renewed = h.awaitRenewal(d)
 	}

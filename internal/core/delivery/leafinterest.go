@@ -48,6 +48,7 @@ type heldKey struct {
 // LeafAnnouncer sends interest on a leaf node connection.
 type LeafAnnouncer interface {
 	InterestWatcher
+	Flusher
 	// AfterRoundTrip has the goroutine that reads the connection call done once the other side has processed the
 	// interest so far. It must not block.
 	AfterRoundTrip(done func())

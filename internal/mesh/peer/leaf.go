@@ -2,6 +2,7 @@ package peer
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -97,6 +98,8 @@ func (n *leafAnnouncer) InterestChanged(changes []delivery.Interest) {
 
 // AfterRoundTrip implements [delivery.LeafAnnouncer].
 func (n *leafAnnouncer) AfterRoundTrip(done func()) { n.conn.pingThen(done) }
+
+func (n *leafAnnouncer) Flush() (await func(context.Context)) { return n.conn.Flush() }
 
 // RefreshImports applies the current stream imports of the account to the interest of a leaf node.
 func (c *Conn) RefreshImports() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -69,14 +70,42 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 	return nil
 }
 
-// CheckTransfer returns the error with which a Transfer to another server would fail at once.
-func (g *Group) CheckTransfer(server string) error {
+// CheckTransfer returns the error with which a Transfer to another server would fail at once, or an error if the
+// successor does not answer a probe.
+func (g *Group) CheckTransfer(ctx context.Context, server string) error {
 	p := g.currentProposer()
 	if p == nil {
 		return ErrNotLeader
 	}
-	_, err := g.successor(p.instance, server)
-	return err
+	to, err := g.successor(p.instance, server)
+	if err != nil {
+		return err
+	}
+	if len(g.Answering(ctx, []string{to.Server})) == 0 {
+		return fmt.Errorf("%s does not answer: %w", to.Server, ErrNoPeer)
+	}
+	if g.currentProposer() != p {
+		return ErrNotLeader
+	}
+	return nil
+}
+
+// Answering probes the replicas on some other servers, and returns the servers that answer before ctx ends.
+func (g *Group) Answering(ctx context.Context, servers []string) (answering []string) {
+	answers := make([]*frame, len(servers))
+	var probes sync.WaitGroup
+	for i, server := range servers {
+		probes.Go(func() {
+			answers[i] = g.ask(ctx, g.disk.Load(), Member{Server: server}, &frame{kind: kindProbe}, callTicks)
+		})
+	}
+	probes.Wait()
+	for i, answer := range answers {
+		if answer != nil && answer.outcome == delivered {
+			answering = append(answering, servers[i])
+		}
+	}
+	return answering
 }
 
 // successor chooses the current voter on a server. For "" it prefers wanted servers, and spreads groups over them.
