@@ -21,7 +21,7 @@ accounts {
 	C { users: [ { user: c, password: c } ] }
 	$SYS { users: [ { user: s, password: s } ] }
 }`)
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("a:a")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("a:a")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

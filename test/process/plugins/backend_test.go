@@ -160,7 +160,7 @@ func TestBackendSwapped(t *testing.T) {
 			t.Helper()
 			s := d.Start("-c server.conf",
 				d.Replace("default: main", "default: "+store+"\n"+settings), d.Replace("main {", fileStore+" {"))
-			js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+			js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -69,7 +69,7 @@ func streamInProcess(t *testing.T) (*server.Server, jetstream.JetStream, jetstre
 	s := server.Start(t, server.Options{Config: fmt.Sprintf(`
 		jetstream { store_dir: "state" }
 		storage { main: { process: %q, args: [plugin, serve, storage/memory] } }`, server.Binary(t))})
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	must(t, err)
 	config := jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}, Metadata: map[string]string{"trellis.store": "main"}}
 	stream, err := js.CreateStream(t.Context(), config)

@@ -28,7 +28,7 @@ func TestModuleOfAStoreIsExchanged(t *testing.T) {
 	s := server.Start(t, server.Options{Dir: dir, Config: fmt.Sprintf(`
 		admin_socket: "admin", http: "127.0.0.1:-1", jetstream { store_dir: "state" }
 		storage { main: { wasm: %q, limits: { timeout: "1m" }, grants: { files: %q }, config: { dir: "." } } }`, path, t.TempDir())})
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	must(t, err)
 	stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}})
 	must(t, err)

@@ -24,7 +24,7 @@ func TestStoreIsKilled(t *testing.T) {
 		storage { main: { process: %q, args: [file], config: { dir: "data" } } }`, program(t))})
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute) // each restart can take seconds
 	defer cancel()
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestStoreIsExchanged(t *testing.T) {
 		storage { main: { process: %q, args: [file], config: { dir: "data" } } }`, program(t))})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func TestStoreIsNotExchanged(t *testing.T) {
 	s := startScripted(t, dir)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

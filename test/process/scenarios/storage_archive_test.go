@@ -45,7 +45,7 @@ func (s *site) start() { s.startWith(archiving) }
 
 func (s *site) startWith(config string) {
 	s.Server = server.Start(s.t, server.Options{Dir: s.dir, File: "server.conf", Config: config})
-	js, err := jetstream.New(natsgo.Connect(s.t, s.URL("a:a")))
+	js, err := jetstream.New(natsgo.Connect(s.t, s.URL("a:a")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	s.must(js, err)
 	s.js = js
 }

@@ -23,7 +23,7 @@ type streamServer struct {
 func startStreamServer(t *testing.T, o server.Options) *streamServer {
 	t.Helper()
 	s := server.Start(t, o)
-	js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

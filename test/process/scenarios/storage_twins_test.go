@@ -21,7 +21,7 @@ func TestRestoredStreamWithTakenName(t *testing.T) {
 	}
 	start := func() (*server.Server, jetstream.JetStream) {
 		s := server.Start(t, server.Options{Dir: dir, File: "server.conf", Config: "store_dir: state, jetstream: enabled\n"})
-		js, err := jetstream.New(natsgo.Connect(t, s.URL("")))
+		js, err := jetstream.New(natsgo.Connect(t, s.URL("")), jetstream.WithDefaultTimeout(natsgo.Patience))
 		must(js, err)
 		return s, js
 	}

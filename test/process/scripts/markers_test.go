@@ -34,7 +34,7 @@ func startGuarded(t *testing.T, script, transforms string) *guarded {
 	t.Cleanup(cancel)
 	g.ctx = ctx
 	var err error
-	g.js, err = jetstream.New(g.nc)
+	g.js, err = jetstream.New(g.nc, jetstream.WithDefaultTimeout(natsgo.Patience))
 	must(t, err)
 	g.kv, err = g.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b", History: 9})
 	must(t, err)
@@ -299,7 +299,8 @@ func TestKeyIsDeletedThroughAPrefixedImport(t *testing.T) {
 			driver: schema, config: { schema: { type: object } } }]`})
 	ctx, cancel := context.WithTimeout(t.Context(), server.Patience)
 	defer cancel()
-	js, err := jetstream.New(natsgo.Connect(t, s.URL(""), nats.UserInfo("a", "p")))
+	js, err := jetstream.New(natsgo.Connect(t, s.URL(""), nats.UserInfo("a", "p")),
+		jetstream.WithDefaultTimeout(natsgo.Patience))
 	must(t, err)
 	_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "b"})
 	must(t, err)

@@ -18,7 +18,7 @@ import (
 // library is the API of the client library, with a time in which all is done.
 func library(t *testing.T, c *client) (context.Context, jetstream.JetStream) {
 	t.Helper()
-	js, err := jetstream.New(c.Conn)
+	js, err := jetstream.New(c.Conn, jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func connectConsumer(t *testing.T, s *server.Server, credentials string) consume
 	ctx, cancel := context.WithTimeout(t.Context(), 2*natsgo.Patience)
 	t.Cleanup(cancel)
 	nc := natsgo.Connect(t, s.URL(credentials))
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(natsgo.Patience))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	sdk "github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 )
@@ -169,9 +170,9 @@ func newSite(t *testing.T, owner, reader *nats.Conn) *site {
 	t.Cleanup(cancel)
 	s := &site{T: t, ctx: ctx, replicas: 1, name: strings.NewReplacer("/", "_", " ", "_").Replace(t.Name())}
 	var err error
-	s.owner, err = jetstream.New(owner)
+	s.owner, err = jetstream.New(owner, jetstream.WithDefaultTimeout(natsgo.Patience))
 	s.must(err)
-	s.reader, err = jetstream.New(reader)
+	s.reader, err = jetstream.New(reader, jetstream.WithDefaultTimeout(natsgo.Patience))
 	s.must(err)
 	return s
 }
