@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -39,6 +40,9 @@ func asksForStoredMessages(name []byte) bool {
 // rejectLeafRequest answers a rejected request of a leaf node connection. It sends nothing if the other side has a
 // receiver of its own, whose response the rejection could overtake.
 func (p *Publisher) rejectLeafRequest(name, reply []byte, detail string) {
+	if _, _, isCopy := mqttcopy.CutStream(name); isCopy { // publishCopy has the stream answer it
+		return
+	}
 	s := &p.source
 	awaited := p.FindReplySubscription(reply) != nil && !peerproto.IsAck(reply)
 	if !awaited || !s.own.headers.Load() || !s.leaf.Gate.MaySend(reply, "") || s.hasReceiverBehindLeaf(name) {
