@@ -2,7 +2,6 @@ package delivery
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/trellismq/trellis/core/sublist"
 )
@@ -34,11 +33,10 @@ func (a *Account) hasReceiver(name string, interested func(*sublist.List[*Subscr
 	return false
 }
 
-var matchResults = sync.Pool{New: func() any { return new(sublist.Result[*Subscription]) }}
-
 func hasSpecificInterest(interest *sublist.List[*Subscription], name string) bool {
-	found := matchResults.Get().(*sublist.Result[*Subscription])
-	defer matchResults.Put(found)
+	lookup := interestLookups.Get().(*interestLookup)
+	defer interestLookups.Put(lookup)
+	found := &lookup.result
 	defer found.Reset()
 	interest.Match(name, found)
 	return anySubscription(found, func(sub *Subscription) bool {

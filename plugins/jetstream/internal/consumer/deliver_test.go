@@ -8,13 +8,18 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
 )
 
+// subscribed is a consumer whose clients all listen.
+type subscribed struct{ delivery.Consumer }
+
+func (subscribed) HasSpecificInterest([]byte) bool { return true }
+
 func TestInactivityStartsWhenAWaitEnds(t *testing.T) {
 	t.Parallel()
 	const now = int64(time.Minute)
 	config := &api.ConsumerConfig{InactiveThreshold: time.Hour, MaxWaiting: 1}
 	var out delivery.Outbox
 	out.Open()
-	expired := delivery.NewPull(nil, &out, 0)
+	expired := delivery.NewPull(subscribed{}, &out, 0)
 	expired.Configure(config)
 	expired.Admit(api.PullRequest{Batch: 1, Expires: time.Minute}, []byte("a"), false, 0)
 	expired.Tick(now)
