@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const (
@@ -35,6 +37,10 @@ func Test(t *testing.T, f func(*testing.T)) {
 	t.Helper()
 	t.Setenv("TRELLIS_TEST_VIRTUAL", "1") // makes package testing refuse t.Parallel, here and in every parent
 	defer debug.SetGCPercent(debug.SetGCPercent(gcPercent))
+	// The timers of a bubble share one context of the race detector, which crashes if two threads use it at once. See
+	// https://go.dev/issue/78156. The detector finds races by their missing synchronization, also on one thread.
+	threads := testsize.ForRace(runtime.GOMAXPROCS(0), 1)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(threads))
 	EmptyPools()
 	defer EmptyPools()
 	defer current.Store(nil)
