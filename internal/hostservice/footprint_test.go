@@ -11,7 +11,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/footprint"
 )
 
-// tableSizes are numbers of keys before and after a map grows.
+// tableSizes are the numbers of keys of a nearly full map and of a half-empty one.
 var tableSizes = []int{800, 1000}
 
 //nolint:paralleltest // it measures the heap
