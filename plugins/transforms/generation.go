@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -19,6 +20,8 @@ type generation struct {
 	transformer transform.Transformer
 	verdicts    verdictCounters
 	history     history
+	// renamedUnexpectedly is set once the driver has changed a subject that it was taken to keep.
+	renamedUnexpectedly atomic.Bool
 }
 
 // open opens a driver. The caller owns one reference to the result.

@@ -1,6 +1,7 @@
 package transforms
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -9,7 +10,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// sourceLister is a compiled-in transformer whose settings say which subjects it may change.
+// sourceLister is a transformer whose settings say which subjects it may change.
 type sourceLister interface{ Sources() []string }
 
 // inspectedScript is the driver of a script. All scripts declare that they write subjects, so their code is consulted.
@@ -40,13 +41,10 @@ func (s *stage) Renames(account string) pipeline.Renames {
 
 // findRenames computes the result of Renames for the accounts that the transform covers.
 func (s *stage) findRenames() pipeline.Renames {
-	if !s.selectsLeafs() || !s.writesSubjects() {
+	if !s.selectsLeafs() {
 		return pipeline.Renames{}
 	}
-	sources := []string{">"}
-	if lister, ok := s.transformer.(sourceLister); ok {
-		sources = lister.Sources()
-	}
+	sources := s.renameSources()
 	script, isScript := asScript(s.driver)
 	renames := pipeline.Renames{Random: isScript && script.DrawsRandom()}
 	for _, selected := range s.config.Subjects {
@@ -71,13 +69,63 @@ func (s *stage) selectsLeafs() bool {
 		slices.Contains(kinds, string(auth.LeafnodeWS))
 }
 
-// writesSubjects reports whether the driver may set a subject. The option emit says so for a script that computes the
-// name of the property.
-func (s *stage) writesSubjects() bool {
-	if script, ok := asScript(s.driver); ok {
-		return script.SetsSubject() || len(s.config.Emit) > 0
+// renameSources returns the patterns of the subjects that the driver may change. The option emit overrides the
+// inspection of a script.
+func (s *stage) renameSources() []string {
+	script, isScript := asScript(s.driver)
+	lister, isLister := s.transformer.(sourceLister)
+	switch {
+	case s.description.Writes&transform.Subject == 0:
+		return nil
+	case s.renamedUnexpectedly.Load():
+	case isScript && !script.SetsSubject() && len(s.config.Emit) == 0:
+		return nil
+	case isLister:
+		return lister.Sources()
 	}
-	return s.description.Writes&transform.Subject != 0
+	return []string{">"}
+}
+
+// needsRenameCheck reports whether renameSources can be too narrow. A script can redefine what its inspection relies
+// on, and a process can come back as another version.
+func (s *stage) needsRenameCheck() bool {
+	_, isScript := asScript(s.driver)
+	_, isProcess := s.transformer.(restartable)
+	narrowed := s.description.Writes&transform.Subject != 0 && !slices.Contains(s.renameSources(), ">")
+	return (isScript || isProcess) && narrowed && s.selectsLeafs()
+}
+
+// checkRenames announces all of the transform's subjects to leaf nodes once it renames one that is not announced.
+func (s *stage) checkRenames(batch *transform.Batch, answer *transform.Answer) {
+	for i := range min(answer.Answered(), len(batch.Messages)) {
+		name := batch.Messages[i].Subject
+		if !isRenamed(answer, i, name) || matchesAny(s.renames.Sources, name) {
+			continue
+		}
+		reported := s.renamedUnexpectedly.Swap(true)
+		if !reported {
+			s.host.log.Warn("Unexpected rename: leaf nodes are asked for the transform's subjects only from now on; " +
+				"if it is a script, give it the option emit")
+			go s.host.owner.rebuild() // Close holds the owner's lock while it waits for this call
+		}
+		return
+	}
+}
+
+// isRenamed reports whether a result for message i has another subject than name.
+func isRenamed(answer *transform.Answer, i int, name []byte) bool {
+	var r transform.Result
+	for j := range answer.Alternatives(i) {
+		answer.Read(i, j, &r)
+		for n := range r.Messages {
+			m := transform.Message{Subject: name}
+			r.Alter(n, &m)
+			if !bytes.Equal(m.Subject, name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // emitsOtherThan reports whether the transform is allowed to give a message that matches pattern another subject.

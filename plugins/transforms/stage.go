@@ -29,6 +29,8 @@ type stage struct {
 	timeout    time.Duration // limit for one call
 	markers    bool          // it gets only markers; see ForMarkers
 	renames    pipeline.Renames
+	// checksRenames is set if results are compared with renames.
+	checksRenames bool
 
 	// These are set for a tenant's transform.
 	neighbours   neighbours
@@ -75,6 +77,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		}
 		if hook == transform.OnPublish {
 			s.renames = s.findRenames()
+			s.checksRenames = s.needsRenameCheck()
 		}
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
@@ -123,6 +126,9 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	defer s.Release()
 	err := s.evaluateMetered(ctx, batch, answer)
 	s.countVerdicts(answer, pipeline.Handled(answer, len(batch.Messages)))
+	if s.checksRenames && !s.markers {
+		s.checkRenames(batch, answer)
+	}
 	if s.history.due.Load() && !s.markers {
 		s.history.record(batch, answer)
 	}

@@ -15,14 +15,15 @@ type inspectedDriver struct {
 }
 
 func inspect(driver transform.Driver, code []byte) inspectedDriver {
+	namesSubject := bytes.Contains(code, []byte("subject")) && setsSubject(string(code))
 	return inspectedDriver{
 		Driver:      driver,
-		setsSubject: bytes.Contains(code, []byte("subject")) && setsSubject(string(code)),
+		setsSubject: namesSubject || !hasKnownResults(string(code)),
 		drawsRandom: bytes.Count(code, []byte("Math.random")) > bytes.Count(code, []byte("Math.random().toString(")),
 	}
 }
 
-// SetsSubject reports whether the code may set a property "subject" by that name.
+// SetsSubject reports whether the code may set a property "subject", or return an object with unknown properties.
 func (d inspectedDriver) SetsSubject() bool { return d.setsSubject }
 
 // DrawsRandom reports whether the code uses Math.random for more than the text of an identifier.

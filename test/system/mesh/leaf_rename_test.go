@@ -133,6 +133,8 @@ func TestOnlyTransformsThatMayRenameAttractTraffic(t *testing.T) {
 		{"a script that renames", onPublish(script(`({subject: "up.b"})`)), "up.*"},
 		{"a script that reads the subject", onPublish(script(`({text: m.subject})`)), ""},
 		{"a script with emit", onPublish(script(`m.json()`) + `, emit: "up.*"`), "up.*"},
+		{"a script with a computed result", onPublish(script(`m.json()`)), "up.*"},
+		{"a script that masks", onPublish(script(`({json: {...m.json(), card: "***"}})`)), ""},
 		{"an optional script", onPublish(script(`({text: ""})`) + ", required: false"), ""},
 	}
 	vnet.Test(t, func(t *testing.T) {
