@@ -26,6 +26,7 @@ var errClosed = errors.New("the driver is closed")
 type supervisor struct {
 	endpoint endpoint
 	opening  *opening
+	opened   *pluginpb.Opened // the response to the first Open
 	timing   timing
 	log      *slog.Logger
 	cancel   context.CancelFunc
@@ -55,6 +56,7 @@ func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *s
 	if err != nil {
 		return nil, err
 	}
+	s.opened = first.opened
 	s.setState(artefact.Running, first, nil)
 	ctx, s.cancel = context.WithCancel(context.Background())
 	go s.keep(ctx, first)

@@ -2,8 +2,10 @@ package process
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -61,6 +64,22 @@ type transformer struct {
 	mu    sync.Mutex // guards all below
 	of    *session   // the session of the lanes
 	lanes [lanes]*lane
+}
+
+// Sources returns the patterns of the subjects that the plugin may change with its settings.
+func (t *transformer) Sources() []string { return renameSources(t.opened.GetOpening()) }
+
+// renameSources reads the patterns in a transform's response to Open. Without a valid list, it may rename any subject.
+func renameSources(opening []byte) []string {
+	var stated struct {
+		Renames []string `json:"renames"`
+	}
+	err := json.Unmarshal(opening, &stated)
+	invalid := func(pattern string) bool { return !subject.ValidSubscription(pattern) }
+	if err != nil || stated.Renames == nil || slices.ContainsFunc(stated.Renames, invalid) {
+		return []string{">"}
+	}
+	return stated.Renames
 }
 
 // questions pools the buffers of request frames.

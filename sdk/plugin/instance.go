@@ -2,6 +2,7 @@ package plugin
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -61,6 +62,9 @@ func (i *instance) open(
 		if err == nil {
 			i.transformer, err = d.Transform.Open(ctx, settings, i.host)
 		}
+		if err == nil {
+			opened.Opening = transformOpening(i.transformer)
+		}
 	case request.GetContract() == proto.Storage && d.Storage != nil:
 		settings, err = readSettings(d.Storage.Describe().Options, request, opened)
 		if err == nil {
@@ -72,6 +76,20 @@ func (i *instance) open(
 		err = fmt.Errorf("%s: %w", request.GetContract(), errNotServed)
 	}
 	return opened, err
+}
+
+// sourceLister is a transformer whose settings say which subjects it may change.
+type sourceLister interface{ Sources() []string }
+
+// transformOpening returns Opened.Opening for a transformer.
+func transformOpening(t transform.Transformer) []byte {
+	lister, ok := t.(sourceLister)
+	if !ok {
+		return nil
+	}
+	sources := append([]string{}, lister.Sources()...)               // null would stand for all subjects
+	text, _ := json.Marshal(map[string][]string{"renames": sources}) // strings always encode
+	return text
 }
 
 // readSettings checks the request's settings against the driver's table, and adds any errors to opened.

@@ -622,7 +622,8 @@ type Opened struct {
 	Failure  *Failure `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
 	// The errors in the settings, in addition to failure.
 	Complaints []*Complaint `protobuf:"bytes,3,rep,name=complaints,proto3" json:"complaints,omitempty"`
-	// Stores only: a frame with the result of opening, or the storage error.
+	// Stores: a frame with the result of opening, or the storage error.
+	// Transforms, optional: JSON such as {"renames": ["old.>"]}, with the only subjects that these settings can change.
 	Opening       []byte `protobuf:"bytes,4,opt,name=opening,proto3" json:"opening,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
