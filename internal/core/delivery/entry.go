@@ -83,8 +83,8 @@ type matchEntry struct {
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 	watchesCopies      bool // egress transforms may select a message by its origins
 
-	hasEntryServer bool // the hub chooses one server of this leaf cluster for each message
-	randomRename   bool // the source is a leaf node connection, and stage renames its messages at random
+	hasEntryServer bool         // the hub chooses one server of this leaf cluster for each message
+	randomRename   randomSource // how stage draws the subjects of a leaf node connection's messages
 
 	delegation delegation // the subjects in such a request need authorization
 }

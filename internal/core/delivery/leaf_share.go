@@ -57,20 +57,18 @@ type arrival struct {
 	random randomSource
 }
 
-// randomSource says what draws the subject of a message at random. A mapping takes precedence over a transform.
+// randomSource says what draws the subject of a message at random. A later value takes precedence.
 type randomSource uint8
 
 const (
-	randomNone randomSource = iota
-	randomTransform
-	randomMapping
+	randomNone      randomSource = iota
+	randomTransform              // it may draw, but may also keep this subject every time
+	randomMapping                // a weighted mapping, or a transform whose weights for this subject act as one
 )
 
 // noteTransform records whether the publish transform of e renames at random.
 func (a *arrival) noteTransform(e *matchEntry) {
-	if e.randomRename && a.random == randomNone {
-		a.random = randomTransform
-	}
+	a.random = max(a.random, e.randomRename)
 }
 
 // assignShare applies the mapping of e to a message from a leaf node connection, and sets the message's share and
@@ -182,14 +180,30 @@ func (s *Source) groupsOfKeptSubject(m *Message) (queues []byte) {
 	return bytes.TrimSuffix(queues, []byte{' '})
 }
 
-// renamesAtRandom reports whether the entry's publish transform may give equal messages different subjects.
-func (e *matchEntry) renamesAtRandom(s *Source) bool {
-	if e.rewrite != nil && !e.rewrite.isRandom() {
-		return false
+// randomSource returns how the entry's publish transform may give equal messages of a leaf node connection different
+// subjects.
+func (e *matchEntry) randomSource(s *Source) randomSource {
+	isCached := e.rewrite != nil
+	isFixed := isCached && !e.rewrite.isRandom()
+	if s.leaf == nil || isFixed {
+		return randomNone
 	}
 	renames := e.stage.Renames(s.account.name)
-	random := e.rewrite != nil || renames.Random
-	return random && len(renames.Sources) > 0
+	switch {
+	case len(renames.Sources) == 0:
+		return randomNone
+	case isCached && !e.rewrite.alwaysKeeps(e.subject):
+		return randomMapping
+	case isCached, renames.Random:
+		return randomTransform
+	}
+	return randomNone
+}
+
+// alwaysKeeps reports whether every outcome has a message on the subject name.
+func (rw *cachedRewrite) alwaysKeeps(name []byte) bool {
+	keeps := func(e *matchEntry) bool { return bytes.Equal(e.subject, name) }
+	return !slices.ContainsFunc(rw.outcomes, func(o outcome) bool { return !slices.ContainsFunc(o.entries, keeps) })
 }
 
 // isRandom reports whether two messages on one subject can have different results.

@@ -163,7 +163,7 @@ func (mt *matcher) remap(e *matchEntry, outcome int) *matchEntry {
 // that depends only on the subject is called now, and skipped if it changes nothing.
 func (e *matchEntry) findStage(s *Source) {
 	e.stage, e.rewrite, e.rewritten, e.transformsOriginal = nil, nil, nil, false
-	e.randomRename = false
+	e.randomRename = randomNone
 	if !s.stagesActive() || s.sender == nil {
 		return
 	}
@@ -187,7 +187,7 @@ func (e *matchEntry) findStage(s *Source) {
 			}
 		}
 		e.stage = stage
-		e.randomRename = s.leaf != nil && e.renamesAtRandom(s)
+		e.randomRename = e.randomSource(s)
 		return
 	}
 }
