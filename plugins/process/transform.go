@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -75,7 +76,10 @@ func renameSources(opening []byte) []string {
 		Renames []string `json:"renames"`
 	}
 	err := json.Unmarshal(opening, &stated)
-	invalid := func(pattern string) bool { return !subject.ValidSubscription(pattern) }
+	isBlankOrControl := func(r rune) bool { return r <= ' ' }
+	invalid := func(pattern string) bool {
+		return !subject.ValidSubscription(pattern) || strings.ContainsFunc(pattern, isBlankOrControl)
+	}
 	if err != nil || stated.Renames == nil || slices.ContainsFunc(stated.Renames, invalid) {
 		return []string{">"}
 	}
