@@ -56,3 +56,31 @@ func TestMixedLeafClusterRenamesOnceUnderNATSServer(t *testing.T) {
 	_, conns := startEdge(t, referenceBinary, tenantTransform(t), trellis, trellis, trellis)
 	expectRenamed(t, conns...)
 }
+
+func TestMixedHubServesAnAbandonedPullAlikeForAnyRenameOfAllSubjects(t *testing.T) {
+	t.Parallel()
+	const mapping = `mappings {">": ">"}`
+	const transform = `transforms: [{name: r, on: publish, subjects: ">", driver: rule
+		config {rules: [{when: "subject == 'old'", subject: "'new'"}]}}]`
+	for name, spoke := range map[string]struct{ program, config string }{
+		"mapping of nats-server": {referenceBinary, mapping},
+		"mapping":                {server.Binary(t), mapping},
+		"transform":              {server.Binary(t), transform},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hub, address := startHub(t, referenceBinary, "jetstream { store_dir: js }", "")
+			far := startSpoke(t, spoke.program, spoke.config, "nats://"+address, "")
+			nc := natsgo.Connect(t, hub.URL(""))
+			expectBothWays(t, nc, natsgo.Connect(t, far.URL("")))
+			awaitResponse(t, nc, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`, `"created"`)
+			awaitResponse(t, nc, "$JS.API.CONSUMER.CREATE.S.C",
+				`{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}`, `"created"`)
+			if err := nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", nats.NewInbox(), []byte("1")); err != nil {
+				t.Fatal(err)
+			}
+			natsgo.Publish(t, nc, "S", "job")
+			awaitResponse(t, nc, "$JS.API.CONSUMER.INFO.S.C", "", `"num_ack_pending":1`)
+		})
+	}
+}

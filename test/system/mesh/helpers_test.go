@@ -19,7 +19,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/wire"
 )
 
-func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: tableDriver{}}) }
+func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: servedDriver()}) }
 
 const (
 	// quiet leaves out the system account, so that a connection carries only what the test causes.

@@ -32,6 +32,7 @@ type edgeCluster struct {
 	t       *testing.T
 	network *testcluster.Cluster
 	hub     *member
+	address string     // of the hub, for leaf nodes
 	nc      *nats.Conn // on the hub
 	servers []*domainServer
 	apps    []*nats.Conn // one on each of the servers
@@ -41,6 +42,7 @@ func startEdgeCluster(t *testing.T, withJetStream bool) *edgeCluster {
 	e := &edgeCluster{t: t, network: network(t, nil)}
 	hub, address := addHub(e.network, "", "")
 	e.hub, e.nc, e.servers = hub, hub.Connect(), reserveDomain(t, e.network, "EDGE", 3)
+	e.address = address
 	for _, s := range e.servers {
 		s.Settings.Config = edgeAccounts + leafBlock("", "", remote(address, "account: APP"))
 		if withJetStream {

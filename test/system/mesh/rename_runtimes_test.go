@@ -11,8 +11,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/subject/mapping"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	deploy "github.com/trellismq/trellis/internal/deploy/client"
+	rules "github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -114,6 +116,17 @@ func scriptOption(t *testing.T, source string) string {
 func asProcess(t *testing.T, s *system) string {
 	return fmt.Sprintf(`process: %q, timeout: "30s", config {table: '{%s}'}`,
 		must(os.Executable())(t), renameTable(s, "%q: %q"))
+}
+
+// servedDriver returns the driver that the test binary serves as a plugin, by its last argument.
+func servedDriver() transform.Driver {
+	switch os.Args[len(os.Args)-1] {
+	case "rule":
+		return rules.Driver{}
+	case "mapping":
+		return mapping.Driver{}
+	}
+	return tableDriver{}
 }
 
 // tableDriver looks up the subject of every message in a table. The test binary serves it as a plugin.

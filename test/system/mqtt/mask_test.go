@@ -67,6 +67,20 @@ func TestFilterOnIngestTakesNoMessageFromAQoS1Subscriber(t *testing.T) {
 	})
 }
 
+func TestStartWarnsOfAFilterWhoseDroppedMessagesReachTheDisk(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		for hook, qos := range map[string]byte{"ingest": 1, "publish": 2} {
+			filter := `{ name: f, driver: rule, subjects: a, config: {rules: [{drop: true}]}, on: ` + hook + ` }`
+			s, addr := startWithTransforms(t, filter, "")
+			dir := s.Node().Options().JetStream.StoreDir
+			Open(t, addr, 5, Connect{}).Publish(retainedAt(qos, "a", plainOrder))
+			s.Stop()
+			equal(t, hook+": warnings", s.Log.Count("keep the original"), 1)
+			equal(t, hook+": the original is on the disk", onDisk(t, dir, cardNumber), true)
+		}
+	})
+}
+
 func TestRateLimitOnIngestDoesNotCountCopies(t *testing.T) {
 	vnet.Test(t, testRateLimitOnIngestDoesNotCountCopies)
 }
