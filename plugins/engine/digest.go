@@ -1,11 +1,11 @@
 package engine
 
 import (
+	"bufio"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"hash"
 )
 
 // Digest returns a hash of the stream's stored state: settings, index, metadata and stored consumers. A stream that
@@ -14,7 +14,8 @@ import (
 func (s *Stream) Digest() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d := digest{sha256.New()}
+	hash := sha256.New()
+	d := digest{bufio.NewWriter(hash)}
 	settings := s.settings
 	settings.Store = "" // each replica has its own
 	d.json(s.name, s.created.UnixNano(), settings, s.config, s.state, s.sourceOffsets)
@@ -40,14 +41,15 @@ func (s *Stream) Digest() string {
 			d.bytes(c.acks.Peek())
 		}
 	}
-	return hex.EncodeToString(d.Sum(nil))
+	_ = d.Flush() // a hash never fails
+	return hex.EncodeToString(hash.Sum(nil))
 }
 
-type digest struct{ hash.Hash }
+type digest struct{ *bufio.Writer }
 
 func (d digest) uints(values ...uint64) {
 	for _, v := range values {
-		_, _ = d.Write(binary.LittleEndian.AppendUint64(nil, v)) // a hash never fails
+		_, _ = d.Write(binary.LittleEndian.AppendUint64(d.AvailableBuffer(), v)) // a hash never fails
 	}
 }
 

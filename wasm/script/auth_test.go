@@ -25,7 +25,8 @@ func loadAuth(tb testing.TB, path, beside string) *artefact.Plugin {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	p, err := Runtime{}.Load(tb.Context(), &artefact.Artefact{Name: "auth/door", Location: path, Settings: settings})
+	a := &artefact.Artefact{Name: "auth/door", Location: path, Settings: settings, Cache: codeCache(tb)}
+	p, err := Runtime{}.Load(tb.Context(), a)
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func tryOpenIn(ctx context.Context, tb testing.TB, path, beside, config string) 
 	if err != nil {
 		tb.Fatal(err)
 	}
-	p, err := Runtime{}.Load(ctx, &artefact.Artefact{Location: path, Settings: settings})
+	p, err := Runtime{}.Load(ctx, &artefact.Artefact{Location: path, Settings: settings, Cache: codeCache(tb)})
 	if err != nil {
 		return nil, err
 	}
@@ -144,4 +144,13 @@ func expectFailure(tb testing.TB, got, cause string) {
 	if !strings.HasPrefix(got, "failed") || !strings.Contains(got, cause) {
 		tb.Errorf("got %.300q, want a failure with %q", got, cause)
 	}
+}
+
+// codeCache returns the folder that keeps the compiled interpreter between test processes.
+func codeCache(tb testing.TB) string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return tb.TempDir()
+	}
+	return filepath.Join(dir, "trellis-test")
 }

@@ -35,7 +35,7 @@ func TestSignaturesAreFoundHoweverARegistryListsThem(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)
 	registry := w.startRegistry("")
-	w.run("cosign generate-key-pair").succeeds()
+	w.writeKeyPair("cosign")
 	b := w.startBroker(`keys: ["cosign.pub"]`)
 	p := w.push("redact.wasm oci://$REGISTRY/redact:1")
 	w.run("cosign sign --key cosign.key" + offline + p.Pinned).succeeds()
@@ -74,8 +74,8 @@ func TestATrustedSignatureIsFoundAmongMany(t *testing.T) {
 	t.Parallel()
 	w, b := startSigning(t)
 	const blob = offline + "--bundle %[1]s.json --key %[1]s.key redact.wasm\n"
-	w.run("cosign generate-key-pair --output-key-prefix other\n" +
-		fmt.Sprintf("cosign sign-blob"+blob, "cosign") + fmt.Sprintf("cosign sign-blob"+blob, "other")).succeeds()
+	w.writeKeyPair("other")
+	w.run(fmt.Sprintf("cosign sign-blob"+blob, "cosign") + fmt.Sprintf("cosign sign-blob"+blob, "other")).succeeds()
 	others := strings.Repeat(" --signature other.json", 70)
 	w.run(deployRedact + "redact redact.wasm" + others).fails("none of the trusted keys")
 	w.expectSigned(b, deployRedact, "redact", "redact.wasm --signature cosign.json"+others)

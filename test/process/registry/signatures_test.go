@@ -2,18 +2,40 @@ package registry
 
 import (
 	"strings"
+	"sync"
 	"testing"
 )
 
 // offline keeps cosign from using a transparency log or any other service.
 const offline = " --yes --use-signing-config=false --tlog-upload=false "
 
+// keyFiles has the key pairs that cosign has generated, by file name. Tests share them, because each costs a scrypt.
+var keyFiles = struct {
+	sync.Mutex
+	content map[string]string
+}{content: map[string]string{}}
+
+// writeKeyPair writes the files NAME.key and NAME.pub.
+func (w *workspace) writeKeyPair(name string) {
+	w.t.Helper()
+	keyFiles.Lock()
+	defer keyFiles.Unlock()
+	private, public := name+".key", name+".pub"
+	if keyFiles.content[public] == "" {
+		w.run("cosign generate-key-pair --output-key-prefix " + name).succeeds()
+		keyFiles.content[private] = w.read(private)
+		keyFiles.content[public] = w.read(public)
+	}
+	w.write(private, keyFiles.content[private])
+	w.write(public, keyFiles.content[public])
+}
+
 // startSigning starts a registry and a server that trusts only cosign.pub.
 func startSigning(t *testing.T) (*workspace, *broker) {
 	t.Helper()
 	w := newWorkspace(t)
 	w.startRegistry("")
-	w.run("cosign generate-key-pair").succeeds()
+	w.writeKeyPair("cosign")
 	return w, w.startBroker(`keys: ["cosign.pub"]`)
 }
 
@@ -65,7 +87,8 @@ func TestServerChecksSignaturesFromARegistry(t *testing.T) {
 	w.write("scan.json", `{"passed": false}`)
 	w.run("cosign attest --key cosign.key --predicate scan.json" + offline + untrusted.Pinned).succeeds()
 	w.run(deployStamp + "oci://$REGISTRY/untrusted:1").fails("not signed")
-	w.run("cosign generate-key-pair --output-key-prefix other; cosign sign --key other.key" + offline +
+	w.writeKeyPair("other")
+	w.run("cosign sign --key other.key" + offline +
 		untrusted.Pinned).succeeds()
 	w.run(deployStamp + "oci://$REGISTRY/untrusted:1").fails("none of the trusted keys")
 	if version := b.expect(order, order).Header.Get("Version"); version != "" {

@@ -1,0 +1,12 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/ballast"
+)
+
+func TestMain(m *testing.M) {
+	ballast.Keep()
+	m.Run()
+}
