@@ -1,6 +1,7 @@
 package streamhost
 
 import (
+	"encoding/json"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
@@ -16,7 +17,39 @@ const StreamingRescueVerb = "STREAMING.RESCUE"
 
 // RescueRequest asks only for a report unless Apply is set.
 type RescueRequest struct {
-	Apply bool `json:"apply"`
+	Apply bool
+	// Account and Stream, if set, limit the request to one stream of JetStream, and Meta to the meta group. A server of
+	// a release without these limits changes nothing: it reports all groups, and none as done.
+	Account, Stream string
+	Meta            bool
+}
+
+// Limited reports whether the request is for one group.
+func (r RescueRequest) Limited() bool { return r.Meta || r.Account != "" || r.Stream != "" }
+
+// encodedRescue keeps "apply" false in a limited request, since an earlier release would apply it to every group.
+type encodedRescue struct {
+	Apply    bool   `json:"apply"`
+	ApplyOne bool   `json:"apply_one,omitempty"`
+	Account  string `json:"account,omitempty"`
+	Stream   string `json:"stream,omitempty"`
+	Meta     bool   `json:"meta,omitempty"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (r RescueRequest) MarshalJSON() ([]byte, error) {
+	return json.Marshal(encodedRescue{r.Apply && !r.Limited(), r.Apply && r.Limited(), r.Account, r.Stream, r.Meta})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *RescueRequest) UnmarshalJSON(data []byte) error {
+	var e encodedRescue
+	if err := json.Unmarshal(data, &e); err != nil {
+		return err
+	}
+	*r = RescueRequest{Account: e.Account, Stream: e.Stream, Meta: e.Meta}
+	r.Apply = e.Apply || (e.ApplyOne && r.Limited())
+	return nil
 }
 
 // RescueTimeout is a little below the time for which the command waits.

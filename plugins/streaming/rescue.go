@@ -12,6 +12,9 @@ func (s *service) rescue(request streamhost.RescueRequest) (any, error) {
 	if server == nil {
 		return nil, errors.New("the server does not run NATS Streaming")
 	}
+	if request.Limited() {
+		return nil, errors.New("a rescue of NATS Streaming cannot be limited to one group")
+	}
 	ctx, cancel := context.WithTimeout(s.Context, streamhost.RescueTimeout)
 	defer cancel()
 	return server.Rescue(ctx, request.Apply)

@@ -291,6 +291,9 @@ func (s *replicationService) rescue(request streamhost.RescueRequest) (any, erro
 	}
 	ctx, cancel := context.WithTimeout(s.Context, streamhost.RescueTimeout)
 	defer cancel()
+	if request.Limited() {
+		return r.Meta.RescueOne(ctx, request.Account, request.Stream, request.Apply)
+	}
 	return r.Meta.Rescue(ctx, request.Apply)
 }
 

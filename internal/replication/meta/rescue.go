@@ -29,6 +29,8 @@ type Rescue struct {
 	Offline []string `json:"offline,omitempty"`
 	Done    bool     `json:"done,omitempty"`
 	Error   string   `json:"error,omitempty"`
+	// Loss is what the rescue gives up, such as "messages after 1500".
+	Loss string `json:"loss,omitempty"`
 	// Warnings name what is lost besides the changes that only the offline servers had.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -125,9 +127,39 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) ([]Rescue, error) {
 			return found, err
 		}
 	}
-	var streams []Surveyed
+	return append(found, RescueLost(ctx, groupsOf(c.All(), survey), restart)...), nil
+}
+
+// RescueOne is Rescue for one stream, or for the meta group if account and stream are empty. It returns nothing if that
+// group can elect a leader.
+func (c *Cluster) RescueOne(ctx context.Context, account, stream string, apply bool) ([]Rescue, error) {
+	survey, err := c.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var restart Restarter
+	if apply {
+		restart = c.restart
+	}
+	metaGroup := []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}
+	if account == "" && stream == "" {
+		return RescueLost(ctx, metaGroup, restart), nil
+	}
+	// A server that has started without a meta leader has not opened its replicas, so the survey may miss the best one.
+	if len(RescueLost(ctx, metaGroup, nil)) > 0 {
+		return nil, fmt.Errorf("%w: start its servers or rescue it first", ErrNoLeader)
+	}
+	a := c.Lookup(account, stream)
+	if a == nil {
+		return nil, fmt.Errorf("account %q has no stream %q", account, stream)
+	}
+	return RescueLost(ctx, groupsOf([]*Assignment{a}, survey), restart), nil
+}
+
+// groupsOf returns the groups of those streams that have one, ordered by name.
+func groupsOf(assignments []*Assignment, survey map[ID][]consensus.ReplicaState) (streams []Surveyed) {
 	setAside := func(r consensus.ReplicaState) bool { return r.SetAside }
-	for _, a := range c.All() {
+	for _, a := range assignments {
 		if !a.Deleted && (a.Replicated() || slices.ContainsFunc(survey[a.ID], setAside)) {
 			streams = append(streams, Surveyed{a.ID, a.Account, a.Name, replicasOf(a, survey)})
 		}
@@ -135,7 +167,7 @@ func (c *Cluster) Rescue(ctx context.Context, apply bool) ([]Rescue, error) {
 	slices.SortFunc(streams, func(a, b Surveyed) int {
 		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream))
 	})
-	return append(found, RescueLost(ctx, streams, restart)...), nil
+	return streams
 }
 
 // replicasOf returns the replicas in a survey that are on the holders of a stream.
