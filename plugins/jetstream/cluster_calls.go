@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/transport"
 )
@@ -17,16 +18,18 @@ const (
 
 // calls are the calls between the JetStream servers.
 type calls struct {
-	request *transport.Method[*forwardedRequest, forwardedResponse]
-	list    *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
-	usage   *transport.Method[*string, serverUsage]
-	stopped *transport.Method[*meta.ID, bool]
+	request    *transport.Method[*forwardedRequest, forwardedResponse]
+	list       *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
+	usage      *transport.Method[*string, serverUsage]
+	stopped    *transport.Method[*meta.ID, bool]
+	holdAtHubs *transport.Method[*delivery.HoldRequest, struct{}]
 }
 
 func (c *cluster) newCalls() calls {
 	return calls{
 		request: newCall(c, "js.request", c.execute), list: newCall(c, "js.list", c.describeStreams),
 		usage: newCall(c, "js.usage", c.accountUsage), stopped: newCall(c, "js.stopped", c.awaitStopped),
+		holdAtHubs: newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 	}
 }
 
@@ -55,6 +58,7 @@ func (c *cluster) serveCalls() {
 	c.calls.list.Serve()
 	c.calls.usage.Serve()
 	c.calls.stopped.Serve()
+	c.calls.holdAtHubs.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
 	c.Transport.OnNotify(methodStepDown, c.receiveStepDown)
 	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
@@ -65,6 +69,7 @@ func (c *cluster) stopCalls() {
 	c.calls.list.Stop()
 	c.calls.usage.Stop()
 	c.calls.stopped.Stop()
+	c.calls.holdAtHubs.Stop()
 	c.Transport.OnNotify(methodPulls, nil)
 	c.Transport.OnNotify(methodStepDown, nil)
 	c.Transport.OnNotify(methodMirrorCurrent, nil)

@@ -18,7 +18,8 @@ import (
 
 // A planned change of leader has four steps:
 //
-//  1. All servers hold the stream's publishes, pull requests and acknowledgements.
+//  1. All servers hold the stream's publishes, pull requests and acknowledgements. The hubs of a leaf cluster go
+//     first, because a held leaf node connection would keep their last messages from the leader.
 //  2. The leader withdraws its interest, which stops servers that know no holds, and stores what is in flight.
 //  3. The Raft group transfers the leadership.
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
@@ -28,8 +29,6 @@ const (
 	maxDrain, maxDrainStall = 10 * time.Second, 2 * time.Second
 	// drainPoll is the polling interval of those waits.
 	drainPoll = 2 * time.Millisecond
-	// settleTime is left to publishers that had chosen the receivers of a message just before the hold.
-	settleTime = 20 * time.Millisecond
 	// maxDrainRounds ends step 2 although messages keep arriving from sources that are not held.
 	maxDrainRounds = 3
 )
@@ -80,7 +79,7 @@ func (l *localCopy) transferFor(ctx context.Context, r *replica.Replica, success
 	if err := r.Group().CheckTransfer(ctx, successor); err != nil { // before any client has to wait
 		return err
 	}
-	finish := l.interrupt(ctx, s, consumer)
+	finish := l.interrupt(ctx, s, successor, consumer)
 	defer finish()
 	if err := l.transferGroup(ctx, r, successor); err != nil {
 		return err
@@ -107,7 +106,7 @@ func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
 	if err := l.transfers.begin(ctx); err != nil {
 		return func() {}
 	}
-	finish := l.interrupt(ctx, s, "")
+	finish := l.interrupt(ctx, s, l.cluster.name, "")
 	return func() {
 		go func() { // LameDuck, and so Close, waits for it
 			defer l.transfers.end()
@@ -117,8 +116,13 @@ func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
 }
 
 // interrupt takes steps 1 and 2, and returns step 4. The pull requests of the named consumer are not forwarded.
-func (l *localCopy) interrupt(ctx context.Context, s *stream, consumer string) (finish func()) {
-	release := s.holdMessages()
+func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consumer string) (finish func()) {
+	releaseHubs := l.holdHubs(ctx, s, successor)
+	releaseCluster := s.holdMessages()
+	release := func() {
+		releaseCluster()
+		releaseHubs()
+	}
 	restoreInterest := s.drain(ctx)
 	relay, err := s.consumers.StartRelay()
 	if err != nil { // the broker or the account is gone
@@ -191,27 +195,28 @@ func (s *stream) flushHubs() {
 
 // holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
 func (s *stream) holdMessages() (release func()) {
-	send := func(r delivery.HoldRequest) {
-		err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
-		if err != nil {
-			s.Log.Debug("Failed to send a request to hold messages", "error", err)
-		}
-	}
 	request := delivery.HoldRequest{
 		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
 	}
-	send(request)
+	s.sendHold(request)
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
 		for wait.SleepOn(ctx, s.Clock, delivery.HoldRenewal) {
-			send(request)
+			s.sendHold(request)
 		}
 	})
 	return func() {
 		cancel()
 		renewals.Wait()
-		send(delivery.HoldRequest{ID: request.ID, Release: true})
+		s.sendHold(delivery.HoldRequest{ID: request.ID, Release: true})
+	}
+}
+
+func (s *stream) sendHold(r delivery.HoldRequest) {
+	err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
+	if err != nil {
+		s.Log.Debug("Failed to send a request to hold messages", "error", err)
 	}
 }
 
@@ -229,7 +234,7 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	restoreInterest = account.Withdraw((*delivery.Target)(target), subjects)
 	for range maxDrainRounds {
 		before, _ := target.Sent()
-		wait.SleepOn(ctx, s.Clock, settleTime)
+		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)
 		d.FlushPeers(ctx)
 		emptied := s.awaitZero(ctx, target.Pending, maxDrainStall)
 		if after, _ := target.Sent(); after == before || !emptied {

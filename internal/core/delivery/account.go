@@ -35,6 +35,8 @@ type Account struct {
 
 	loggedKept                       atomic.Bool // a stored message was kept from a service
 	loggedLoop, loggedInvalidMapping atomic.Bool
+
+	deferralBudget holdBudget // of all its services; guarded by holdTable.mu
 }
 
 // Interest returns the account's subscriptions. Callers may match and observe, but not change the list.

@@ -202,7 +202,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.hold = nil
 	for _, sub := range found.Plain {
 		if sub.target.hold != nil {
-			e.hold = sub.target.hold
+			e.addHold(s, sub)
 		} else if e.reaches(s, sub) {
 			e.plain = append(e.plain, e.newDestination(s, sub))
 		}

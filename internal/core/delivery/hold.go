@@ -20,22 +20,41 @@ const (
 	holdLease   = 3 * time.Second
 )
 
+// HoldSettleTime is left to publishers that had chosen the receivers of a message just before a hold.
+const HoldSettleTime = 20 * time.Millisecond
+
 // HoldRequest starts, renews or releases a hold.
 type HoldRequest struct {
 	ID       string   `json:"id"`
 	Account  string   `json:"account,omitempty"`
 	Subjects []string `json:"subjects,omitempty"`
 	Release  bool     `json:"release,omitempty"`
+	// Leaf names the leaf cluster for which a hub holds the subjects. Except has those that it may not receive.
+	Leaf   string   `json:"leaf,omitempty"`
+	Except []string `json:"except,omitempty"`
 }
+
+// holdKind says whom a hold stops.
+type holdKind uint8
+
+const (
+	holdInCluster holdKind = iota // all publishers
+	holdForLeaf                   // the publishers of a hub, within their budgets; see HoldForLeaf
+	holdInterest                  // nobody: it only keeps up this server's interest at its hubs; see HoldAtHubs
+)
 
 // holdTable has the holds that have neither been released nor expired.
 type holdTable struct {
-	mu   sync.Mutex // guards byID
-	byID map[string]*hold
+	mu      sync.Mutex // guards the fields below
+	byID    map[string]*hold
+	started uint64 // number of holds so far
 }
 
 // hold is one request as this server applies it.
 type hold struct {
+	kind     holdKind
+	number   uint64    // in the order of their starts
+	leaf     *leafHold // nil unless kind is holdForLeaf
 	patterns []string
 	target   Target // of subs
 	subs     []*Subscription
@@ -47,8 +66,18 @@ type hold struct {
 
 // ApplyHold carries out a request. It does not block.
 func (d *Dispatcher) ApplyHold(r HoldRequest) error {
+	kind := holdInCluster
+	if r.Leaf != "" {
+		kind = holdForLeaf
+	}
+	_, err := d.applyHold(r, kind)
+	return err
+}
+
+// applyHold returns the hold that a request has started or renewed, if any.
+func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 	if r.ID == "" {
-		return errors.New("the hold has no ID")
+		return nil, errors.New("the hold has no ID")
 	}
 	a := d.ActiveAccount(r.Account) // an inactive one has no publishers
 	t := &d.holds
@@ -63,23 +92,28 @@ func (d *Dispatcher) ApplyHold(r HoldRequest) error {
 		case h.renewed <- struct{}{}:
 		default:
 		}
+		return h, nil
 	case a != nil && !r.Release:
-		return d.startHoldLocked(a, r)
+		return d.startHoldLocked(a, r, kind)
 	}
-	return nil
+	return nil, nil
 }
 
-func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest) error {
+func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest, kind holdKind) (*hold, error) {
+	d.holds.started++
 	h := &hold{
-		patterns: r.Subjects,
-		renewed:  make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
+		kind: kind, number: d.holds.started, patterns: r.Subjects,
+		renewed: make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
+	}
+	if kind == holdForLeaf {
+		h.leaf = newLeafHoldLocked(a, r, d.config.Clock.Now())
 	}
 	h.target = Target{kind: KindService, sweeper: &d.sweeper, hold: h}
 	for _, pattern := range r.Subjects {
-		sub := NewSubscription(&h.target, a, SubscriptionConfig{Subject: pattern})
+		sub := NewSubscription(&h.target, a, SubscriptionConfig{Subject: pattern, LocalOnly: kind == holdForLeaf})
 		if err := sub.Insert(); err != nil {
 			go h.end(d)
-			return fmt.Errorf("holding %.256q: %w", pattern, err)
+			return nil, fmt.Errorf("holding %.256q: %w", pattern, err)
 		}
 		h.subs = append(h.subs, sub)
 	}
@@ -88,20 +122,33 @@ func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest) error {
 	}
 	d.holds.byID[r.ID] = h
 	go d.runHold(r.ID, h)
-	return nil
+	return h, nil
 }
 
 // runHold ends a hold when it is released or has expired.
 func (d *Dispatcher) runHold(id string, h *hold) {
 	d.pingPeers() // the silence of a frozen server counts from now, so the flush below does not wait for it anew
-	for renewed := true; renewed; {
-		renewed = h.awaitRenewal(d)
-	}
+	h.awaitReleaseOrExpiry(d)
 	d.holds.mu.Lock()
-	delete(d.holds.byID, id)
+	if d.holds.byID[id] == h { // two servers of a leaf cluster request and release the same ID
+		delete(d.holds.byID, id)
+	}
+	if h.kind == holdForLeaf && h.deferred.wasUsed() {
+		h.leaf.account.deferralBudget.spend(h.leaf.start, d.config.Clock.Now())
+	}
 	d.holds.mu.Unlock()
 	d.FlushPeers(d.ctx) // the new leader's subscriptions come on another connection than the release
 	h.end(d)
+}
+
+func (h *hold) awaitReleaseOrExpiry(d *Dispatcher) {
+	if h.kind != holdInCluster {
+		awaitFor(d.config.Clock, maxLeafHold, h.released, d.ctx.Done())
+		return
+	}
+	for renewed := true; renewed; {
+		renewed = h.awaitRenewal(d)
+	}
 }
 
 func (h *hold) awaitRenewal(d *Dispatcher) bool {

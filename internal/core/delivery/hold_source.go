@@ -16,6 +16,16 @@ import (
 // maxDeferredBytes bounds the messages of services in one hold.
 const maxDeferredBytes = 8 << 20
 
+// addHold records the hold of a matching subscription, if it stops the source. The oldest hold takes precedence, so
+// that a later one does not divide the deferred messages between two queues.
+func (e *matchEntry) addHold(s *Source, sub *Subscription) {
+	h := sub.target.hold
+	stops := h.kind == holdInCluster || h.kind == holdForLeaf && h.leaf.stops(s, sub, e.subject)
+	if stops && (e.hold == nil || h.number < e.hold.number) {
+		e.hold = h
+	}
+}
+
 // obeyHold returns the entry with which to deliver a message on a held subject, or nil if that is deferred or refused.
 // A request that finds the queue full is refused, because it would overtake the deferred ones.
 func (s *Source) obeyHold(e *matchEntry, m *Message) (next *matchEntry, deferred bool) {
@@ -36,10 +46,14 @@ func (s *Source) awaitRelease(e *matchEntry) *matchEntry {
 	for e.hold != nil && s.mayAwait(e.hold) {
 		s.output.endRun()
 		s.output.writeStaged()
+		start := s.dispatcher.config.Clock.Now()
 		select {
 		case <-e.hold.ended:
 		case <-(*inboxWaiter)(&s.output).Done():
 			return e
+		}
+		if e.hold.kind == holdForLeaf {
+			s.holdBudget.spend(start, s.dispatcher.config.Clock.Now())
 		}
 		e = e.rebuiltCopy(s)
 	}
@@ -101,6 +115,12 @@ func (q *deferredMessages) isClosed() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.closed
+}
+
+func (q *deferredMessages) wasUsed() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.bytes > 0
 }
 
 // take empties the queue, or closes it if it is empty.

@@ -35,6 +35,8 @@ type LeafLink struct {
 	// EntryGroup is set if Spoke is and this server has a cluster; see [EntryGroup].
 	EntryGroup string
 	Gate       LeafGate
+	// Hub is set if Spoke is and the other side takes requests to hold messages.
+	Hub Hub
 }
 
 // LeafGate holds the permissions of a leaf node connection. Its answers must not change.

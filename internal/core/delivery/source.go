@@ -57,6 +57,7 @@ type Source struct {
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
 	leaderWait leaderWait
+	holdBudget holdBudget
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
 

@@ -85,6 +85,7 @@ type Extensions struct {
 	Splits     bool `json:"splits,omitempty"`      // see package split
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
+	Holds  bool `json:"holds,omitempty"` // see LeafHold
 }
 
 // Deployed says that a server runs deployed transforms.

@@ -15,6 +15,17 @@ type LeafInfo struct {
 	TrueDomain *string `json:"trellis_domain,omitempty"`
 	// Extended grants LeafConnect.Extend.
 	Extended bool `json:"trellis_extended,omitempty"`
+	// Hold is the only content of an INFO that has it.
+	Hold *LeafHold `json:"trellis_hold,omitempty"`
+}
+
+// LeafHold asks a hub to hold the messages on some subjects, or to release them. The hub answers a request to hold with
+// the same ID, after the messages that were published before.
+type LeafHold struct {
+	ID       string   `json:"id"`
+	Subjects []string `json:"subjects,omitempty"`
+	Release  bool     `json:"release,omitempty"`
+	Error    string   `json:"error,omitempty"` // why the hub refuses
 }
 
 // Line returns the INFO line.

@@ -63,6 +63,8 @@ type link struct {
 
 	publisher atomic.Pointer[transform.Identity] // nil until a transform reads it
 
+	holds holdState
+
 	limitsMu  sync.Mutex       // keeps the announcements of limits in the order of their changes
 	announced peerproto.Limits // guarded by limitsMu
 }
@@ -138,6 +140,9 @@ func (l *link) establish(b *binding, accepted func()) {
 	b.remote.Headers = b.remote.Headers && o.Headers
 	if b.Spoke && o.Clustered {
 		b.EntryGroup = entryGroup(l.ownCluster, b)
+	}
+	if b.Spoke && b.remote.Extensions.Holds {
+		b.Hub = l
 	}
 	m.mu.Lock()
 	b.loopSubject = m.loopSubjectLocked(l.ownCluster, name)
@@ -216,6 +221,8 @@ func (l *link) Info(document []byte) {
 	switch {
 	case err != nil:
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("invalid INFO: %v", err))
+	case info.Hold != nil && l.state.Load() != nil:
+		l.receiveHold(info.Hold)
 	case info.Limits.Valid() && l.state.Load() != nil:
 		l.conn.SetPeerLimits(info.Limits)
 	case l.dialer != nil:

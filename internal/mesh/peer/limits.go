@@ -23,6 +23,9 @@ func (l *Limits) Announced() peerproto.Limits {
 	return peerproto.Limits{Payload: l.MaxPayload, Message: l.MaxPayload + l.Allowance, Line: l.MaxControlLine}
 }
 
+// PeerLimits returns the limits of the other side of an established connection.
+func (c *Conn) PeerLimits() peerproto.Limits { return c.target.Peer().Limits() }
+
 // SetPeerLimits replaces the limits of the other side of an established connection. It ignores invalid ones. Call it
 // from Role.Info.
 func (c *Conn) SetPeerLimits(l peerproto.Limits) {

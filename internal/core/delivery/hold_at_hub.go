@@ -1,0 +1,120 @@
+package delivery
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// A hub sends its own copy of a message to each server of a leaf cluster, and a stream stores its leader's copy. So the
+// leader can change safely only while no copy is on its way. This file is the leaf cluster's side of that pause, and
+// hold_for_leaf.go is the hub's.
+
+// Hub is a leaf node connection to a server that takes requests to hold messages.
+type Hub interface {
+	// Hold sends a request. await, which must be called, returns nil once the hub's earlier messages have been read.
+	Hold(id string, subjects []string) (await func(context.Context) error)
+	Release(id string)
+}
+
+// HasHub reports whether a [Hub] can send messages to the account, directly or through a stream import.
+func (a *Account) HasHub() bool {
+	fromHub := func(stream streamImport) bool { return len(stream.exporter.hubs()) > 0 }
+	return len(a.hubs()) > 0 || slices.ContainsFunc(a.imports.Load().streams, fromHub)
+}
+
+func (a *Account) hubs() (hubs []Hub) {
+	a.leafs.mu.Lock()
+	defer a.leafs.mu.Unlock()
+	for _, w := range a.leafs.watchers {
+		if hub := w.source.leaf.Hub; hub != nil {
+			hubs = append(hubs, hub)
+		}
+	}
+	return hubs
+}
+
+// HoldAtHubs asks this server's hubs to hold the messages that would arrive on the subjects, and waits until they do.
+// They then also know of its interest in the subjects. ApplyHold releases the hold.
+func (d *Dispatcher) HoldAtHubs(ctx context.Context, r HoldRequest) error {
+	h, err := d.applyHold(r, holdInterest)
+	if h == nil {
+		return err
+	}
+	var answers []func(context.Context) error
+	for a, patterns := range h.patternsByAccount() {
+		for _, hub := range a.hubs() {
+			answers = append(answers, hub.Hold(r.ID, a.withRenamed(patterns)))
+			go func() {
+				<-h.ended
+				hub.Release(r.ID)
+			}()
+		}
+	}
+	for _, await := range answers {
+		err = errors.Join(err, await(ctx))
+	}
+	return err
+}
+
+// patternsByAccount returns the subjects of the hold in its own account, and in those from which that imports them.
+func (h *hold) patternsByAccount() map[*Account][]string {
+	patterns := make(map[*Account][]string)
+	for _, own := range h.subs {
+		for _, sub := range append(own.wantedShadows(), own) {
+			patterns[sub.account] = append(patterns[sub.account], sub.subject)
+		}
+	}
+	return patterns
+}
+
+// withRenamed returns the patterns, and those that the account's mappings and publish transforms may rename to them.
+func (a *Account) withRenamed(patterns []string) []string {
+	all := slices.Clone(patterns)
+	rules := a.Mappings()
+	for _, source := range rules.Sources() {
+		for _, choice := range rules.Find([]byte(source)) {
+			switch t := choice.Transform; {
+			case t == nil:
+			case t.Source() != source: // "a.*" hides the destinations of "a.>"
+				all = append(all, source)
+			default:
+				all = append(all, mappedTo(patterns, source, t.Destination())...)
+			}
+		}
+	}
+	if p := a.leafs.pipeline.Load(); p != nil {
+		stages := p.At(transform.OnPublish)
+		for i := range stages {
+			all = append(all, stages[i].Renames(a.name).Sources...) // their results are unknown
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// computedTail matches the destination of a mapping from its first token that has a function or a reference.
+var computedTail = regexp.MustCompile(`[^.]*(\{\{|\$\d).*`)
+
+// mappedTo returns patterns that cover the subjects which a mapping renames to one of the given patterns. They are
+// exact if it only replaces a prefix, as the mappings of a JetStream domain do.
+func mappedTo(patterns []string, source, destination string) (sources []string) {
+	results := computedTail.ReplaceAllString(destination, ">")
+	oldPrefix, takesTail := strings.CutSuffix(source, ">")
+	newPrefix, keepsTail := strings.CutSuffix(destination, ">")
+	replacesPrefix := takesTail && keepsTail && results == destination
+	for _, pattern := range patterns {
+		switch both, overlaps := subject.Intersection(pattern, results); {
+		case overlaps && replacesPrefix:
+			sources = append(sources, oldPrefix+strings.TrimPrefix(both, newPrefix))
+		case overlaps:
+			return []string{source}
+		}
+	}
+	return sources
+}

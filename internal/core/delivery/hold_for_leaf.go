@@ -1,0 +1,126 @@
+package delivery
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+// All servers of a hub hold the messages for a stream that changes its leader in a leaf cluster. They do not trust the
+// leaf cluster, so such a hold cannot be renewed, and each publisher has a budget for its waits.
+
+const (
+	// maxLeafHold is when a hold for a leaf cluster ends by itself.
+	maxLeafHold = 5 * time.Second
+	// A wait is paid off after holdCost times its length. A publisher that owes maxHoldDebt is not held.
+	holdCost    = 5
+	maxHoldDebt = 15 * time.Second
+)
+
+// holdBudget limits the share of its time for which leaf clusters hold a publisher.
+type holdBudget struct {
+	countedTo, paidAt int64 // in Unix nanoseconds
+}
+
+func (b *holdBudget) allows(now time.Time) bool { return b.paidAt-now.UnixNano() < int64(maxHoldDebt) }
+
+// spend counts a wait, except for its overlap with the previous one. A step of the wall clock does not lengthen it.
+func (b *holdBudget) spend(start, end time.Time) {
+	now := end.UnixNano()
+	length := min(now-max(start.UnixNano(), b.countedTo), int64(maxLeafHold))
+	b.paidAt = max(b.paidAt, now-length) + holdCost*length
+	b.countedTo = now
+}
+
+// leafHold is what only a hold for a leaf cluster has. It is immutable.
+type leafHold struct {
+	account        *Account
+	cluster        string
+	except         []string
+	start          time.Time
+	defersServices bool
+}
+
+func newLeafHoldLocked(a *Account, r HoldRequest, now time.Time) *leafHold {
+	return &leafHold{
+		account: a, cluster: r.Leaf, except: r.Except, start: now, defersServices: a.deferralBudget.allows(now),
+	}
+}
+
+// stops reports whether the hold applies to a source's messages on a subject that its subscription sub matches.
+func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
+	if sub.shadowOf != nil {
+		name = sub.shadowOf.stream.AppendLocal(nil, name)
+	}
+	switch {
+	case slices.ContainsFunc(h.except, func(pattern string) bool { return subject.Matches(pattern, name) }):
+		return false
+	case s.leaf != nil && s.leaf.Cluster == h.cluster: // the release comes on this connection
+		return false
+	case s.leaf != nil && s.leaf.Spoke: // in an extended domain, the hold also reaches the servers that wait for it
+		return false
+	case s.sender == nil:
+		return h.defersServices
+	}
+	return s.holdBudget.allows(s.dispatcher.config.Clock.Now())
+}
+
+// HoldForLeaf starts a hold on all servers of this hub, or joins the one that another server of the leaf cluster has
+// started with the same ID. It does not block. ended is closed at the end of the hold.
+func (d *Dispatcher) HoldForLeaf(
+	link *LeafLink, id string, subjects, except []string,
+) (ended <-chan struct{}, err error) {
+	if d.IsSystem(link.Account.Account) {
+		return nil, errors.New("the system account cannot be held")
+	}
+	if link.Cluster == "" {
+		return nil, errors.New("the leaf node has no cluster name")
+	}
+	r := HoldRequest{
+		ID: link.holdID(id), Account: link.Account.name, Subjects: subjects, Leaf: link.Cluster, Except: except,
+	}
+	h, err := d.applyHold(r, holdForLeaf)
+	if h == nil {
+		return nil, cmp.Or(err, errors.New("the account has been removed"))
+	}
+	d.broadcastHold(r)
+	return h.ended, nil
+}
+
+// ReleaseForLeaf ends a hold of HoldForLeaf on all servers.
+func (d *Dispatcher) ReleaseForLeaf(link *LeafLink, id string) {
+	r := HoldRequest{ID: link.holdID(id), Release: true}
+	_ = d.ApplyHold(r) // fails only without an ID
+	d.broadcastHold(r)
+}
+
+// holdID keeps the IDs of different leaf clusters and accounts apart.
+func (l *LeafLink) holdID(id string) string {
+	return ShortHash(l.Cluster+" "+l.Account.name) + " " + id
+}
+
+func (d *Dispatcher) broadcastHold(r HoldRequest) {
+	system := d.config.Accounts.System()
+	if system == nil {
+		return
+	}
+	a := d.ActiveAccount(system.Name())
+	if a == nil {
+		return
+	}
+	body, _ := json.Marshal(r) // strings always encode
+	s := newServiceSource(d, a)
+	defer s.Close()
+	s.Publish(new(BuildMessage(nil, a.name, []byte(HoldSubject), nil, nil, body)))
+}
+
+// SettleHolds waits until the other servers have this one's holds, and their earlier messages have passed through here.
+func (d *Dispatcher) SettleHolds() {
+	d.FlushPeers(d.ctx)
+	awaitFor(d.config.Clock, HoldSettleTime, nil, d.ctx.Done())
+	d.FlushPeers(d.ctx)
+}
