@@ -46,7 +46,8 @@ func (s *stage) findRenames() pipeline.Renames {
 	}
 	sources := s.renameSources()
 	script, isScript := asScript(s.driver)
-	renames := pipeline.Renames{Random: isScript && script.DrawsRandom()}
+	scriptRenames := isScript && (script.SetsSubject() || s.renamedUnexpectedly.Load())
+	renames := pipeline.Renames{Random: scriptRenames && script.DrawsRandom()}
 	for _, selected := range s.config.Subjects {
 		for _, source := range sources {
 			pattern, overlap := subject.Intersection(selected, source)

@@ -62,8 +62,8 @@ type randomSource uint8
 
 const (
 	randomNone      randomSource = iota
-	randomTransform              // it may draw, but may also keep this subject every time
-	randomMapping                // a weighted mapping, or a transform whose weights for this subject act as one
+	randomTransform              // it draws, but every outcome keeps this subject
+	randomMapping                // a weighted mapping, or a transform whose weights or draws act as one
 )
 
 // noteTransform records whether the publish transform of e renames at random.
@@ -192,9 +192,9 @@ func (e *matchEntry) randomSource(s *Source) randomSource {
 	switch {
 	case len(renames.Sources) == 0:
 		return randomNone
-	case isCached && !e.rewrite.alwaysKeeps(e.subject):
+	case isCached && !e.rewrite.alwaysKeeps(e.subject), !isCached && renames.Random:
 		return randomMapping
-	case isCached, renames.Random:
+	case isCached:
 		return randomTransform
 	}
 	return randomNone

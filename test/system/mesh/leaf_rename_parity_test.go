@@ -88,12 +88,19 @@ func TestRenameOfAllSubjectsAnswersRequestsLikeAMapping(t *testing.T) {
 
 func TestWeightsServeAGroupOnBothSidesLikeAMapping(t *testing.T) {
 	const weights = `mappings {job.new: [{destination: job.new, weight: 50}, {destination: job.b, weight: 50}]}`
+	transforms := map[string]string{
+		"transform": `driver: mapping, config {` + weights + "}",
+		"script":    scriptOption(t, `export default () => { if (Math.random() < 0.5) return {subject: "job.b"} }`),
+	}
 	vnet.Test(t, func(t *testing.T) {
-		for _, name := range []string{"mapping", "transform"} {
+		for _, name := range []string{"mapping", "transform", "script"} {
 			t.Run(name, func(t *testing.T) {
+				if name == "script" {
+					testsize.ExtendedOnly(t) // compiling the interpreter takes seconds
+				}
 				e := startEdgeCluster(t, false)
-				if name == "transform" {
-					e.reloadWith(onPublish(`subjects: "job.*", driver: mapping, config {` + weights + "}"))
+				if name != "mapping" {
+					e.reloadWith(onPublish(`subjects: "job.*", ` + transforms[name]))
 				} else {
 					for _, s := range e.servers {
 						s.Settings.Config = strings.Replace(s.Settings.Config, "mappings {", weights[:len(weights)-1]+"\n", 1)
