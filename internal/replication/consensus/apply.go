@@ -58,7 +58,7 @@ func (g *Group) apply(in *instance, e *raft.Log) error {
 	g.mu.Lock()
 	at, p := g.position, g.proposer
 	g.mu.Unlock()
-	if at.incomplete {
+	if !at.state.May().Apply {
 		return ErrIncomplete
 	}
 	if e.Type == raft.LogConfiguration {
@@ -176,12 +176,12 @@ func (g *Group) beginEpoch(in *instance, e *raft.Log) error {
 		return err
 	}
 	g.mu.Lock()
-	whole := !g.position.incomplete
-	if whole {
+	may := g.position.state.May()
+	if may.Lead {
 		g.proposer = &proposer{instance: in, term: e.Term, leaderEpoch: e.Index}
 	}
 	g.mu.Unlock()
-	if whole {
+	if may.Write { // otherwise superviseProvisional tells the machine
 		g.machine.Lead()
 	}
 	return nil

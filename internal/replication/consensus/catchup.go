@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -33,40 +34,10 @@ type catchUp struct {
 
 // Resync reports that the machine's state is damaged or not loaded. The replica resigns if it leads, and catches up
 // from another one; until then it only votes. It may be called before Start and by the machine, but not in a done.
-func (g *Group) Resync() {
-	g.markIncomplete(true)
-}
+func (g *Group) Resync() { g.record(recovery.StepFailed) }
 
 // ReportUnloaded is Resync for a state that cannot be read now, but is not known to be wrong.
-func (g *Group) ReportUnloaded() {
-	g.changePosition(func(at *position) {
-		at.unloaded = at.unloaded || !at.incomplete
-		at.incomplete = true
-	})
-	g.Resync()
-}
-
-// markIncomplete makes the replica catch up.
-func (g *Group) markIncomplete(diverged bool) {
-	g.changePosition(func(at *position) {
-		at.incomplete = true
-		at.diverged = at.diverged || diverged
-	})
-	g.mu.Lock()
-	g.stale = true
-	g.mu.Unlock()
-	g.poke()
-}
-
-// changePosition changes the flags of the position, and queues a durable write of it.
-func (g *Group) changePosition(change func(*position)) {
-	g.mu.Lock()
-	d := g.disk.Load()
-	change(&g.position)
-	d.writer.enqueue(storage.Durable, []storage.Op{d.putPosition(&g.position)}, nil)
-	g.mu.Unlock()
-	d.writer.send()
-}
+func (g *Group) ReportUnloaded() { g.record(recovery.LoadFailed) }
 
 // handleSnapshot answers a leader whose log begins at f.index, and who has found no entry in common with this replica.
 func (in *instance) handleSnapshot(from Member, r request, f *frame) {
@@ -78,12 +49,12 @@ func (in *instance) handleSnapshot(from Member, r request, f *frame) {
 		if !in.hasRoomFor(r, f) {
 			return
 		}
-		if !at.incomplete && !reaches {
-			g.spawn(func() { g.markIncomplete(false) }) // the network's goroutine must not call the store
+		if !at.incomplete() && !reaches {
+			g.spawn(func() { g.record(recovery.FellBehind) }) // the network's goroutine must not call the store
 		}
 	}
 	answer := &frame{term: term, index: at.index, logTerm: at.term}
-	answer.success = f.term >= term && !at.incomplete && reaches
+	answer.success = f.term >= term && !at.incomplete() && reaches
 	in.disk.log.whenDurable(at.index, func() { in.answer(r, answer) }) // the leader takes it for a confirmation
 }
 
@@ -99,8 +70,8 @@ func (s *supervisor) superviseCatchUp() (needsTick bool) {
 		}
 	}
 	in, at := s.instance.Load(), s.currentPosition()
-	if !at.incomplete || in == nil || in.outOfRoom() || s.currentProposer() != nil || time.Now().Before(c.next) {
-		return at.incomplete
+	if !at.incomplete() || in == nil || in.outOfRoom() || s.currentProposer() != nil || time.Now().Before(c.next) {
+		return at.incomplete()
 	}
 	server := s.chooseSource(in)
 	restorable := s.canRestore(&at) && (in.leader() == Member{} || in.leader() == in.self)
@@ -108,8 +79,9 @@ func (s *supervisor) superviseCatchUp() (needsTick bool) {
 		return false
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	src := &source{group: s.Group, disk: in.disk, server: server, least: at.index, diverged: at.diverged, copying: true}
-	if first, _, _ := in.disk.log.extent(); at.diverged || at.partial {
+	diverged := at.state.Data.MayDiffer()
+	src := &source{group: s.Group, disk: in.disk, server: server, least: at.index, diverged: diverged, copying: true}
+	if first, _, _ := in.disk.log.extent(); diverged || at.partial() {
 		src.least = first - 1 // the machine has no state to go on from, so any copy will do that the log continues
 	}
 	result := make(chan error, 1)
@@ -119,7 +91,7 @@ func (s *supervisor) superviseCatchUp() (needsTick bool) {
 	restoreFirst := s.canRestore(&at) && !c.restored
 	s.tasks.Go(func() {
 		err := s.copyFrom(ctx, src, restoreFirst)
-		if now := s.currentPosition(); errors.Is(err, ErrNoPeer) && restorable && !now.partial {
+		if now := s.currentPosition(); errors.Is(err, ErrNoPeer) && restorable && !now.partial() {
 			if s.restore(ctx, src.disk) == nil { // otherwise the replica goes on waiting for a source
 				err = errRestored
 			}
@@ -168,7 +140,7 @@ func (g *Group) copyFrom(ctx context.Context, src *source, restoreFirst bool) er
 		}
 	}
 	g.applying.Lock() // for a Follow that still runs
-	g.changePosition(func(at *position) { at.partial = true })
+	g.record(recovery.CopyBegan)
 	g.applying.Unlock()
 	if err := src.disk.writer.writeAndWait(); err != nil {
 		return err
@@ -235,23 +207,11 @@ func (s *supervisor) endCatchUp(err error) {
 	if first, _, _ := d.log.extent(); first != at.index+1 && (d.log.GetLog(at.index, &e) != nil || e.Term != at.term) {
 		ops = append(ops, d.resetLog(&at, true)...)
 	}
-	if s.install(d, &at, ops) == nil {
+	event := recovery.Adopted
+	if at.state.Provisional {
+		event = recovery.AdoptedProvisionally
+	}
+	if err := s.install(event, at, ops); err == nil {
 		s.logger.Info("Replica has caught up", "source", src.server, "index", at.index)
 	}
-}
-
-// install replaces the position, in one durable batch with ops. No instance runs.
-func (g *Group) install(d *disk, at *position, ops []storage.Op) error {
-	g.mu.Lock()
-	g.position = *at
-	g.stale = at.incomplete
-	d.writer.enqueue(storage.Durable, append(ops, d.putPosition(at)), nil)
-	g.mu.Unlock()
-	err := d.writer.writeAndWait()
-	if err == nil && at.index > 0 {
-		g.setAside.Store(false)
-	}
-	g.stored.Store(at.index)
-	g.progress.notify()
-	return err
 }

@@ -48,7 +48,8 @@ type Machine interface {
 	// Lead reports that all earlier steps are applied and stored, and that the machine may now submit its own.
 	Lead()
 	// Resign ends leadership, and returns when memory holds only what is committed. Unless the store hangs, all
-	// submitted steps are done before the call. After an error the group calls Reload.
+	// submitted steps are done before the call. After an error the group calls Reload. A provisional leader resigns
+	// without a call of Lead.
 	Resign(ctx context.Context) error
 	// Reload rebuilds memory from the store, which may have lost its latest steps when it failed. If it keeps
 	// failing, the replica catches up anew.
@@ -137,7 +138,7 @@ type GroupOptions struct {
 	HasData bool
 	// SetAside says that this server's last replica is in a damaged store that was set aside. Until the new one has
 	// caught up, the group is not rescued automatically if that could lose a committed step. A replica that has a state
-	// was put back, perhaps from a backup: see Status.AwaitedStores.
+	// was put back, perhaps from a backup: see recovery.PutBack.
 	SetAside bool
 	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
 	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.

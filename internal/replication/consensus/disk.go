@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -29,8 +29,7 @@ type disk struct {
 	vote        *voteStore
 	positionKey []byte
 	label       string
-	created     bool         // load found no usable state
-	setAside    *atomic.Bool // the group's
+	created     bool // load found no usable state
 }
 
 func (g *Group) newDisk(storeEpoch uint64) *disk {
@@ -45,19 +44,14 @@ func (g *Group) newDisk(storeEpoch uint64) *disk {
 		vote:        &voteStore{writer: w, key: []byte(prefix + "/vote"), mistakes: g.node.mistakes},
 		positionKey: []byte(prefix + "/position"),
 		label:       g.options.Name + " raft",
-		setAside:    &g.setAside,
 	}
 	d.log.id[copy(d.log.id[:], g.id[:])] = raftLogNumber
 	d.log.reset(&position{})
 	return d
 }
 
-// putPosition also stores that the replica stands in for one that is set aside. The catalogue of logs says so too, but
-// forgets it when it is rebuilt.
 func (d *disk) putPosition(at *position) storage.Op {
-	stored := *at
-	stored.setAside = at.index == 0 && d.setAside.Load()
-	return putDocument(d.positionKey, stored.encode())
+	return putDocument(d.positionKey, at.stored().encode())
 }
 
 // resetLog empties the log, and returns the operations that do so in the store.
@@ -115,15 +109,20 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	if v != nil && v.lineage > o.Lineage {
 		return position{}, fmt.Errorf("the store holds lineage %d, which is later than %d", v.lineage, o.Lineage)
 	}
-	if at != nil && at.setAside {
-		g.setAside.Store(true)
-		at.setAside = false
-	}
+	storedAsStandIn := at != nil && at.state.History == recovery.SetAside
+	standsIn := storedAsStandIn || g.state().History == recovery.SetAside
 	unused := !hasVote && !hasPosition && info == nil || v != nil && v.lineage < o.Lineage
 	if unused || v == nil || v.left || at == nil {
 		fresh := vote{lineage: o.Lineage, storeIncarnation: o.Incarnation}.renewed(g.node.random)
-		start := position{incomplete: true, diverged: true, partial: !unused && at != nil && at.partial}
-		if unused && !g.setAside.Load() && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
+		var start position
+		start.note(recovery.HistoryLost)
+		if !unused && at != nil && at.partial() {
+			start.note(recovery.CopyBegan)
+		}
+		if standsIn {
+			start.note(recovery.FoundSetAside)
+		}
+		if unused && !standsIn && slices.Contains(bootstrap, Member{g.node.server, o.Incarnation}) {
 			fresh.incarnation = o.Incarnation
 			fresh.term = 1
 			start = position{index: foundingIndex, term: 1, members: votersOf(foundingIndex, bootstrap...)}
@@ -150,8 +149,7 @@ func (g *Group) load(ctx context.Context, d *disk, bootstrap []Member) (position
 	}
 	if err != nil || v.storeIncarnation != o.Incarnation {
 		v.storeIncarnation = o.Incarnation
-		at.incomplete = true
-		at.unloaded = false
+		at.note(recovery.RolledBack)
 		ops = append(ops, d.vote.set(v.renewed(g.node.random)), d.putPosition(at))
 	}
 	return *at, d.writer.writeAndWait(ops...)

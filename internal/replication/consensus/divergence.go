@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // Raft takes two entries with the same index and term for equal, and never takes back one that is applied. If servers
@@ -167,10 +169,5 @@ func (s *supervisor) superviseHistory() {
 	}
 	s.logger.Error("Replica has another history than its leader; it discards its state and rejoins",
 		"reason", contradiction)
-	s.cancelCatchUp()
-	s.halt()
-	d := s.disk.Load()
-	at := position{term: 1, incomplete: true, diverged: true, partial: s.currentPosition().partial}
-	renewal := d.vote.set(d.vote.get().renewed(s.node.random))
-	_ = s.install(d, &at, append(d.resetLog(&at, true), renewal)) // a failure stops the replica
+	s.rejoin(recovery.HistoryLost)
 }

@@ -70,7 +70,10 @@ func TestFollowerThatSkipsTheLeadersStepsDiscardsItsState(t *testing.T) {
 		c.write(3, 0)
 		c.converge()
 		time.Sleep(time.Second)
-		c.group("c").changePosition(func(at *position) { at.number-- })
+		g := c.group("c")
+		g.mu.Lock()
+		g.position.number--
+		g.mu.Unlock()
 		c.write(3, 0)
 		c.converge()
 	})

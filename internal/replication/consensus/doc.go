@@ -51,8 +51,8 @@
 // reaches, and every new member, copies the state through Machine.CatchUp. A damaged replica first tries to repair its
 // own state from the others, through a Repairer. If all replicas are damaged, that is the only way.
 //
-// Before other replicas are deleted or overwritten, the one that stays reads all its state (scrub.go). A rescue chooses
-// by the Raft log, unless the [Extent] of another replica shows that it has copied more.
+// Before other replicas are deleted or overwritten, the one that stays reads all its state (scrub.go). Package recovery
+// has the states of a replica and their rights, and chooses the replica for a rescue; state.go applies its events.
 //
 // # Stored state
 //

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
 
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
@@ -163,11 +164,13 @@ func TestDocumentsRoundTrip(t *testing.T) {
 		} {
 			*n = rapid.Uint64().Draw(t, "number")
 		}
+		var b recovery.Bits
 		for _, flag := range []*bool{
-			&at.incomplete, &at.partial, &at.diverged, &at.setAside, &at.unloaded, &at.putBack, &v.left,
+			&b.Incomplete, &b.Partial, &b.Diverged, &b.SetAside, &b.Unloaded, &b.PutBack, &b.Provisional, &v.left,
 		} {
 			*flag = rapid.Bool().Draw(t, "flag")
 		}
+		at.state = b.State()
 		if got, err := decodePosition(at.encode()); err != nil || !reflect.DeepEqual(got, at) {
 			t.Fatalf("got %+v, %v, want %+v", got, err, at)
 		}
@@ -193,7 +196,8 @@ func samples() [][]byte {
 			{Term: 5, Data: []byte("x")},
 			{Term: 5, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(members.configuration())},
 		}}
-	at := position{index: 9, term: 2, leaderEpoch: 4, number: 5, members: members, partial: true}
+	at := position{index: 9, term: 2, leaderEpoch: 4, number: 5, members: members}
+	at.note(recovery.CopyBegan)
 	v := vote{lineage: 1, storeIncarnation: 2, incarnation: 3, term: 4, votedTerm: 4, votedFor: "1/a"}
 	return [][]byte{encodeEntry(group, 4, 5, []step{{ops: ops}}), f.encode(), at.encode(), v.encode()}
 }
@@ -203,7 +207,7 @@ var formatOne = []string{
 	"0104050103030101010903000001700404080000000000000000000000000000000102020700016b01760100",
 	"010300070000000000000000000000000000020000030000000000000004000000000000000506050600000002" +
 		"05630178056d0c0101610100000000000000010000",
-	"010902040500000203010161010000000000000001",
+	"010902040500000303010161010000000000000001",
 	"01010002000000000000000300000000000000040403312f6100",
 }
 

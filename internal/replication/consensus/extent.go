@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -18,22 +19,18 @@ const (
 	measuredEntries = 1 << 14
 )
 
-// Extent says how far a replica's data reaches, in a number of its machine that never falls, such as the last sequence
-// of a stream. A rescue needs it because the Raft log says nothing about what a catch-up has copied.
-type Extent struct {
-	Stored uint64 `json:"stored"` // in the store, and so committed
-	Logged uint64 `json:"logged"` // once the rest of the Raft log is applied
-}
+// Extent says how far a replica's data reaches.
+type Extent = recovery.Extent
 
 // Steps yields the operations of steps in order. It ends after an error.
 type Steps = iter.Seq2[[]storage.Op, error]
 
-func (e *Extent) encode() []byte { return encoder(nil).byte(format).uint(e.Stored).uint(e.Logged) }
+func encodeExtent(e *Extent) []byte { return encoder(nil).byte(format).uint(e.Stored).uint(e.Logged) }
 
 // decodeExtent returns nil for the empty answer of an earlier version.
 func decodeExtent(data []byte) *Extent {
 	d := newDecoder(data)
-	e := &Extent{d.uint(), d.uint()}
+	e := &Extent{Stored: d.uint(), Logged: d.uint()}
 	if d.err != nil {
 		return nil
 	}
@@ -54,7 +51,7 @@ func (g *Group) measure() (*Extent, error) {
 		return nil, ErrIncomplete
 	}
 	at := g.currentPosition()
-	extent, err := g.options.Repairer.Measure(ctx, g.unapplied(ctx, at, at.index+measuredEntries), at.partial)
+	extent, err := g.options.Repairer.Measure(ctx, g.unapplied(ctx, at, at.index+measuredEntries), at.partial())
 	if err != nil {
 		return nil, err
 	}

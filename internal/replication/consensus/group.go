@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // Group is this server's replica of a Raft group. Its methods are safe for concurrent use.
@@ -45,9 +46,8 @@ type Group struct {
 	deferred, synced atomic.Uint64
 	readingUntil     atomic.Uint64 // see readingEntries
 
-	setAside    atomic.Bool                 // GroupOptions.SetAside, until the replica has had a state
-	provisional atomic.Bool                 // see Provisional
-	scrubResult atomic.Pointer[scrubResult] // nil until a scrub has ended
+	plan        atomic.Pointer[recovery.Plan] // of the last survey; nil while there is a leader
+	scrubResult atomic.Pointer[scrubResult]   // nil until a scrub has ended
 
 	news      signal // the leader may have something to tell its followers
 	reachable signal // a call that failed may succeed now
@@ -68,7 +68,8 @@ type Group struct {
 	wanted      []string
 	observers   []string // the wanted servers that do not vote
 	holders     []string
-	superseded  uint64 // a later generation that another server has reported
+	removed     map[string]recovery.Presence // the holders that have left the cluster
+	superseded  uint64                       // a later generation that another server has reported
 	err         error
 	leaderSince time.Time
 	leaderLost  time.Time // or when the replica was opened
@@ -94,7 +95,7 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		wake: make(chan struct{}, 1), commands: make(chan func(*supervisor)), closed: make(chan struct{}),
 		leaderLost: time.Now(),
 	}
-	g.setAside.Store(o.SetAside)
+	g.position.noteOpened(o.SetAside) // for load, which stores it with a new replica
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	if err := n.register(g); err != nil {
 		g.cancel()
@@ -106,15 +107,13 @@ func (n *Node) OpenGroup(ctx context.Context, o GroupOptions) (*Group, error) {
 		n.unregister(g)
 		return nil, fmt.Errorf("group %s: %w", o.Name, err)
 	}
+	at.noteOpened(o.SetAside)
 	d := g.disk.Load()
 	g.mu.Lock()
 	g.position = at
 	g.probation = g.newProbation(d, &at)
 	g.mu.Unlock()
 	g.stored.Store(at.index)
-	if at.index > 0 {
-		g.setAside.Store(false)
-	}
 	g.loaded.Store(true)
 	return g, nil
 }
@@ -156,7 +155,7 @@ func (g *Group) Start() {
 	defer g.mu.Unlock()
 	if !g.started && !g.closing {
 		g.started = true
-		g.stale = g.position.incomplete
+		g.stale = g.position.incomplete()
 		g.tasks.Go((&supervisor{Group: g}).run)
 	}
 }

@@ -1,5 +1,7 @@
 package consensus
 
+import "github.com/trellismq/trellis/internal/replication/recovery"
+
 // position says which entries a replica's state includes. It is written in the same batch as each entry's steps, so
 // the store is the Raft snapshot.
 type position struct {
@@ -14,26 +16,25 @@ type position struct {
 	// removed after the cut.
 	wholeAt uint64
 
-	incomplete bool // the replica needs a catch-up: it votes, but neither applies, leads nor serves
-	partial    bool // a catch-up has begun to overwrite the state, which only Repairer.KeepPartial can use
-	diverged   bool // see Source.Diverged
-	unloaded   bool // see Status.Unloaded
-	setAside   bool // see Status.SetAside; set only for the store and in the answer to a probe
-	putBack    bool // see probation.putBack; only in the answer to a probe
+	state recovery.State // changed only in state.go
 }
 
-// unrelated reports whether the machine's data, if it has any, is not known to be of the group's history.
-func (p *position) unrelated() bool { return p.index == 0 && p.diverged }
+// incomplete reports whether the replica needs a catch-up or a repair.
+func (p *position) incomplete() bool { return p.state.Data != recovery.Whole }
+
+// partial reports whether a catch-up has begun to overwrite the state, which only Repairer.KeepPartial can use.
+func (p *position) partial() bool { return p.state.Data.IsPartial() }
 
 // whole reports whether the state may be served.
-func (p *position) whole() bool { return !p.incomplete && p.index >= p.wholeAt }
+func (p *position) whole() bool { return p.state.May().BeCopied && p.index >= p.wholeAt }
 
 func (p *position) encode() []byte {
 	e := make(encoder, 0, 32+48*len(p.members.list)).byte(format).uint(p.index).uint(p.term)
 	e = e.uint(p.leaderEpoch).uint(p.number).uint(p.erase).uint(p.wholeAt)
-	e = e.flags(p.incomplete, p.partial, p.diverged, len(p.confirmed) > 0, p.setAside, p.unloaded, p.putBack)
+	b, hasConfirmed := p.state.Bits(), len(p.confirmed) > 0
+	e = e.flags(b.Incomplete, b.Partial, b.Diverged, hasConfirmed, b.SetAside, b.Unloaded, b.PutBack, b.Provisional)
 	e = e.uint(p.members.index).membership(p.members)
-	if len(p.confirmed) > 0 {
+	if hasConfirmed {
 		e = e.confirmations(p.confirmed)
 	}
 	return e
@@ -45,7 +46,9 @@ func decodePosition(data []byte) (position, error) {
 		index: d.uint(), term: d.uint(), leaderEpoch: d.uint(), number: d.uint(), erase: d.uint(), wholeAt: d.uint(),
 	}
 	var hasConfirmed bool
-	d.flags(&p.incomplete, &p.partial, &p.diverged, &hasConfirmed, &p.setAside, &p.unloaded, &p.putBack)
+	var b recovery.Bits
+	d.flags(&b.Incomplete, &b.Partial, &b.Diverged, &hasConfirmed, &b.SetAside, &b.Unloaded, &b.PutBack, &b.Provisional)
+	p.state = b.State()
 	index := d.uint()
 	p.members = d.membership()
 	p.members.index = index

@@ -1,11 +1,11 @@
 package consensus
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // How long a replica on probation waits for a server that is up.
@@ -45,18 +45,18 @@ type witness struct {
 
 	described time.Time // when it last described its replica; zero if it never has
 	last      entryID   // the end of its log; zero unless it can be elected
-	setAside  bool      // see Status.SetAside
+	setAside  bool      // its replica stands in for one in a damaged store
 }
 
 // newProbation returns nil for a replica that load has made a new member, which has promised nothing.
 func (g *Group) newProbation(d *disk, at *position) *probation {
-	if d.created && (at.incomplete || g.node.mistakes.Has(FounderSkipsProbation)) {
+	if d.created && (at.incomplete() || g.node.mistakes.Has(FounderSkipsProbation)) {
 		return nil
 	}
 	self := Member{g.node.server, d.vote.get().incarnation}
 	last, _ := d.log.lastEntry(at)
 	p := &probation{member: self, founding: last == foundingIndex, witnesses: make(map[string]*witness)}
-	if g.options.SetAside && at.index > 0 {
+	if at.state.History == recovery.PutBack {
 		p.putBack = d.log.latest()
 	}
 	return p
@@ -101,12 +101,6 @@ func (p *probation) awaitedStores() (servers []string) {
 	return servers
 }
 
-// WaitForStores describes the wait of a replica whose [Status.AwaitedStores] is not empty.
-func WaitForStores(servers []string) error {
-	return fmt.Errorf("its store was put back and may be a backup, so it waits for the stores of %s; if they are "+
-		"lost, run `trellis cluster rescue`", strings.Join(servers, ", "))
-}
-
 // awaits reports whether the replica must abstain until a server has answered.
 func (p *probation) awaits(server string, w *witness, state reachability) bool {
 	limit := answerLimit
@@ -130,7 +124,8 @@ func (in *instance) witnessStates() map[string]reachability {
 	g, members := in.group, in.disk.log.latest()
 	g.mu.Lock()
 	p := g.probation
-	if p == nil || p.member != in.self {
+	isNewMember := p == nil || p.member != in.self
+	if g.position.state.May().Vote || isNewMember {
 		g.mu.Unlock()
 		return nil
 	}
@@ -189,9 +184,7 @@ func (s *supervisor) superviseProbation(in *instance) (needsTick bool) {
 	states := in.witnessStates()
 	hasLeader := in.leader() != Member{}
 	if states == nil || s.Current() && s.currentPosition().term == in.raft().CurrentTerm() {
-		s.mu.Lock()
-		s.probation = nil
-		s.mu.Unlock()
+		s.endProbation()
 		return false
 	}
 	now, waiting := time.Now(), false
@@ -215,7 +208,8 @@ func (s *supervisor) superviseProbation(in *instance) (needsTick bool) {
 	s.mu.Unlock()
 	if len(stores) > 0 && !hasLeader && !s.awaitedStores && leaderless > refusalWait {
 		s.awaitedStores = true
-		s.logger.Warn("Replica does not vote", "reason", WaitForStores(stores))
+		reason := recovery.WhilePutBack(stores)
+		s.logger.Warn("Replica does not vote", "reason", reason.Error())
 	}
 	for _, server := range due {
 		probe := s.describe(in.disk) // so that a server that is on probation too need not ask back
@@ -288,10 +282,10 @@ func (g *Group) noteDescription(server string, f *frame) {
 	}
 	w := p.witness(server)
 	w.described = time.Now()
-	w.setAside = at.setAside
+	w.setAside = at.state.History == recovery.SetAside
 	w.last = entryID{}
 	// A log may end with entries that are never committed. Insisting on those is right only if their holder can win.
-	if !at.incomplete && at.members.hasVoter(Member{server, f.from}) {
+	if !at.incomplete() && at.members.hasVoter(Member{server, f.from}) {
 		w.last = entryID{f.logTerm, f.index}
 	}
 	g.poke()

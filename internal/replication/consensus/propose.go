@@ -88,12 +88,20 @@ func (g *Group) SubmitStep(ops, local []storage.Op, done func(error)) error {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.proposer
+	p := g.writableLocked()
 	if p == nil {
 		return ErrNotLeader
 	}
 	g.addStepLocked(p, s)
 	return nil
+}
+
+// writableLocked returns the proposer if the replica leads and its state allows writes, and otherwise nil.
+func (g *Group) writableLocked() *proposer {
+	if !g.position.state.May().Write {
+		return nil
+	}
+	return g.proposer
 }
 
 func (g *Group) addStepLocked(p *proposer, s step) {

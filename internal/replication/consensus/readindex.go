@@ -25,7 +25,7 @@ const roundInterval = 5 * time.Millisecond
 // be done before earlier steps are. The other rules of SubmitStep apply, but done may be called before it returns.
 func (g *Group) ConfirmLeadership(done func(error)) error {
 	g.mu.Lock()
-	p := g.proposer
+	p := g.writableLocked()
 	// An entry that is yet to be proposed confirms the leadership at no further cost.
 	needsRound := p != nil && len(p.waiting) == 0 && !p.paused
 	if p != nil && !needsRound {

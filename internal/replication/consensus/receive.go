@@ -113,7 +113,7 @@ func (in *instance) handle(from Member, r request, f *frame) {
 	case kindPreVote:
 		in.handlePreVote(from, r, header, f)
 	case kindTransfer:
-		if f.term != in.raft().CurrentTerm() || in.leader() != from || g.currentPosition().incomplete {
+		if f.term != in.raft().CurrentTerm() || in.leader() != from || !g.state().May().Lead {
 			g.node.refuse(g.id, r)
 			return
 		}

@@ -3,6 +3,8 @@ package consensus
 import (
 	"context"
 	"slices"
+
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // Repairer replaces the damaged records of a machine with those that [Group.Others] can read. A group whose replicas
@@ -81,7 +83,7 @@ func (g *Group) serveAnyState(r request, f *frame) {
 
 // canRestore reports whether a replica at a position may become whole without a copy.
 func (g *Group) canRestore(at *position) bool {
-	return g.options.Repairer != nil && at.index > 0 && !at.partial
+	return g.options.Repairer != nil && at.index > 0 && !at.partial()
 }
 
 // restore tries to make the machine usable in place.
@@ -99,10 +101,7 @@ func (g *Group) restore(ctx context.Context, d *disk) error {
 func (s *supervisor) endRestore() {
 	s.halt()
 	at := s.currentPosition()
-	at.incomplete = false
-	at.diverged = false
-	at.unloaded = false
-	if s.install(s.disk.Load(), &at, nil) == nil {
+	if err := s.install(recovery.Repaired, at, nil); err == nil {
 		s.logger.Info("Replica has repaired its state from the other replicas", "index", at.index)
 	}
 }

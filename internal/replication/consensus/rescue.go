@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -24,16 +25,16 @@ func (g *Group) Rescue(ctx context.Context) error {
 			return err
 		}
 	}
-	g.provisional.Store(false)
-	return g.do(ctx, (*supervisor).rescue)
+	return g.do(ctx, func(s *supervisor) error { return s.rescue(recovery.Adopted) })
 }
 
-func (s *supervisor) rescue() error {
+// rescue restarts the group. The event is Adopted or AdoptedProvisionally.
+func (s *supervisor) rescue(e recovery.Event) error {
 	d := s.disk.Load()
 	if err := d.writer.failure(); err != nil {
 		return err
 	}
-	if s.currentPosition().partial && s.options.Repairer == nil {
+	if s.state().Data.IsPartial() && s.options.Repairer == nil {
 		return ErrIncomplete
 	}
 	s.cancelCatchUp()
@@ -43,13 +44,13 @@ func (s *supervisor) rescue() error {
 	s.mu.Lock()
 	at, stale := s.position, s.stale
 	s.mu.Unlock()
-	if at.partial && (s.options.Repairer == nil || mistake.IgnoresPartialCopy.Planted()) {
+	if at.partial() && (s.options.Repairer == nil || mistake.IgnoresPartialCopy.Planted()) {
 		return ErrIncomplete
 	}
 	if err := d.writer.writeAndWait(); err != nil {
 		return err
 	}
-	if at.partial {
+	if at.partial() {
 		if err := s.options.Repairer.KeepPartial(s.ctx, s.unapplied(s.ctx, at, math.MaxUint64)); err != nil {
 			return fmt.Errorf("keeping an unfinished copy: %w", err)
 		}
@@ -65,13 +66,10 @@ func (s *supervisor) rescue() error {
 	last, lastTerm := d.log.lastEntry(&at)
 	v.term = max(v.term, lastTerm) + 1
 	alone := votersOf(1, Member{s.node.server, v.incarnation})
-	at.incomplete = false
-	at.diverged = false
-	at.unloaded = false
 	at.wholeAt = 0
 	var ops []storage.Op
 	durable := last + 1
-	if at.index == 0 || at.partial {
+	if at.index == 0 || at.partial() {
 		durable = foundingIndex
 		at = position{index: foundingIndex, term: v.term, members: alone}
 		ops = d.resetLog(&at, true)
@@ -83,7 +81,7 @@ func (s *supervisor) rescue() error {
 		}
 		ops = append(ops, op)
 	}
-	if err := s.install(d, &at, append(ops, d.vote.set(v))); err != nil {
+	if err := s.install(e, at, append(ops, d.vote.set(v))); err != nil {
 		return err
 	}
 	d.log.setDurable(durable)
@@ -118,12 +116,5 @@ func (s *supervisor) adoptGeneration() {
 	if hadState {
 		s.logger.Warn("The group was restarted from another replica; this one discards its state and rejoins")
 	}
-	s.cancelCatchUp()
-	s.halt()
-	v, at := d.vote.get().renewed(s.node.random), position{incomplete: true, partial: true, diverged: true}
-	v.generation = generation
-	v.term = 0
-	s.beginTerm = 0
-	s.setRemovedAt(0)
-	_ = s.install(d, &at, append(d.resetLog(&at, true), d.vote.set(v))) // a failure stops the replica
+	s.rejoin(recovery.Superseded)
 }

@@ -1,47 +1,30 @@
 package consensus
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
-// ReplicaState is what [PlanRescue] needs to know of a replica. Servers exchange it as JSON.
-type ReplicaState struct {
-	Server     string   `json:"server"`
-	HasLeader  bool     `json:"has_leader,omitempty"`
-	CatchingUp bool     `json:"catching_up,omitempty"`
-	Generation uint64   `json:"generation,omitempty"`
-	LastTerm   uint64   `json:"last_term"`
-	LastIndex  uint64   `json:"last_index"`
-	Voters     []string `json:"voters,omitempty"`
-	// Partial is set if a catch-up has begun to overwrite the state. A rescue can use it only if it has an Extent.
-	Partial bool `json:"partial,omitempty"`
-	// Extent is nil if the group has a leader or no Repairer, and from earlier versions.
-	Extent *Extent `json:"extent,omitempty"`
-	// Unrelated is set if the replica's data, if it has any, is not known to be of the group's history.
-	Unrelated bool `json:"unrelated,omitempty"`
-	// Unmeasured is why the replica cannot tell its Extent now.
-	Unmeasured string `json:"unmeasured,omitempty"`
-	// SetAside and Unverified are those of Status.
-	SetAside   bool `json:"set_aside,omitempty"`
-	Unverified bool `json:"unverified,omitempty"`
-	// CannotVote is set if the replica is no voter, or waits without a limit for one that has not answered.
-	CannotVote bool `json:"cannot_vote,omitempty"`
-	// Leaderless is how long the replica has known no leader.
-	Leaderless time.Duration `json:"leaderless,omitempty"`
-}
+// ReplicaState is what [recovery.Decide] needs to know of a replica.
+type ReplicaState = recovery.Replica
 
 // ReplicaState returns the state of this replica. up reports whether the link to a server is up.
 func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	s := g.Status()
-	r := ReplicaState{
-		Server: g.node.server, HasLeader: s.Leader != "" && up(s.Leader), CatchingUp: s.CatchingUp,
-		Generation: s.Generation, LastTerm: s.LastTerm, LastIndex: max(s.LastIndex, s.Applied),
-		SetAside: s.SetAside, Unverified: s.Unverified != nil,
+	r := s.Recovery.Describe(g.node.server, s.Applied)
+	r.HasLeader = s.Leader != "" && up(s.Leader)
+	r.Generation = s.Generation
+	r.LastTerm = s.LastTerm
+	r.LastIndex = max(s.LastIndex, s.Applied)
+	r.Unverified = s.Unverified != nil
+	if g.leadsProvisionally() {
+		r.HasLeader = true
+		r.Awaited = g.awaitedForMajority(up)
 	}
 	if !r.HasLeader {
 		var err error
@@ -52,8 +35,6 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	}
 	voter := g.disk.Load().log.latest().hasVoter(s.Self)
 	g.mu.Lock()
-	r.Partial = g.position.partial
-	r.Unrelated = g.position.unrelated()
 	r.CannotVote = !voter || g.probation != nil && g.probation.member == s.Self && g.probation.awaitsVoter()
 	if s.Leader == "" {
 		r.Leaderless = time.Since(g.leaderLost)
@@ -67,69 +48,42 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	return r
 }
 
-// electionLimit is how long an election may take before the group counts as unable to elect, whatever the cause.
-const electionLimit = 10 * time.Second
+func (g *Group) leadsProvisionally() bool { return g.state().Provisional && g.currentProposer() != nil }
 
-// PlanRescue reports whether a group's online replicas cannot elect a leader: too few can vote, none is whole, or they
-// have tried for ten seconds. from is the server with the most recent one, or "" if none has any state, and offline are
-// the voters that a rescue gives up.
-func PlanRescue(online []ReplicaState) (from string, offline []string, lost bool) {
-	if slices.ContainsFunc(online, func(r ReplicaState) bool { return r.HasLeader }) {
-		return "", nil, false
+// awaitedForMajority returns the wanted voters that are down, unless the others are a majority.
+func (g *Group) awaitedForMajority(up func(server string) bool) []string {
+	wanted := g.wantedVoters()
+	down := slices.DeleteFunc(slices.Clone(wanted), func(s string) bool { return s == g.node.server || up(s) })
+	if len(wanted)-len(down) > len(wanted)/2 {
+		return nil
 	}
-	if len(online) == 0 {
-		return "", nil, true
-	}
-	partial := func(r ReplicaState) int {
-		switch {
-		case r.Partial && r.Extent == nil:
-			return 4
-		case r.Partial:
-			return 2
-		case r.LastTerm == 0: // it has never had a state
-			return 3
-		case r.CatchingUp:
-			return 1
-		}
-		return 0
-	}
-	best := slices.MinFunc(online, func(a, b ReplicaState) int {
-		return cmp.Or(
-			cmp.Compare(b.Generation, a.Generation), cmp.Compare(partial(a), partial(b)),
-			cmp.Compare(b.LastTerm, a.LastTerm), cmp.Compare(b.LastIndex, a.LastIndex), cmp.Compare(a.Server, b.Server),
-		)
-	})
-	hasData := func(r ReplicaState) bool { return r.SetAside || r.Extent != nil && r.Extent.Stored > 0 }
-	// With a term, a replica has data but no membership.
-	if len(best.Voters) == 0 && best.LastTerm == 0 && !slices.ContainsFunc(online, hasData) {
-		return "", nil, true
-	}
-	offline = slices.DeleteFunc(slices.Clone(best.Voters), func(voter string) bool {
-		return slices.ContainsFunc(online, func(r ReplicaState) bool { return r.Server == voter })
-	})
-	votes, stalled := 0, true
-	for _, r := range online {
-		if !r.CannotVote && slices.Contains(best.Voters, r.Server) {
-			votes++
-		}
-		stalled = stalled && r.Leaderless >= electionLimit
-	}
-	return furthest(best, online).Server, offline, votes <= len(best.Voters)/2 || best.CatchingUp || stalled
+	return down
 }
 
-// furthest returns the replica with the best log, unless another has stored more than that log leads to.
-func furthest(bestLog ReplicaState, all []ReplicaState) ReplicaState {
-	best := bestLog
-	for _, r := range all {
-		sameHistory := !r.Unrelated && r.Generation == bestLog.Generation
-		if best.Extent == nil || r.Extent == nil || r.Extent.Stored <= best.Extent.Logged {
-			continue
-		}
-		if sameHistory || bestLog.Unrelated || bestLog.Extent.Logged == 0 {
-			best = r
-		}
+// Obstacle says why the group has no leader that accepts writes. It returns nil if no reason is known, as during an
+// election. It does not block.
+func (g *Group) Obstacle() *diagnosis.Condition {
+	if g.leadsProvisionally() {
+		return new(recovery.WhileProvisional(g.node.server, g.awaitedForMajority(g.node.Up)))
 	}
-	return best
+	var stores []string
+	g.mu.Lock()
+	if g.probation != nil {
+		stores = g.probation.awaitedStores()
+	}
+	g.mu.Unlock()
+	if len(stores) > 0 {
+		return new(recovery.WhilePutBack(stores))
+	}
+	plan := g.plan.Load()
+	if plan == nil || plan.Action == recovery.None {
+		return nil
+	}
+	condition := plan.Condition
+	if plan.Action == recovery.Restart { // there is no wait for an operator to end
+		condition.Loss = ""
+	}
+	return &condition
 }
 
 // RescueLeaderless calls [Group.Rescue] unless the group has a leader that is up, and returns when it has one. A

@@ -3,7 +3,7 @@ package consensus
 import (
 	"slices"
 
-	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // A replica that is started on an old copy of its store looks intact, but lacks entries that it has confirmed. Only the
@@ -121,10 +121,5 @@ func (s *supervisor) superviseRollback() {
 	}
 	s.logger.Error("Replica lacks entries that it had confirmed; its store is an old copy, so it rejoins",
 		"confirmed_index", missing.entry.index)
-	s.cancelCatchUp()
-	s.halt()
-	at := s.currentPosition()
-	at.incomplete = true
-	at.unloaded = false
-	_ = s.install(d, &at, []storage.Op{d.vote.set(d.vote.get().renewed(s.node.random))}) // a failure stops the replica
+	s.rejoin(recovery.RolledBack)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -251,7 +252,8 @@ func (c *testCluster) planRescue() (from string, offline []string, lost bool) {
 	for _, s := range c.running() {
 		states = append(states, s.toy.group.ReplicaState(s.node.Up))
 	}
-	return PlanRescue(states)
+	plan := recovery.Decide(states, recovery.Operator)
+	return plan.From, plan.Offline, plan.Action != recovery.None
 }
 
 func TestRescuePlanDoesNotCountAVoterThatHasBecomeANewMember(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // source is the Source on one server.
@@ -64,8 +66,8 @@ func (s *source) ask(ctx context.Context, kind frameKind, request []byte) ([]byt
 	case answer == nil || answer.outcome != delivered:
 		return nil, fmt.Errorf("replica on %s: %w", s.server, ErrNoPeer)
 	}
-	if s.copying && g.currentPosition().diverged { // the machine has discarded its state, so another attempt can resume
-		g.changePosition(func(at *position) { at.diverged = false })
+	if s.copying && g.state().Data.MayDiffer() { // the machine has discarded its state, so another attempt can resume
+		g.record(recovery.CopyAdvanced)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,7 +112,7 @@ func (g *Group) serve(request *frame) *frame {
 	case err != nil:
 		return &frame{outcome: serveFailed, body: []byte(err.Error())}
 	case request.kind == kindCut:
-		return &frame{term: d.vote.get().term, position: at.encode(), body: body}
+		return &frame{term: d.vote.get().term, position: at.stored().encode(), body: body}
 	}
 	return &frame{body: body}
 }

@@ -3,6 +3,8 @@ package consensus
 import (
 	"slices"
 	"time"
+
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // Status describes a group as one replica sees it.
@@ -22,12 +24,8 @@ type Status struct {
 	// Unverified says on a leader why the holders that are not wanted must still keep their data: ErrScrubbing, or the
 	// failure of Repairer.Scrub.
 	Unverified error
-	// SetAside is GroupOptions.SetAside, until the replica has caught up or was rescued.
-	SetAside bool
-	// AwaitedStores are the servers without whose replicas this one does not vote, since its own store was put back.
-	AwaitedStores []string
-	// Unloaded is set while the replica catches up only because of Group.ReportUnloaded, also after a restart.
-	Unloaded bool
+	// Recovery says how far the replica can be trusted.
+	Recovery recovery.State
 
 	Term        uint64
 	Vote        string // the server that got this replica's vote in Term
@@ -69,12 +67,9 @@ func (g *Group) Status() Status {
 	removedAt := g.removedAt
 	wanted := g.wanted
 	observers := g.observers
-	s := Status{Leading: g.proposer != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
+	elected := g.proposer != nil
+	s := Status{Leading: g.writableLocked() != nil, Err: g.err, State: "CLOSED", LeaderSince: g.leaderSince}
 	s.Unverified = g.unverifiedLocked()
-	s.SetAside = g.setAside.Load()
-	if g.probation != nil {
-		s.AwaitedStores = g.probation.awaitedStores()
-	}
 	if g.proposer != nil {
 		s.Pending = g.proposer.pending
 	}
@@ -88,8 +83,8 @@ func (g *Group) Status() Status {
 		s.Vote = parseMember(vote.votedFor).Server
 	}
 	s.Current = g.Current()
-	s.CatchingUp = at.incomplete
-	s.Unloaded = at.unloaded
+	s.CatchingUp = at.incomplete()
+	s.Recovery = at.state
 	s.Removed = removedAt > d.log.latest().index && !slices.Contains(wanted, g.node.server)
 	s.Settled = at.members.consistsOf(wanted, observers...)
 	s.LeaderEpoch = at.leaderEpoch
@@ -119,7 +114,7 @@ func (g *Group) Status() Status {
 		case m.Member == s.Self:
 			ms.Current = s.Current
 		case in == nil:
-		case s.Leading:
+		case elected:
 			p := in.progressOf(m.Member)
 			ms.Current = ms.Online && p.current(at.index)
 			ms.LastContact = p.contact
@@ -150,7 +145,7 @@ func (g *Group) extendContact(server string, contact time.Time) time.Time {
 func (s *Status) differs(other *Status) bool {
 	sameMember := func(a, b MemberStatus) bool { return a.Member == b.Member && a.Voter == b.Voter }
 	return s.Self != other.Self || s.Leader != other.Leader || s.Leading != other.Leading ||
-		s.LeaderEpoch != other.LeaderEpoch ||
+		s.LeaderEpoch != other.LeaderEpoch || s.Recovery != other.Recovery ||
 		s.Current != other.Current || s.CatchingUp != other.CatchingUp || s.Removed != other.Removed ||
 		s.Settled != other.Settled || (s.Err == nil) != (other.Err == nil) ||
 		(s.Unverified == nil) != (other.Unverified == nil) ||

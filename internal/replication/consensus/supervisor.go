@@ -43,10 +43,10 @@ type supervisor struct {
 	awaitedWitness bool // at the last inspection; see probation
 	awaitedStores  bool // and has logged that; see probation.awaitedStores
 
-	recovery recovery
-	catchUp  catchUp
-	survey   survey
-	scrub    scrub
+	resumption resumption
+	catchUp    catchUp
+	survey     survey
+	scrub      scrub
 }
 
 func (s *supervisor) run() {
@@ -107,6 +107,7 @@ func (s *supervisor) inspect() (needsTick bool) {
 		}
 		s.applying.Unlock()
 	}
+	s.superviseProvisional()
 	s.maintainLog(in)
 	s.superviseScrub(in)
 	needsTick = s.superviseProbation(in) || needsTick
@@ -159,7 +160,7 @@ func (s *supervisor) reasonToRestart(in *instance) string {
 		return ""
 	}
 	s.mu.Lock()
-	p, incomplete := s.proposer, s.position.incomplete
+	p, incomplete := s.proposer, s.position.incomplete()
 	stuck := p != nil && len(p.proposed) > 0 && time.Since(p.since) > commitLimit
 	s.mu.Unlock()
 	members := in.disk.log.latest()
@@ -209,7 +210,8 @@ func (s *supervisor) foundLeader() {
 	s.campaignAt = time.Time{}
 	s.campaigns = 0
 	s.survey.verdicts = 0
-	s.survey.refused = false
+	s.survey.logged = ""
+	s.plan.Store(nil)
 }
 
 // lead begins a leader epoch, and then looks after the membership.
@@ -217,7 +219,7 @@ func (s *supervisor) lead(in *instance) (needsTick bool) {
 	if s.currentProposer() != nil {
 		return s.reconfigure(in)
 	}
-	if term := in.raft().CurrentTerm(); term != s.beginTerm && in.leads(term) && !s.currentPosition().incomplete {
+	if term := in.raft().CurrentTerm(); term != s.beginTerm && in.leads(term) && s.state().May().Lead {
 		s.beginTerm = term
 		s.beginTime = time.Now()
 		in.propose(encodeEntry(s.id, 0, 0, nil))
@@ -240,7 +242,7 @@ func (s *supervisor) seekLeader(in *instance) (needsTick bool) {
 		_ = s.scrubIfOthersLeave() // for ReplicaState.Unverified: only a rescue can remove the other one of a pair
 	}
 	s.mu.Lock()
-	eligible := !s.position.incomplete && s.removedAt <= members.index && members.hasVoter(in.self)
+	eligible := s.position.state.May().Lead && s.removedAt <= members.index && members.hasVoter(in.self)
 	s.mu.Unlock()
 	if !eligible || in.abstains() || !members.hasQuorum(func(m Member) bool { return s.node.Up(m.Server) }) {
 		s.campaignAt = time.Time{}

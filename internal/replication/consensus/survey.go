@@ -1,29 +1,25 @@
 package consensus
 
 import (
-	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 const (
 	// surveyInterval is how often a replica without a leader checks whether its group can still elect one.
 	surveyInterval = 500 * time.Millisecond
+	// waitingInterval replaces it while the group waits for servers that are down.
+	waitingInterval = 5 * time.Second
 	// A group is restarted after so many surveys in a row have found it lost. It takes more while an older membership
 	// is left that might still elect a leader.
 	surveysIfCertain  = 2
 	surveysIfDoubtful = 20
 )
-
-// ErrSetAside says why a group that has lost its majority is not rescued automatically.
-var ErrSetAside = errors.New("its latest data may be only in a damaged store that was set aside: " +
-	"stop that server, back up its new store, put the repaired files back, and restore that backup with " +
-	"`trellis store restore --keep-set-aside`; if that is done already or the store is lost, " +
-	"`trellis cluster rescue` restarts from the best replica")
 
 // SetHolders lists every server that may hold a replica: the wanted ones, and those that have not left yet. Call it on
 // every replica. It turns on the automatic rescue of a group that can never elect a leader again, because most of its
@@ -35,43 +31,23 @@ func (g *Group) SetHolders(servers []string) {
 	g.poke()
 }
 
-// Provisional reports whether an automatic rescue has left the group with fewer voters than a majority of its members.
-// It commits without them, so it must not take writes until they have rejoined.
-func (g *Group) Provisional() bool {
-	if !g.provisional.Load() {
-		return false
-	}
+// SetRemoved says which holders were removed from the cluster: each is recovery.Removed or recovery.Gone. The group
+// keeps the map.
+func (g *Group) SetRemoved(holders map[string]recovery.Presence) {
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	leading := g.proposer != nil // until then, the position may have the members from before the rescue
-	if leading && 2*g.position.members.voters() > len(g.wanted) {
-		g.provisional.Store(false)
-	}
-	return g.provisional.Load()
+	g.removed = holders
+	g.mu.Unlock()
+	g.poke()
 }
 
 // survey is the supervisor's state for the automatic rescue.
 type survey struct {
 	running  atomic.Bool
-	next     time.Time
-	verdicts int  // in a row that found the group lost and this replica the best
-	refused  bool // ErrSetAside was logged since the group last had a leader
+	began    time.Time
+	holders  map[string]recovery.Presence // when the last one began
+	verdicts int                          // in a row that found the group lost and this replica the best
+	logged   string                       // what the log says that the group waits for
 }
-
-// holder is the state of one replica in a survey.
-type holder struct {
-	Member
-	lastIndex, lastTerm uint64
-	position            position // with the latest membership
-	extent              *Extent  // nil if unknown
-}
-
-func (h *holder) state() ReplicaState {
-	return ReplicaState{Server: h.Server, Extent: h.extent, Unrelated: h.position.unrelated()}
-}
-
-// hasState reports whether the replica has, or may regain by itself, a state that its log continues.
-func (h holder) hasState() bool { return h.position.index > 0 && !h.position.partial }
 
 // describe answers a probe.
 func (in *instance) describe() *frame {
@@ -91,7 +67,7 @@ func (in *instance) describeExtent() *frame {
 		return &frame{outcome: unavailable}
 	}
 	if extent != nil {
-		f.body = extent.encode()
+		f.body = encodeExtent(extent)
 	}
 	return f
 }
@@ -104,35 +80,56 @@ func (g *Group) describe(d *disk) *frame {
 	f.index, f.logTerm = d.log.lastEntry(&at)
 	at.members = d.log.latest()
 	at.confirmed = g.confirmations()
-	at.incomplete = at.incomplete || d.writer.failure() != nil
-	at.setAside = g.setAside.Load()
-	g.mu.Lock()
-	at.putBack = g.probation != nil && g.probation.putBack.voters() > 0
-	g.mu.Unlock()
+	if d.writer.failure() != nil {
+		at.note(recovery.FellBehind)
+	}
 	f.position = at.encode()
 	return f
 }
 
+// presenceOfHolders returns the holders, and whether one of them is down.
+func (g *Group) presenceOfHolders() (holders map[string]recovery.Presence, someDown bool) {
+	g.mu.Lock()
+	servers, removed := g.holders, g.removed
+	g.mu.Unlock()
+	holders = make(map[string]recovery.Presence, len(servers))
+	for _, server := range servers {
+		presence := removed[server]
+		if presence == recovery.Online && !g.node.Up(server) {
+			presence = recovery.Offline
+		}
+		holders[server] = presence
+		someDown = someDown || presence == recovery.Offline || presence == recovery.Removed
+	}
+	return holders, someDown
+}
+
 // superviseSurvey starts a survey if one is due.
 func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
-	s.mu.Lock()
-	servers := s.holders
-	s.mu.Unlock()
-	down := func(server string) bool { return !s.node.Up(server) }
-	if !slices.Contains(servers, s.node.server) || slices.ContainsFunc(servers, down) {
+	holders, someDown := s.presenceOfHolders()
+	if _, holds := holders[s.node.server]; !holds {
 		s.survey.verdicts = 0
 		return false
 	}
-	now := time.Now()
-	if now.Sub(s.leaderless) < surveyInterval || now.Before(s.survey.next) || s.survey.running.Swap(true) {
+	if someDown {
+		s.survey.verdicts = 0
+	}
+	age := time.Since(s.survey.began)
+	stillWaits := someDown && s.survey.logged != "" && maps.Equal(holders, s.survey.holders)
+	if stillWaits && age < waitingInterval {
+		return false
+	}
+	if time.Since(s.leaderless) < surveyInterval || age < surveyInterval || s.survey.running.Load() {
 		return true
 	}
-	s.survey.next = now.Add(surveyInterval)
+	s.survey.running.Store(true)
+	s.survey.began = time.Now()
+	s.survey.holders = holders
 	s.tasks.Go(func() {
 		defer s.survey.running.Store(false)
-		holders := in.surveyHolders(servers)
+		plan := recovery.Decide(in.surveyHolders(holders), recovery.Survey)
 		_ = s.do(s.ctx, func(s *supervisor) error { // it fails only when the group closes
-			s.endSurvey(in.self, holders)
+			s.endSurvey(in.self, plan)
 			return nil
 		})
 	})
@@ -140,108 +137,89 @@ func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
 }
 
 // endSurvey restarts the group if enough surveys have chosen this replica, and it can read all its data.
-func (s *supervisor) endSurvey(self Member, holders []holder) {
-	keepsPartial := s.options.Repairer != nil && !mistake.IgnoresPartialCopy.Planted()
-	needed, in := judge(self, holders, keepsPartial), s.instance.Load()
-	if needed == 0 || in == nil || in.self != self || in.leader() != (Member{}) {
+func (s *supervisor) endSurvey(self Member, plan recovery.Plan) {
+	if in := s.instance.Load(); in == nil || in.self != self || in.leader() != (Member{}) {
 		s.survey.verdicts = 0
 		return
 	}
-	if dependsOnSetAside(holders) {
-		if !s.survey.refused {
-			s.logger.Error("The group has lost its majority, and is not restarted", "reason", ErrSetAside)
-		}
-		s.survey.refused = true
+	if plan.Action != recovery.Restart || plan.From != self.Server {
+		s.survey.verdicts = 0
+		s.publishPlan(plan)
 		return
 	}
 	s.survey.verdicts++
 	unverified := s.requireScrub()
+	if unverified != nil && !errors.Is(unverified, ErrScrubbing) {
+		plan = plan.Unverified(unverified)
+	}
+	s.publishPlan(plan)
+	needed := surveysIfCertain
+	if plan.Doubtful {
+		needed = surveysIfDoubtful
+	}
 	if unverified != nil || s.survey.verdicts < needed {
 		return
 	}
-	s.provisional.Store(true)
-	if err := s.rescue(); err != nil {
-		s.provisional.Store(false)
+	if err := s.rescue(recovery.AdoptedProvisionally); err != nil {
 		s.logger.Error("Failed to restart a group that has lost most of its members", "error", err)
 		s.survey.verdicts = 0
 	}
 }
 
-// surveyHolders returns the state of all holders, or nil if one does not answer or knows a leader.
-func (in *instance) surveyHolders(servers []string) []holder {
-	var holders []holder
-	for _, server := range servers {
-		var answer *frame
-		if server == in.self.Server {
-			answer = in.describeExtent()
-			answer.from = in.self.Incarnation
-		} else {
-			probe := &frame{kind: kindProbe, success: true}
-			answer = in.group.ask(in.group.ctx, in.disk, Member{Server: server}, probe, callTicks)
-		}
-		if answer == nil || answer.outcome != delivered || answer.hasLeader {
-			return nil
-		}
-		at, err := decodePosition(answer.position)
-		if err != nil {
-			return nil
-		}
-		member := Member{server, answer.from}
-		holders = append(holders, holder{member, answer.index, answer.logTerm, at, decodeExtent(answer.body)})
+// publishPlan keeps a plan for Group.Obstacle. It logs a wait that lasts longer than servers take to start together.
+func (s *supervisor) publishPlan(plan recovery.Plan) {
+	s.plan.Store(&plan)
+	lasts := !s.leaderless.IsZero() && time.Since(s.leaderless) >= waitingInterval
+	if plan.Action == recovery.Wait && lasts && plan.Condition.On != s.survey.logged {
+		s.survey.logged = plan.Condition.On
+		s.logger.Error("The group has lost its majority, and is not restarted", "reason", plan.Condition.Error())
 	}
-	return holders
 }
 
-// judge returns after how many equal surveys self should restart the group, or 0 if it should not. It sorts the
-// holders, the longest log first.
-func judge(self Member, holders []holder, keepsPartial bool) int {
-	slices.SortFunc(holders, func(a, b holder) int {
-		return cmp.Or(cmp.Compare(b.lastTerm, a.lastTerm), cmp.Compare(b.lastIndex, a.lastIndex),
-			cmp.Compare(b.position.index, a.position.index), compareServers(a.Member, b.Member))
-	})
-	mayExist := func(m Member) bool {
-		return !slices.ContainsFunc(holders, func(h holder) bool { return h.Server == m.Server && h.Member != m })
+// surveyHolders asks the holders that are online for their replicas. It stops at one that knows a leader.
+func (in *instance) surveyHolders(holders map[string]recovery.Presence) (replicas []recovery.Replica) {
+	for _, server := range slices.Sorted(maps.Keys(holders)) {
+		r := recovery.Replica{Server: server, Presence: holders[server]}
+		if r.Presence == recovery.Online {
+			r = in.surveyHolder(server)
+		}
+		replicas = append(replicas, r)
+		if r.HasLeader {
+			break
+		}
 	}
-	viable := func(h holder) bool { return h.position.members.hasQuorum(mayExist) }
-	switch {
-	case bestHolder(holders, keepsPartial) != self.Server:
-		return 0
-	case viable(holders[0]) && (!keepsPartial || slices.ContainsFunc(holders, holder.hasState)):
-		return 0
-	case slices.ContainsFunc(holders, viable):
-		return surveysIfDoubtful
-	}
-	return surveysIfCertain
+	return replicas
 }
 
-// bestHolder returns the server of the sorted holders from which a rescue loses least, or "".
-func bestHolder(holders []holder, keepsPartial bool) string {
-	best := slices.IndexFunc(holders, func(h holder) bool { return !h.position.partial })
-	partial := slices.IndexFunc(holders, func(h holder) bool { return h.position.partial })
-	if keepsPartial && partial >= 0 && (best < 0 || holders[best].lastTerm == 0) {
-		best = partial
+func (in *instance) surveyHolder(server string) recovery.Replica {
+	var answer *frame
+	if server == in.self.Server {
+		answer = in.describeExtent()
+		answer.from = in.self.Incarnation
+	} else {
+		probe := &frame{kind: kindProbe, success: true}
+		answer = in.group.ask(in.group.ctx, in.disk, Member{Server: server}, probe, callTicks)
 	}
-	if best < 0 {
-		return ""
+	silent := recovery.Replica{Server: server, Presence: recovery.Silent}
+	if answer == nil || answer.outcome != delivered {
+		return silent
 	}
-	states := make([]ReplicaState, len(holders))
-	for i := range holders {
-		states[i] = holders[i].state()
+	at, err := decodePosition(answer.position)
+	if err != nil {
+		return silent
 	}
-	return furthest(states[best], states).Server
-}
-
-// dependsOnSetAside reports whether a store that was set aside may hold committed steps that none of the sorted holders
-// has. That is ruled out only if every majority includes a voter that has kept its state, and was not put back.
-func dependsOnSetAside(holders []holder) bool {
-	if !slices.ContainsFunc(holders, func(h holder) bool { return h.position.setAside }) {
-		return false
+	r := at.state.Describe(server, at.index)
+	r.HasLeader = answer.hasLeader
+	r.LastTerm = answer.logTerm
+	r.LastIndex = answer.index
+	r.Extent = decodeExtent(answer.body)
+	r.Incarnation = answer.from
+	r.VoterIncarnations = make(map[string]uint64)
+	for _, m := range at.members.list {
+		if m.voter {
+			r.Voters = append(r.Voters, m.Server)
+			r.VoterIncarnations[m.Server] = m.Incarnation
+		}
 	}
-	lost := func(m Member) bool {
-		return !slices.ContainsFunc(holders, func(h holder) bool {
-			return h.Member == m && h.hasState() && !h.position.putBack
-		})
-	}
-	members := holders[0].position.members
-	return members.voters() == 0 || members.hasQuorum(lost)
+	return r
 }

@@ -251,7 +251,7 @@ func (in *instance) canvass(to Member, request frame, ownTerm uint64) *frame {
 	for attempt := range voteRetries {
 		retry, r := g.reachable.next(), in.raft()
 		if in.ctx.Err() != nil || r.State() != raft.Candidate || r.CurrentTerm() != ownTerm ||
-			g.currentPosition().incomplete || in.abstains() {
+			!g.state().May().Lead || in.abstains() {
 			break
 		}
 		f := request

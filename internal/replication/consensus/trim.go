@@ -51,7 +51,7 @@ func (g *Group) maintainLog(in *instance) {
 	g.mu.Unlock()
 	r := retention{applied: at.index, erase: at.erase, limit: g.budget.share(g.logBytes)}
 	r.needed, r.replicated = in.retained()
-	if at.incomplete { // entries are not applied, and the source of the copy may be behind
+	if at.incomplete() { // entries are not applied, and the source of the copy may be behind
 		r.applied = 0
 	}
 	if in.disk.log.trim(r) {

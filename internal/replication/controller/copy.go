@@ -35,8 +35,6 @@ type Copy struct {
 
 	active  atomic.Bool // the copy may serve clients
 	leading atomic.Bool // it is a plain stream, or a replica that leads
-	// provisional is set while the replica leads a group that waits for its members after an automatic rescue.
-	provisional atomic.Bool
 	// oldGroup is one more than the last lineage whose group may have been founded; 0 if there is none.
 	oldGroup  atomic.Uint64
 	freshness freshness
@@ -81,7 +79,7 @@ func (c *Copy) Stream() *engine.Stream { return c.stream.Load() }
 func (c *Copy) Replica() *replica.Replica { return c.replica.Load() }
 
 // Leads reports whether this server may take the stream's writes.
-func (c *Copy) Leads() bool { return c.leading.Load() && !c.provisional.Load() && c.serves() }
+func (c *Copy) Leads() bool { return c.leading.Load() && c.serves() }
 
 // serves reports whether the data that is open is the stream's, as far as the assignment tells.
 func (c *Copy) serves() bool {
@@ -96,9 +94,6 @@ func (c *Copy) serves() bool {
 
 // LeaderName returns the server that leads the stream, or "" if none is known.
 func (c *Copy) LeaderName() string {
-	if c.provisional.Load() {
-		return ""
-	}
 	if r := c.Replica(); r != nil {
 		return r.Group().Status().Leader
 	}

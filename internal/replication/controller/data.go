@@ -127,8 +127,7 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 func (c *Copy) replicaOptions(a *meta.Assignment, settings engine.Settings) replica.Options {
 	o := &c.controller.options
 	setLeading := func(leading bool) func(*replica.Replica) {
-		return func(r *replica.Replica) {
-			c.provisional.Store(leading && r.Group().Provisional())
+		return func(*replica.Replica) {
 			c.leading.Store(leading)
 			c.service.Sync()
 			c.Wake()

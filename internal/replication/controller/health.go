@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/replica"
 )
 
 // A healthy server adds to the fault tolerance of every group that it belongs to, so an operator may stop the next one.
@@ -18,11 +20,15 @@ func (f *Feed) Health() error {
 	case f.meta.Removed():
 		return errors.New("is disabled: this server was removed from the cluster")
 	case f.meta.Leader() == "":
-		return errors.New("has not established contact with a meta leader")
+		const text = "has not established contact with a meta leader"
+		if obstacle := f.meta.Obstacle(); obstacle != nil {
+			return fmt.Errorf("%s: the meta group %w", text, obstacle)
+		}
+		return errors.New(text)
 	case !f.meta.Current() || f.controller.Trust() != Confirmed:
-		return errors.New("is not current with the meta leader")
+		return healing(f.meta.Leader(), "is not current with the meta leader")
 	case !f.meta.Observer() && !f.controller.votes(&status):
-		return errors.New("is not yet a voter of the meta group")
+		return healing(f.meta.Leader(), "is not yet a voter of the meta group")
 	}
 	return nil
 }
@@ -42,23 +48,37 @@ func (c *Copy) Health() error {
 	switch status := r.Group().Status(); {
 	case status.Err != nil:
 		return status.Err
-	case status.SetAside && status.Leader == "":
-		return fmt.Errorf("it has no leader, and unless other servers return, %w", consensus.ErrSetAside)
-	case len(status.AwaitedStores) > 0 && status.Leader == "":
-		return fmt.Errorf("it has no leader: %w", consensus.WaitForStores(status.AwaitedStores))
-	case status.CatchingUp:
-		if err := r.Stream().Unavailable(); err != nil {
-			return fmt.Errorf("it is catching up: %w; if no replica can ever lead, run `trellis cluster rescue`", err)
-		}
-		return errors.New("it is catching up")
 	case status.Leader == "":
-		return errors.New("it has no leader")
+		return withoutLeader(r)
+	case status.CatchingUp:
+		return withCause(healing(status.Leader, "it is catching up from server "+status.Leader), r)
 	case !status.Current:
-		return errors.New("it lags behind its leader")
+		return healing(status.Leader, "it lags behind its leader, server "+status.Leader)
 	case c.Assignment().Role(c.controller.server) == meta.Member && !c.controller.votes(&status):
-		return errors.New("it is not yet a voter of its group")
+		return healing(status.Leader, "it is not yet a voter of its group")
 	}
 	return nil
+}
+
+func healing(from, summary string) *diagnosis.Condition {
+	return &diagnosis.Condition{State: diagnosis.Healing, On: "server " + from, Summary: summary}
+}
+
+func withoutLeader(r *replica.Replica) error {
+	condition := r.Group().Obstacle()
+	if condition == nil {
+		condition = &diagnosis.Condition{State: diagnosis.Waiting, On: "an election", Summary: "waits for an election"}
+	}
+	return fmt.Errorf("it has no leader, and %w", withCause(condition, r))
+}
+
+// withCause adds why a replica cannot read its messages, if that is so.
+func withCause(condition *diagnosis.Condition, r *replica.Replica) *diagnosis.Condition {
+	if err := r.Stream().Unavailable(); err != nil && condition.Cause == nil {
+		condition.Summary += ": " + diagnosis.Of(err).Summary
+		condition.Cause = err
+	}
+	return condition
 }
 
 // votes reports whether a replica is a voter in the committed membership, and has replaced its server's earlier one.

@@ -1,6 +1,9 @@
 package controller
 
-import "github.com/trellismq/trellis/internal/replication/meta"
+import (
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/recovery"
+)
 
 // Trust says how far a server may rely on the assignments that it knows.
 type Trust uint8
@@ -61,6 +64,11 @@ type LocalState struct {
 	// The rest describes a running replica whose group must end.
 	LeadsAlone bool // it is the leader and the only member
 	Stuck      bool // it has waited in vain to become the leader
+}
+
+// planAlone decides whether the replica on a server may restart its group as the only holder.
+func (s LocalState) planAlone(server string) recovery.Plan {
+	return recovery.Decide([]recovery.Replica{{Server: server, SetAside: s.SetAside}}, recovery.LastHolder)
 }
 
 // Action is one step towards an assignment.
@@ -152,7 +160,7 @@ func nextForRunning(want Assignment, have LocalState) Action {
 		return Close
 	case have.LeadsAlone:
 		return Localize
-	case have.Stuck && !have.SetAside && want.Trust == Confirmed:
+	case have.Stuck && want.Trust == Confirmed && have.planAlone("").Action == recovery.Restart:
 		return Rescue
 	}
 	return Shrink

@@ -1,16 +1,16 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
-	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // shrinkTimeout is how long the last replica of a stream waits to become its leader before it restarts the group.
@@ -91,7 +91,7 @@ func (c *Copy) localState(ctx context.Context) (LocalState, error) {
 		return LocalState{
 			Data: Running, Lineage: c.lineage.Load(), LeadsAlone: status.Leading && len(status.Members) == 1,
 			Stuck:    !status.Leading && !c.shrinking.IsZero() && time.Since(c.shrinking) >= shrinkTimeout,
-			SetAside: status.SetAside,
+			SetAside: status.Recovery.History == recovery.SetAside,
 		}, nil
 	}
 	switch {
@@ -127,7 +127,6 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 		return false, c.create(ctx, a)
 	case Serve:
 		c.controller.options.Engine.ForgetSetAside(c.id)
-		c.provisional.Store(false)
 		c.leading.Store(true)
 		c.active.Store(true)
 		return true, c.service.Maintain(ctx)
@@ -136,7 +135,7 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 	case Replicate:
 		return true, c.replicate(ctx, a)
 	case Shrink:
-		return true, c.shrink(ctx)
+		return true, c.shrink(ctx, have)
 	case Rescue:
 		return false, c.Replica().Group().Rescue(ctx)
 	default:
@@ -168,10 +167,10 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	r := c.Replica()
 	c.noteGroup(a.Lineage)
 	r.Group().SetHolders(a.Holders())
+	r.Group().SetRemoved(c.removedHolders(a))
 	r.Group().SetMembers(a.Members)
 	c.active.Store(true)
 	r.Start()
-	c.endProvisional(r)
 	status := r.Group().Status()
 	c.watchFreshness(&status)
 	err := c.service.Maintain(ctx)
@@ -184,30 +183,41 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	return err
 }
 
-// endProvisional starts the service once enough members have rejoined a rescued group.
-func (c *Copy) endProvisional(r *replica.Replica) {
-	if c.provisional.Load() && !r.Group().Provisional() {
-		c.provisional.Store(false)
-		c.service.Sync()
+// removedHolders returns the holders that were removed from the cluster. That gives up what they had in memory. Only a
+// rescue gives up what they have stored.
+func (c *Copy) removedHolders(a *meta.Assignment) map[string]recovery.Presence {
+	catalog, removes := c.controller.options.Catalog.(interface{ HasRemoved(server string) bool })
+	if !removes || len(a.Leaving) == 0 {
+		return nil
 	}
+	presence := recovery.Removed
+	if a.Memory {
+		presence = recovery.Gone
+	}
+	removed := make(map[string]recovery.Presence)
+	for _, server := range a.Leaving {
+		if catalog.HasRemoved(server) {
+			removed[server] = presence
+		}
+	}
+	return removed
 }
 
 // shrink makes the replica the only member of its group. It goes on serving meanwhile if it may.
-func (c *Copy) shrink(ctx context.Context) error {
+func (c *Copy) shrink(ctx context.Context, have LocalState) error {
 	r, alone := c.Replica(), []string{c.controller.server}
 	r.Group().SetHolders(alone)
 	r.Group().SetMembers(alone)
 	c.active.Store(true)
 	r.Start()
-	c.endProvisional(r)
 	if c.shrinking.IsZero() {
 		c.shrinking = time.Now()
 	}
 	if err := c.service.Maintain(ctx); err != nil && !errors.Is(err, ErrWaiting) {
 		return err
 	}
-	if r.Group().Status().SetAside {
-		return consensus.ErrSetAside
+	if plan := have.planAlone(c.controller.server); plan.Action == recovery.Wait {
+		return cmp.Or(r.Group().Obstacle(), &plan.Condition)
 	}
 	return fmt.Errorf("%w for its group to end", ErrWaiting)
 }

@@ -20,7 +20,7 @@ const (
 // maintain does the background work that waits for disks or other servers, until the cluster is closed.
 func (c *Cluster) maintain() {
 	var last repair
-	var pairs recovery
+	var pairs pairSearch
 	for {
 		ctx, cancel := context.WithTimeout(c.ctx, maintenanceTimeout)
 		var poll <-chan time.Time

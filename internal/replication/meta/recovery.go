@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 // A group of two cannot replace a dead member, because that change needs both. But it has committed nothing without the
@@ -14,19 +16,19 @@ import (
 // recoveryInterval is the time between two searches for such groups. A group is rescued when two in a row find it.
 const recoveryInterval = 1500 * time.Millisecond
 
-// recovery is the last search.
-type recovery struct {
+// pairSearch is the last search.
+type pairSearch struct {
 	at    time.Time
 	found map[ID]string // the survivor of each group
 }
 
 // recoverPairs rescues the groups of two whose dead member is leaving.
-func (c *Cluster) recoverPairs(ctx context.Context, last *recovery) error {
+func (c *Cluster) recoverPairs(ctx context.Context, last *pairSearch) error {
 	if time.Since(last.at) < recoveryInterval {
 		return nil
 	}
 	earlier := last.found
-	*last = recovery{at: time.Now(), found: make(map[ID]string)}
+	*last = pairSearch{at: time.Now(), found: make(map[ID]string)}
 	blocked := c.withDeadLeavers()
 	if len(blocked) == 0 {
 		return nil
@@ -71,13 +73,26 @@ func (c *Cluster) withDeadLeavers() map[*Assignment]string {
 
 // survivorOfPair returns the server with a verified replica of a group whose only other voter is dead, or "".
 func survivorOfPair(online []consensus.ReplicaState, dead string) string {
-	from, offline, lost := consensus.PlanRescue(online)
-	if !lost || !slices.Equal(offline, []string{dead}) {
+	dropped := recovery.Replica{Server: dead, Presence: recovery.Removed}
+	plan := recovery.Decide(append(online, dropped), recovery.PartnerDropped)
+	if plan.Action != recovery.Restart {
 		return ""
 	}
-	r := online[slices.IndexFunc(online, func(r consensus.ReplicaState) bool { return r.Server == from })]
-	if r.CatchingUp || r.Unverified || !sameServers(r.Voters, []string{from, dead}) {
-		return ""
+	return plan.From
+}
+
+// HasRemoved reports whether a server was removed from the cluster, and has not joined it again.
+func (c *Cluster) HasRemoved(server string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	record := c.state.servers[server]
+	return record != nil && record.Removed
+}
+
+// Obstacle says why the meta group has no leader, or returns nil if no reason is known.
+func (c *Cluster) Obstacle() *diagnosis.Condition {
+	if group := c.group.Load(); group != nil {
+		return group.Obstacle()
 	}
-	return from
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 const (
@@ -49,12 +50,18 @@ type Restarter func(ctx context.Context, server string, id ID) error
 // each from its most recent replica, and records the outcomes.
 func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (found []Rescue) {
 	for _, g := range groups {
-		from, offline, lost := consensus.PlanRescue(g.Replicas)
-		if !lost {
+		plan := recovery.Decide(g.Replicas, recovery.Operator)
+		if plan.Action == recovery.None {
 			continue
 		}
-		r := Rescue{Account: g.Account, Stream: g.Stream, From: from, Offline: offline}
-		r.review(g.Replicas)
+		r := Rescue{
+			Account: g.Account, Stream: g.Stream, From: plan.From, Offline: plan.Offline,
+			Loss: plan.Condition.Loss, Warnings: plan.Warnings,
+		}
+		needsReason := plan.From != "" || restart != nil // a report without a source speaks for itself
+		if plan.Action == recovery.Wait && needsReason {
+			r.Error = plan.Condition.Error()
+		}
 		if restart != nil && r.Error == "" {
 			r.apply(ctx, g.ID, restart)
 		}
@@ -63,27 +70,8 @@ func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (foun
 	return found
 }
 
-// review adds the warnings, and refuses to overwrite an unfinished copy that may hold more than the chosen replica.
-func (r *Rescue) review(replicas []consensus.ReplicaState) {
-	for _, replica := range replicas {
-		if replica.SetAside {
-			r.Warnings = append(r.Warnings, "gives up the store that was set aside on "+replica.Server)
-		}
-		if replica.Partial && replica.Server == r.From {
-			r.Warnings = append(r.Warnings, "the copy is unfinished, and may lack consumers and acknowledgements")
-		}
-		if replica.Partial && replica.Unmeasured != "" {
-			r.Error = fmt.Sprintf("the replica on %s cannot be read now: %s", replica.Server, replica.Unmeasured)
-		}
-	}
-	slices.Sort(r.Warnings)
-}
-
 func (r *Rescue) apply(ctx context.Context, id ID, restart Restarter) {
-	err := errors.New("no server that is online has a replica")
-	if r.From != "" {
-		err = restart(ctx, r.From, id)
-	}
+	err := restart(ctx, r.From, id)
 	r.Done = err == nil
 	if err != nil {
 		r.Error = err.Error()

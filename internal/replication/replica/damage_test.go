@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
@@ -82,7 +83,7 @@ func TestRepairWaitsForTheServerWithTheLastGoodCopy(t *testing.T) {
 			for _, s := range c.running() {
 				states = append(states, s.replica.Group().ReplicaState(s.node.Up))
 			}
-			if _, _, lost := consensus.PlanRescue(states); !lost {
+			if recovery.Decide(states, recovery.Operator).Action == recovery.None {
 				t.Error("the rescue plan omits a group that cannot elect a leader")
 			}
 			c.crash("ab", faulty.LoseNothing())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -37,7 +38,7 @@ func (c *cluster) planRescue() (from string) {
 	for _, s := range c.running() {
 		states = append(states, s.replica.Group().ReplicaState(s.node.Up))
 	}
-	from, _, _ = consensus.PlanRescue(states)
+	from = recovery.Decide(states, recovery.Operator).From
 	return from
 }
 

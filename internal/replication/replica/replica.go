@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -111,8 +112,8 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	}
 	if err := r.engine.Incomplete(); err != nil && !status.CatchingUp {
 		r.machine.resync(err)
-	} else if status.Unloaded || err != nil && status.Applied > 0 { // it was damaged at an earlier start too
-		r.machine.damaged.Store(true)
+	} else if status.Recovery.Data.IsUnreadable() || (err != nil && status.Applied > 0) {
+		r.machine.damaged.Store(true) // it was damaged at an earlier start too
 	}
 	return r, nil
 }
@@ -211,13 +212,15 @@ func (r *Replica) announceLimits() {
 }
 
 // forgetSetAside records that the replica has replaced the one in a store that was set aside, once it has a state and a
-// leader.
+// leader. One that was put back must have caught up, or a restart would end its wait for the other stores.
 func (r *Replica) forgetSetAside() {
 	e, id := r.options.Engine, r.options.ID
 	if !e.IsSetAside(id) {
 		return
 	}
-	if status := r.group.Status(); !status.SetAside && status.Leader != "" {
+	status := r.group.Status()
+	inDoubt := status.Recovery.History == recovery.SetAside || status.Recovery.History == recovery.PutBack
+	if !inDoubt && status.Leader != "" {
 		e.ForgetSetAside(id)
 	}
 }

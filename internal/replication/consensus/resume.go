@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 	reloadAttempts = 3
 )
 
-// recovery is the supervisor's state for a replica whose store has failed.
-type recovery struct {
+// resumption is the supervisor's state for a replica whose store has failed.
+type resumption struct {
 	stopped  bool
 	failed   *instance // the one that ran at the failure
 	attempts int
@@ -28,7 +29,7 @@ type recovery struct {
 
 // recover stops a replica whose store has failed, and tries to resume. It reports whether it has.
 func (s *supervisor) recover() bool {
-	r := &s.recovery
+	r := &s.resumption
 	if !r.stopped {
 		cause := s.disk.Load().writer.failure()
 		if time.Since(r.next) > recoveryMemory {
@@ -91,7 +92,7 @@ func (s *supervisor) reopen() error {
 	// Possible if the store seldom syncs.
 	if _, last, _ := d.log.extent(); err == nil && last < old.log.promisedIndex() {
 		s.logger.Warn("The store has lost entries that were reported durable; the replica rejoins as a new member")
-		at.incomplete = true
+		at.note(recovery.RolledBack)
 		err = d.writer.writeAndWait(d.vote.set(d.vote.get().renewed(s.node.random)), d.putPosition(&at))
 	}
 	s.loading.Store(nil)
@@ -102,24 +103,18 @@ func (s *supervisor) reopen() error {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	old.log.reset(&position{members: old.log.latest()})
-	s.mu.Lock()
-	before := s.position
-	s.position = at
-	s.stale = true
-	s.disk.Store(d)
-	s.mu.Unlock()
-	s.stored.Store(at.index)
-	if refused := s.recovery.failed != nil && s.recovery.failed.refusedStep.Load(); refused || before.incomplete {
-		s.markIncomplete(refused || before.diverged)
+	s.resumeAt(d, at)
+	if failed := s.resumption.failed; failed != nil && failed.refusedStep.Load() {
+		s.record(recovery.StepFailed)
 	}
-	if s.currentPosition().incomplete {
+	if !s.state().May().Apply {
 		return nil
 	}
 	if err = s.reload(); err == nil {
 		return nil
 	}
-	s.recovery.reloads++
-	if s.recovery.reloads >= reloadAttempts && len(at.members.list) > 1 && s.ctx.Err() == nil {
+	s.resumption.reloads++
+	if s.resumption.reloads >= reloadAttempts && len(at.members.list) > 1 && s.ctx.Err() == nil {
 		s.logger.Error("Replica cannot load its state and catches up anew", "error", err)
 		s.ReportUnloaded()
 		return nil
