@@ -165,6 +165,9 @@ func (s *stream) startRecovered(lastWrite time.Time) error {
 		return fmt.Errorf("starting stream %q: %w", s.Name, err)
 	}
 	s.consumers.Start()
+	if s.recorder != nil {
+		s.recorder.ChangedAll()
+	}
 	s.scheduler.Recover(lastWrite)
 	return nil
 }

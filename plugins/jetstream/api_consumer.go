@@ -49,6 +49,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)
 	}
+	s.awaitRecord(r, created.Info.Config)
 	response.ConsumerInfo = r.describeConsumer(created.Info)
 	if config := created.Info.Config; s.local != nil && !config.Push() {
 		r.interest = []subscriptionRef{{Subject: wire.PullPrefix + s.Name + "." + created.Info.Name}}
@@ -108,7 +109,7 @@ func (r *request) deleteConsumer(response *api.SuccessResponse) error {
 		return err
 	}
 	response.Success = true
-	return s.consumers.Delete(r, r.arg(1))
+	return s.deleteConsumer(r, r.arg(1))
 }
 
 // consumerNames handles CONSUMER.NAMES.
@@ -172,6 +173,7 @@ func (r *request) pauseConsumer(response *api.ConsumerPauseResponse) error {
 	if err := c.Pause(r, until); err != nil {
 		return wire.ClientError(err, api.ErrConsumerStoreFailed)
 	}
+	r.target.awaitRecord(r, c.Config())
 	response.PauseUntil = until
 	if now := r.js.Clock.Now(); now.Before(until) {
 		response.Paused, response.PauseRemaining = true, until.Sub(now)

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 )
 
 // localCopy is this server's copy of one assigned stream. The controller makes its data follow the assignment, and
@@ -37,6 +38,7 @@ type localCopy struct {
 	serviceMu    wait.Mutex // held while the service starts, stops or is reconfigured
 	directGets   *directget.Service
 	upstreamGets *directget.Service // of a mirror, for the name of its upstream
+	unrecorded   roster.Names       // the consumers that clients changed before the stream was found to be behind
 }
 
 func (c *cluster) newLocalCopy(data *controller.Copy) controller.Service {
@@ -114,6 +116,7 @@ func (l *localCopy) tick() {
 	if l.shouldHandOver() {
 		l.Wake()
 	}
+	l.tickRecorder()
 	l.reportPulls()
 	l.reportMirrorCurrent()
 }

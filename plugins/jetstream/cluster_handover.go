@@ -25,6 +25,7 @@ func (js *JetStream) LameDuck() {
 	if c == nil {
 		return
 	}
+	c.flushRecorders()
 	c.leaving.Store(true)
 	var transfers sync.WaitGroup
 	for _, l := range c.localCopies("") {

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -27,7 +28,7 @@ func (l *localCopy) syncService() error {
 	defer l.serviceMu.Unlock()
 	account, a := l.cluster.js.account(l.env.Account), l.Assignment()
 	leads := l.Leads()
-	if s := l.served.Load(); s != nil && (!leads || s.account != account) {
+	if s := l.served.Load(); s != nil && (!leads || s.account != account || s.recorder.Behind()) {
 		l.stopLeadingLocked()
 	}
 	if err := l.syncDirectGetsLocked(a, account != nil); err != nil || account == nil || !leads {
@@ -50,11 +51,15 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 	if account.serves(config.Name) {
 		return fmt.Errorf("%w for a deleted stream of the same name to stop", controller.ErrWaiting)
 	}
+	if err := l.restoreConsumersLocked(); err != nil {
+		return err
+	}
 	s, err := account.wrapStored(e, config)
 	if err != nil {
 		return err
 	}
 	s.local = l
+	s.recorder = roster.NewRecorder(l.cluster.js.ctx, l.cluster.Meta, e)
 	s.replicated = l.Replica() != nil
 	s.version.Store(document.Version(e.Config()))
 	l.served.Store(s)
@@ -83,6 +88,10 @@ func (l *localCopy) stopLeadingLocked() {
 		s.consumers.Close() // there is no next leader to answer the pull requests
 	}
 	pulls := s.resign()
+	unrecorded := s.recorder.Close()
+	if s.recorder.Behind() && l.Leads() {
+		l.unrecorded = unrecorded
+	}
 	s.account.remove(s)
 	l.served.Store(nil)
 	l.countAsFollower()

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/directget"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/schedule"
 )
 
@@ -60,6 +61,7 @@ type stream struct {
 
 	// These are used only in a cluster.
 	local      *localCopy
+	recorder   *roster.Recorder
 	replicated bool          // engine belongs to a replica
 	ready      atomic.Bool   // it has started, and has not begun to close
 	version    atomic.Uint64 // of the configuration; see document.Version
@@ -96,7 +98,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	(*delivery.Target)(s.service.Target()).SendNoRequests()
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
-		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil,
+		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
 		AllServersSelect: func() bool { return js.cluster == nil || js.cluster.Meta.Level() >= selectionLevel },
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)

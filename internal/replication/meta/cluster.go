@@ -62,6 +62,8 @@ type Cluster struct {
 	tasks  sync.WaitGroup
 	// wake starts a round of publishStatus, and work one of maintain.
 	wake, work chan struct{}
+	// consumersQueued starts a round of sendConsumers.
+	consumersQueued chan struct{}
 	// deciding is a lock that is held from a decision until its step is committed or has failed.
 	deciding chan struct{}
 	// rescuing is a lock that is held while a replica of this server restarts its group.
@@ -83,6 +85,8 @@ type Cluster struct {
 	usage        usageReports
 	watchers     map[*watcher]struct{}
 	changed      chan struct{} // closed and replaced when the state changes
+
+	consumerQueue []queuedChange // guarded by mu
 }
 
 // Open loads the server's replica, and begins to look for the cluster. It does not wait for other servers.
@@ -97,7 +101,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
 		rescuing: make(chan struct{}, 1), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
 		changed: make(chan struct{}), disconnected: o.Disconnected, level: cmp.Or(o.Level, FormatLevel),
-		random: o.Random,
+		random: o.Random, consumersQueued: make(chan struct{}, 1),
 	}
 	c.state = newState(c.level)
 	if c.random == nil {
@@ -128,6 +132,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	c.network.OnNotify(usageMethod, c.receiveUsage)
 	c.tasks.Go(c.publishStatus)
 	c.tasks.Go(c.maintain)
+	c.tasks.Go(c.sendConsumers)
 	return c, nil
 }
 

@@ -2,8 +2,8 @@
 // assigns streams to them.
 //
 // An [Assignment] says what is wanted; a stream's own group says what is. The stream's leader closes the gap and
-// reports that with [Cluster.Converged]. Consumers are not recorded here. A server deletes a stream's data only when
-// a committed change tells it to; data that the cluster has never assigned is kept.
+// reports that with [Cluster.Converged]. It also keeps a copy of its consumers' definitions here. A server deletes a
+// stream's data only when a committed change tells it to; data that the cluster has never assigned is kept.
 //
 // Every change is decided by the leader, one at a time, and takes effect in memory when it is committed. The methods
 // that change something may be called on any server: they forward to the leader, and return when the change is visible
@@ -22,6 +22,8 @@
 //	meta/stream/<id>       one assignment or tombstone
 //	meta/store/<name>      the owner of a shared store
 //	meta/deployment/<key>  one deployed transform, from format level 2 on
+//	meta/consumer/<id>     the version of a stream's consumers, from format level 3 on
+//	meta/consumer/<id>/<h> the definition of one consumer, by the hash of its name
 //	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
 //
 // Stream IDs are numbered, so an ID without an assignment shows a deletion, however old. A tombstone for each stream

@@ -70,7 +70,7 @@ func (c *Cluster) lead(ctx context.Context, last *repair) error {
 		maps.Equal(last.stores, next.stores) {
 		return nil
 	}
-	for _, decide := range []func(*step) error{(*step).followStores, (*step).replaceRemoved} {
+	for _, decide := range []func(*step) error{(*step).followStores, (*step).replaceRemoved, (*step).forgetConsumers} {
 		if _, err := c.commitAll(ctx, false, decide); err != nil {
 			return err
 		}

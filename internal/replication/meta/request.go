@@ -32,6 +32,7 @@ const (
 	opDeploy       operation = "deploy"
 	opStoreMove    operation = "store_move"
 	opRedirect     operation = "redirect_store"
+	opConsumers    operation = "consumers"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
 )
@@ -51,6 +52,8 @@ type request struct {
 
 	Deployment *Deployment `json:"deployment,omitempty"`
 	StoreMove  *StoreMove  `json:"store_move,omitempty"`
+
+	Consumers []ConsumerChange `json:"consumers,omitempty"`
 
 	checks []Precondition
 }
@@ -278,6 +281,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return nil, s.confirmStore(from, q.Opened)
 	case opDeploy:
 		return nil, s.putDeployment(q.Deployment, q.List)
+	case opConsumers:
+		return nil, s.recordConsumers(from, q.Consumers)
 	case opBarrier:
 		return nil, nil
 	}

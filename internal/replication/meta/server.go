@@ -10,7 +10,7 @@ import (
 )
 
 // FormatLevel is the highest format of replicated data that this server can read and write.
-const FormatLevel = 2
+const FormatLevel = 3
 
 // ServerInfo is what a server says of itself.
 type ServerInfo struct {

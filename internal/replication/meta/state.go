@@ -18,6 +18,8 @@ const (
 	streamPrefix = keyPrefix + "stream/"
 	storePrefix  = keyPrefix + "store/"
 	deployPrefix = keyPrefix + "deployment/"
+
+	consumerPrefix = keyPrefix + "consumer/"
 )
 
 // clusterRecord is written by every step.
@@ -65,6 +67,7 @@ type state struct {
 	stores  map[string]Ownership
 
 	deployments map[string]*Deployment // by key
+	consumers   map[ID]streamConsumers
 
 	// Derived from streams, without tombstones.
 	accounts map[string]map[string]*Assignment  // by account and name
@@ -87,6 +90,7 @@ func newState(knownLevel int) *state {
 
 		sorted:      make(map[string]*nameindex.Index[*Assignment]),
 		deployments: make(map[string]*Deployment),
+		consumers:   make(map[ID]streamConsumers),
 	}
 }
 
@@ -113,6 +117,8 @@ func (s *state) apply(op *storage.Op) (changed *Assignment, err error) {
 		}
 	case op.Kind == storage.Delete && hasPrefix(deployPrefix):
 		delete(s.deployments, string(key[len(deployPrefix):]))
+	case hasPrefix(consumerPrefix):
+		err = s.applyConsumer(op)
 	case op.Kind != storage.Put:
 		err = fmt.Errorf("unexpected operation %q", op.Kind)
 	case string(key) == clusterKey:

@@ -51,6 +51,9 @@ func (s *Set) lockName(name string) (unlock func()) {
 	s.changeMu.RLock()
 	unlockName := s.names.lock(name)
 	return func() {
+		if s.changed != nil {
+			s.changed(name)
+		}
 		unlockName()
 		s.changeMu.RUnlock()
 	}

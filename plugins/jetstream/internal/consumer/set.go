@@ -43,6 +43,8 @@ type Options struct {
 	Clustered bool
 	// AllServersSelect reports whether all servers know filters, transforms and order per key. Nil means yes.
 	AllServersSelect func() bool
+	// Changed, if set, is called when a consumer may have been created, updated or deleted.
+	Changed func(name string)
 }
 
 // Set holds the consumers of one stream. It is safe for concurrent use.
@@ -56,6 +58,7 @@ type Set struct {
 	clustered    bool
 
 	allServersSelect func() bool
+	changed          func(name string)
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
@@ -83,7 +86,7 @@ type offlineConsumer struct {
 func NewSet(o Options) *Set {
 	s := &Set{
 		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies, clustered: o.Clustered,
-		interest: o.Interest, accountTotal: o.AccountTotal, allServersSelect: o.AllServersSelect,
+		interest: o.Interest, accountTotal: o.AccountTotal, allServersSelect: o.AllServersSelect, changed: o.Changed,
 		index: index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
 	}
 	if o.Stream.Config().Retention == api.WorkQueueRetention {

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // Stream is what a mirror or source needs from the stream that it copies into.
@@ -64,7 +65,7 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	for _, w := range next {
 		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix)
 	}
-	s.stream.Engine().KeepSourceOffsets(offsets)
+	s.stream.Engine().KeepSourceOffsets(append(offsets, wire.RosterOffset))
 	return nil
 }
 

@@ -14,3 +14,7 @@ func NATSSourceConsumer(stream, account, domain, source string) string {
 	}
 	return "JS_SRC_" + HashName(id)
 }
+
+// RosterOffset names the source offset that holds the version of a stream's recorded consumers. No stream has a dot in
+// its name.
+const RosterOffset = ".consumers"

@@ -1,0 +1,59 @@
+package consumer
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/trellismq/trellis/plugins/engine"
+)
+
+// Definition returns what [Define] needs to create a consumer again. It returns nil if e is nil, and for ordered
+// consumers and the hidden ones of mirrors and sources, whose clients replace them.
+func Definition(e *engine.Consumer) []byte {
+	if e == nil {
+		return nil
+	}
+	if settings := e.Settings(); settings.Volatile || settings.Ordered {
+		return nil
+	}
+	return e.Config()
+}
+
+// IsDurable reports whether a definition, which may be nil, is that of a durable consumer.
+func IsDurable(definition []byte) bool {
+	stored, err := decodeStoredConfig(definition)
+	return err == nil && stored.Config.Durable != ""
+}
+
+// Define creates or updates a consumer of a stream that is not served. Limits do not apply, since the consumer has
+// passed them before.
+func Define(ctx context.Context, stream *engine.Stream, name string, definition []byte) error {
+	existing := stream.Consumer(name)
+	if bytes.Equal(Definition(existing), definition) {
+		return nil
+	}
+	stored, err := decodeStoredConfig(definition)
+	if err != nil { // a later version has written it, so it will be offline, and retain all messages
+		stored = new(storedConfig)
+	}
+	settings := storedSettings(&stored.Config)
+	settings.Selective = stored.Author != nil
+	if existing != nil {
+		old, err := decodeStoredConfig(existing.Config())
+		if err != nil || old.Created.Equal(stored.Created) {
+			return existing.Update(ctx, settings, definition)
+		}
+		if err := existing.Delete(ctx); err != nil { // an earlier consumer of that name
+			return err
+		}
+	}
+	switch settings.Start {
+	case engine.StartAtSequence: // the stream may have begun its sequences again
+		settings.StartSeq = min(settings.StartSeq, stream.State().Last+1)
+	case engine.StartWithNew:
+		settings.Start = engine.StartAtTime
+		settings.StartTime = stored.Created
+	}
+	_, err = stream.AddConsumer(ctx, name, settings, definition)
+	return err
+}

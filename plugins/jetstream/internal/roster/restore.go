@@ -1,0 +1,95 @@
+package roster
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+)
+
+// Names is a set of consumer names.
+type Names map[string]bool
+
+// restoreWorkers is how many consumers are restored at a time, so that they share commits.
+const restoreWorkers = 256
+
+func versionOf(ctx context.Context, stream *engine.Stream) (uint64, error) {
+	offset, err := stream.SourceOffset(ctx, wire.RosterOffset)
+	return offset.Seq, err
+}
+
+func setVersion(ctx context.Context, stream *engine.Stream, version uint64) error {
+	return stream.SetSourceOffsets(ctx, []engine.SourceOffset{{Name: wire.RosterOffset, Seq: version}})
+}
+
+// definitionOf returns what the meta group should have of a consumer, or nil.
+func definitionOf(e *engine.Consumer) []byte {
+	if definition := consumer.Definition(e); len(definition) <= meta.MaxDefinition {
+		return definition
+	}
+	return nil
+}
+
+// Behind reports whether a stream is known to need [Restore]. One that accepts no writes now cannot tell; its
+// [Recorder] finds out later.
+func Behind(ctx context.Context, m *meta.Cluster, stream *engine.Stream) bool {
+	recorded := m.ConsumerVersion(stream.ID()).Number
+	if recorded == 0 {
+		return false
+	}
+	version, err := versionOf(ctx, stream)
+	return err == nil && version < recorded
+}
+
+// Restore gives a stream that is behind, and not served, its recorded consumers, and returns their number. It leaves
+// those in keep as they are. After a failure the stream is still behind.
+func Restore(ctx context.Context, m *meta.Cluster, stream *engine.Stream, keep Names) (int, error) {
+	definitions, recorded := m.Consumers(stream.ID())
+	version, err := versionOf(ctx, stream)
+	if err != nil {
+		return 0, err
+	}
+	for name := range keep {
+		delete(definitions, name)
+	}
+	if err := defineAll(ctx, stream, definitions); err != nil {
+		return 0, err
+	}
+	// Without a version, the stream may have been served by a release that records nothing.
+	absentMeansDeleted := version > 0 && !recorded.Partial
+	for _, e := range stream.Consumers() {
+		absent := definitions[e.Name()] == nil && definitionOf(e) != nil && !keep[e.Name()]
+		if !absent || !absentMeansDeleted {
+			continue
+		}
+		if err := e.Delete(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return len(definitions), setVersion(ctx, stream, recorded.Number)
+}
+
+func defineAll(ctx context.Context, stream *engine.Stream, definitions map[string][]byte) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var running sync.WaitGroup
+	slots := make(chan struct{}, restoreWorkers)
+	for name, definition := range definitions {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
+		running.Go(func() {
+			defer func() { <-slots }()
+			if err := consumer.Define(ctx, stream, name, definition); err != nil {
+				cancel(fmt.Errorf("consumer %q: %w", name, err))
+			}
+		})
+	}
+	running.Wait()
+	return context.Cause(ctx)
+}
