@@ -6,15 +6,14 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"slices"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -83,39 +82,12 @@ func action(drivers daemon.Drivers, do func(ctx context.Context, cmd *cli.Comman
 
 // openStoreSet reads a configuration. storeDir, if not empty, replaces its store directory, as the server's flag does.
 func openStoreSet(file, storeDir string, drivers daemon.Drivers, complaints io.Writer) (*storeSet, error) {
-	registry, err := host.NewRegistry(drivers)
+	o, plan, err := stopped.Load(file, storeDir, drivers)
 	if err != nil {
 		return nil, err
-	}
-	o, report, err := config.Load(file, os.LookupEnv)
-	if err == nil {
-		err = report.Err()
-	}
-	if err == nil && o.Streaming != nil {
-		err = o.Validate()
-	}
-	if err != nil {
-		return nil, err
-	}
-	if storeDir != "" {
-		o.StoreDir = storeDir
-		if o.JetStream != nil {
-			o.JetStream.StoreDir = ""
-		}
-	}
-	plan, err := store.NewPlan(o, host.NewPlugins(registry, nil, ""))
-	if err != nil {
-		return nil, err
-	}
-	if len(plan.Stores) == 0 && plan.Standby != nil {
-		return nil, fmt.Errorf("the only store of %s belongs to a fault tolerance group: "+
-			"stop all of its servers, and remove ft_group for this command", file)
-	}
-	if len(plan.Stores) == 0 {
-		return nil, fmt.Errorf("%s configures no storage", file)
 	}
 	log := slog.New(slog.NewTextHandler(complaints, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	if err := checkOwner(plan.Dir()); err != nil {
+	if err := stopped.CheckOwner(plan.Dir()); err != nil {
 		if listening(o.Files.AdminSocket) { // an online backup opens no store
 			return nil, &servedError{err, o.Files.AdminSocket, plan.Of(store.Default)}
 		}

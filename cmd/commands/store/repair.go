@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/plugins/store"
@@ -66,8 +67,8 @@ func repairCommand(drivers daemon.Drivers) *cli.Command {
 				return err
 			}
 			out := cmd.Root().Writer
-			found.print(out)
-			if !found.damaged() {
+			printFindings(out, found)
+			if !found.Damaged() {
 				return nil
 			}
 			r := repair{store: opened, found: found, out: out}
@@ -135,7 +136,7 @@ func (s *storeSet) forgetMissing(out io.Writer, missing []storage.LogID) error {
 // repair is a plan to repair the findings.
 type repair struct {
 	store        *store.Store
-	found        *findings
+	found        *stopped.Findings
 	out          io.Writer
 	spare        map[storage.LogID][]storage.Record // the backup's records for damaged ranges
 	documents    map[string]*storage.Document       // the backup's documents, by stored key
@@ -152,7 +153,7 @@ func (r *repair) search(name string) error {
 	r.spare = make(map[storage.LogID][]storage.Record)
 	r.documents = make(map[string]*storage.Document)
 	err = transfer.Contents(file, func(log storage.LogID, record *storage.Record) {
-		for _, d := range r.found.damage {
+		for _, d := range r.found.Damage {
 			if d.Key == nil && d.Log == log && d.Range.Contains(record.Seq) {
 				r.spare[log] = append(r.spare[log], *record)
 				return
@@ -160,7 +161,7 @@ func (r *repair) search(name string) error {
 		}
 	}, func(document *storage.Document) {
 		key := r.store.StoredKey(document.Key)
-		if slices.ContainsFunc(r.found.damage, func(d storage.Damage) bool { return bytes.Equal(d.Key, key) }) {
+		if slices.ContainsFunc(r.found.Damage, func(d storage.Damage) bool { return bytes.Equal(d.Key, key) }) {
 			r.documents[string(key)] = document
 		}
 	})
@@ -169,7 +170,7 @@ func (r *repair) search(name string) error {
 
 // plan collects the operations and prints each.
 func (r *repair) plan() {
-	for _, d := range r.found.damage {
+	for _, d := range r.found.Damage {
 		switch {
 		case d.Key != nil:
 			r.document(d.Key)
@@ -180,7 +181,7 @@ func (r *repair) plan() {
 			fmt.Fprintf(r.out, "cannot repair %s: %s\n", d.Where, d.Why)
 		}
 	}
-	for _, l := range r.found.cuts {
+	for _, l := range r.found.Cuts {
 		fmt.Fprintf(r.out, "log %v continues after %d\n", l.ID, l.Cut.After)
 		r.ops = append(r.ops, storage.Op{Kind: storage.Accept, Log: l.ID})
 	}

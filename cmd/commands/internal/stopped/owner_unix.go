@@ -1,6 +1,6 @@
 //go:build unix
 
-package store
+package stopped
 
 import (
 	"fmt"
@@ -11,9 +11,9 @@ import (
 	"syscall"
 )
 
-// checkOwner refuses to open another user's data as root. Opening a store writes files, even for a command that only
+// CheckOwner refuses to open another user's data as root. Opening a store writes files, even for a command that only
 // reads, and a server that runs as that user could not open them.
-func checkOwner(dir string) error {
+func CheckOwner(dir string) error {
 	if dir == "" || os.Geteuid() != 0 {
 		return nil
 	}
