@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/configuration"
 	"github.com/trellismq/trellis/cmd/commands/internal/build"
 	"github.com/trellismq/trellis/cmd/commands/internal/cluster"
+	"github.com/trellismq/trellis/cmd/commands/internal/doctor"
 	"github.com/trellismq/trellis/cmd/commands/internal/health"
 	"github.com/trellismq/trellis/cmd/commands/internal/login"
 	"github.com/trellismq/trellis/cmd/commands/internal/migrate"
@@ -57,6 +58,7 @@ func ownCommands(modules node.Modules) []*cli.Command {
 		bench.Command(),
 		top.Command(),
 		accounts.Command(),
+		doctor.Command(drivers),
 		store.Command(drivers),
 		cluster.Command(),
 		migrate.Command(),

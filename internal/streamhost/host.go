@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/replication/controller"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/module"
@@ -47,9 +48,24 @@ type Streaming interface {
 	Runs() bool
 	// ClusterNode returns nil unless the server is a node of a NATS Streaming cluster.
 	ClusterNode() StreamingNode
+	// Health returns why the server does not work, or nil. It does not look at the channels.
+	Health() error
+	// Streams returns this server's copies of the channels and the registry.
+	Streams() []*engine.Stream
 }
 
-// StreamingNode is a node of a NATS Streaming cluster, as a move between stores needs it.
+// Streaming returns nil in a program without that module.
+func (h Host) Streaming() Streaming { return wiring.Get[Streaming](h.Contract()) }
+
+// StreamingNode returns nil unless the server runs a node of a NATS Streaming cluster.
+func (h Host) StreamingNode() StreamingNode {
+	if streaming := h.Streaming(); streaming != nil {
+		return streaming.ClusterNode()
+	}
+	return nil
+}
+
+// StreamingNode is a node of a NATS Streaming cluster, as a move between stores and a diagnosis need it.
 type StreamingNode interface {
 	ID() string
 	Members() ([]string, error)
@@ -59,7 +75,15 @@ type StreamingNode interface {
 	Inquire(ctx context.Context, id string, request []byte) ([]byte, error)
 	Controller() *controller.Controller
 	MoveRegistry(ctx context.Context, store string, maxWait time.Duration) error
+	// LastMembers is Members without a leader, and so may be out of date.
+	LastMembers() []string
+	// AskDoctor passes a request to another node's [DoctorInquiry].
+	AskDoctor(ctx context.Context, id string, request []byte) ([]byte, error)
+	Rescue(ctx context.Context, apply bool) ([]meta.Rescue, error)
 }
+
+// DoctorInquiry answers another server's request for `trellis doctor`.
+type DoctorInquiry func(ctx context.Context, request []byte) ([]byte, error)
 
 // MoveInquiry answers another server's request about a move between stores.
 type MoveInquiry func(ctx context.Context, request []byte) ([]byte, error)

@@ -14,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// Remedy tells an operator what to do about an [ErrUnavailable].
+// Remedy tells a user of the stream's account what to do about an [ErrUnavailable] that names its messages.
 const Remedy = "if the messages are gone for good, run `trellis store declare-lost`"
 
 // Loss describes the messages that a stream has lost.
@@ -43,7 +43,7 @@ func (s *Stream) Unavailable() error {
 // Warnings describes the messages that the stream holds and cannot read. The texts include those of the driver.
 func (s *Stream) Warnings() (warnings []string) {
 	if err := s.Unavailable(); err != nil {
-		warnings = append(warnings, fmt.Sprintf("messages are unavailable: %v; %s", err, Remedy))
+		warnings = append(warnings, fmt.Sprintf("messages are unavailable: %v", s.advised(err)))
 	}
 	if reason := s.store.Losses.Loss().Reason; reason != "" {
 		warnings = append(warnings, reason)
@@ -229,7 +229,7 @@ func (c copyReader) Read(ctx context.Context, q *storage.Query, f *storage.Frame
 		}
 		lost, ok := LostRange(err)
 		if errors.Is(err, ErrUnavailable) {
-			return fmt.Errorf("%w; %s", err, Remedy)
+			return c.stream.advised(err)
 		}
 		if !ok || lost == previous {
 			return err

@@ -149,7 +149,11 @@ func TestConsumerWaitsForAnUnavailableMessage(t *testing.T) {
 				h.expectGet(2, engine.ErrUnavailable)
 				time.Sleep(time.Minute)
 				warnings := fmt.Sprint(h.stream.Warnings())
-				if c.Unavailable() == nil || !strings.Contains(warnings, "declare-lost") || len(h.frontend.ready) == 0 {
+				advice := "reachable again"
+				if _, namesMessages := errors.AsType[*storage.DamageError](c.Unavailable()); namesMessages {
+					advice = "trellis doctor --accept-loss"
+				}
+				if c.Unavailable() == nil || !strings.Contains(warnings, advice) || len(h.frontend.ready) == 0 {
 					h.Errorf("the consumer says %v, the stream %s", c.Unavailable(), warnings)
 				}
 				c = h.restart()

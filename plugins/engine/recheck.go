@@ -42,7 +42,7 @@ func (k *rechecker) report(err error) {
 	}
 	wasWaiting := k.waiting.Swap(true)
 	if !wasWaiting {
-		s.logger().Warn("Messages are unavailable, and their readers wait", "error", err, "remedy", Remedy)
+		s.logger().Warn("Messages are unavailable, and their readers wait", "error", s.advised(err))
 	}
 }
 

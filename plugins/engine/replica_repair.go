@@ -182,7 +182,7 @@ func (r *Replica) Restore(ctx context.Context) error {
 func (r *Replica) Scrub(ctx context.Context) error {
 	ctx = storage.WithUncachedPass(ctx)
 	if err := cmp.Or(r.readAll(ctx, storage.Range{First: 1, Last: storage.MaxSequence}), r.Repair(ctx)); err != nil {
-		return fmt.Errorf("%w; %s", err, Remedy)
+		return r.stream.advised(err)
 	}
 	return nil
 }

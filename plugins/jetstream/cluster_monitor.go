@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/report"
@@ -265,7 +266,8 @@ func (l *localCopy) health() []HealthIssue {
 	return []HealthIssue{{
 		Account: l.env.Account, Stream: l.env.Name,
 		Warning: err == api.ErrNotEnabledForAccount && l.cluster.js.StaticAccounts,
-		Text:    fmt.Sprintf("JetStream stream '%s > %s' is not current: %v", l.env.Account, l.env.Name, err),
+		Text: fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", l.env.Account, l.env.Name,
+			diagnosis.Explain(diagnosis.StreamName(l.env.Account, l.env.Name), err)),
 	}}
 }
 

@@ -1,11 +1,11 @@
 package jetstream
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -110,10 +110,8 @@ func readIssues(e *engine.Stream) (issues []HealthIssue) {
 // health reports a stream that cannot be written, or has messages that cannot be read.
 func (s *stream) health() (issues []HealthIssue) {
 	if err := s.engine.Refusing(); err != nil {
-		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %v", s.Account, s.Name, err)
-		if errors.Is(err, engine.ErrUnavailable) {
-			text += "; " + engine.Remedy
-		}
+		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %s", s.Account, s.Name,
+			diagnosis.Explain(diagnosis.StreamName(s.Account, s.Name), err))
 		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Text: text})
 	}
 	issues = append(issues, readIssues(s.engine)...)

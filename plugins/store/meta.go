@@ -7,12 +7,11 @@ import (
 	"path/filepath"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/store/seal"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
-
-// metaDir is the folder, in the store directory, of the store that holds the cluster's metadata.
-const metaDir = "cluster-meta"
 
 // OpenMeta returns the store for this server's replica of the cluster's metadata, and the function that releases it.
 //
@@ -36,8 +35,11 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 			"no other server shares: set store_dir, or name such a store as `replicated`", shared.Name)
 	}
 	p := planner{drivers: s.drivers, plan: new(Plan)}
-	p.builtIn(metaDir, fileDriver, textField("dir", filepath.Join(Directory(o), metaDir)),
-		textField("journal_size", "4MB"), textField("segment_size", "1MB"), textField("reserve", "2MB"))
+	var fields []option.Field
+	for key, text := range storedir.MetaSettings(filepath.Join(Directory(o), storedir.Meta)) {
+		fields = append(fields, textField(key, text))
+	}
+	p.builtIn(storedir.Meta, fileDriver, fields...)
 	if err := p.report.Err(); err != nil {
 		return nil, nil, err
 	}

@@ -162,6 +162,7 @@ func (s *service) prepare(o *config.Options, log *slog.Logger) (options stanserv
 	if options.Cluster != nil {
 		options.Cluster.IncarnationOf = func(name string) uint64 { return streamhost.Incarnation(s.Stores(), name) }
 		options.Cluster.Inquiry = wiring.Get[streamhost.MoveInquiry](s.Contract())
+		options.Cluster.Doctor = wiring.Get[streamhost.DoctorInquiry](s.Contract())
 		options.Cluster.Incarnation, err = chosen.Incarnation(s.Context)
 		if err != nil {
 			return options, err

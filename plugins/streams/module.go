@@ -29,7 +29,7 @@ func Module() module.Module {
 			return slices.Concat(
 				[]module.Component{storesComponent(h), replicationComponent(h)},
 				guard.components(),
-				[]module.Component{engineComponent(h, guard), storeMoveComponent(h)},
+				[]module.Component{engineComponent(h, guard), storeMoveComponent(h), doctorComponent(h)},
 			)
 		},
 	}

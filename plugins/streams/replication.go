@@ -113,6 +113,10 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	r.Transport.Handle(storeMoveMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 		return answerPeer(ctx, request)
 	})
+	answerDoctor := wiring.Get[streamhost.DoctorInquiry](s.Contract())
+	r.Transport.Handle(doctorMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+		return answerDoctor(ctx, request)
+	})
 	r.Node = consensus.NewNode(consensus.Options{
 		Server: s.Broker().Name(), Network: r.Transport, Logger: log, Loading: true,
 		Memory: s.Budgets().Server(),

@@ -86,7 +86,7 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 	if js, found := module.Find[streamhost.JetStream](s.Contract()); found && js.Controller() != nil {
 		server.Controllers = append(server.Controllers, js.Controller())
 	}
-	if node := s.streamingNode(); node != nil {
+	if node := s.StreamingNode(); node != nil {
 		r.Node = node.ID()
 		nodes, err := node.Members()
 		if err != nil {
@@ -106,14 +106,6 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 		server.Meta = metaReplica{replication}
 	}
 	return server, nil
-}
-
-// streamingNode returns nil unless the server runs a node of a NATS Streaming cluster.
-func (s *storeMoveService) streamingNode() streamhost.StreamingNode {
-	if streaming, found := module.Find[streamhost.Streaming](s.Contract()); found {
-		return streaming.ClusterNode()
-	}
-	return nil
 }
 
 // rolesInUse returns the roles that must be changed before their store is removed, other than by changing the default.

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/replication/transport"
 	"github.com/trellismq/trellis/internal/storemove"
+	"github.com/trellismq/trellis/internal/streamhost"
 )
 
 // This file collects the reports of `trellis store move`. JetStream servers and the nodes of NATS Streaming are asked
@@ -125,7 +126,7 @@ func (s *storeMoveService) peers() (peers []storeMovePeer) {
 			}
 		}
 	}
-	if node := s.streamingNode(); node != nil {
+	if node := s.StreamingNode(); node != nil {
 		for _, id := range node.Peers() {
 			ask := func(ctx context.Context, request []byte) ([]byte, error) { return node.Inquire(ctx, id, request) }
 			peers = append(peers, storeMovePeer{storemove.Report{Node: id}, ask})
@@ -133,8 +134,10 @@ func (s *storeMoveService) peers() (peers []storeMovePeer) {
 	}
 	account := s.Broker().SystemAccount()
 	for id, name := range s.RoutedServers() {
-		ask := func(ctx context.Context, request []byte) ([]byte, error) { return s.askRouted(ctx, id, request) }
-		if !members[name] && !s.lacksStores(id) && (account == "" || s.Serves(id, trellisVerb)) {
+		ask := func(ctx context.Context, request []byte) ([]byte, error) {
+			return askRouted(ctx, s.Host, id, storemove.Verb, request)
+		}
+		if !members[name] && !lacksStores(s.Host, id) && (account == "" || s.Serves(id, trellisVerb)) {
 			peers = append(peers, storeMovePeer{storemove.Report{Server: name, ID: id}, ask})
 		}
 	}
@@ -142,21 +145,21 @@ func (s *storeMoveService) peers() (peers []storeMovePeer) {
 }
 
 // lacksStores reports whether a routed server was built without this module.
-func (s *storeMoveService) lacksStores(id string) bool {
+func lacksStores(s streamhost.Host, id string) bool {
 	return slices.ContainsFunc(s.Router().Servers(), func(server routing.Server) bool {
 		return server.ID == id && slices.Contains(server.Missing, "streams")
 	})
 }
 
 // askRouted asks a server without JetStream, in the system account.
-func (s *storeMoveService) askRouted(ctx context.Context, id string, request []byte) ([]byte, error) {
+func askRouted(ctx context.Context, s streamhost.Host, id, verb string, request []byte) ([]byte, error) {
 	if s.Broker().SystemAccount() == "" {
 		return nil, errors.New("there is no system account")
 	}
-	if !s.Serves(id, storemove.Verb) {
+	if !s.Serves(id, verb) {
 		return nil, transport.ErrNotSent
 	}
-	body, err := s.Ask(ctx, id, storemove.Verb, request)
+	body, err := s.Ask(ctx, id, verb, request)
 	if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/file/journal"
 )
 
-// giveUpText is what an operator appends to a file to declare that the rest of it will not come back.
+// giveUpText is what `trellis doctor` appends to a file to declare that the rest of it will not come back.
 const giveUpText = "accept"
 
 // requireFiles fails if a replay needs a file that is absent or cut off. It precedes the replay, which would drop
@@ -92,6 +92,6 @@ func (s *Store) absentError(name string) error {
 	return &storage.DamageError{Damage: storage.Damage{
 		Where: s.disk.Place(name), Acknowledged: true, Missing: true,
 		Why: "a file with the last writes before a crash is missing or cut off. Put it back. To give those " +
-			"writes up, run `echo " + giveUpText + " >> FILE`",
+			"writes up, run `trellis doctor -c FILE`",
 	}}
 }

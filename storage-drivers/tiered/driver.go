@@ -160,7 +160,10 @@ func (s *store) openBucket(ctx context.Context, d *Driver, settings *option.Sett
 		s.basePrefix = prefix + "/"
 	}
 	if err := s.refuseWrongBucket(ctx); err != nil {
-		return errors.Join(err, opened.Close())
+		reopen := func(ctx context.Context) (object.Bucket, error) {
+			return d.buckets[block.index].Open(ctx, block.settings, s.host)
+		}
+		return errors.Join(&wrongBucketError{err, s.ownerPrefixes()[0] + ownerName, reopen}, opened.Close())
 	}
 	return nil
 }

@@ -25,6 +25,24 @@ const (
 
 var errWrongBucket = errors.New("this is not the bucket that holds the store's messages")
 
+// wrongBucketError is errWrongBucket from Open, with the means to overrule it.
+type wrongBucketError struct {
+	error
+	ownerKey string
+	open     func(context.Context) (object.Bucket, error)
+}
+
+func (e *wrongBucketError) Unwrap() error { return e.error }
+
+// AcceptLoss declares that this is the store's bucket. `trellis doctor` calls it.
+func (e *wrongBucketError) AcceptLoss(ctx context.Context) error {
+	opened, err := e.open(ctx)
+	if err != nil {
+		return err
+	}
+	return errors.Join(opened.Put(ctx, e.ownerKey, []byte(acceptToken)), opened.Close())
+}
+
 // readToken returns the token in the owner object under a prefix, or "" if there is no such object.
 func (s *store) readToken(ctx context.Context, prefix string) (string, error) {
 	content := make([]byte, format.MaxToken)
@@ -84,8 +102,8 @@ func (s *store) requireOwner(ctx context.Context, prefixes ...string) error {
 		}
 		if i == len(prefixes)-1 {
 			err = fmt.Errorf("%w: %w: it lacks the owner object %s. Correct the objects block, or put the objects "+
-				"back. To go on with this bucket as it is, create that object with the text %s",
-				storage.ErrRemote, errWrongBucket, prefixes[0]+ownerName, acceptToken)
+				"back. To go on with this bucket as it is, stop the server and run `trellis doctor -c FILE`",
+				storage.ErrRemote, errWrongBucket, prefixes[0]+ownerName)
 			s.bucket.setMismatch(err)
 			return err
 		}

@@ -34,6 +34,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 			declareLostCommand(),
 			backupCommand(drivers),
 			restoreCommand(drivers),
+			putBackCommand(drivers),
 			exportCommand(drivers),
 			importCommand(drivers),
 			migrateCommand(drivers),

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -53,6 +54,8 @@ type bootstrap struct {
 	started  time.Time
 	reported time.Time // when the log last said what is missing
 	accepted *proposal // this server's proposal from the last promise until it is stored
+
+	obstacle atomic.Pointer[error] // of the last step that failed
 
 	mu      wait.Mutex // serializes changes of the identity
 	pending ID         // this server's proposal until it is refused or stored
@@ -100,10 +103,21 @@ func (b *bootstrap) advance(ctx context.Context) {
 			err = b.propose(ctx, proposal{randomID(b.random), founders, offeringServers(statuses)})
 		}
 	}
+	if err != nil {
+		b.obstacle.Store(&err)
+	}
 	if err != nil && time.Since(b.started) >= majorityAfter && time.Since(b.reported) >= waitingReportInterval {
 		b.reported = time.Now()
 		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
 	}
+}
+
+// BootstrapWait says why a server without a cluster ID has none yet.
+func (c *Cluster) BootstrapWait() string {
+	if err := c.bootstrap.obstacle.Load(); err != nil {
+		return (*err).Error()
+	}
+	return "the server is starting"
 }
 
 // checkMayFound refuses a new cluster while the metadata of the old one is set aside. The new one would know none of
@@ -111,7 +125,7 @@ func (b *bootstrap) advance(ctx context.Context) {
 func (b *bootstrap) checkMayFound() error {
 	if folder := b.store.SetAside(); folder != "" {
 		return fmt.Errorf("server %q has set its damaged metadata aside in %s, and no connected server has a copy: "+
-			"start one that has, put the files back, or move that folder away to found a new cluster", b.name, folder)
+			"start one that has, or found a new cluster with `trellis doctor --accept-loss metadata`", b.name, folder)
 	}
 	return nil
 }

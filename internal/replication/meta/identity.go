@@ -12,7 +12,7 @@ import (
 
 const identityKey = "meta-identity"
 
-// identity is this server's place in a cluster. Once it has a cluster ID, that never changes.
+// identity is this server's place in a cluster. Once it has a cluster ID, only [Cluster.Rejoin] changes that.
 type identity struct {
 	Server  string `json:"server"`
 	Cluster ID     `json:"cluster_id,omitzero"`
@@ -26,6 +26,8 @@ type identity struct {
 	Promise proposal `json:"promise,omitzero"`
 	// Moves rises when the replica moves to another store. The copy with the highest number is the current one.
 	Moves int `json:"moves,omitempty"`
+	// Next is the cluster that the server joins as a new member at its next start.
+	Next ID `json:"next,omitzero"`
 }
 
 // proposal is a cluster that a server would like to found. The first founder is the proposer.
@@ -52,7 +54,7 @@ func (c *Cluster) loadIdentity(ctx context.Context) error {
 			"restore that name, or give this server an empty directory", stored, c.name)
 	}
 	c.classifyPeersLocked() // nothing else runs yet
-	return nil
+	return c.finishRejoin(ctx)
 }
 
 // saveIdentity stores the identity durably, and then uses it. The caller holds bootstrap.mu.

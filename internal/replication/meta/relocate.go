@@ -168,10 +168,15 @@ func readIdentity(ctx context.Context, s *store.Store) (id identity, err error) 
 
 // discardReplica deletes what a store has of a replica. It writes nothing to a store that has none.
 func discardReplica(ctx context.Context, s *store.Store, cluster ID) error {
+	return discardGroup(ctx, s, cluster, identityKey)
+}
+
+// discardGroup deletes the documents with the given prefixes, and then a replica's state and log.
+func discardGroup(ctx context.Context, s *store.Store, cluster ID, prefixes ...string) error {
 	prefix, log := consensus.StoredAs(consensus.GroupID(cluster))
 	return withWriter(ctx, s, func(w *storeWriter) error {
 		var ops []storage.Op
-		for _, prefix := range []string{identityKey, prefix, keyPrefix} {
+		for _, prefix := range append(prefixes, prefix, keyPrefix) {
 			documents, err := readDocuments(ctx, w, prefix)
 			if err != nil {
 				return err

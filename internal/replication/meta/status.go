@@ -102,7 +102,8 @@ func (c *Cluster) classifyPeersLocked() {
 		if p.known && id != (ID{}) && foreign != (ID{}) && foreign != id && foreign != p.warned {
 			p.warned = foreign
 			c.log.Error("A server belongs to another JetStream cluster; only core messages are exchanged with it",
-				"server", name, "its_cluster_id", foreign, "cluster_id", id)
+				"server", name, "its_cluster_id", foreign, "cluster_id", id,
+				"remedy", "`trellis doctor` says which cluster has the data, and joins them")
 		}
 	}
 	signal(c.wake)

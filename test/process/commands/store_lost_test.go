@@ -43,11 +43,14 @@ func TestDeclareLostLetsAConsumerPassAMissingFileUntilItReturns(t *testing.T) {
 	for place, text := range map[string]string{
 		"stream info":   succeeded(js.StreamInfo("S"))(t).Config.Metadata["_trellis.unavailable"],
 		"consumer info": succeeded(js.ConsumerInfo("S", "c"))(t).Config.Metadata["_trellis.unavailable"],
-		"/healthz":      fmt.Sprintf("%q", web.Of(s, t).Request("GET", "/healthz").Body),
 	} {
 		if !strings.Contains(text, "trellis store declare-lost") {
 			t.Errorf("%s says: %s", place, text)
 		}
+	}
+	health := fmt.Sprintf("%q", web.Of(s, t).Request("GET", "/healthz").Body)
+	if !strings.Contains(health, "trellis doctor --accept-loss '$G/S'") {
+		t.Errorf("/healthz says: %s", health)
 	}
 	declare := func(args ...string) result {
 		return run(t, append([]string{"store", "declare-lost", "-s", s.URL("")}, args...)...)

@@ -36,7 +36,7 @@ func TestChannelWithAMissingFileServesAgainAfterDeclareLost(t *testing.T) {
 
 	s = start(t, options)
 	health := fmt.Sprintf("%q", web.Of(s, t).Get("/healthz").Body)
-	if !strings.Contains(health, "orders") || !strings.Contains(health, "declare-lost") {
+	if !strings.Contains(health, "--accept-loss streaming:channels:orders") {
 		t.Errorf("/healthz says %s", health)
 	}
 	declare := exec.Command(server.Binary(t),

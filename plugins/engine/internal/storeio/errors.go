@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -37,7 +38,10 @@ func (e *UnavailableError) Error() string {
 	return fmt.Sprintf("%v at message %d: %v", ErrUnavailable, e.Range.First, e.Cause)
 }
 
-func (e *UnavailableError) Unwrap() []error { return []error{ErrUnavailable, e.Cause} }
+// Unwrap lists the general advice last, so that the cause's own comes first.
+func (e *UnavailableError) Unwrap() []error {
+	return []error{ErrUnavailable, e.Cause, new(diagnosis.Unavailable(e, e.Exact))}
+}
 
 // UnreadableRange returns the messages, lost or unavailable, that a read has failed on, if they are known exactly.
 func UnreadableRange(err error) (storage.Range, bool) {

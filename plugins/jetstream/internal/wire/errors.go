@@ -40,8 +40,10 @@ func LeadershipEnded(err error) bool {
 // DescribeUnavailable tells a client why messages are unavailable and what to do, without the driver's own text.
 func DescribeUnavailable(err error) string {
 	which, why := "messages", "the store does not return them"
+	remedy := "they are read again when the store works"
 	if damage, ok := errors.AsType[*storage.DamageError](err); ok {
 		which = fmt.Sprintf("messages %d to %d", damage.Range.First, damage.Range.Last)
+		remedy = engine.Remedy
 		why = "this copy is damaged, and another could not be read"
 		if damage.Missing {
 			why = "their file or object is missing"
@@ -49,7 +51,7 @@ func DescribeUnavailable(err error) string {
 	} else if errors.Is(err, storage.ErrRemote) {
 		why = storage.ErrRemote.Error()
 	}
-	return fmt.Sprintf("%s are unavailable: %s; %s", which, why, engine.Remedy)
+	return fmt.Sprintf("%s are unavailable: %s; %s", which, why, remedy)
 }
 
 // Redact removes a storage driver's own text from an error. That text names hosts, users and paths, and belongs in the

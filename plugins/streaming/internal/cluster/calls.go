@@ -68,8 +68,14 @@ func (n *Node) handleCalls() {
 	n.calls.rescue.Serve()
 	n.transport.Observe(func(id string, _ bool) { n.forgetIncarnation(id) }) // it may return with another store
 	n.transport.OnNotify(storeChangedMethod, func(id string, _ []byte) { n.forgetIncarnation(id) })
-	if answer := n.options.Inquiry; answer != nil {
-		n.transport.Handle(inquiryMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
+	n.handle(inquiryMethod, n.options.Inquiry)
+	n.handle(doctorMethod, n.options.Doctor)
+}
+
+// handle serves a method, unless answer is nil.
+func (n *Node) handle(method string, answer func(context.Context, []byte) ([]byte, error)) {
+	if answer != nil {
+		n.transport.Handle(method, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 			return answer(ctx, request)
 		})
 	}

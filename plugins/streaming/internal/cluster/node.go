@@ -36,6 +36,8 @@ type Membership struct {
 	IncarnationOf func(store string) uint64
 	// Inquiry, if set, answers the calls of [Node.Inquire].
 	Inquiry func(ctx context.Context, request []byte) ([]byte, error)
+	// Doctor, if set, answers the calls of [Node.AskDoctor].
+	Doctor func(ctx context.Context, request []byte) ([]byte, error)
 }
 
 // Options configures a [Node].

@@ -9,8 +9,8 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// streams returns the streams of the channels and the registry on this server.
-func (s *Server) streams() []*engine.Stream {
+// Streams returns the streams of the channels and the registry on this server.
+func (s *Server) Streams() []*engine.Stream {
 	if e := s.engine.Load(); e != nil {
 		return e.StreamsOfKind(store.Kind)
 	}
@@ -19,7 +19,7 @@ func (s *Server) streams() []*engine.Stream {
 
 // Warnings describes the messages that cannot be read.
 func (s *Server) Warnings() (warnings []string) {
-	for _, stream := range s.streams() {
+	for _, stream := range s.Streams() {
 		name := stream.Name()
 		for _, text := range stream.Warnings() {
 			warnings = append(warnings, fmt.Sprintf("NATS Streaming %s %q: %s", name.Account, name.Stream, text))
@@ -34,7 +34,7 @@ func (s *Server) DeclareLost(
 	ctx context.Context, channel string, d engine.Declaration,
 ) (engine.DeclarationResult, error) {
 	name := store.ChannelName(channel)
-	found := slices.DeleteFunc(s.streams(), func(stream *engine.Stream) bool { return stream.Name() != name })
+	found := slices.DeleteFunc(s.Streams(), func(stream *engine.Stream) bool { return stream.Name() != name })
 	if len(found) != 1 {
 		return engine.DeclarationResult{}, fmt.Errorf("this server has %d channels named %q", len(found), name.Stream)
 	}

@@ -111,8 +111,9 @@ func testRescueSkipsLostSequences(t *testing.T) {
 	})
 }
 
-func TestRescueCommandPlansAndRescues(t *testing.T) {
-	t.Parallel()
+// loseOneOfTwoNodes returns a client, and a configuration with the survivor's admin socket.
+func loseOneOfTwoNodes(t *testing.T) (*publisher, string) {
+	t.Helper()
 	url := server.Start(t, server.Options{}).URL("")
 	socket := filepath.Join(shortdir.New(t), "s")
 	node := func(id, more string) *server.Server {
@@ -127,6 +128,39 @@ func TestRescueCommandPlansAndRescues(t *testing.T) {
 	lost.Kill()
 	config := filepath.Join(t.TempDir(), "admin.conf")
 	must(t, os.WriteFile(config, []byte(admin), 0o600))
+	return p, config
+}
+
+func TestDoctorNamesTheLostNodeAndRescues(t *testing.T) {
+	t.Parallel()
+	p, config := loseOneOfTwoNodes(t)
+	doctor := func(flags ...string) (string, error) {
+		out, err := exec.Command(server.Binary(t), append([]string{"doctor", "-c", config}, flags...)...).CombinedOutput()
+		return string(out), err
+	}
+	persist(t, func() error {
+		out, err := doctor()
+		if err == nil || !strings.Contains(out, "node:b") || !strings.Contains(out, "--accept-loss streaming ") {
+			return fmt.Errorf("%v: %s", err, out)
+		}
+		return nil
+	})
+	if out, err := doctor("--accept-loss", "streaming", "--yes"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	p.publish("foo", "2")
+	p.subscribe("foo").await(map[uint64]string{}, "1", "2")
+	persist(t, func() error {
+		if out, _ := doctor(); !strings.Contains(out, "node:b") || strings.Contains(out, "streaming") {
+			return fmt.Errorf("more than the lost node waits: %s", out)
+		}
+		return nil
+	})
+}
+
+func TestRescueCommandPlansAndRescues(t *testing.T) {
+	t.Parallel()
+	p, config := loseOneOfTwoNodes(t)
 	rescue := func(flags ...string) (string, error) {
 		flags = append([]string{"cluster", "rescue", "-c", config}, flags...)
 		out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()

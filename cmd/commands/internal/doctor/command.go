@@ -1,0 +1,110 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// Command returns `trellis doctor`.
+func Command(drivers host.Drivers) *cli.Command {
+	return &cli.Command{
+		Name:  "doctor",
+		Usage: "say what does not serve, and what to do about it",
+		Description: "Lists each stream, store and server that heals or waits, with the next step. It needs no " +
+			"majority, changes nothing without --yes, and exits with 0 only if all is well. " + connect.ServerHelp +
+			` With -c it reads the stores of a server that is stopped.
+
+   trellis doctor -c server.conf`,
+		Flags: append(connect.ServerFlags(),
+			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
+			&cli.BoolFlag{Name: "all", Usage: "also list what serves"},
+			&cli.StringFlag{Name: "accept-loss", Usage: "print what is lost if `NAME` stops waiting"},
+			&cli.BoolFlag{Name: "yes", Usage: "with --accept-loss: give that up"}),
+		Action: func(ctx context.Context, cmd *cli.Command) error {
+			err := run(ctx, cmd, drivers)
+			if errors.Is(err, store.ErrInUse) {
+				return fmt.Errorf("%w. To ask that server, give it an admin_socket, or leave -c out and connect "+
+					"as a user of the system account", err)
+			}
+			return err
+		},
+	}
+}
+
+// target is a running or a stopped server.
+type target interface {
+	diagnose(context.Context, doctor.Request) (doctor.Result, error)
+	accept(context.Context, doctor.AcceptRequest) (doctor.Outcome, error)
+}
+
+func run(ctx context.Context, cmd *cli.Command, drivers host.Drivers) error {
+	name := cmd.String("accept-loss")
+	switch {
+	case cmd.Args().Present():
+		return usage.Errorf("unexpected argument %q", cmd.Args().First())
+	case name == "" && (cmd.Bool("yes") || cmd.IsSet("accept-loss")):
+		return usage.Errorf("name what to give up, with --accept-loss NAME")
+	}
+	var server target = runningServer{cmd}
+	if isStopped(ctx, cmd) {
+		server = &stoppedServer{file: cmd.String("c"), drivers: drivers, steps: cmd.Root().ErrWriter}
+	}
+	if name != "" {
+		outcome, err := server.accept(ctx, doctor.AcceptRequest{Name: name, Apply: cmd.Bool("yes")})
+		if err != nil {
+			return err
+		}
+		return printOutcome(cmd, outcome)
+	}
+	result, err := server.diagnose(ctx, doctor.Request{All: cmd.Bool("all")})
+	if err != nil {
+		return err
+	}
+	return printResult(cmd, result)
+}
+
+// isStopped reports whether the flags name a configuration on whose admin socket no server listens.
+func isStopped(ctx context.Context, cmd *cli.Command) bool {
+	file, socket := cmd.String("c"), cmd.String("socket")
+	if file == "" {
+		return false
+	}
+	if o, _, err := config.Load(file, os.LookupEnv); err == nil && o != nil && socket == "" { // errors come up later
+		socket = o.Files.AdminSocket
+	}
+	if socket == "" {
+		return true
+	}
+	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return err != nil && !errors.Is(err, os.ErrPermission)
+}
+
+type runningServer struct{ cmd *cli.Command }
+
+func (s runningServer) diagnose(ctx context.Context, q doctor.Request) (result doctor.Result, err error) {
+	if err := connect.Ask(ctx, s.cmd, doctor.Verb, q, &result); err != nil {
+		return result, fmt.Errorf("nothing was checked: %w\n"+
+			"For a stopped server, use -c FILE. A server of an older release has only /healthz", err)
+	}
+	return result, nil
+}
+
+func (s runningServer) accept(ctx context.Context, q doctor.AcceptRequest) (outcome doctor.Outcome, err error) {
+	err = connect.Ask(ctx, s.cmd, doctor.AcceptVerb, q, &outcome)
+	return outcome, err
+}

@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// membership names a stopped server's place in its cluster. It can be given up although nothing waits.
+const membership = "membership"
+
+const membershipLoss = "this server's copy of the cluster's metadata, so that it starts as a new server"
+
+func (s *stoppedServer) metadata() stopped.Files {
+	return stopped.FileStore(filepath.Join(store.Directory(s.options), storedir.Meta))
+}
+
+func (s *stoppedServer) giveUpMembership(apply bool) (none doctor.Outcome, err error) {
+	if err := s.load(); err != nil {
+		return none, err
+	}
+	if _, err := os.Stat(filepath.Join(s.metadata().Dir, "journal")); err != nil {
+		return none, fmt.Errorf("the server has no store for a cluster's metadata alone: %w", err)
+	}
+	if apply {
+		err = s.moveAway(s.metadata())
+	}
+	return doctor.Outcome{Name: membership, Loss: membershipLoss, Done: apply, Next: "Start the server."}, err
+}
+
+// examineMetadata checks that the store of the cluster's metadata can be opened. The server heals what is in it.
+func (s *stoppedServer) examineMetadata(ctx context.Context) (diagnosis.Condition, remedy) {
+	err := s.openMetadata(ctx)
+	if _, damaged := errors.AsType[*storage.DamageError](err); !damaged {
+		return diagnosis.Of(err), nil
+	}
+	return diagnosis.Wait("its start", "cannot be opened: "+err.Error(), startAdvice), nil
+}
+
+// openMetadata opens the store directly, because store.Stores would set a damaged one aside.
+func (s *stoppedServer) openMetadata(ctx context.Context) error {
+	isFile := func(d storage.Driver) bool { return d.Describe().Name == "file" }
+	i := slices.IndexFunc(s.drivers.Storage, isFile)
+	if i < 0 {
+		return errors.New("was not checked: this program has no file driver")
+	}
+	block := &option.Value{Kind: option.Map}
+	for key, text := range storedir.MetaSettings(s.metadata().Dir) {
+		block.Fields = append(block.Fields, option.Field{Key: key, Value: &option.Value{Kind: option.String, Text: text}})
+	}
+	p := store.Planned{Name: storedir.Meta, Driver: s.drivers.Storage[i], Budget: store.DefaultBudget}
+	p.Settings = p.Driver.Describe().Options.Read(option.NewNode(p.Name, option.Position{}, block, new(option.Report)))
+	opened, err := p.Open(storage.RequireExisting(ctx), slog.New(slog.DiscardHandler))
+	if errors.Is(err, store.ErrSealed) { // the driver has opened it
+		return nil
+	}
+	if err == nil {
+		_, err = opened.Close(ctx)
+	}
+	return err
+}

@@ -1,0 +1,99 @@
+package doctor
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/doctor"
+)
+
+// printResult fails unless all is well.
+func printResult(cmd *cli.Command, r doctor.Result) (err error) {
+	for i := range r.Findings {
+		f := &r.Findings[i]
+		f.Remedy = doctor.Remedy{} // only servers use it
+		if f.Accept != nil && cmd.IsSet("c") {
+			f.Accept = append(f.Accept, "-c", cmd.String("c"))
+		}
+	}
+	if cmd.Bool("json") {
+		err = printJSON(cmd.Root().Writer, r)
+	} else {
+		err = printTable(cmd.Root().Writer, r)
+	}
+	if err == nil && !r.OK {
+		return cli.Exit("", 1)
+	}
+	return err
+}
+
+func printTable(out io.Writer, r doctor.Result) error {
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	for _, f := range r.Findings {
+		summary := cmp.Or(f.Summary, string(f.State))
+		if f.Server != "" && r.Servers > 1 {
+			summary = "on " + f.Server + ": " + summary
+		}
+		fmt.Fprintf(table, "%s\t%s\n", oneLine(f.Name), oneLine(summary))
+		if f.Advice != "" {
+			fmt.Fprintf(table, "\t%s\n", oneLine(f.Advice))
+		}
+		if f.Accept != nil {
+			fmt.Fprintf(table, "\t%s\n", oneLine(diagnosis.Offer(f.Loss, f.Accept)))
+		}
+	}
+	switch {
+	case r.OK && r.Servers == 0:
+		fmt.Fprintln(table, "The server is stopped, and its stores are intact. Ask again when it runs.")
+	case r.OK:
+		fmt.Fprintf(table, "All is well on %s. Copies that serve: %d.\n",
+			terminal.Counted(r.Servers, "server"), r.Serving)
+	}
+	return table.Flush()
+}
+
+// printOutcome fails unless the loss was accepted.
+func printOutcome(cmd *cli.Command, o doctor.Outcome) (err error) {
+	switch out := cmd.Root().Writer; {
+	case cmd.Bool("json"):
+		err = printJSON(out, o)
+	case o.Done:
+		_, err = fmt.Fprintln(out, oneLine(fmt.Sprintf("%s has given up %s. %s", o.Name, o.Loss,
+			cmp.Or(o.Next, "Run `trellis doctor` again."))))
+	default:
+		_, err = fmt.Fprintf(out, "%s would give up %s.\n"+
+			"If it waits for servers, make sure that they are stopped, not merely cut off.\n",
+			oneLine(o.Name), oneLine(o.Loss))
+	}
+	if err == nil && !o.Done {
+		return errors.New("nothing was changed: use --yes to apply")
+	}
+	return err
+}
+
+func printJSON(out io.Writer, value any) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(value)
+}
+
+// oneLine keeps names and the errors of drivers from starting a line of their own, or controlling the terminal.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}

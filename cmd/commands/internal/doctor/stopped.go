@@ -1,0 +1,160 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	storecommand "github.com/trellismq/trellis/cmd/commands/store"
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// stoppedServer examines the stores of a configuration.
+type stoppedServer struct {
+	file    string
+	drivers host.Drivers
+	steps   io.Writer // gets the output of the commands that a remedy runs
+
+	// These are set by diagnose.
+	options  *config.Options
+	plan     *store.Plan
+	remedies map[string]remedy // by the name of the finding
+}
+
+// remedy gives up the loss of a condition.
+type remedy func(context.Context) error
+
+func (s *stoppedServer) diagnose(ctx context.Context, q doctor.Request) (result doctor.Result, err error) {
+	if err := s.load(); err != nil {
+		return result, err
+	}
+	unlock, err := stopped.Lock(s.plan.Dir())
+	if errors.Is(err, fs.ErrNotExist) {
+		c := diagnosis.Wait("its volume", s.plan.Dir()+" does not exist",
+			"Mount its volume, or correct store_dir. A server that starts without it is a new one.")
+		return doctor.NewResult([]doctor.Finding{{Name: "store_dir", Condition: c}}), nil
+	}
+	if err != nil {
+		return result, err
+	}
+	defer unlock()
+	catalogue, discard, err := copyCatalogue(s.plan.Dir())
+	if err != nil {
+		return result, err
+	}
+	defer discard()
+	s.plan = s.plan.WithImplicit(catalogue)
+	result = doctor.NewResult(s.examineAll(ctx, catalogue))
+	if !q.All {
+		result = result.Brief()
+	}
+	return result, ctx.Err()
+}
+
+func (s *stoppedServer) load() (err error) {
+	s.options, s.plan, err = stopped.Load(s.file, "", s.drivers)
+	if err != nil {
+		return err
+	}
+	return stopped.CheckOwner(s.plan.Dir())
+}
+
+// copyCatalogue opens a temporary copy. Opening the catalogue itself would rewrite it, and so hide from the server that
+// it was damaged or missing.
+func copyCatalogue(dir string) (c *store.Catalogue, discard func(), err error) {
+	if dir == "" {
+		c, err = store.OpenCatalogue("")
+		return c, func() {}, err
+	}
+	scratch, err := os.MkdirTemp("", "trellis-doctor-")
+	if err != nil { // a container may have no temporary directory
+		scratch, err = os.MkdirTemp(dir, "trellis-doctor-")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	err = stopped.CopyTree(filepath.Join(dir, storedir.Catalogue), filepath.Join(scratch, storedir.Catalogue))
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		c, err = store.OpenCatalogue(scratch)
+	}
+	if c == nil { // a damaged one is returned with an error, and the server rebuilds it
+		return nil, nil, errors.Join(err, os.RemoveAll(scratch))
+	}
+	return c, func() { _ = errors.Join(c.Close(), os.RemoveAll(scratch)) }, nil
+}
+
+func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalogue) (findings []doctor.Finding) {
+	s.remedies = make(map[string]remedy)
+	add := func(name string, c diagnosis.Condition, giveUp remedy) {
+		f := doctor.Finding{Name: name, Server: "this server", Condition: c}
+		if giveUp != nil {
+			f.Accept = diagnosis.AcceptCommand(name)
+			s.remedies[name] = giveUp
+		}
+		findings = append(findings, f)
+	}
+	if err := s.plan.Settled(); err != nil {
+		add("store_dir", diagnosis.Of(err), nil)
+		return findings
+	}
+	unconfigured := catalogue.Stores()
+	for i := range s.plan.Stores {
+		p := &s.plan.Stores[i]
+		delete(unconfigured, p.Name)
+		c, giveUp := storeCheck{s, p, catalogue}.examine(ctx)
+		add(doctor.StoreName(p.Name), c, giveUp)
+	}
+	for name, logs := range unconfigured {
+		add(doctor.StoreName(name), doctor.NotConfigured(logs), nil)
+	}
+	if _, err := os.Stat(filepath.Join(s.metadata().Dir, "journal")); err == nil {
+		c, giveUp := s.examineMetadata(ctx)
+		add(doctor.Metadata, c, giveUp)
+	}
+	return findings
+}
+
+func (s *stoppedServer) accept(ctx context.Context, q doctor.AcceptRequest) (none doctor.Outcome, err error) {
+	if q.Name == membership {
+		return s.giveUpMembership(q.Apply)
+	}
+	result, err := s.diagnose(ctx, doctor.Request{All: true})
+	if err != nil {
+		return none, err
+	}
+	f, err := result.Acceptable(q.Name)
+	if err == nil && q.Apply {
+		err = s.remedies[f.Name](ctx)
+	}
+	return doctor.Outcome{Name: f.Name, Loss: f.Loss, Done: q.Apply}, err
+}
+
+// repair runs `trellis store repair --yes`.
+func (s *stoppedServer) repair(ctx context.Context, name string) error {
+	return stopped.Run(ctx, storecommand.Command(s.drivers), s.steps, "repair", "-c", s.file, "--store", name, "--yes")
+}
+
+// moveAway moves the files of a store to a folder that no server reads.
+func (s *stoppedServer) moveAway(files stopped.Files) error {
+	unlock, err := stopped.Lock(s.plan.Dir())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	folder, err := files.NewFolder(doctor.GivenUpPrefix)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(s.steps, "the files go to %s\n", folder)
+	return files.Move(files.Dir, folder)
+}

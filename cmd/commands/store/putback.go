@@ -1,0 +1,114 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/transfer"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+func putBackCommand(drivers daemon.Drivers) *cli.Command {
+	return &cli.Command{
+		Name:  "put-back",
+		Usage: "replace a damaged store with an intact copy of its files",
+		Description: `For a file or SQLite store that is too damaged to be opened, or that was set aside. The ` +
+			`streams that the server has stored since then are kept. The replaced files stay in a folder ` +
+			`replaced-TIME, and the copy is only read.
+
+   trellis store put-back -c server.conf --store main --from /snapshot/main`,
+		Flags: []cli.Flag{
+			configFlag(), storeFlag(),
+			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`DIRECTORY` with the intact files"},
+		},
+		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+			name := cmp.Or(cmd.String("store"), s.plan.Of(store.Default))
+			i := slices.IndexFunc(s.plan.Stores, func(p store.Planned) bool { return p.Name == name })
+			if i < 0 {
+				return fmt.Errorf("there is no store %q in the configuration", name)
+			}
+			return s.putBack(ctx, cmd, &s.plan.Stores[i])
+		}),
+	}
+}
+
+func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Planned) error {
+	files := stopped.FilesOf(p)
+	if files.Dir == "" {
+		return fmt.Errorf("store %q is not in files: use `trellis store restore`", p.Name)
+	}
+	newer, err := s.source(ctx, p.Name)
+	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && !damaged {
+		return err
+	}
+	if newer != nil && newer.SetAside() == "" && len(s.catalogue.SetAside(p.Name)) == 0 {
+		return fmt.Errorf("store %q can be opened, and was not set aside: there is nothing to put back", p.Name)
+	}
+	incoming, err := files.NewFolder("incoming-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(incoming) // it holds only a copy
+	if err := files.Copy(cmd.String("from"), incoming); err != nil {
+		return err
+	}
+	replaced, err := files.NewFolder("replaced-")
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.Root().Writer, "the present files go to %s\n", replaced)
+	if newer == nil {
+		return s.swap(ctx, p, incoming, replaced)
+	}
+	backup := filepath.Join(replaced, "newer.backup")
+	if err := s.backUpAndClose(ctx, newer, backup); err != nil {
+		return err
+	}
+	if err := s.swap(ctx, p, incoming, replaced); err != nil {
+		return err
+	}
+	return s.load(ctx, cmd, backup, func(file io.ReadSeeker, to target, progress *bar) error {
+		return s.restoreNewer(ctx, cmd, file, to, progress)
+	})
+}
+
+func (s *storeSet) backUpAndClose(ctx context.Context, opened *store.Store, path string) error {
+	session, _ := opened.Session()
+	err := writeAtomically(path, func(file io.Writer) error {
+		_, err := transfer.Backup(ctx, session, nil, file, func(transfer.Progress) {})
+		return err
+	})
+	s.open = slices.DeleteFunc(s.open, func(other *store.Store) bool { return other == opened })
+	_, closing := opened.Close(ctx)
+	return errors.Join(err, closing)
+}
+
+// swap puts the incoming files in the place of a closed store. It undoes that if they cannot be opened.
+func (s *storeSet) swap(ctx context.Context, p *store.Planned, incoming, replaced string) error {
+	files := stopped.FilesOf(p)
+	if err := files.Move(files.Dir, replaced); err != nil {
+		return errors.Join(err, files.Move(replaced, files.Dir))
+	}
+	var opened *store.Store
+	err := files.Move(incoming, files.Dir)
+	if err == nil {
+		opened, err = p.Open(storage.RequireExisting(ctx), s.log)
+	}
+	if err != nil {
+		err = fmt.Errorf("the copy cannot be opened, so the store stays as it was: %w", err)
+		return errors.Join(err, files.Move(files.Dir, incoming), files.Move(replaced, files.Dir))
+	}
+	_, err = opened.Close(ctx)
+	return err
+}

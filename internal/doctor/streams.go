@@ -1,0 +1,98 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/replication/meta"
+)
+
+// streams returns the findings about all streams and channels.
+func (e *Evidence) streams() (findings []Finding) {
+	copies := make(map[string][]Finding)
+	for _, r := range e.Reports {
+		for _, f := range r.Copies {
+			copies[f.Name] = append(copies[f.Name], f)
+		}
+	}
+	plans := make(map[string]meta.Rescue)
+	for _, plan := range e.Rescues {
+		plans[diagnosis.StreamName(plan.Account, plan.Stream)] = plan
+	}
+	for _, a := range e.Assignments {
+		if name := diagnosis.StreamName(a.Account, a.Name); !a.Deleted {
+			copies[name] = e.assigned(name, a, copies[name], plans[name])
+		}
+	}
+	for _, group := range copies {
+		findings = append(findings, preferGoodCopy(group)...)
+	}
+	return findings
+}
+
+// assigned returns the findings about one stream of a cluster. The plan is zero unless it needs a rescue.
+func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, plan meta.Rescue) []Finding {
+	holders := a.Holders()
+	switch {
+	case !e.hasMetaLeader() && len(servingOn(copies)) == 0:
+		// A server opens its replicas only after it has heard from a meta leader, so a better copy may be unseen.
+		return []Finding{{Name: name, Condition: diagnosis.Wait(Metadata, "waits for the cluster's metadata", "")}}
+	case !e.hasMetaLeader():
+		return copies
+	case len(e.absent(holders)) == len(holders):
+		return []Finding{withoutServers(name, a)}
+	case plan.From != "":
+		return []Finding{needingRescue(name, a, copies, plan)}
+	}
+	for _, server := range holders {
+		r := e.report(server)
+		reported := slices.ContainsFunc(copies, func(f Finding) bool { return f.Server == server })
+		switch {
+		case r != nil && r.Failure != nil: // it may have a good copy
+			withdrawRemedies(copies)
+		case r != nil && !reported && a.Role(server) == meta.Member:
+			c := diagnosis.Wait("server "+server, "has not started", "")
+			copies = append(copies, Finding{Name: name, Server: server, Condition: c})
+		}
+	}
+	return copies
+}
+
+func withoutServers(name string, a *meta.Assignment) Finding {
+	if a.SharedStore != "" {
+		on := fmt.Sprintf("store %q", a.SharedStore)
+		return Finding{Name: name, Condition: diagnosis.Wait(on, "waits for a server to take over "+on,
+			"Start a server that has this store, and make its database reachable.")}
+	}
+	on := servers(a.Holders())
+	c := diagnosis.Wait(on, "waits for "+on+"; no other has a copy", "Start "+list(a.Holders())+".")
+	c.Loss = "the whole stream with its consumers, which is deleted"
+	return Finding{Name: name, Condition: c, Remedy: Remedy{Action: DeleteStream, ID: a.ID}}
+}
+
+// needingRescue uses the words of a replica that knows what it waits for, since the log and /healthz have those.
+func needingRescue(name string, a *meta.Assignment, copies []Finding, plan meta.Rescue) Finding {
+	f := rescueFinding(name, plan, Remedy{Action: RescueStream, ID: a.ID})
+	i := slices.IndexFunc(copies, func(c Finding) bool { return c.State == diagnosis.Waiting && c.Loss != "" })
+	if i >= 0 && plan.Error == "" {
+		loss := f.Loss
+		f.Condition = copies[i].Condition
+		f.Loss = loss
+	}
+	return f
+}
+
+// preferGoodCopy offers no loss while a copy serves.
+func preferGoodCopy(copies []Finding) []Finding {
+	if len(servingOn(copies)) > 0 {
+		withdrawRemedies(copies)
+	}
+	return copies
+}
+
+func withdrawRemedies(copies []Finding) {
+	for i := range copies {
+		copies[i].Remedy = Remedy{}
+	}
+}

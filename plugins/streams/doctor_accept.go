@@ -1,0 +1,159 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/replication/controller"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+var errChanged = errors.New("the state has changed, and nothing was given up: run `trellis doctor` again")
+
+// remedyRequest asks a server what a remedy loses, and with Apply to carry it out.
+type remedyRequest struct {
+	doctor.Remedy
+	Apply bool `json:"apply,omitempty"`
+}
+
+// accept serves `trellis doctor --accept-loss`.
+func (s *doctorService) accept(q doctor.AcceptRequest) (any, error) {
+	ctx, cancel := context.WithTimeout(s.Context, streamhost.RescueTimeout)
+	defer cancel()
+	evidence, reach := s.gather(ctx)
+	f, err := doctor.Diagnose(evidence).Acceptable(q.Name)
+	if err != nil {
+		return nil, err
+	}
+	outcome := doctor.Outcome{Name: f.Name, Loss: f.Loss, Done: q.Apply}
+	actors := f.Remedy.Servers
+	switch f.Remedy.Action {
+	case doctor.RescueMeta, doctor.RescueStream, doctor.RescueStreaming, doctor.RemoveServer, doctor.DeleteStream:
+		actors = []string{s.Broker().Name()}
+	case doctor.Rejoin:
+		outcome.Next = "Restart " + strings.Join(actors, ", ") + "."
+	}
+	request, err := json.Marshal(remedyRequest{f.Remedy, q.Apply})
+	if err != nil {
+		return nil, err
+	}
+	for _, server := range actors {
+		loss, err := reach[server](ctx, request)
+		if err != nil {
+			return nil, fmt.Errorf("server %s: %w", server, err)
+		}
+		outcome.Loss = cmp.Or(string(loss), outcome.Loss)
+	}
+	if q.Apply {
+		s.Log.Warn("An operator has accepted a loss", "name", outcome.Name, "loss", outcome.Loss)
+	}
+	return outcome, nil
+}
+
+// applyLocally returns the loss if it knows that more exactly than the finding.
+func (s *doctorService) applyLocally(ctx context.Context, q remedyRequest) (loss string, err error) {
+	switch node, r := s.StreamingNode(), s.Replication(); {
+	case q.Action == doctor.DeclareLost:
+		return s.declareLost(ctx, q)
+	case !q.Apply:
+		return "", nil
+	case q.Action == doctor.RescueStreaming && node != nil:
+		return "", rescueError(node.Rescue(ctx, true))
+	case r != nil:
+		return "", s.applyToCluster(ctx, r, q.Remedy)
+	}
+	return "", errChanged
+}
+
+func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replication, remedy doctor.Remedy) error {
+	switch remedy.Action {
+	case doctor.RescueMeta:
+		return rescueError(r.Meta.RescueOne(ctx, "", "", true))
+	case doctor.RescueStream:
+		if a := r.Meta.Get(remedy.ID); a != nil && !a.Deleted {
+			return rescueError(r.Meta.RescueOne(ctx, a.Account, a.Name, true))
+		}
+	case doctor.DeleteStream:
+		_, err := r.Meta.Delete(ctx, remedy.ID)
+		return err
+	case doctor.RemoveServer:
+		if len(remedy.Servers) == 1 {
+			return r.Meta.RemoveServer(ctx, remedy.Servers[0])
+		}
+	case doctor.Rejoin:
+		return r.Meta.Rejoin(ctx, remedy.ID)
+	case doctor.GiveUpSetAside:
+		return giveUpSetAside(r.MetaStore.Load())
+	case doctor.DiscardStray:
+		named := func(stray controller.Stray) bool { return stray.ID == remedy.ID }
+		if c := s.jetStreamController(); c != nil && slices.ContainsFunc(c.Strays(), named) {
+			c.Discard(remedy.ID, nil)
+			return nil
+		}
+	default:
+		return fmt.Errorf("it does not know the remedy %q", remedy.Action)
+	}
+	return errChanged
+}
+
+// rescueError returns nil only if there were groups to rescue, and all were.
+func rescueError(groups []meta.Rescue, err error) error {
+	if len(groups) == 0 {
+		return cmp.Or(err, errChanged)
+	}
+	for _, g := range groups {
+		if !g.Done {
+			err = errors.Join(err, fmt.Errorf("rescuing %q: %s", cmp.Or(g.Stream, doctor.Metadata), g.Error))
+		}
+	}
+	return err
+}
+
+// giveUpSetAside renames the folders with a store's damaged files, so that nothing waits for them.
+func giveUpSetAside(s *store.Store) error {
+	for folder := s.SetAside(); folder != ""; folder = s.SetAside() {
+		dir, name := filepath.Split(folder)
+		if err := os.Rename(folder, filepath.Join(dir, doctor.GivenUpPrefix+name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *doctorService) declareLost(ctx context.Context, q remedyRequest) (loss string, err error) {
+	streams := slices.Concat(s.openStreams(jetStreamKind), s.openStreams(streamingKind))
+	i := slices.IndexFunc(streams, func(stream *engine.Stream) bool { return stream.ID() == q.ID })
+	if i < 0 {
+		return "", errChanged
+	}
+	var ranges []string
+	for d := (engine.Declaration{First: 1, Apply: q.Apply}); d.First != 0; {
+		result, err := streams[i].DeclareLost(ctx, d)
+		if errors.Is(err, context.DeadlineExceeded) {
+			return "", fmt.Errorf("the stream is too long for one request: "+
+				"go on with `trellis store declare-lost --first %d`", d.First)
+		}
+		if err != nil {
+			return "", err
+		}
+		for _, r := range result.Ranges {
+			ranges = append(ranges, fmt.Sprintf("%d to %d", r[0], r[1]))
+		}
+		d.First = result.Next
+	}
+	if len(ranges) == 0 {
+		return "", errChanged
+	}
+	return "messages " + strings.Join(ranges, ", "), nil
+}

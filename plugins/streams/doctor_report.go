@@ -1,0 +1,175 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/monitor"
+)
+
+// report describes this server.
+func (s *doctorService) report(ctx context.Context) doctor.Report {
+	r := doctor.Report{Server: s.Broker().Name()}
+	if !s.Serving() {
+		r.Findings = append(r.Findings, s.aboutServer(diagnosis.Wait("its start", "is starting", "Ask again.")))
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/2)
+	defer cancel()
+	r.Findings = s.storeFindings()
+	if replication := s.Replication(); replication != nil {
+		r.Cluster = describeCluster(replication)
+		r.Findings = append(r.Findings, s.membership(replication.Meta))
+	}
+	s.addStreaming(&r)
+	s.addCopies(ctx, &r)
+	s.addHealthChecks(&r)
+	if router := s.Router(); router != nil && r.Node == "" {
+		_, r.UnansweredRoutes = router.Configured()
+	}
+	return r
+}
+
+func (s *doctorService) finding(name string, c diagnosis.Condition) doctor.Finding {
+	return doctor.Finding{Name: name, Server: s.Broker().Name(), Condition: c}
+}
+
+func (s *doctorService) aboutServer(c diagnosis.Condition) doctor.Finding {
+	return doctor.Finding{Name: doctor.ServerName(s.Broker().Name()), Condition: c}
+}
+
+// remedy returns an action that this server must take.
+func (s *doctorService) remedy(action doctor.Action, id meta.ID) doctor.Remedy {
+	return doctor.Remedy{Action: action, Servers: []string{s.Broker().Name()}, ID: id}
+}
+
+func describeCluster(r *streamhost.Replication) *doctor.Cluster {
+	c := &doctor.Cluster{
+		ID: r.Meta.ID(), Current: r.Meta.Current(), Next: r.Meta.NextCluster(), SetAside: r.MetaStore.Load().SetAside(),
+	}
+	for _, member := range r.Meta.Servers() {
+		c.Members = append(c.Members, member.Name)
+	}
+	for _, a := range r.Meta.All() {
+		if a.Deleted {
+			continue
+		}
+		c.Streams++
+		if c.Oldest.IsZero() || a.Created.Before(c.Oldest) {
+			c.Oldest = a.Created
+		}
+	}
+	return c
+}
+
+// membership describes this server's place in the meta group.
+func (s *doctorService) membership(m *meta.Cluster) doctor.Finding {
+	switch leader := m.Leader(); {
+	case m.NextCluster() != meta.ID{}:
+		return s.aboutServer(diagnosis.Wait("a restart", "joins as a new member at its next start",
+			"Restart "+m.Name()+"."))
+	case m.Removed():
+		f := s.aboutServer(diagnosis.Wait("an operator", "was removed from the cluster", "Stop it, if it is retired."))
+		f.Loss = "its copy of the metadata, so that it joins again"
+		f.Remedy = s.remedy(doctor.Rejoin, m.ID())
+		return f
+	case m.ID() == meta.ID{}:
+		return s.finding(doctor.Metadata, diagnosis.Wait("the other servers",
+			"waits for a cluster to form: "+m.BootstrapWait(), "Start the servers in its routes."))
+	case m.Status().Err != nil:
+		return s.finding(doctor.Metadata, diagnosis.Of(m.Status().Err))
+	case leader == "":
+		return s.finding(doctor.Metadata, diagnosis.Wait("a leader", "has no leader",
+			"Start a majority of the servers, and check their routes."))
+	case !m.Current():
+		return s.finding(doctor.Metadata, healing(leader))
+	}
+	return s.finding(doctor.Metadata, diagnosis.Of(nil))
+}
+
+func healing(from string) diagnosis.Condition {
+	return diagnosis.Condition{State: diagnosis.Healing, On: "server " + from, Summary: "heals from server " + from}
+}
+
+func (s *doctorService) addStreaming(r *doctor.Report) {
+	streaming := s.Streaming()
+	if streaming == nil || s.Options().Streaming == nil {
+		return
+	}
+	r.Findings = append(r.Findings, s.finding(doctor.Streaming, diagnosis.Of(streaming.Health())))
+	if node := streaming.ClusterNode(); node != nil {
+		r.Node = node.ID()
+		r.Nodes = node.LastMembers()
+	}
+}
+
+func (s *doctorService) storeFindings() (findings []doctor.Finding) {
+	for _, status := range s.Stores().Statuses() {
+		c := diagnosis.Of(status.Cause)
+		objects := cmp.Or(objectStats(status.Remote), new(monitor.StoreObjects))
+		switch problem := cmp.Or(objects.Reason, objects.Blocked); {
+		case status.Phase != "online" && c.Advice == "":
+			c = diagnosis.Wait("its disk or database", "is "+status.Phase+": "+c.Summary,
+				"Free space, or make its disk or database reachable. If it stays offline, restart the server.")
+		case status.Cause == nil && problem != "":
+			c = diagnosis.Wait("its object store", "waits for its object store: "+problem,
+				"Check the object store, and the store's objects block.")
+		}
+		findings = append(findings, s.finding(doctor.StoreName(status.Name), c))
+	}
+	for name, logs := range s.Stores().Missing() {
+		c := doctor.NotConfigured(logs)
+		if s.Stores().Locked(name) {
+			c = diagnosis.Wait("its key", "is encrypted with a key that is not configured",
+				"Configure the key, and restart the server.")
+		}
+		findings = append(findings, s.finding(doctor.StoreName(name), c))
+	}
+	return findings
+}
+
+// addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.
+func (s *doctorService) addHealthChecks(r *doctor.Report) {
+	source := s.health.Load()
+	if down := source.Down(); len(down) > 0 {
+		r.Findings = append(r.Findings, s.aboutServer(diagnosis.Wait(strings.Join(down, ", "),
+			"is not ready for connections: "+strings.Join(down, ", "), "Let it finish its start or its shutdown.")))
+	}
+	if source.Complaints == nil || !configured.JetStream(s.Options()) {
+		return
+	}
+	complaints, running := source.Complaints(monitor.HealthzOptions{})
+	if !running {
+		complaints = []monitor.HealthError{{Error: "JetStream has not started"}}
+	}
+	copies := make(map[string]int)
+	for i, f := range r.Copies {
+		copies[f.Name] = i
+	}
+	for _, complaint := range complaints {
+		c := diagnosis.Wait("", "reports: "+complaint.Error, "")
+		name := diagnosis.StreamName(complaint.Account, complaint.Stream)
+		i, listed := copies[name]
+		lacksMetadata := r.Cluster != nil && !r.Cluster.Current
+		switch {
+		case complaint.Stream == "" && lacksMetadata, complaint.Warning && hasStray(r, name):
+		case complaint.Stream == "":
+			r.Findings = append(r.Findings, s.aboutServer(c))
+		case !listed:
+			r.Copies = append(r.Copies, s.finding(name, c))
+		case r.Copies[i].State == diagnosis.Serving && !strings.Contains(r.Copies[i].Summary, complaint.Error):
+			r.Copies[i].Condition = c
+		}
+	}
+}
+
+func hasStray(r *doctor.Report, stream string) bool {
+	return slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.Name == strayName(r.Server, stream) })
+}

@@ -1,0 +1,189 @@
+package commands
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/web"
+)
+
+// singleServer has the stream S with one message, in the store main.
+type singleServer struct {
+	*server.Server
+	t       *testing.T
+	options server.Options
+}
+
+const fileStore = `driver: file, dir: main, journal_size: 1MB`
+
+func startSingleServer(t *testing.T, store string) *singleServer {
+	t.Helper()
+	s := &singleServer{t: t, options: server.Options{
+		Dir: t.TempDir(), Config: `admin_socket: admin, http: "127.0.0.1:-1", jetstream { store_dir: data }
+			storage { main { ` + store + ` } }`,
+	}}
+	js := s.start()
+	s.check(os.WriteFile(s.Path("own.conf"), []byte(s.options.Config), 0o600))
+	succeeded(js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
+	succeeded(js.Publish("S", bytes.Repeat([]byte("precious"), 1000)))(t)
+	return s
+}
+
+func (s *singleServer) check(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *singleServer) start() nats.JetStreamContext {
+	s.Server = server.Start(s.t, s.options)
+	return succeeded(natsgo.Connect(s.t, s.URL(""), nats.NoReconnect()).JetStream(nats.MaxWait(server.Patience)))(s.t)
+}
+
+func (s *singleServer) run(args ...string) result {
+	return command{dir: s.options.Dir, args: append(args, "-c", "own.conf")}.run(s.t)
+}
+
+// follow runs the command that doctor offers, first without --yes.
+func (s *singleServer) follow(loss string) {
+	s.t.Helper()
+	var printed struct{ Findings []struct{ Accept []string } }
+	s.check(json.Unmarshal([]byte(s.run("doctor", "--json").expect(s.t, fails).stdout), &printed))
+	if len(printed.Findings) != 1 || printed.Findings[0].Accept == nil {
+		s.t.Fatalf("doctor says: %s", s.run("doctor").stdout)
+	}
+	accept := command{dir: s.options.Dir, args: printed.Findings[0].Accept[1:]}
+	accept.run(s.t).expect(s.t, fails, "would give up", loss, "use --yes")
+	accept.args = append(accept.args, "--yes")
+	accept.run(s.t).expect(s.t, succeeds, "has given up", loss)
+}
+
+func (s *singleServer) removeSegment() {
+	for _, path := range succeeded(filepath.Glob(s.Path("main/segments/*")))(s.t) {
+		if bytes.Contains(succeeded(os.ReadFile(path))(s.t), []byte("precious")) {
+			s.check(os.Remove(path))
+		}
+	}
+}
+
+func (s *singleServer) overwrite(names ...string) {
+	for _, name := range names {
+		data := succeeded(os.ReadFile(s.Path(name)))(s.t)
+		copy(data[50:], bytes.Repeat([]byte("damage"), 20))
+		s.check(os.WriteFile(s.Path(name), data, 0o600))
+	}
+}
+
+func TestDoctorExplainsAndEndsTheWaitOfARunningServer(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.run("doctor", "--all").expect(t, succeeds, "$G/S", "All is well on 1 server")
+	s.run("doctor", "--accept-loss", "$G/S", "--yes").expect(t, fails, "a good copy")
+	s.run("doctor", "--yes").expect(t, misused, "--accept-loss NAME")
+	s.Stop()
+	s.removeSegment()
+	js := s.start()
+	s.WaitFor("trellis doctor --accept-loss '$G/S'")
+	s.run("doctor").expect(t, fails, "Bring the missing files", "trellis doctor --accept-loss '$G/S' -c own.conf")
+	s.follow("messages 1 to 1")
+	s.WaitFor("Stream has resumed")
+	succeeded(js.Publish("S", nil))(t)
+	s.run("doctor").expect(t, succeeds, "were declared lost")
+}
+
+func TestDoctorMakesAStoppedServerStartAgain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		store, loss string
+		harm        func(*singleServer)
+	}{
+		"missing volume":  {fileStore, "$G/S", func(s *singleServer) { s.check(os.RemoveAll(s.Path("main"))) }},
+		"missing segment": {fileStore, "1 to 1 of $G/S", (*singleServer).removeSegment},
+		"damaged checkpoints": {fileStore, "$G/S", func(s *singleServer) {
+			s.overwrite("main/checkpoint.1", "main/checkpoint.2")
+		}},
+		"damaged SQLite file": {`driver: sqlite, file: main.db`, "$G/S", func(s *singleServer) {
+			s.overwrite("main.db")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSingleServer(t, c.store)
+			s.Stop()
+			c.harm(s)
+			s.follow(c.loss)
+			js := s.start()
+			succeeded(js.AddStream(&nats.StreamConfig{Name: "S"}))(t)
+			succeeded(js.Publish("S", nil))(t)
+			s.run("doctor").expect(t, succeeds)
+		})
+	}
+}
+
+func TestDoctorGivesUpAFileThatIsMissingAfterACrash(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	succeeded(s.start().Publish("S", bytes.Repeat([]byte("precious"), 100_000)))(t)
+	s.Kill()
+	s.removeSegment()
+	s.follow("the writes in")
+	s.follow("$G/S")
+	succeeded(s.start().Publish("S", nil))(t)
+}
+
+func TestDoctorAcceptsABucketThatLacksTheObjects(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, `driver: tiered, keep_local: 1KB, object_size: 1KB, local { `+fileStore+` }
+		objects { driver: dir, dir: bucket }`)
+	poll.Until(t, func() error {
+		var storez struct{ Stores []monitor.Store }
+		web.Of(s.Server, t).Read("/storez", &storez)
+		if storez.Stores[0].Objects.Records == 0 {
+			return errors.New("nothing is uploaded")
+		}
+		return nil
+	})
+	s.Stop()
+	s.check(errors.Join(os.RemoveAll(s.Path("bucket")), os.Mkdir(s.Path("bucket"), 0o700)))
+	s.follow("the objects")
+	s.follow("1 to 1 of $G/S")
+	succeeded(s.start().Publish("S", nil))(t)
+}
+
+func TestDoctorLeavesADamagedCatalogueForTheServerToFind(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	s.overwrite("data/trellis.catalogue")
+	before := succeeded(os.ReadFile(s.Path("data/trellis.catalogue")))(t)
+	s.run("doctor").expect(t, succeeds, "its stores are intact")
+	if !bytes.Equal(before, succeeded(os.ReadFile(s.Path("data/trellis.catalogue")))(t)) {
+		t.Error("the catalogue has changed")
+	}
+}
+
+func TestPutBackTakesOnlyAnIntactCopyForADamagedStore(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	s.check(os.CopyFS(s.Path("good"), os.DirFS(s.Path("main"))))
+	s.run("store", "put-back", "--from", "good").expect(t, fails, "nothing to put back")
+	s.overwrite("main/checkpoint.1", "main/checkpoint.2")
+	s.run("store", "put-back", "--from", "data").expect(t, fails, "none of the store's files")
+	s.run("store", "put-back", "--from", "main").expect(t, fails, "stays as it was")
+	s.run("doctor").expect(t, fails, "trellis store put-back -c own.conf --store main --from DIRECTORY")
+	s.run("store", "put-back", "--from", "good").expect(t, succeeds)
+	succeeded(s.start().GetMsg("S", 1))(t)
+}
