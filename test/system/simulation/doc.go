@@ -12,7 +12,7 @@
 // A seed picks one, three or five servers, and a subset of the features, operations and faults. For 30 seconds the
 // features' clients work and an operator changes streams, while up to four faults are in effect. Faults prefer the
 // writes that follow an unusual event on a server (see moments). Then they end, and the checks run: once at once, and
-// again after all servers have lost power.
+// again after all servers have lost power. To recover, the operator does only what `trellis doctor` prints.
 //
 // The ledger judges by what clients saw:
 //

@@ -5,17 +5,12 @@ package simulation
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"maps"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/trellismq/trellis/cmd/commands"
-	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
 )
 
@@ -86,7 +81,7 @@ func (s *server) locate(m message) (flip func()) {
 }
 
 // damageStore kills one server or all, and damages both checkpoints of a store, which may hold the only copy of a
-// stream. If the cluster does not recover by itself, the operator puts the repaired files back.
+// stream. If the cluster does not recover by itself, the operator has an intact copy of the files.
 func damageStore(w *world, d dice) {
 	if !w.copies.risk() {
 		return
@@ -124,11 +119,10 @@ func damageStore(w *world, d dice) {
 	w.logf("the repaired store %s is put back on %s", store, victims)
 	killAll(victims, faulty.LoseNothing())
 	changeAndStart(victims, func(s *server) { s.putBack(store, intact[s]) })
-	// A replica that had copied nothing yet cannot be told from an old backup, so the health check asks for a rescue.
+	// A replica that had copied nothing yet cannot be told from an old backup, so doctor offers a rescue.
 	// The ledger excuses no loss for it.
 	if scaling && retry(20*time.Second, w.healthy) != nil {
-		out, err := w.command(victims[0], "cluster", "rescue", "--yes")
-		w.logf("the rescue after putting the store back: %s %v", out, err)
+		w.logf("accepting losses after putting the store back: %v", w.acceptLosses(victims[0]))
 	}
 	w.await("the recovery from a damaged store", w.healthy)
 }
@@ -144,33 +138,4 @@ func damageCheckpoints(dir string) (intact image) {
 		}
 	}
 	return intact
-}
-
-// putBack gives a stopped server the repaired files of a store, as the manual says.
-func (s *server) putBack(store string, intact image) {
-	dir := filepath.Join(s.dir, store)
-	isNewlySetAside := func(name string) bool {
-		_, earlier := intact[name]
-		return !earlier && strings.HasPrefix(name, "damaged-")
-	}
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(readImage(dir))), isNewlySetAside) {
-		intact.writeTo(dir) // the server has refused to start
-		s.storeCommand("repair", "--store", store, "--yes")
-		return
-	}
-	newer := filepath.Join(s.dir, "newer.backup")
-	s.storeCommand("backup", "--store", store, "--out", newer)
-	intact.writeTo(dir)
-	s.storeCommand("restore", "--store", store, "--from", newer, "--keep-set-aside")
-	must(os.RemoveAll(newer))
-}
-
-// storeCommand runs a subcommand of "trellis store" for a stopped server.
-func (s *server) storeCommand(name string, args ...string) {
-	var out bytes.Buffer
-	tool := &process{server: s, disks: newDisks(s)}
-	code := commands.Run(context.Background(), daemon.Process{
-		Args: append([]string{"store", name, "-c", s.writeConfig()}, args...), Stdout: &out, Stderr: &out,
-	}, tool.drivers())
-	s.w.logf("store %s on %s exits with %d: %s", name, s, code, &out)
 }

@@ -53,11 +53,12 @@ func loseMajority(w *world, d dice) {
 	}
 	rescue := func() error {
 		defer w.operation("rescue", "on %s", survivor)()
-		_, err := w.command(survivor, "cluster", "rescue", "--yes")
-		return err
+		metadata := w.acceptLosses(survivor)
+		time.Sleep(time.Second)
+		return errors.Join(metadata, w.acceptLosses(survivor))
 	}
 	if d.chance(0.5) {
-		_ = rescue() // it fails for streams that the survivor does not hold
+		_ = rescue() // it is repeated below
 	}
 	for _, s := range w.without(survivor) {
 		s.release()

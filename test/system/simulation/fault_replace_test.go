@@ -3,7 +3,7 @@
 package simulation
 
 import (
-	"regexp"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -50,21 +50,13 @@ func restore(w *world, d dice) {
 	}
 }
 
-var missingOwner = regexp.MustCompile(`lacks the owner object (\S+)\. .* with the text (\w+)`)
+const missingOwner = "lacks the owner object"
 
-// acceptBucket follows the advice of a restored server whose tiered store has deleted all its objects since the
-// snapshot. That server cannot tell its bucket from a wrong one, and so refuses to start.
-func (s *server) acceptBucket() bool {
+// refusesBucket reports whether a restored server's tiered store has deleted all its objects since the snapshot. That
+// server cannot tell its bucket from a wrong one, and so refuses to start.
+func (s *server) refusesBucket() bool {
 	problem, _ := s.lastProblem.Load().(string)
-	advice := missingOwner.FindStringSubmatch(problem)
-	if advice == nil || !s.restoring.Load() {
-		return false
-	}
-	s.w.logf("the bucket of %s is accepted", s)
-	s.w.objects.mu.Lock()
-	defer s.w.objects.mu.Unlock()
-	s.w.objects.bucket[advice[1]] = []byte(advice[2])
-	return true
+	return strings.Contains(problem, missingOwner) && s.restoring.Load()
 }
 
 func (s *server) replaceFiles(files image) {

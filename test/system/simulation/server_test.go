@@ -77,6 +77,9 @@ func (s *server) supervise() {
 			Environment: func(string) (string, bool) { return "", false },
 		}, p.drivers())
 		s.reap(p, code)
+		if s.refusesBucket() {
+			s.acceptOffline(missingOwner)
+		}
 		if !p.stopping.Load() {
 			time.Sleep(time.Second)
 		}
@@ -102,7 +105,7 @@ func (s *server) newProcess() (context.Context, *process) {
 func (s *server) reap(p *process, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	excused := s.acceptBucket() || p.killed.Load() || p.mayExit.Load()
+	excused := s.refusesBucket() || p.killed.Load() || p.mayExit.Load()
 	if !excused && (code != 0 || !p.stopping.Load()) {
 		s.w.violate(exited, "%s, with code %d: %v", s, code, s.lastProblem.Load())
 	}

@@ -144,6 +144,7 @@ func (w *world) judge() {
 
 func (w *world) runChecks() {
 	w.await("all servers to be healthy", w.healthy)
+	w.await("doctor to find all well", w.well)
 	for _, c := range w.checks {
 		w.await(c.what, c.holds)
 	}
