@@ -39,6 +39,7 @@ var importRules = []importRule{
 		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/mesh",
 	}},
 	{folder: "internal/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
+	{folder: "internal/doctor", ours: []string{"internal/base", "internal/replication/meta"}},
 	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session"}},
 	{folder: "internal/provided", standard: true},
 	{folder: "internal/machine"},

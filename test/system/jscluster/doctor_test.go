@@ -237,7 +237,7 @@ func TestDoctorGivesUpMessagesThatEveryCopyLacks(t *testing.T) {
 				time.Sleep(time.Second)
 				for _, s := range c.Servers {
 					s.Stop()
-					removeSegmentsWith(t, storeOf(t, s), "precious")
+					removeAnySegmentWith(t, storeOf(t, s), "precious")
 				}
 				for _, s := range c.Servers {
 					s.Start()
@@ -253,7 +253,7 @@ func TestDoctorGivesUpMessagesThatEveryCopyLacks(t *testing.T) {
 	}
 }
 
-func removeSegmentsWith(t *testing.T, dir, text string) {
+func removeAnySegmentWith(t *testing.T, dir, text string) {
 	t.Helper()
 	segments, _ := filepath.Glob(filepath.Join(dir, "segments", "*"))
 	for _, path := range segments {

@@ -112,7 +112,7 @@ func testRescueSkipsLostSequences(t *testing.T) {
 }
 
 // loseOneOfTwoNodes returns a client, and a configuration with the survivor's admin socket.
-func loseOneOfTwoNodes(t *testing.T) (*publisher, string) {
+func loseOneOfTwoNodes(t *testing.T) (publisher, string) {
 	t.Helper()
 	url := server.Start(t, server.Options{}).URL("")
 	socket := filepath.Join(shortdir.New(t), "s")
