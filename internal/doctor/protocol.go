@@ -148,7 +148,7 @@ func (r Result) Acceptable(name string) (Finding, error) {
 	if good := servingOn(named); len(good) > 0 {
 		return Finding{}, fmt.Errorf("nothing of %q needs to be given up: there is a good copy on %s", name, list(good))
 	}
-	return Finding{}, fmt.Errorf("nothing of %q can be given up now. It %s", name, named[0].Error())
+	return Finding{}, fmt.Errorf("nothing of %q can be given up now: %s", name, named[0].Error())
 }
 
 func servingOn(findings []Finding) (servers []string) {

@@ -55,9 +55,9 @@ func (e *Evidence) splitClusters() (findings []Finding) {
 		return nil
 	}
 	first := sides[0]
-	summary := fmt.Sprintf("is split into %d clusters; none has a stream", len(sides))
+	summary := fmt.Sprintf("is split into %d clusters", len(sides))
 	if first.Streams > 0 {
-		summary = fmt.Sprintf("is split into %d clusters; the original data is on %s", len(sides), servers(first.servers))
+		summary += "; the original data is on " + servers(first.servers)
 	}
 	findings = []Finding{{Name: Metadata, Condition: diagnosis.Wait("an operator", summary,
 		"Keep "+first.name()+", and give up the others.")}}

@@ -42,7 +42,7 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 		return copies
 	case len(e.absent(holders)) == len(holders):
 		return []Finding{withoutServers(name, a)}
-	case plan.From != "":
+	case plan.From != "" && !slices.ContainsFunc(copies, restartsByItself):
 		return []Finding{needingRescue(name, a, copies, plan)}
 	}
 	for _, server := range holders {
@@ -58,6 +58,9 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 	}
 	return copies
 }
+
+// restartsByItself reports whether a copy's group has lost its majority, and needs no operator.
+func restartsByItself(f Finding) bool { return f.State == diagnosis.Healing && f.Loss != "" }
 
 func withoutServers(name string, a *meta.Assignment) Finding {
 	if a.SharedStore != "" {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/report"
@@ -211,7 +212,7 @@ func (l *localCopy) addGroupNames(r *StreamReport, d Detail) {
 // health checks the meta group and this server's copies. The arguments are those of [JetStream.Health].
 func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue) {
 	if err := c.feed.Health(); err != nil {
-		return []HealthIssue{{Text: "JetStream " + err.Error()}}
+		return []HealthIssue{{Text: "JetStream " + diagnosis.Explain(doctor.Metadata, err)}}
 	}
 	copies := c.sortedCopies(account)
 	if account != "" && len(copies) == 0 {

@@ -35,7 +35,8 @@ func (e *MissingError) Error() string {
 	}
 	return lacks + fmt.Sprintf("Check that its volume is mounted and its settings are right "+
 		"(a relative path depends on the working directory). %s. "+
-		"Only if the data is lost, run `trellis store restore`, or see `trellis store repair --help`",
+		"Only if the data is lost, run `trellis store restore`, or `trellis store repair`. "+
+		"`trellis doctor -c FILE` shows what is missing, and the exact commands",
 		moveAdvice(e.store))
 }
 

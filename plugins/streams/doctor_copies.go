@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/doctor"
@@ -105,8 +104,8 @@ func readCondition(stream *engine.Stream) diagnosis.Condition {
 	if err != nil && c.Advice == "" {
 		return diagnosis.Unavailable(err, false)
 	}
-	if warnings := stream.Warnings(); err == nil && len(warnings) > 0 {
-		c.Summary = "serves, but " + strings.Join(warnings, "; ")
+	if reason := stream.Lost().Reason; err == nil && reason != "" {
+		c.Summary = "serves, but " + reason
 	}
 	return c
 }
@@ -128,7 +127,7 @@ func checkLostSubjects(ctx context.Context, stream *engine.Stream) error {
 		}
 		if len(found.Ranges) > 0 {
 			c := diagnosis.Wait("a repair",
-				fmt.Sprintf("has lost message %d, and refuses the requests that depend on its subject", found.Ranges[0][0]),
+				fmt.Sprintf("has lost message %d, and refuses requests that need its subject", found.Ranges[0][0]),
 				"With a backup, stop the server and run `trellis store repair --from BACKUP`.")
 			c.Loss = "the lost messages"
 			return &c

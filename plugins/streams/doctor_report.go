@@ -86,6 +86,9 @@ func (s *doctorService) membership(m *meta.Cluster) doctor.Finding {
 	case m.Status().Err != nil:
 		return s.finding(doctor.Metadata, diagnosis.Of(m.Status().Err))
 	case leader == "":
+		if obstacle := m.Obstacle(); obstacle != nil {
+			return s.finding(doctor.Metadata, *obstacle)
+		}
 		return s.finding(doctor.Metadata, diagnosis.Wait("a leader", "has no leader",
 			"Start a majority of the servers, and check their routes."))
 	case !m.Current():
@@ -163,6 +166,7 @@ func (s *doctorService) addHealthChecks(r *doctor.Report) {
 		case complaint.Stream == "":
 			r.Findings = append(r.Findings, s.aboutServer(c))
 		case !listed:
+			c.Advice = "Resolve what is listed for the server's stores, or else read its log."
 			r.Copies = append(r.Copies, s.finding(name, c))
 		case r.Copies[i].State == diagnosis.Serving && !strings.Contains(r.Copies[i].Summary, complaint.Error):
 			r.Copies[i].Condition = c

@@ -44,6 +44,9 @@ func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 	m.stores = store.NewStores(m.Plugins(), m.Clock, m.Process().PluginLog)
 	module.Provide(m.Contract(), m.stores)
 	if err := wiring.ApplyInitial(ctx, m, o); err != nil {
+		if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
+			m.Logger.Errorf("A store is damaged; `trellis doctor -c FILE` says what to do")
+		}
 		return fmt.Errorf("cannot open the storage: %w", err)
 	}
 	return nil

@@ -40,8 +40,8 @@ func Explain(name string, err error) string {
 	if !strings.Contains(text, c.Advice) {
 		text += ". " + c.Advice
 	}
-	if c.Loss != "" && !strings.Contains(text, "--accept-loss") {
-		text += " " + Offer(c.Loss, AcceptCommand(name))
+	if c.State == Waiting && c.Loss != "" && !strings.Contains(text, "--accept-loss") {
+		text = strings.TrimSuffix(text, ".") + ". " + Offer(c.Loss, AcceptCommand(name))
 	}
 	return text
 }

@@ -172,7 +172,8 @@ func (s *supervisor) publishPlan(plan recovery.Plan) {
 	lasts := !s.leaderless.IsZero() && time.Since(s.leaderless) >= waitingInterval
 	if plan.Action == recovery.Wait && lasts && plan.Condition.On != s.survey.logged {
 		s.survey.logged = plan.Condition.On
-		s.logger.Error("The group has lost its majority, and is not restarted", "reason", plan.Condition.Error())
+		s.logger.Error("The group has lost its majority, and is not restarted", "reason", plan.Condition.Error(),
+			"remedy", "`trellis doctor` prints the command that gives up what is missing")
 	}
 }
 

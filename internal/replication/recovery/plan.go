@@ -34,7 +34,9 @@ type Plan struct {
 }
 
 // setAsideAdvice ends a wait for a store that was set aside.
-const setAsideAdvice = "Stop that server, and restore a backup of its store with `trellis store restore --replace`."
+const setAsideAdvice = "If its volume is not mounted, mount it and restart that server. Otherwise stop the server, " +
+	"and run `trellis store put-back` with an intact copy of the files, " +
+	"or `trellis store restore --replace` with a backup."
 
 func (g *group) restart() Plan {
 	from := g.survivor.Server

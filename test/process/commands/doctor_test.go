@@ -22,6 +22,7 @@ type singleServer struct {
 	*server.Server
 	t       *testing.T
 	options server.Options
+	js      nats.JetStreamContext
 }
 
 const fileStore = `driver: file, dir: main, journal_size: 1MB`
@@ -48,7 +49,8 @@ func (s *singleServer) check(err error) {
 
 func (s *singleServer) start() nats.JetStreamContext {
 	s.Server = server.Start(s.t, s.options)
-	return succeeded(natsgo.Connect(s.t, s.URL(""), nats.NoReconnect()).JetStream(nats.MaxWait(server.Patience)))(s.t)
+	s.js = succeeded(natsgo.Connect(s.t, s.URL(""), nats.NoReconnect()).JetStream(nats.MaxWait(server.Patience)))(s.t)
+	return s.js
 }
 
 func (s *singleServer) run(args ...string) result {
@@ -151,6 +153,7 @@ func TestDoctorAcceptsABucketThatLacksTheObjects(t *testing.T) {
 		var storez struct{ Stores []monitor.Store }
 		web.Of(s.Server, t).Read("/storez", &storez)
 		if storez.Stores[0].Objects.Records == 0 {
+			succeeded(s.js.Publish("S", make([]byte, 2000)))(t)
 			return errors.New("nothing is uploaded")
 		}
 		return nil
@@ -158,7 +161,7 @@ func TestDoctorAcceptsABucketThatLacksTheObjects(t *testing.T) {
 	s.Stop()
 	s.check(errors.Join(os.RemoveAll(s.Path("bucket")), os.Mkdir(s.Path("bucket"), 0o700)))
 	s.follow("the objects")
-	s.follow("1 to 1 of $G/S")
+	s.follow("of $G/S")
 	succeeded(s.start().Publish("S", nil))(t)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -272,5 +274,28 @@ func TestDoctorDoesNotCountAServerWithoutItsRequestAsWell(t *testing.T) {
 		d := doctorOf(t, c.Servers[0])
 		d.await("server:n3 was not checked", "older release")
 		d.refuses("server:n3", "was not checked")
+	})
+}
+
+func TestDoctorExaminesTheMetadataOfAStoppedServerAndCanDiscardIt(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := stopWithStream(t)
+		s, file := c.Servers[0], filepath.Join(t.TempDir(), "server.conf")
+		check(t, os.WriteFile(file, []byte(s.ConfigText()), 0o600))
+		expect := func(ok bool, text string, args ...string) {
+			t.Helper()
+			args = append([]string{"doctor", "-c", file}, args...)
+			out, err := exec.Command(server.Binary(t), args...).CombinedOutput()
+			if (err == nil) != ok || !strings.Contains(string(out), text) {
+				t.Fatalf("%v: %s", err, out)
+			}
+		}
+		expect(true, "intact")
+		damageCheckpoints(t, filepath.Join(storeOf(t, s), "cluster-meta"))
+		expect(false, "Start the server, which copies")
+		expect(true, "has given up", "--accept-loss", "membership", "--yes")
+		expect(true, "intact")
+		c.start()
+		connect(t, s, "app").expectMessages("S", 5)
 	})
 }

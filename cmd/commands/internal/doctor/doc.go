@@ -1,2 +1,2 @@
-// Package doctor is `trellis doctor`. It asks a running server for a diagnosis, or examines the stores of a stopped one.
+// Package doctor is `trellis doctor`. It asks a running server for a diagnosis, or reads a stopped one's stores.
 package doctor

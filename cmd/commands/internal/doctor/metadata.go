@@ -58,7 +58,8 @@ func (s *stoppedServer) openMetadata(ctx context.Context) error {
 	}
 	block := &option.Value{Kind: option.Map}
 	for key, text := range storedir.MetaSettings(s.metadata().Dir) {
-		block.Fields = append(block.Fields, option.Field{Key: key, Value: &option.Value{Kind: option.String, Text: text}})
+		value := &option.Value{Kind: option.String, Text: text}
+		block.Fields = append(block.Fields, option.Field{Key: key, Value: value})
 	}
 	p := store.Planned{Name: storedir.Meta, Driver: s.drivers.Storage[i], Budget: store.DefaultBudget}
 	p.Settings = p.Driver.Describe().Options.Read(option.NewNode(p.Name, option.Position{}, block, new(option.Report)))

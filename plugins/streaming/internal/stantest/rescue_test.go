@@ -135,7 +135,8 @@ func TestDoctorNamesTheLostNodeAndRescues(t *testing.T) {
 	t.Parallel()
 	p, config := loseOneOfTwoNodes(t)
 	doctor := func(flags ...string) (string, error) {
-		out, err := exec.Command(server.Binary(t), append([]string{"doctor", "-c", config}, flags...)...).CombinedOutput()
+		flags = append([]string{"doctor", "-c", config}, flags...)
+		out, err := exec.Command(server.Binary(t), flags...).CombinedOutput()
 		return string(out), err
 	}
 	persist(t, func() error {
