@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -80,6 +81,9 @@ func needingRescue(name string, a *meta.Assignment, copies []Finding, plan meta.
 	i := slices.IndexFunc(copies, func(c Finding) bool { return c.State == diagnosis.Waiting && c.Loss != "" })
 	if i >= 0 && plan.Error == "" {
 		loss := f.Loss
+		if !strings.Contains(loss, copies[i].Loss) {
+			loss = copies[i].Loss + ", and " + loss
+		}
 		f.Condition = copies[i].Condition
 		f.Loss = loss
 	}

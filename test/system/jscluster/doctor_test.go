@@ -228,7 +228,7 @@ func TestPutBackCommandReturnsAStoreBesideNewerStreams(t *testing.T) {
 }
 
 func TestDoctorGivesUpMessagesThatEveryCopyLacks(t *testing.T) {
-	for _, replicas := range []int{1, 3} {
+	for replicas, loss := range map[int]string{1: "loses the unavailable", 3: "loses what no replica can read"} {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
 				c := startCluster(t, 3)
@@ -247,7 +247,7 @@ func TestDoctorGivesUpMessagesThatEveryCopyLacks(t *testing.T) {
 				time.Sleep(15 * time.Second)
 				asked := c.except(holder)[0]
 				d := doctorOf(t, asked)
-				d.accept(d.await("APP/S", "missing").Name)
+				d.accept(d.await("APP/S", "the file is gone", loss).Name)
 				d.awaitWell()
 				connect(t, asked, "app").publish("S", 2, 2)
 			})
