@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/setaside"
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 )
@@ -58,7 +59,7 @@ func (e *Engine) IsSetAside(id [15]byte) bool {
 
 // SetAsideFrom returns the name of that store, or "" if it is not known. Internal use, like IsSetAside.
 func (e *Engine) SetAsideFrom(id [15]byte) string {
-	return strings.TrimPrefix(e.stores.Where(layout.StreamID(id).Log(layout.SetAside)), "(set aside)")
+	return strings.TrimPrefix(e.stores.Where(layout.StreamID(id).Log(layout.SetAside)), setaside.StorePrefix)
 }
 
 // ForgetSetAside records that such a replica is replaced, or no longer needed. Internal use, like IsSetAside.

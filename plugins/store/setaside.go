@@ -12,18 +12,17 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/internal/base/setaside"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // raftLogNumber is the last byte of the ID of a replica's Raft log. All logs of a stream share the other bytes.
 const raftLogNumber = 5
 
-// The catalogue remembers each replica that was set aside, as a log with this number in a store that cannot be
-// configured: setAsideStore, followed by the name of the damaged one. Replication removes the entry when it has copied
-// the replica from another server.
+// The catalogue remembers each replica that was set aside, until replication has copied it from another server.
 const (
-	setAsideLogNumber = 6
-	setAsideStore     = "(set aside)"
+	setAsideLogNumber = setaside.LogNumber
+	setAsideStore     = setaside.StorePrefix
 )
 
 // incompleteMarker is listed in setAsideStore from a start that could not rebuild the catalogue until one that can. The

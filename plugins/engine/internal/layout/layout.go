@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/setaside"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -36,7 +37,8 @@ const (
 	Metadata    Log = 3 // message IDs, TTLs and source offsets; see package metalog
 	Checkpoints Log = 4 // a compact copy of the index, only for large streams; see package checkpoint
 	Raft        Log = 5 // only of a replica; its group writes it, and the engine lists it in the catalogue
-	SetAside    Log = 6 // in no store: its entry in the catalogue says that the replica was set aside
+
+	SetAside Log = setaside.LogNumber // in no store, only in the catalogue
 )
 
 // RequiredLogs are the logs that are created with every stream.
