@@ -66,6 +66,7 @@ func (k *rechecker) run() {
 		if mayBeFailover(s.Unavailable()) {
 			s.recovery.probe()
 		}
+		s.reportOutage(e.ctx)
 		if pass%lostRecheckRate == 0 {
 			nextLost = k.reread(e.ctx, losses.Loss().Ranges, nextLost)
 		}

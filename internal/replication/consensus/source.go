@@ -30,10 +30,15 @@ func (g *Group) Peer() (Source, error) {
 	for _, i := range g.node.random.Perm(len(status.Members)) {
 		m := status.Members[i]
 		if m.Member != status.Self && m.Online && m.Current {
-			return &source{group: g, disk: g.disk.Load(), server: m.Server}, nil
+			return g.SourceOn(m.Server), nil
 		}
 	}
 	return nil, ErrNoPeer
+}
+
+// SourceOn returns the replica on another server. Its requests fail unless that one is whole.
+func (g *Group) SourceOn(server string) Source {
+	return &source{group: g, disk: g.disk.Load(), server: server}
 }
 
 // Diverged implements Source.

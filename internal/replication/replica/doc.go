@@ -14,6 +14,7 @@
 //   - Followers decide nothing. One whose state does not fit a step, or differs from the leader's at a periodic check,
 //     copies the stream anew.
 //   - A damaged record is fetched from any replica that can read it, even one that is damaged elsewhere.
+//   - A leader whose store fails to read messages passes its leadership to a replica that has just read them.
 //
 // Lookups are not linearizable: a follower, or a leader that is cut off, may return older data, but never data that is
 // not committed. Volatile consumers exist only on the leader, and end with its leadership.

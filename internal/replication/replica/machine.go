@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/invariant"
@@ -21,6 +22,8 @@ type machine struct {
 	refusing atomic.Bool
 	// damaged is set while the replica catches up only because it could not be loaded. Its readable messages are good.
 	damaged atomic.Bool
+	// nextOutageProbe is when HandleOutage, which alone uses it, may ask the other replicas again.
+	nextOutageProbe time.Time
 }
 
 var (

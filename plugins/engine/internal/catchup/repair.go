@@ -100,12 +100,22 @@ func (c *Copier) repairFrom(ctx context.Context, replica Call, ask kind, d Damag
 	return received, nil
 }
 
+// CanRead reports whether another replica can read the first page of a range of messages, without its caches.
+func (c *Copier) CanRead(ctx context.Context, replica Call, messages storage.Range) bool {
+	q := request{kind: askReadable, log: layout.Messages, span: messages, copied: asProof}
+	records, _, err := c.fetchPage(ctx, replica, &q)
+	return err == nil && len(records) > 0
+}
+
 // appendReadable appends a page that leaves out damaged records rather than repairing them. It fails where it cannot
 // tell: at records that are missing, or that the replica may have only in its Raft log.
 func (s *Source) appendReadable(ctx context.Context, response []byte, q *request) ([]byte, error) {
 	local, err := logState(ctx, s.Unrepaired, s.ID.Log(q.log))
 	if err != nil {
 		return nil, err
+	}
+	if q.copied == asProof {
+		ctx = storage.WithUncachedPass(ctx)
 	}
 	end := q.span.Last
 	if local.Last < end && !s.Copying(ctx) {

@@ -35,7 +35,8 @@ type request struct {
 	limits storage.Limits
 }
 
-// asProof, as the field copied of askRecords, has the source read past its caches. Earlier versions ignore it.
+// asProof, as the field copied of askRecords or askReadable, has the source read past its caches. Earlier versions
+// ignore it.
 var asProof = [len(stateLogs)]uint64{1}
 
 // stateLogs are the logs that a copy replaces as a whole.
