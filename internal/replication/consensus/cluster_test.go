@@ -198,6 +198,10 @@ func (c *testCluster) start(names string) {
 // join opens and starts the group on a server that has booted.
 func (c *testCluster) join(s *testServer) {
 	s.toy = s.open(c.id, c.founders)
+	c.startGroup(s)
+}
+
+func (c *testCluster) startGroup(s *testServer) {
 	c.mu.Lock()
 	c.servers[s.name] = s
 	s.toy.group.SetMembers(c.wanted)

@@ -242,6 +242,20 @@ var faults = map[string]func(*simulation){
 
 // simulate runs one history with faults from the list, and returns the violations and the journal.
 func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) (violations []string, journal string) {
+	return simulateWith(t, seed, plant, func(s *simulation) {
+		for i := 0; i < 12 && !s.failed(); i++ {
+			s.pause(1000)
+			name := names[s.random.IntN(len(names))]
+			s.logf("FAULT %s", name)
+			faults[name](s)
+		}
+	})
+}
+
+// simulateWith is simulate for the faults that a function inflicts.
+func simulateWith(
+	t *testing.T, seed int, plant func(*testCluster), inflict func(*simulation),
+) (violations []string, journal string) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{random: rand.New(rand.NewPCG(uint64(seed), 0)), all: "abcd"}
 		if seed%4 == 3 {
@@ -258,14 +272,14 @@ func simulate(t *testing.T, seed int, names []string, plant func(*testCluster)) 
 		}
 		s.unsynced = seed%5 < 2
 		plant(s.testCluster)
-		s.run(names)
+		s.run(inflict)
 		s.close()
 		violations, journal = s.findings()
 	})
 	return violations, journal
 }
 
-func (s *simulation) run(names []string) {
+func (s *simulation) run(inflict func(*simulation)) {
 	s.start(s.all)
 	ctx, stop := context.WithCancel(context.Background())
 	expired, expire := context.WithCancel(ctx)
@@ -293,12 +307,7 @@ func (s *simulation) run(names []string) {
 			}
 		}
 	})
-	for i := 0; i < 12 && !s.failed(); i++ {
-		s.pause(1000)
-		name := names[s.random.IntN(len(names))]
-		s.logf("FAULT %s", name)
-		faults[name](s)
-	}
+	inflict(s)
 	s.calm.Store(true)
 	if s.settle() {
 		s.expectProgress("after healing")
