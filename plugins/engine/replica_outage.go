@@ -8,8 +8,8 @@ import (
 
 // outageHandler is a Replicator that can pass the leadership to a replica whose store works.
 type outageHandler interface {
-	// HandleOutage is called repeatedly, one call at a time, while messages are unavailable. canRead reports whether the
-	// replica that answers a function like Replicator.Ask can read them.
+	// HandleOutage is called repeatedly, one call at a time, while messages are unavailable. canRead reports whether
+	// the replica that answers a function like Replicator.Ask can read them.
 	HandleOutage(ctx context.Context, canRead func(ask catchup.Call) bool)
 }
 

@@ -127,7 +127,7 @@ func (s *supervisor) superviseSurvey(in *instance) (needsTick bool) {
 	s.survey.holders = holders
 	s.tasks.Go(func() {
 		defer s.survey.running.Store(false)
-		plan := recovery.Decide(in.surveyHolders(holders), recovery.Survey)
+		plan := in.planRecovery(holders, someDown)
 		_ = s.do(s.ctx, func(s *supervisor) error { // it fails only when the group closes
 			s.endSurvey(in.self, plan)
 			return nil
@@ -177,12 +177,24 @@ func (s *supervisor) publishPlan(plan recovery.Plan) {
 	}
 }
 
+// planRecovery runs one survey. While a server is down, many groups may be in an ordinary election, so it reads no
+// store until the logs show that this one is not.
+func (in *instance) planRecovery(holders map[string]recovery.Presence, someDown bool) recovery.Plan {
+	if someDown {
+		plan := recovery.Decide(in.surveyHolders(holders, false), recovery.Survey)
+		if plan.Action == recovery.None {
+			return plan
+		}
+	}
+	return recovery.Decide(in.surveyHolders(holders, true), recovery.Survey)
+}
+
 // surveyHolders asks the holders that are online for their replicas. It stops at one that knows a leader.
-func (in *instance) surveyHolders(holders map[string]recovery.Presence) (replicas []recovery.Replica) {
+func (in *instance) surveyHolders(holders map[string]recovery.Presence, measure bool) (replicas []recovery.Replica) {
 	for _, server := range slices.Sorted(maps.Keys(holders)) {
 		r := recovery.Replica{Server: server, Presence: holders[server]}
 		if r.Presence == recovery.Online {
-			r = in.surveyHolder(server)
+			r = in.surveyHolder(server, measure)
 		}
 		replicas = append(replicas, r)
 		if r.HasLeader {
@@ -192,13 +204,17 @@ func (in *instance) surveyHolders(holders map[string]recovery.Presence) (replica
 	return replicas
 }
 
-func (in *instance) surveyHolder(server string) recovery.Replica {
+func (in *instance) surveyHolder(server string, measure bool) recovery.Replica {
 	var answer *frame
 	if server == in.self.Server {
-		answer = in.describeExtent()
+		describe := in.describe
+		if measure {
+			describe = in.describeExtent
+		}
+		answer = describe()
 		answer.from = in.self.Incarnation
 	} else {
-		probe := &frame{kind: kindProbe, success: true}
+		probe := &frame{kind: kindProbe, success: measure}
 		answer = in.group.ask(in.group.ctx, in.disk, Member{Server: server}, probe, callTicks)
 	}
 	silent := recovery.Replica{Server: server, Presence: recovery.Silent}
