@@ -183,10 +183,17 @@ func (c *Copy) replicate(ctx context.Context, a *meta.Assignment) error {
 	return err
 }
 
+// removingCatalog is a [Catalog] of a cluster from which servers can be removed.
+type removingCatalog interface {
+	HasRemoved(server string) bool
+}
+
+var _ removingCatalog = (*meta.Cluster)(nil)
+
 // removedHolders returns the holders that were removed from the cluster. That gives up what they had in memory. Only a
 // rescue gives up what they have stored.
 func (c *Copy) removedHolders(a *meta.Assignment) map[string]recovery.Presence {
-	catalog, removes := c.controller.options.Catalog.(interface{ HasRemoved(server string) bool })
+	catalog, removes := c.controller.options.Catalog.(removingCatalog)
 	if !removes || len(a.Leaving) == 0 {
 		return nil
 	}

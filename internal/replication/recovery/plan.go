@@ -84,7 +84,8 @@ func waiting(on, detail, advice, loss string) diagnosis.Condition {
 
 func (g *group) waitForServers(absence Presence) Plan {
 	servers := g.with(absence)
-	on, list, detail := nameServers(servers...), strings.Join(servers, ", "), ", which may hold "+g.loss()
+	on, list := nameServers(servers...), strings.Join(servers, ", ")
+	detail := ", which may hold "+g.loss()
 	switch absence {
 	case Silent:
 		return g.wait(on, detail, "The replica on "+list+" does not answer: resolve what is reported there.")
