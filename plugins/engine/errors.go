@@ -47,9 +47,9 @@ func LostRange(err error) (storage.Range, bool) {
 var (
 	// ErrFollowing reports that this replica does not lead its stream. The request has changed nothing.
 	ErrFollowing = errors.New("replica does not lead the stream")
-	// ErrUnknown reports that the replica lost its leadership during a request, which may still take effect. The client
-	// must get no answer.
-	ErrUnknown = errors.New("outcome is unknown")
+	// ErrUnknown reports a request that may still take effect: the replica lost its leadership meanwhile, or the store
+	// of any stream failed during the commit. A publisher must get no answer.
+	ErrUnknown = commit.ErrUnknown
 	// ErrIncomplete reports a replica that cannot be used until it has caught up with another.
 	ErrIncomplete = errors.New("replica is incomplete")
 )

@@ -202,7 +202,11 @@ func (p *publisher) committed(batches []*engine.Batch) {
 					s.scheduler.Stored(m)
 				}
 			}
+			earlier := len(p.out)
 			p.respond(m)
+			if errors.Is(m.Outcome.Err, engine.ErrUnknown) { // an error would say that it was not stored
+				p.out = slices.Delete(p.out, earlier, len(p.out))
+			}
 		}
 	}
 	if len(p.out) > 0 {

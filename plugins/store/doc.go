@@ -46,10 +46,12 @@
 //
 // This package, and the store commands:
 //
-//   - Stores.setAsideReplicas moves a store's files: they were read and are damaged, and an intact catalogue lists only
-//     replicas in them. That proves no other copy, so the files stay, and the catalogue notes each replica. No empty or
-//     older copy takes its place without an operator.
+//   - change.setAsideStreams moves a store's files: they cannot be opened, and an intact catalogue lists their streams.
+//     That proves no other copy, so the files stay, and the catalogue notes each stream. No empty or older copy takes
+//     its place without an operator. change.startWithout makes the same notes for the streams that a store lacks.
 //   - Stores.OpenMeta does the same with the cluster's metadata. The server then founds no new cluster.
+//   - rebuildable.swap moves a malformed database: each stream is whole in its successor, has a leader on another
+//     server, or is no longer assigned to this one. The files stay.
 //   - Stores.reconcileCatalogue forgets a log: it was not confirmed, and the store is the one it was placed in.
 //   - mover.prepare, mover.undo and Store.CopyTo delete from the target of a migration: the source has the same logs,
 //     and the catalogue says that those are in use, or the target is marked as an old copy.
@@ -62,6 +64,7 @@
 // The engine and its frontends:
 //
 //   - Deletes, purges, rollups, limits and expiry: a client's request, or the stream's configuration.
+//   - Expiry removes unavailable messages: a later message, or a moment when the stream had them, is old enough.
 //   - Interest and work-queue retention: the consumers' acknowledgements. A failed read is none.
 //   - A copy or a move removes lost messages: every copy was read and is damaged, or an operator has said so.
 //   - The consumer and metadata logs are truncated: later snapshots are in the same batch or an earlier one. The

@@ -47,7 +47,7 @@ func (s *Stores) OpenMeta(ctx context.Context, o *config.Options) (*Store, func(
 	planned.Master = shared.Master
 	own, err := planned.open(ctx, s.clock, s.log, nil)
 	if plan.clustered && planned.unopenable(err) {
-		if err := s.setAside(planned, err); err != nil {
+		if err := planned.setAside(s.clock, s.log, err); err != nil {
 			return nil, nil, err
 		}
 		own, err = planned.open(ctx, s.clock, s.log, nil)

@@ -18,8 +18,9 @@ type MissingError struct {
 	Logs []storage.LogID
 
 	store, location, catalogue string
-	example                    string // the label of one of the logs, if any has one
-	setAside                   bool   // the store has replaced a damaged one, for which replicas still wait
+	example                    string       // the label of one of the logs, if any has one
+	held                       []labeledLog // what the store has
+	setAside                   bool         // the store has replaced a damaged one, for which replicas still wait
 }
 
 func (e *MissingError) Error() string {
@@ -64,7 +65,7 @@ func (p *Planned) openListed(
 	}
 	s, err := p.open(opening, clk, log, c)
 	if errors.Is(err, storage.ErrNoStore) {
-		return nil, nil, p.missing(c, listed)
+		return nil, nil, p.missing(c, listed, nil)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -78,7 +79,7 @@ func (p *Planned) openListed(
 		lost, err = s.lostLogs(c, held)
 	}
 	if err == nil && len(lost) > 0 {
-		if err = p.missing(c, lost); accept {
+		if err = p.missing(c, lost, held); accept {
 			return s, held, err
 		}
 		if unfinished := s.Finished(ctx); unfinished != nil { // the cause, and it has another remedy
@@ -123,8 +124,8 @@ func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, erro
 
 func (s *Store) persistent() bool { return s.description.Capabilities&storage.Persistent != 0 }
 
-func (p *Planned) missing(c *Catalogue, lost []storage.LogID) error {
-	e := &MissingError{Logs: lost, store: p.Name, location: p.location(), catalogue: absolute(c.path)}
+func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog) error {
+	e := &MissingError{Logs: lost, held: held, store: p.Name, location: p.location(), catalogue: absolute(c.path)}
 	entries := c.entries()
 	labels := make([]string, len(lost))
 	for i, id := range lost {
@@ -135,8 +136,10 @@ func (p *Planned) missing(c *Catalogue, lost []storage.LogID) error {
 	return e
 }
 
+const sqliteDriver = "sqlite"
+
 // pathOptions are the options that hold the path of a store, by driver.
-var pathOptions = map[string]string{fileDriver: "dir", "sqlite": "file"}
+var pathOptions = map[string]string{fileDriver: "dir", sqliteDriver: "file"}
 
 // location describes where the store is, for error messages.
 func (p *Planned) location() string {

@@ -57,6 +57,7 @@ type Plan struct {
 	indexCache int64 // bytes; 0 if it is not set
 
 	clustered       bool // JetStream is replicated between servers
+	streaming       bool // NATS Streaming runs beside clustered JetStream
 	namesReplicated bool // the configuration names a store for the Replicated role
 
 	// implicit is the implicit store of a configuration that defines others. It is nil if one of those, the adopter,
@@ -73,12 +74,13 @@ type Planned struct {
 	Pos      option.Position // zero for a built-in store, which is not in the configuration
 	Driver   storage.Driver
 	Settings *option.Settings
-	Master   *seal.Master  // nil if the store is not sealed
-	Budget   int           // most bytes of pending batches
-	Scrub    int64         // scrub rate in bytes per second; 0 disables scrubbing
-	shared   bool          // several servers of a cluster can open it, so it is opened only by Acquire
-	origin   string        // identifies the plugin; empty for a compiled-in driver
-	written  *option.Value // the store's configuration block; nil for a built-in store
+	Master   *seal.Master    // nil if the store is not sealed
+	Budget   int             // most bytes of pending batches
+	Scrub    int64           // scrub rate in bytes per second; 0 disables scrubbing
+	shared   bool            // several servers of a cluster can open it, so it is opened only by Acquire
+	origin   string          // identifies the plugin; empty for a compiled-in driver
+	written  *option.Value   // the store's configuration block; nil for a built-in store
+	rebuild  *rebuildOptions // may be nil
 }
 
 // Of returns the name of the store that has a role.
@@ -96,7 +98,7 @@ func (p *Planned) Open(ctx context.Context, log *slog.Logger) (*Store, error) {
 func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, catalogue *Catalogue) (*Store, error) {
 	s, err := Open(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
-		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue,
+		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue, rebuild: p.rebuild,
 	})
 	if err == nil {
 		s.path = p.path()

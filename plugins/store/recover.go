@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -192,11 +193,21 @@ func (s *Store) goOffline(cause error) {
 			pb.session.stopped = stoppedBy(cause)
 		}
 		s.releaseLocked(pb)
-		failures = append(failures, batchFailure{pb, pb.session.stopped})
+		failures = append(failures, pb.abandoned(pb.session.stopped))
 	}
 	s.queue.replace(nil)
 	s.mu.Unlock()
 	s.reportFailures(failures)
+}
+
+// abandoned returns the failure of a batch whose outcome the store can no longer wait for.
+func (pb *pendingBatch) abandoned(cause error) batchFailure {
+	submitted := pb.pos != position{}
+	declined := errors.Is(pb.err, storage.ErrFull) || errors.Is(pb.err, storage.ErrFenced)
+	if submitted && !declined {
+		cause = fmt.Errorf("%w; %w", cause, storefault.ErrInDoubt)
+	}
+	return batchFailure{pb, cause}
 }
 
 // goOnline resumes in a new driver epoch. It completes the batches that the driver had applied, and resubmits the rest

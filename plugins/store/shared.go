@@ -20,6 +20,7 @@ func (p *planner) markShared(o *config.Options) {
 		return
 	}
 	p.plan.clustered = true
+	p.plan.streaming = o.Streaming != nil
 	for i := range p.plan.Stores {
 		s := &p.plan.Stores[i]
 		s.shared = s.Driver.Describe().Capabilities&(storage.Persistent|storage.Local) == storage.Persistent

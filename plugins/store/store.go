@@ -34,6 +34,7 @@ type Options struct {
 	Log    *slog.Logger
 
 	catalogue *Catalogue
+	rebuild   *rebuildOptions // may be nil
 }
 
 // DefaultBudget is the default limit on the bytes of a store's pending batches.
@@ -147,7 +148,11 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		s.log = slog.New(slog.DiscardHandler)
 	}
 	s.changed.L = &s.mu
-	if err := s.initSealer(ctx, o.Master); err != nil {
+	err = s.initSealer(ctx, o.Master)
+	if err == nil && o.rebuild != nil {
+		err = s.makeRebuildable(ctx, o.rebuild)
+	}
+	if err != nil {
 		cancel()
 		_, closeErr := inner.Close(ctx)
 		return nil, fmt.Errorf("store %q: %w", o.Name, errors.Join(err, closeErr))
@@ -253,7 +258,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	var left []batchFailure
 	s.mu.Lock()
 	for _, pb := range s.queue.all() {
-		left = append(left, batchFailure{pb, storage.ErrClosed})
+		left = append(left, pb.abandoned(storage.ErrClosed))
 		s.releaseLocked(pb)
 	}
 	s.queue.replace(nil)

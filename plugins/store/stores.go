@@ -121,14 +121,7 @@ func (c *change) openNew(ctx context.Context) error {
 		switch {
 		case managed == nil && planned.shared:
 		case managed == nil:
-			catalogue := cmp.Or(c.catalogue, c.stores.catalogue)
-			fresh, logs, err := planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
-			if c.plan.clustered && planned.unopenable(err) {
-				if err := c.stores.setAsideReplicas(&planned, catalogue, err); err != nil {
-					return err
-				}
-				fresh, logs, err = planned.openListed(ctx, c.stores.clock, c.stores.log, catalogue, false)
-			}
+			fresh, logs, err := c.open(ctx, &planned)
 			if planned.lacksKey(err) {
 				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged",
 					"store", planned.Name, "error", err)

@@ -121,6 +121,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		Server: s.Broker().Name(), Network: r.Transport, Logger: log, Loading: true,
 		Memory: s.Budgets().Server(),
 	})
+	r.Transport.Handle(leadsMethod, leadsHandler(r.Node))
 	unobserve := func() {}
 	if router := s.Router(); router != nil {
 		unobserve = router.Observe(func(server routing.Server, joined bool) { s.routeChanged(r, server, joined) })

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
@@ -56,6 +57,7 @@ func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 // next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
 // because test harnesses start several servers with nothing but -js.
 func (m *storeManager) Prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
+	ctx = storefault.WithReplaceable(ctx, m.replaceable)
 	needsStore := next.Storage != nil || configured.JetStream(next) || next.Deployments != nil
 	if m.Process().TemporaryStore && !configured.StoreDir(next) && needsStore {
 		return m.preparePrivate(ctx, old, next)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -64,11 +64,11 @@ func testStoreThatCannotBeOpenedIsSetAsideAndRejoins(t *testing.T) {
 	app.expectMessages("S", 5)
 }
 
-func TestDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
-	vnet.Test(t, testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace)
+func TestOnlyCopyInADamagedStoreStaysOfflineUntilItIsPutBack(t *testing.T) {
+	vnet.Test(t, testOnlyCopyInADamagedStoreStaysOfflineUntilItIsPutBack)
 }
 
-func testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
+func testOnlyCopyInADamagedStoreStaysOfflineUntilItIsPutBack(t *testing.T) {
 	c := startCluster(t, 3)
 	app := connect(t, c.Servers[0], "app")
 	app.create("SINGLE", 3, "")
@@ -83,14 +83,17 @@ func testDamagedStoreWithTheOnlyCopyOfAStreamStaysInPlace(t *testing.T) {
 	dir := storeOf(t, victim)
 	damageCheckpoints(t, dir)
 	for range 2 {
-		err := victim.TryStart()
-		if err == nil || !strings.Contains(err.Error(), "only copy") || !strings.Contains(err.Error(), "APP/SINGLE") {
-			t.Fatalf("the start ends with: %v", err)
+		victim.Start()
+		time.Sleep(10 * time.Second)
+		if ack, err := connect(t, victim, "app").Publish(app.ctx, "SINGLE.x", nil); err == nil {
+			t.Fatalf("the stream without its data acknowledges %+v", ack)
 		}
+		victim.Stop()
 	}
-	if moved, _ := filepath.Glob(filepath.Join(dir, "damaged-*")); len(moved) > 0 {
-		t.Errorf("the store was moved to %q", moved)
-	}
+	putBackAndKeepNewer(t, victim, dir)
+	victim.Start()
+	c.awaitHealthy()
+	connect(t, victim, "app").expectMessages("SINGLE", 5)
 }
 
 func TestStreamWithDamageOnEveryServerHealsByItself(t *testing.T) {

@@ -6,10 +6,15 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/trellismq/trellis/internal/base/storefault"
 )
 
 // ErrStopped wraps the error of the first failed batch. Every later batch fails with the same error until Reset.
 var ErrStopped = errors.New("stream has stopped")
+
+// ErrUnknown wraps the error of a batch that may have been stored all the same.
+var ErrUnknown = errors.New("outcome is unknown")
 
 // Entry is one write batch in a queue. B is the owner's batch type, and S the stream state that a batch leads to.
 type Entry[B, S any] struct {
@@ -144,6 +149,9 @@ func (q *Queue[B, S]) resolveLocked(e *Entry[B, S]) {
 		e.Err = q.failure
 	default:
 		q.committed, q.completed = e.State, e.serial
+	}
+	if e.Rejected == nil && errors.Is(e.Err, storefault.ErrInDoubt) {
+		e.Err = fmt.Errorf("%w: %w", ErrUnknown, e.Err)
 	}
 	waiting := q.waiters[:0]
 	for _, w := range q.waiters {

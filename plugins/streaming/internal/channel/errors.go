@@ -3,6 +3,7 @@ package channel
 import (
 	"errors"
 
+	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
@@ -17,7 +18,7 @@ func ErrorText(err error) string {
 	switch {
 	case err == nil:
 		return ""
-	case errors.Is(err, engine.ErrUnknown):
+	case errors.Is(err, engine.ErrUnknown) && !errors.Is(err, storefault.ErrInDoubt):
 		return "leadership lost while committing log"
 	case errors.Is(err, engine.ErrFollowing):
 		return "node is not the leader"

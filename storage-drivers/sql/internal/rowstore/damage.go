@@ -50,7 +50,12 @@ func (s *Store) heal(log storage.LogID, r storage.Range) {
 // failed wraps a reader's error. Corruption that the database reports becomes a damage error.
 func (s *Store) failed(doing string, err error) error {
 	if err != nil && s.tables.Fault(err) == Corrupt {
-		return &storage.DamageError{Damage: storage.Damage{Where: "the database", Why: err.Error(), Acknowledged: true}}
+		return corruption(err)
 	}
 	return s.mapError(doing, err)
+}
+
+// corruption describes damage that the database itself has reported.
+func corruption(err error) error {
+	return &storage.DamageError{Damage: storage.Damage{Where: "the database", Why: err.Error(), Acknowledged: true}}
 }

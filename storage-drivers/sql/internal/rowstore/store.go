@@ -297,6 +297,8 @@ func (s *Store) mapError(doing string, err error) error {
 		return nil
 	case s.tables.Fault(err) == Full && !errors.Is(err, storage.ErrFull):
 		return fmt.Errorf("%s: %w: %w", doing, storage.ErrFull, err)
+	case s.tables.Fault(err) == Corrupt:
+		return fmt.Errorf("%s: %w", doing, corruption(err))
 	default:
 		return fmt.Errorf("%s: %w", doing, err)
 	}
