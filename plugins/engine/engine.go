@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
@@ -61,8 +62,9 @@ type Engine struct {
 
 	tailBudget, valueBudget cache.Budget
 	indexCache              *pagecache.Cache
-	budgets                 *budget.Table // from the context of Open; may be nil
-	batchPool               sync.Pool     // of *writeBatch
+	budgets                 *budget.Table      // from the context of Open; may be nil
+	marks                   *highwater.Tracker // likewise
+	batchPool               sync.Pool          // of *writeBatch
 
 	ctx    context.Context // cancelled by Close
 	cancel context.CancelFunc
@@ -102,6 +104,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	e.indexCache = cmp.Or(o.indexCache, pagecache.From(ctx))
 	e.budgets = budget.From[*budget.Table](ctx)
+	e.marks = highwater.From(ctx)
 	e.wheel = clock.NewWheel(e.clock)
 	e.tailBudget.Limit, e.valueBudget.Limit = tailBudget, valueBudget
 	e.tailBudget.Server, e.valueBudget.Server = e.budgets.Server(), e.budgets.Server()
@@ -109,6 +112,9 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	e.completers = commit.NewWorkers(e.tasks.Go, e.ctx.Done())
 	if err := e.discover(ctx); err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
+	}
+	if e.marks != nil {
+		e.marks.Sample = e.sampleMarks
 	}
 	return e, nil
 }
@@ -168,6 +174,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.cancel()
 	e.tasks.Wait()
 	for _, s := range all {
+		s.saveMark()
 		s.evictPages()
 		s.releaseCharges()
 		errs = append(errs, s.store.close(ctx))

@@ -104,7 +104,7 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	if maxAge <= 0 {
 		return 0, nil
 	}
-	end, err := s.reader.firstSince(ctx, time.Unix(0, now-int64(maxAge)+1))
+	end, err := x.firstUnexpired(ctx, time.Unix(0, now-int64(maxAge)+1))
 	if err != nil {
 		return 0, err
 	}
@@ -237,7 +237,7 @@ func needFirstPages(x *index.Index, seqs []uint64) int {
 }
 
 // removeMarked replaces expired messages with markers. A marker depends on the header of its message, so that is read
-// first. A lost message counts as one without a header.
+// first. A message that is lost or missing counts as one without a header.
 func (x *expirer) removeMarked(ctx context.Context, needMarker []uint64) error {
 	s := x.stream
 	if len(needMarker) > 0 && slices.Max(needMarker) > s.State().Last {
@@ -248,7 +248,7 @@ func (x *expirer) removeMarked(ctx context.Context, needMarker []uint64) error {
 	for len(needMarker) > 0 {
 		var f storage.Frame
 		err := s.reader.read(ctx, needMarker, &f)
-		if lost, ok := LostRange(err); ok {
+		if lost, ok := storeio.UnreadableRange(err); ok {
 			f = storage.Frame{Records: x.firstLost(needMarker, lost), More: true}
 		} else if err != nil {
 			return err

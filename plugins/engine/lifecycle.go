@@ -91,6 +91,7 @@ func (s *Stream) Adopt(f Frontend) {
 		s.mu.Unlock()
 		return
 	}
+	s.skipToMarkLocked()
 	s.consumers.serveLocked()
 	s.mover.startLocked()
 	s.trimmer.scheduleLocked()
@@ -230,8 +231,11 @@ func (e *Engine) unregister(s *Stream) error {
 	return errors.Join(s.store.close(e.ctx), e.forget(s.id))
 }
 
-// forget removes a stream's logs from the catalogue.
+// forget removes a stream's logs from the catalogue, and its high-water mark.
 func (e *Engine) forget(id layout.StreamID) error {
+	if e.marks != nil {
+		e.marks.Forget(id)
+	}
 	var errs []error
 	for log := layout.Messages; log <= layout.Raft; log++ {
 		errs = append(errs, e.stores.Forget(id.Log(log)))

@@ -29,7 +29,7 @@ func (s *Stream) Lost() Loss {
 	loss := Loss(s.store.Losses.Loss())
 	if dropped := s.droppedRanges(); len(dropped) > 0 {
 		(*seqset.Set)(&loss.Ranges).Add(dropped...)
-		loss.Reason = cmp.Or(loss.Reason, storeio.Describe(dropped)+" were lost, and left out of a copy")
+		loss.Reason = cmp.Or(loss.Reason, storeio.Describe(dropped)+" were lost, and are no longer in the store")
 	}
 	return loss
 }
@@ -178,10 +178,7 @@ func (s *Stream) dropLost(ctx context.Context, lost storage.Range) error {
 		s.noteDropLocked(lost)
 	}
 	s.removeUnindexedLocked(s.writer.batchLocked(), lost)
-	dropped := slices.Clone(s.droppedRanges())
-	dropped.Add(lost)
-	dropped = dropped[max(0, len(dropped)-maxDroppedRanges):]
-	s.dropped.Store(&dropped)
+	s.addDroppedLocked(lost)
 	s.saveDocumentLocked(s.writer.batchLocked())
 	if err := s.writer.commitAndUnlock(ctx); err != nil {
 		return err
@@ -189,6 +186,14 @@ func (s *Stream) dropLost(ctx context.Context, lost storage.Range) error {
 	s.store.Losses.Forget(lost)
 	s.logger().Error("Removed lost messages, so that the stream can be copied", "first", lost.First, "last", lost.Last)
 	return nil
+}
+
+// addDroppedLocked records lost messages that the store does not hold. The caller saves the document.
+func (s *Stream) addDroppedLocked(lost storage.Range) {
+	dropped := slices.Clone(s.droppedRanges())
+	dropped.Add(lost)
+	dropped = dropped[max(0, len(dropped)-maxDroppedRanges):]
+	s.dropped.Store(&dropped)
 }
 
 func (s *Stream) droppedRanges() seqset.Set {

@@ -312,7 +312,7 @@ func TestMoveLeavesOutALostMessageAndWaitsForAnUnavailableOne(t *testing.T) {
 	}
 }
 
-func TestExpiryPassesALostMessageAndResumesAfterAnUnavailableOne(t *testing.T) {
+func TestExpiryPassesALostOrMissingMessageAndResumesAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	for fault := range outage + 1 {
 		settings := engine.Settings{MaxAge: time.Second, Marker: time.Second, Expiring: true}
@@ -320,7 +320,7 @@ func TestExpiryPassesALostMessageAndResumesAfterAnUnavailableOne(t *testing.T) {
 			h.publish("a", "b", "c")
 			h.spoil(2, fault)
 			time.Sleep(5 * time.Second)
-			if fault != corrupt {
+			if fault == outage {
 				h.expectGet(2, engine.ErrUnavailable)
 				h.heal()
 			}

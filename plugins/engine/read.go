@@ -208,6 +208,14 @@ func (r *reader) resolveTimes(ctx context.Context, q *Lookup) (*Lookup, error) {
 // firstSince returns the sequence after the last message older than t. Times ascend with sequences, so this is a
 // binary search in the store.
 func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
+	return r.searchTime(ctx, t, r.timeFrom)
+}
+
+// timeReader reads the time of the first message in a range, if there is one.
+type timeReader func(ctx context.Context, from, to uint64, f *storage.Frame) (storage.Record, bool, error)
+
+// searchTime returns the sequence after the last message that read finds to be older than t.
+func (r *reader) searchTime(ctx context.Context, t time.Time, read timeReader) (uint64, error) {
 	s := r.stream
 	s.mu.Lock()
 	low, high := s.state.First, s.state.Last+1
@@ -215,7 +223,7 @@ func (r *reader) firstSince(ctx context.Context, t time.Time) (uint64, error) {
 	var f storage.Frame
 	for low < high {
 		middle := low + (high-low)/2
-		probe, ok, err := r.timeFrom(ctx, middle, high-1, &f)
+		probe, ok, err := read(ctx, middle, high-1, &f)
 		if err != nil {
 			return 0, fmt.Errorf("searching for the first message since %v: %w", t, err)
 		}

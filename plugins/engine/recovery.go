@@ -55,6 +55,7 @@ func (r *recovery) startLocked() {
 // run retries until the stream resumes or the engine closes.
 func (r *recovery) run(cause error) {
 	s, e, log := r.stream, r.stream.engine, r.stream.logger()
+	s.saveMark()
 	log.Error("Stream has stopped", "error", cause)
 	r.emit(Event{Kind: Stopped, Err: cause})
 	reloaded := false
@@ -110,7 +111,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 	if err := r.recreateIfLost(ctx, &session); err != nil {
 		return err
 	}
-	if err := s.reload(ctx); err != nil {
+	if err := s.expirer.reloadWithoutExpired(ctx, &session); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -120,6 +121,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 		return nil
 	}
 	s.stopped = nil
+	s.skipToMarkLocked()
 	if s.frontend != nil {
 		s.frontend.Shrunk(int64(s.state.Bytes))
 		s.consumers.serveLocked()
@@ -170,7 +172,7 @@ func (r *recovery) recreateIfLost(ctx context.Context, session *storeio.Session)
 	if s.store.persistent {
 		message = "Messages are lost: the store no longer has the stream"
 	}
-	s.logger().Error(message, "messages", state.Messages)
+	s.logger().Error(message, "messages", state.Messages, "first", state.First, "last", state.Last)
 	return nil
 }
 

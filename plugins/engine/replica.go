@@ -301,6 +301,7 @@ func (r *Replica) detach(ctx context.Context, write func() error) error {
 		return ErrClosed
 	}
 	err := s.writer.drain(ctx)
+	s.saveMark()
 	if err == nil {
 		err = write()
 	}

@@ -32,6 +32,7 @@ func (r *Replica) Lead() error {
 		s.consumers.log.markDirtyLocked(c)
 	}
 	s.writer.submitLocked()
+	s.skipToMarkLocked()
 	r.checker.scheduleLocked()
 	s.trimmer.scheduleLocked()
 	return nil

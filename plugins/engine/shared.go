@@ -49,6 +49,7 @@ func (e *Engine) UnloadStore(ctx context.Context, store string) error {
 			delete(e.streams, s.id)
 			e.mu.Unlock()
 			errs = append(errs, s.writer.close(ctx), s.release(ctx))
+			s.saveMark()
 		}
 	}
 	return errors.Join(errs...)

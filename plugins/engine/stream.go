@@ -18,6 +18,7 @@ type Stream struct {
 	id       layout.StreamID
 	name     Name
 	created  time.Time
+	openedAt int64    // when this process opened the stream, in Unix nanoseconds
 	frontend Frontend // set by Create or Adopt, before any append
 	document storedDocument
 	replica  *Replica // nil unless the stream is replicated
@@ -43,7 +44,7 @@ type Stream struct {
 
 // newStream returns an empty stream that has no store yet.
 func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Stream {
-	s := &Stream{engine: e, id: id, name: name, created: created}
+	s := &Stream{engine: e, id: id, name: name, created: created, openedAt: e.now()}
 	s.contents = newContents(s)
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
 	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/mqtt/streamname"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -21,6 +22,7 @@ import (
 type engineService struct {
 	streamhost.Host
 	guard *deploymentGuard
+	marks *markKeeper
 	close func(context.Context) error // nil unless the engine is open
 }
 
@@ -30,7 +32,7 @@ func engineComponent(h streamhost.Host, guard *deploymentGuard) module.Component
 	return module.Component{Name: "engine", Enabled: h.UsesEngine, NeedsStreams: true, Start: s.start, Stop: s.stop}
 }
 
-func (s *engineService) start(ctx context.Context, _ *config.Options) error {
+func (s *engineService) start(ctx context.Context, o *config.Options) error {
 	if err := s.guard.err(); err != nil { // it was found by the reload that enables the engine
 		return fmt.Errorf("cannot open the stream engine: %w", err)
 	}
@@ -40,6 +42,8 @@ func (s *engineService) start(ctx context.Context, _ *config.Options) error {
 	}
 	began, stores := time.Now(), s.Stores()
 	ctx = budget.With(ctx, s.Budgets())
+	s.marks = newMarkKeeper(s.Host, o)
+	ctx = highwater.With(ctx, &s.marks.tracker)
 	stores.IndexCache().SetServer(s.Budgets().Server())
 	e, closeEngine, err := open(pagecache.With(ctx, stores.IndexCache()), engine.Options{
 		Stores: streamhost.NewStoreSet(stores), Clock: s.Clock, Log: s.Log, Tiering: localState{},
@@ -48,6 +52,7 @@ func (s *engineService) start(ctx context.Context, _ *config.Options) error {
 		return fmt.Errorf("cannot open the stream engine: %w", err)
 	}
 	s.close = closeEngine
+	s.marks.start()
 	s.warnOfUnservedStreams(e)
 	module.Provide(s.Contract(), e)
 	module.Provide(s.Contract(), streamhost.EngineLoadTime(time.Since(began)))
@@ -85,6 +90,7 @@ func (s *engineService) stop(ctx context.Context) {
 	if err := s.close(ctx); err != nil {
 		s.Logger.Errorf("Error closing the stream engine: %v", err)
 	}
+	s.marks.stop()
 	s.close = nil
 }
 

@@ -85,7 +85,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 					return err
 				}
 				printReport(cmd, "restored", report)
-				return s.recordLocations(to.store, report)
+				return s.recordRestored(to.store, report)
 			})
 		}),
 	}

@@ -204,7 +204,9 @@ func TestDoctorGivesUpStoresThatWereSetAside(t *testing.T) {
 		d := doctorOf(t, c.Servers[0])
 		d.accept(d.await("APP/S", "set aside on n2", "set aside on n3").Name)
 		d.awaitWell()
-		connect(t, c.Servers[0], "app").expectMessages("S", 7)
+		app := connect(t, c.Servers[0], "app")
+		app.awaitMessages("S", 7)
+		app.expectLostRange("S", 8, 10)
 	})
 }
 

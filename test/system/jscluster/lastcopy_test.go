@@ -219,7 +219,7 @@ func testOnlyAnOperatorGivesUpAStreamWhoseStoresWereAllSetAside(t *testing.T) {
 		t.Fatalf("the rescue returns %+v: %v", rescued, err)
 	}
 	c.awaitHealthy()
-	connect(t, c.Servers[0], "app").publish("S", 1, 1)
+	connect(t, c.Servers[0], "app").expectLostRange("S", 1, 5)
 }
 
 func TestDamagedStoreStaysInPlaceAtEveryStartWithoutItsCatalogue(t *testing.T) {

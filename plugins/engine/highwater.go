@@ -1,0 +1,82 @@
+package engine
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/base/highwater"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// sampleMarks implements highwater.Tracker.Sample. It does not lock a stream that is at its mark.
+func (e *Engine) sampleMarks() {
+	e.mu.Lock()
+	all := slices.Collect(maps.Values(e.streams))
+	for _, r := range e.replicas {
+		all = append(all, r.stream)
+	}
+	e.mu.Unlock()
+	for _, s := range all {
+		if s.State().Last == s.mark().Last {
+			continue
+		}
+		s.mu.Lock()
+		s.raiseMarkLocked()
+		s.skipToMarkLocked() // another server may have sent a higher one
+		s.mu.Unlock()
+	}
+}
+
+// mark returns the stream's high-water mark, which is zero if it has none.
+func (s *Stream) mark() highwater.Mark {
+	if s.engine.marks == nil {
+		return highwater.Mark{}
+	}
+	return s.engine.marks.Get(s.id)
+}
+
+// raiseMarkLocked records the committed state. A volatile store is expected to lose it.
+func (s *Stream) raiseMarkLocked() {
+	marks, state := s.engine.marks, s.State()
+	if !s.store.persistent || s.stopped == ErrDeleted {
+		marks.Forget(s.id)
+		return
+	}
+	marks.Raise(s.id, highwater.Mark{Last: state.Last, Time: max(state.LastTime, s.engine.now())})
+}
+
+// saveMark records the committed state before it leaves memory, because the store has failed or is closed.
+func (s *Stream) saveMark() {
+	if s.engine.marks == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.raiseMarkLocked()
+	s.engine.marks.Wake()
+}
+
+// skipToMarkLocked makes a writable stream that ends below its mark continue after it, and reports the gap as lost.
+// A replica is writable only as the leader, so no other replica has those messages.
+func (s *Stream) skipToMarkLocked() {
+	lost := storage.Range{First: s.state.Last + 1, Last: s.mark().Last}
+	writable := s.stopped == nil && s.frontend != nil
+	if lost.Last < lost.First || !writable || checkSequence(lost.Last) != nil {
+		return
+	}
+	if !s.store.persistent || s.settings.Importing || !s.engine.marks.Applies(s.name.Kind, s.config) {
+		return
+	}
+	wb := s.writer.batchLocked()
+	s.skipSequence(lost.Last, s.state.LastTime)
+	s.lastID = nil
+	s.addDroppedLocked(lost)
+	s.saveDocumentLocked(wb)
+	log := s.logger().With("store", s.store.name, "first", lost.First, "last", lost.Last)
+	wb.onComplete(func(err error) {
+		if err == nil {
+			log.Error("Messages are lost: the store has an older copy of the stream, which continues after them")
+		}
+	})
+	s.writer.submitLocked()
+}
