@@ -65,8 +65,8 @@ func (c *Catalogue) intact() bool {
 // setAsideStreams moves a damaged store out of the way of an empty one, if the cluster keeps its streams from starting
 // again empty. Otherwise it returns the damage, with the reason why the store stays.
 func (c *change) setAsideStreams(p *Planned, catalogue *Catalogue, damage error) error {
-	const remedy = "Put a backup of its files in their place. To give the data up, move them away and run " +
-		"`trellis store repair -c CONFIG --store %s --yes`"
+	const remedy = "With an intact copy of its files, run `trellis store put-back`. To give the data up, run " +
+		"`trellis doctor -c FILE --accept-loss store:%s`"
 	if !catalogue.intact() {
 		damage = errors.Join(damage, catalogue.Place(incompleteMarker, setAsideStore, ""))
 		return fmt.Errorf("%w. Without an intact catalogue of logs, it may hold the only copy of a stream. "+remedy,

@@ -115,6 +115,9 @@ func TestDoctorMakesAStoppedServerStartAgain(t *testing.T) {
 		"damaged checkpoints": {fileStore, "$G/S", func(s *singleServer) {
 			s.overwrite("main/checkpoint.1", "main/checkpoint.2")
 		}},
+		"damaged SQLite file": {`driver: sqlite, file: main.db`, "$G/S", func(s *singleServer) {
+			s.overwrite("main.db")
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -48,4 +48,7 @@ func TestALeaderWithoutItsObjectStoreGivesWayToAReplicaThatCanRead(t *testing.T)
 	if leader := app.settled("S").Cluster.Leader; leader != healthy.Name {
 		t.Errorf("%s leads, and only %s can read", leader, healthy.Name)
 	}
+	d := doctorOf(t, healthy)
+	d.await("waits for its", "object store")
+	d.refuses("APP/S", "a good copy")
 }

@@ -1,0 +1,42 @@
+package jscluster
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+func TestDoctorAndTheHealthCheckNameTheDeadServerThatAStreamWaitsFor(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, app, _ := waitForN3(t, "memory", "S", "T")
+		c.awaitHealthText(c.Servers[0], "trellis doctor --accept-loss APP/S")
+		d := doctorOf(t, c.Servers[1])
+		d.accept(d.await("APP/S waits for server n3, which may hold messages after 5. Start n3.").Name)
+		app.publish("S", 6, 6)
+		d.accept("server:n3")
+		d.awaitWell()
+		app.expectMessages("T", 5)
+	})
+}
+
+func TestDoctorGivesUpOnlyTheStreamWhoseOnlyCopyWasOnALostVolume(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, app, s := startWithOnlyCopy(t, mainBlock)
+		s.Stop()
+		check(t, os.RemoveAll(filepath.Join(c.dir, s.Name, "main")))
+		s.Start()
+		d := doctorOf(t, c.Servers[0])
+		waiting := d.await("APP/ONE", "n3", "mount it", "loses all messages")
+		d.refuses("APP/S", "a good copy")
+		d.accept(waiting.Name)
+		d.until(func(r doctor.Result) bool {
+			return r.OK && len(r.Findings) == 1 && strings.Contains(r.Findings[0].Summary, "1 to 3 were lost")
+		})
+		app.expectMessages("S", 5)
+		app.publish("ONE", 4, 4)
+	})
+}
