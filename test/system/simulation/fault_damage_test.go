@@ -91,11 +91,11 @@ func damageStore(w *world, d dice) {
 		return
 	}
 	var end func()
-	var scaling bool
+	var addsReplicas bool
 	victims, store := w.servers, cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
 	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
-		scaling = w.inProgress("scale")
+		addsReplicas = w.inProgress("scale") || w.inProgress("create, delete")
 		if d.chance(0.7) {
 			victims = []*server{s}
 		}
@@ -121,7 +121,7 @@ func damageStore(w *world, d dice) {
 	changeAndStart(victims, func(s *server) { s.putBack(store, intact[s]) })
 	// A replica that had copied nothing yet cannot be told from an old backup, so doctor offers a rescue.
 	// The ledger excuses no loss for it.
-	if scaling && retry(20*time.Second, w.healthy) != nil {
+	if addsReplicas && retry(20*time.Second, w.healthy) != nil {
 		w.logf("accepting losses after putting the store back: %v", w.acceptLosses(victims[0]))
 	}
 	w.await("the recovery from a damaged store", w.healthy)
