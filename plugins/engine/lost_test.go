@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -150,7 +151,7 @@ func TestConsumerWaitsForAnUnavailableMessage(t *testing.T) {
 				time.Sleep(time.Minute)
 				warnings := fmt.Sprint(h.stream.Warnings())
 				advice := "reachable again"
-				if _, namesMessages := errors.AsType[*storage.DamageError](c.Unavailable()); namesMessages {
+				if _, namesMessages := storeio.UnreadableRange(c.Unavailable()); namesMessages {
 					advice = "trellis doctor --accept-loss"
 				}
 				if c.Unavailable() == nil || !strings.Contains(warnings, advice) || len(h.frontend.ready) == 0 {

@@ -191,6 +191,7 @@ func TestDoctorFoundsANewClusterWhenAllMetadataIsDamaged(t *testing.T) {
 			damageCheckpoints(t, filepath.Join(storeOf(t, s), "cluster-meta"))
 			s.Start()
 		}
+		c.Servers[0].Log.Await("trellis doctor --accept-loss metadata")
 		d := doctorOf(t, c.Servers[0])
 		d.accept(d.await("metadata is damaged on servers n1, n2, n3").Name)
 		c.awaitVoters()

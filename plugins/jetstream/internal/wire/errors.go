@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -41,9 +42,11 @@ func LeadershipEnded(err error) bool {
 func DescribeUnavailable(err error) string {
 	which, why := "messages", "the store does not return them"
 	remedy := "they are read again when the store works"
+	if diagnosis.Of(err).Loss != "" {
+		remedy = engine.Remedy
+	}
 	if damage, ok := errors.AsType[*storage.DamageError](err); ok {
 		which = fmt.Sprintf("messages %d to %d", damage.Range.First, damage.Range.Last)
-		remedy = engine.Remedy
 		why = "this copy is damaged, and another could not be read"
 		if damage.Missing {
 			why = "their file or object is missing"
