@@ -40,7 +40,10 @@ var trialSizes = [2]struct {
 
 // trials lists the cluster suite in the order of its table.
 func trials() []trial {
-	return slices.Concat(waitingTrials(), workerTrials(), probeTrials(), slowLinkTrials(), writingTrials(), costTrials())
+	return slices.Concat(
+		waitingTrials(), creationTrials(), workerTrials(), probeTrials(), slowLinkTrials(), writingTrials(),
+		costTrials(),
+	)
 }
 
 func (o options) selects(t target) bool {

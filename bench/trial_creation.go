@@ -1,0 +1,39 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// creationTrials create durable consumers, which the meta group records.
+func creationTrials() (trials []trial) {
+	for _, storage := range []string{"file", "memory"} {
+		for _, replicas := range []int{1, 3} {
+			name := fmt.Sprintf("new consumers: %s R%d", storage, replicas)
+			config := fmt.Sprintf(`"storage":%q,"num_replicas":%d`, storage, replicas)
+			trials = append(trials, trial{
+				size: 200, run: func(c *clusterSite) ([]float64, error) { return createDurables(c, config) },
+				rows: []target{
+					{name: name + " in turn", floor: 1, aim: 1}, {name: name + " at once", floor: 1, aim: 1},
+				},
+			})
+		}
+	}
+	return trials
+}
+
+// createDurables measures the time to create consumers on a new stream, in turn and at once.
+func createDurables(c *clusterSite, config string) ([]float64, error) {
+	if err := c.retry(func() error { return c.createStream(streamName, config) }); err != nil {
+		return nil, err
+	}
+	create := func(i int) error { return c.createConsumer(streamName, fmt.Sprint("c", i), "") }
+	inTurn, errInTurn := timed(func() (err error) {
+		for i := 0; i < c.size && err == nil; i++ {
+			err = create(c.size + i)
+		}
+		return err
+	})
+	together, errTogether := timed(atOnce(c.size, create))
+	return []float64{inTurn, together}, cmp.Or(errInTurn, errTogether)
+}
