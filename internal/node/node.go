@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/provided"
 	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/host"
@@ -139,6 +140,7 @@ func New(ctx context.Context, c Config) *Node {
 	if n.clock == nil {
 		n.clock = clock.System()
 	}
+	n.clock = timebase.Of(n.clock)
 	n.progress.notify = c.Starting
 	n.ctx, n.cancel = context.WithCancel(hostnet.WithNetwork(ctx, c.Network))
 	n.network = hostnet.From(n.ctx)

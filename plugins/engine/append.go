@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/plugins/engine/internal/dedup"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/timeline"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -84,15 +85,16 @@ func (s *Stream) Skip(ctx context.Context, seq uint64) error {
 type appender struct {
 	stream     *Stream
 	wb         *writeBatch // receives the current message
-	now        int64       // Unix nanoseconds
-	lowOnSpace bool        // the store has no room for new messages
+	now        timeline.Instant
+	lowOnSpace bool // the store has no room for new messages
 }
 
 func (a *appender) appendBatch(b *Batch) {
 	s := a.stream
 	a.wb = s.writer.batchLocked()
 	if s.stopped == nil {
-		a.now, a.lowOnSpace = s.engine.now(), s.store.gauge.Crowded()
+		a.now = s.saveClockLocked()
+		a.lowOnSpace = s.store.gauge.Crowded()
 		if b.Whole {
 			a.appendAtomic(b)
 		} else {
@@ -153,9 +155,11 @@ func (a *appender) appendOne(m *Message) Outcome {
 	at := m.Time
 	if at == 0 {
 		at = s.nextTime(a.now)
+	} else {
+		s.adoptTime(a.now, at)
 	}
 	if a.deduplicates(m) {
-		s.duplicates.Expire(at - int64(s.settings.Duplicates))
+		s.duplicates.Expire(s.windowStart(at))
 		if seq := s.duplicates.Find(s.duplicates.Hash(m.ID)); seq != 0 {
 			if m.Seq == 0 {
 				return Outcome{Seq: seq, Duplicate: true}
@@ -188,7 +192,7 @@ func (a *appender) rememberID(m *Message, seq uint64, at int64) {
 	s := a.stream
 	s.lastID = append(s.lastID[:0], m.ID...)
 	if a.deduplicates(m) {
-		entry := dedup.Entry{Hash: s.duplicates.Hash(m.ID), Seq: seq, Time: at}
+		entry := dedup.Entry{Hash: s.duplicates.Hash(m.ID), Seq: seq, Time: s.timeline.TimeOf(at)}
 		s.duplicates.Add(entry)
 		a.wb.metadata.MessageID(entry)
 	}
@@ -355,14 +359,14 @@ func (a *appender) store(m *Message, r *storage.Record) Outcome {
 	wb.appendMessage(*r)
 	id, previous := s.addMessage(r, sizeOf(r))
 	if m.TTL != 0 {
-		deadline := ttl.NewDeadline(r.Seq, r.Time, m.TTL)
+		deadline := ttl.NewDeadline(r.Seq, a.lifetimeStart(r), m.TTL)
 		s.deadlines.Compact(s.index)
 		s.deadlines.Add(deadline)
 		wb.metadata.Deadline(deadline)
 		s.expirer.scheduleLocked(deadline.At)
 	}
 	if s.settings.MaxAge > 0 {
-		s.expirer.scheduleLocked(ttl.ExpiresAt(r.Time, s.settings.MaxAge))
+		s.expirer.scheduleLocked(ttl.ExpiresAt(s.timeline.TimeOf(r.Time), s.settings.MaxAge))
 	}
 	if m.Rollup != RollupNone {
 		s.rollUpLocked(wb, m.Rollup, r.Seq, id)
@@ -375,4 +379,13 @@ func (a *appender) store(m *Message, r *storage.Record) Outcome {
 	}
 	s.enforceLimitsLocked(wb)
 	return Outcome{Seq: r.Seq, Time: r.Time, Previous: previous}
+}
+
+// lifetimeStart returns the stream time from which a new message's TTL counts, even if its timestamp is in the future.
+func (a *appender) lifetimeStart(r *storage.Record) int64 {
+	stored := a.stream.timeline.TimeOf(r.Time)
+	if timeline.Near(stored, a.now.Time) {
+		return stored
+	}
+	return min(stored, a.now.Time)
 }

@@ -57,7 +57,7 @@ func (a *appender) checkAtomic(b *Batch) error {
 	if err := checkSequence(s.state.Last + uint64(len(b.Messages))); err != nil {
 		return err
 	}
-	s.duplicates.Expire(s.nextTime(a.now) - int64(s.settings.Duplicates))
+	s.duplicates.Expire(s.windowStart(s.nextTime(a.now)))
 	check := atomicCheck{
 		reservation: reservation{perSubject: make(map[string]int64)},
 		ids:         make(map[string]int), derived: make(map[string]uint64),

@@ -91,7 +91,7 @@ func (a *appender) checkParts(parts []Message) error {
 // known the message is a retry, so its parts without an ID are duplicates too.
 func (a *appender) newParts(parts []Message) (fresh []*Message, original uint64) {
 	s := a.stream
-	s.duplicates.Expire(s.nextTime(a.now) - int64(s.settings.Duplicates))
+	s.duplicates.Expire(s.windowStart(s.nextTime(a.now)))
 	for i := range parts {
 		m := &parts[i]
 		var seq uint64

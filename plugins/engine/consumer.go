@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 )
 
 // Consumer delivers the messages of a stream and tracks their acknowledgements. It is safe for concurrent use.
@@ -26,6 +27,7 @@ type Consumer struct {
 	deleted   bool
 	timer     clock.Timer // calls wake
 	wakeAt    int64       // when timer fires, in Unix nanoseconds; 0: it is not armed
+	ahead     int64       // nanoseconds by which the clock of acks is ahead of the stream time
 
 	cursor    cursor
 	remaining remainingCount
@@ -106,7 +108,7 @@ func (c *Consumer) State() ConsumerState {
 	defer s.mu.Unlock()
 	_ = c.remaining.refreshLocked() // after a failure, getLocked tries again
 	if c.usableLocked() == nil {
-		c.expireLocked(s.engine.now())
+		c.expireLocked(c.nowLocked())
 	}
 	acks := c.acks
 	state := ConsumerState{
@@ -116,7 +118,7 @@ func (c *Consumer) State() ConsumerState {
 		Held: acks.NumHeld(), Skipped: acks.Skipped().Messages, Failures: acks.Skipped().Failures,
 	}
 	if at := acks.LastDeadline(); at != 0 {
-		state.Patience = time.Unix(0, at)
+		state.Patience = c.wallTimeLocked(time.Unix(0, at))
 	}
 	return state
 }
@@ -135,7 +137,9 @@ func (c *Consumer) usableLocked() error {
 // frozenLocked reports whether the acknowledgement state must not be changed here.
 func (c *Consumer) frozenLocked() bool { return c.deleted || c.stream.followingLocked() }
 
-func (c *Consumer) pausedLocked(now time.Time) bool { return now.Before(c.settings.Paused) }
+func (c *Consumer) pausedLocked() bool {
+	return !c.settings.Paused.IsZero() && c.stream.engine.clock.Wall().Before(c.settings.Paused)
+}
 
 // windowLocked returns how many new messages MaxPending still allows.
 func (c *Consumer) windowLocked() int {
@@ -170,7 +174,7 @@ func (c *Consumer) propagateLocked() {
 	}
 	if acks.NumQueued() > 0 || c.cursor.blocked && c.windowLocked() > 0 || keyed && c.heldMayGoLocked() {
 		c.cursor.blocked = false
-		if !c.pausedLocked(s.engine.clock.Now()) {
+		if !c.pausedLocked() {
 			c.cursor.notifyLocked()
 		}
 	}
@@ -228,15 +232,16 @@ func (c *Consumer) expireLocked(now int64) {
 func (c *Consumer) armLocked() {
 	e := c.stream.engine
 	at, ok := c.acks.NextDeadline()
-	end := c.settings.Paused
-	if !end.IsZero() && (!ok || end.Before(time.Unix(0, at))) && c.pausedLocked(e.clock.Now()) {
-		at, ok = int64(end.Sub(time.Unix(0, 0))), true // unlike UnixNano, this saturates
+	if c.pausedLocked() {
+		end := ttl.ExpiresAt(c.nowLocked(), c.settings.Paused.Sub(e.clock.Wall()))
+		at = min(at, end)
+		ok = true
 	}
 	if !ok || c.wakeAt != 0 && c.wakeAt <= at {
 		return
 	}
 	c.wakeAt = at
-	e.wheel.Arm(&c.timer, time.Unix(0, at).Sub(e.clock.Now()), func(time.Time) { e.tasks.Go(c.wake) })
+	e.wheel.Arm(&c.timer, time.Duration(at-c.nowLocked()), func(time.Time) { e.tasks.Go(c.wake) })
 }
 
 // wake handles the timer.
@@ -247,9 +252,8 @@ func (c *Consumer) wake() {
 	if c.wakeAt = 0; c.usableLocked() != nil {
 		return
 	}
-	now := s.engine.clock.Now()
-	c.expireLocked(now.UnixNano())
-	if !c.settings.Paused.IsZero() && !c.pausedLocked(now) {
+	c.expireLocked(c.nowLocked())
+	if !c.settings.Paused.IsZero() && !c.pausedLocked() {
 		c.cursor.notifyLocked()
 	}
 }

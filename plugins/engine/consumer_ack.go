@@ -63,7 +63,7 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	if durable != nil && !r.Ahead {
 		s.writer.confirmLocked(durable)
 	}
-	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: r.Time, Attempts: r.Attempts}
+	return AckResult{Ahead: r.Ahead, Effective: r.Effective, Given: c.wallTimeLocked(r.Time), Attempts: r.Attempts}
 }
 
 // applyLocked passes an acknowledgement to the state.
@@ -73,9 +73,9 @@ func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
 	case Ack:
 		r = c.acks.Ack(a.Seq)
 	case Nak:
-		r = c.acks.Nak(a.Seq, a.Position, a.Delay, s.engine.now())
+		r = c.acks.Nak(a.Seq, a.Position, a.Delay, c.nowLocked())
 	case Progress:
-		r = c.acks.Progress(a.Seq, s.engine.now())
+		r = c.acks.Progress(a.Seq, c.nowLocked())
 	case Term:
 		r = c.acks.Term(a.Seq)
 		if r.Effective {

@@ -35,10 +35,10 @@ func (c *Consumer) followLocked(encoded []byte) error {
 		c.activity = Activity{}
 	case before == 0 && ackstate.IsSnapshot(encoded): // an update has reloaded it
 	case after > before:
-		c.activity.DeliveredAt = c.stream.engine.now()
+		c.activity.DeliveredAt = c.stream.engine.wallTime()
 	}
 	if len(c.acks.Acked) > 0 && c.settings.policy().Mode != ackstate.AckNone {
-		c.activity.AckedAt = c.stream.engine.now()
+		c.activity.AckedAt = c.stream.engine.wallTime()
 	}
 	return err
 }

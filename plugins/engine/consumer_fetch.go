@@ -168,13 +168,12 @@ func (f *fetch) planMissedLocked() {
 func (f *fetch) planRedeliveriesLocked() bool {
 	c, p := f.consumer, f.page
 	p.seqs, f.epoch, c.cursor.caughtUp = p.seqs[:0], c.cursor.epoch, false
-	now := c.stream.engine.clock.Now()
 	if c.unavailable != nil {
 		c.cursor.stopWaitingLocked() // or a redelivery that cannot be read makes each fetch ask for the next
 	}
-	c.expireLocked(now.UnixNano())
+	c.expireLocked(c.nowLocked())
 	c.cursor.startWaitingLocked() // before the committed state is read, so that no later commit goes unannounced
-	if c.pausedLocked(now) {
+	if c.pausedLocked() {
 		c.live.setActiveLocked(false)
 		return false
 	}
@@ -257,7 +256,7 @@ func (f *fetch) deliver() bool {
 func (f *fetch) deliverLocked() {
 	c, s, p := f.consumer, f.consumer.stream, f.page
 	if c.settings.Ack != AckNone {
-		c.acks.SetClock(s.engine.now())
+		c.acks.SetClock(c.nowLocked())
 	}
 	c.remaining.getLocked() // brings the count up to date for each delivery
 	records, retained := p.frame.Records, c.live.retained

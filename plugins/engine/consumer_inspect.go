@@ -31,8 +31,8 @@ func (c *Consumer) Unacked(from uint64, limit int, selects func(DeliveryStatus) 
 			continue
 		}
 		m := DeliveryStatus{
-			Seq: d.Seq, Deliveries: int(d.Attempts), Time: time.Unix(0, d.Time), State: phaseName(d.Phase),
-			Blocks: c.acks.Blocks(d.Seq),
+			Seq: d.Seq, Deliveries: int(d.Attempts), Time: c.wallTimeLocked(time.Unix(0, d.Time)),
+			State: phaseName(d.Phase), Blocks: c.acks.Blocks(d.Seq),
 		}
 		if selects(m) {
 			found = append(found, m)

@@ -145,7 +145,7 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 			break
 		}
 		b.Unsettled = append(b.Unsettled, UnackedMessage{
-			Seq: d.Seq, Position: d.ConsumerSeq, Given: time.Unix(0, d.Time), Attempts: int(d.Attempts),
+			Seq: d.Seq, Position: d.ConsumerSeq, Given: c.wallTimeLocked(time.Unix(0, d.Time)), Attempts: int(d.Attempts),
 			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
 		})
 	}
@@ -158,13 +158,15 @@ func (s *Stream) RestoreConsumer(
 	ctx context.Context, name string, settings ConsumerSettings, config []byte, b ConsumerBackup,
 ) (*Consumer, error) {
 	return s.consumers.create(ctx, name, settings, config, func(c *Consumer) {
+		now := s.nowLocked()
 		var unacked []ackstate.Delivery
 		for _, m := range b.Unsettled {
 			if !s.index.Contains(m.Seq) || m.Attempts == 0 && !m.Held || uint64(m.Attempts) > math.MaxUint32 {
 				continue
 			}
 			d := ackstate.Delivery{
-				Seq: m.Seq, ConsumerSeq: m.Position, Time: m.Given.UnixNano(), Attempts: uint32(m.Attempts),
+				Seq: m.Seq, ConsumerSeq: m.Position, Attempts: uint32(m.Attempts),
+				Time: min(m.Given.UnixNano()+s.clock.fromWall, now),
 			}
 			if m.GivenUp {
 				d.Phase = ackstate.Exhausted
@@ -183,7 +185,7 @@ func (s *Stream) RestoreConsumer(
 			Consumer: min(b.Delivered.Consumer, math.MaxInt64), Stream: min(b.Delivered.Stream, math.MaxInt64-1),
 		}, unacked)
 		if settings.Ack != AckNone {
-			c.acks.SetClock(s.engine.now())
+			c.acks.SetClock(now)
 		}
 		if end := min(b.SelectedTo, s.state.Last); end >= c.acks.Next() {
 			first, _ := slices.BinarySearch(selected, c.acks.Next())

@@ -136,6 +136,8 @@ func (c *Consumer) reconcileLocked() {
 	s, acks := c.stream, c.acks
 	c.rebuildFilterLocked()
 	c.connectLocked()
+	c.ahead = 0
+	c.wakeAt = 0
 	acks.ForgetKeys()
 	c.selection.counted = 0
 	c.missed.checked = 0

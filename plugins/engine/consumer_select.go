@@ -215,7 +215,7 @@ func (f *selectiveFetch) askSelector(ctx context.Context) error {
 func (f *selectiveFetch) applyLocked() {
 	c, p := f.consumer, f.page
 	if c.settings.Ack != AckNone && !f.keysOnly {
-		c.acks.SetClock(c.stream.engine.now())
+		c.acks.SetClock(c.nowLocked())
 	}
 	if c.acks.TracksKeys() {
 		f.maxHeld = c.heldLimitLocked() // other consumers may have taken the room that the plan counted on

@@ -6,6 +6,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
+	"github.com/trellismq/trellis/plugins/engine/internal/timeline"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -19,6 +20,7 @@ type contents struct {
 	destination string // the store that the stream must move to; empty: none
 
 	state         State
+	timeline      timeline.Timeline
 	index         *index.Index
 	lastID        []byte // message ID of the last message; empty if it had none
 	duplicates    *dedup.Window
@@ -41,6 +43,7 @@ func newContents(s *Stream) contents {
 	return contents{
 		state: State{First: 1}, index: index.New(s.engine.indexCache), duplicates: dedup.NewWindow(s.id),
 		deadlines: ttl.New(), sourceOffsets: make(sourceOffsets), checkpoints: checkpointer{stream: s},
+		timeline: timeline.Timeline{Reached: true},
 	}
 }
 
@@ -109,7 +112,22 @@ func (c *contents) skipSequence(seq uint64, at int64) {
 
 // nextTime returns the time for a new message. Times increase strictly, also within a burst and after the clock was
 // set back, so that a time identifies one message.
-func (c *contents) nextTime(now int64) int64 { return max(now, c.state.LastTime+1) }
+func (c *contents) nextTime(now timeline.Instant) int64 {
+	stamp, changed := c.timeline.Next(now, c.state.LastTime)
+	c.documentDue = c.documentDue || changed
+	return stamp
+}
+
+// adoptTime is nextTime for a message that brings its time.
+func (c *contents) adoptTime(now timeline.Instant, stamp int64) {
+	changed := c.timeline.Adopt(now, c.state.LastTime, stamp)
+	c.documentDue = c.documentDue || changed
+}
+
+// windowStart returns the stream time up to which message IDs have expired for a message with a timestamp.
+func (c *contents) windowStart(stamp int64) int64 {
+	return c.timeline.TimeOf(stamp) - int64(c.settings.Duplicates)
+}
 
 // lastMatching returns the last sequence whose subject matches a pattern, or 0.
 func (c *contents) lastMatching(pattern []byte) uint64 {
@@ -176,7 +194,7 @@ func (c *contents) snapshotMetadata(out *metalog.Encoder, upTo int64) {
 		c.duplicates.Expire(upTo)
 		out.ExpireIDs(upTo)
 	}
-	c.duplicates.Expire(c.state.LastTime - int64(c.settings.Duplicates))
+	c.duplicates.Expire(c.windowStart(c.state.LastTime))
 	for id := range c.duplicates.All() {
 		out.MessageID(id)
 		out.SplitIfFull()

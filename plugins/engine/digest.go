@@ -25,7 +25,7 @@ func (s *Stream) Digest() string {
 		d.uints(m.Seq, uint64(m.Size))
 	}
 	for id := range s.duplicates.All() {
-		if id.Time > s.state.LastTime-int64(s.settings.Duplicates) {
+		if id.Time > s.windowStart(s.state.LastTime) {
 			d.uints(id.Hash[0], id.Hash[1], id.Seq, uint64(id.Time))
 		}
 	}

@@ -29,6 +29,10 @@
 // A frontend's [Selector] can skip messages by their content and give them keys, of which each has at most one pending
 // message. It runs without the stream's lock, on one bounded page at a time; see consumer_select.go.
 //
+// # Time
+//
+// Durations are measured in stream time, which does not jump with the wall clock; see clock.go and internal/timeline.
+//
 // # Replication
 //
 // A [Replica] is one server's copy of a replicated stream. Its leader works as above, but hands each storage batch to

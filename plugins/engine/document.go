@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/plugins/engine/internal/layout"
 	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/storeio"
+	"github.com/trellismq/trellis/plugins/engine/internal/timeline"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -30,6 +31,8 @@ type streamDocument struct {
 	UndeclaredDrops seqset.Set     `json:",omitempty"`
 	PendingPurges   []pendingPurge `json:",omitempty"`
 	RescuedTo       uint64         `json:",omitempty"` // see Replica.markRescued
+
+	Timeline timeline.Timeline `json:",omitzero"`
 }
 
 // consumerDocument is the stored form of a consumer's settings, in JSON.
@@ -81,6 +84,7 @@ func (s *Stream) saveDocumentLocked(wb *writeBatch) {
 		DeclaredLost: s.declaredLost, Dropped: s.droppedRanges(), PendingPurges: s.pendingPurges,
 		UndeclaredDrops: s.undeclaredDrops,
 		RescuedTo:       s.rescuedTo,
+		Timeline:        s.timeline,
 	}
 	wb.putDocument(s.documentKey(), document, s.revision, &s.document)
 }
@@ -161,6 +165,7 @@ func checkDocument(limits *storage.Limits, key []byte, document any) error {
 // checkSettingsLocked returns an error if the stream cannot be stored with these settings.
 func (s *Stream) checkSettingsLocked(settings Settings, config []byte) error {
 	document := streamDocument{Name: s.name, Created: s.created, Settings: settings, Config: config}
+	document.Timeline = s.timeline
 	if settings.Store != s.store.name {
 		document.Settings.Store, document.Destination = s.store.name, settings.Store
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/engine/internal/cache"
 	"github.com/trellismq/trellis/plugins/engine/internal/checkpoint"
 	"github.com/trellismq/trellis/plugins/engine/internal/commit"
@@ -51,7 +52,7 @@ const (
 // Engine owns the streams of a server. It is safe for concurrent use.
 type Engine struct {
 	stores             Stores
-	clock              clock.Clock
+	clock              *timebase.Clock
 	wheel              *clock.Wheel
 	log                *slog.Logger
 	checkpointTuning   checkpoint.Tuning
@@ -88,7 +89,7 @@ type Engine struct {
 // Open returns an engine with the streams that exist in its stores. Each of them starts serving when it is adopted.
 func Open(ctx context.Context, o Options) (*Engine, error) {
 	e := &Engine{
-		stores: o.Stores, clock: o.Clock, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
+		stores: o.Stores, log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		checkpointTuning:   cmp.Or(o.checkpointTuning, checkpoint.DefaultTuning),
 		treatAllPersistent: o.treatAllPersistent,
 		replicasAsStreams:  o.ReplicasAsStreams,
@@ -99,9 +100,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 		storedReplicas:     make(map[layout.StreamID]StoredReplica),
 		staleReplicas:      make(map[layout.StreamID]string),
 	}
-	if e.clock == nil {
-		e.clock = clock.System()
-	}
+	e.clock = timebase.Of(cmp.Or(o.Clock, clock.System()))
 	e.indexCache = cmp.Or(o.indexCache, pagecache.From(ctx))
 	e.budgets = budget.From[*budget.Table](ctx)
 	e.marks = highwater.From(ctx)
@@ -116,6 +115,8 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	if e.marks != nil {
 		e.marks.Sample = e.sampleMarks
 	}
+	jumped := e.clock.Jumped()
+	e.tasks.Go(func() { e.watchClock(jumped) })
 	return e, nil
 }
 
@@ -131,13 +132,17 @@ func (e *Engine) Streams() []*Stream {
 
 // StreamsOfKind returns the current streams of one protocol, replicated or not, in no particular order.
 func (e *Engine) StreamsOfKind(kind string) []*Stream {
+	return slices.DeleteFunc(e.allStreams(), func(s *Stream) bool { return s.name.Kind != kind })
+}
+
+func (e *Engine) allStreams() []*Stream {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	all := slices.Collect(maps.Values(e.streams))
 	for _, r := range e.replicas {
 		all = append(all, r.stream)
 	}
-	return slices.DeleteFunc(all, func(s *Stream) bool { return s.name.Kind != kind })
+	return all
 }
 
 // OpenSession starts a session of a store, for state that is kept beside a stream. The caller closes it.
@@ -182,5 +187,5 @@ func (e *Engine) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// now returns the current time in Unix nanoseconds.
-func (e *Engine) now() int64 { return e.clock.Now().UnixNano() }
+// wallTime returns the wall time in Unix nanoseconds.
+func (e *Engine) wallTime() int64 { return e.clock.Wall().UnixNano() }

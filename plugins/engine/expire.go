@@ -19,8 +19,8 @@ const (
 	expiryBatchSize   = 1 << 12                // messages removed per write batch and lock acquisition
 )
 
-// expirer removes the messages that have reached the stream's MaxAge or their own TTL. All its times are in Unix
-// nanoseconds.
+// expirer removes the messages that have reached the stream's MaxAge or their own TTL. All its times are stream
+// times.
 type expirer struct {
 	stream *Stream
 	timer  clock.Timer
@@ -38,7 +38,8 @@ func (x *expirer) scheduleLocked(at int64) {
 	}
 	x.due = at
 	e := x.stream.engine
-	e.wheel.Arm(&x.timer, max(time.Duration(at-e.now()), 0), func(time.Time) { e.tasks.Go(func() { x.run(e.ctx) }) })
+	left := time.Duration(at - x.stream.nowLocked())
+	e.wheel.Arm(&x.timer, max(left, 0), func(time.Time) { e.tasks.Go(func() { x.run(e.ctx) }) })
 }
 
 // run removes the expired messages and schedules the next pass.
@@ -48,7 +49,7 @@ func (x *expirer) run(ctx context.Context) {
 		return
 	}
 	defer x.passes.Done()
-	now := s.engine.now()
+	now := s.now()
 	next, err := x.expireByAge(ctx, now)
 	if err == nil {
 		err = x.expireByTTL(ctx, now)
@@ -104,7 +105,7 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	if maxAge <= 0 {
 		return 0, nil
 	}
-	end, err := x.firstUnexpired(ctx, time.Unix(0, now-int64(maxAge)+1))
+	end, err := x.firstUnexpired(ctx, s.stampBefore(now, maxAge).Add(1))
 	if err != nil {
 		return 0, err
 	}
@@ -129,7 +130,9 @@ func (x *expirer) expireByAge(ctx context.Context, now int64) (next int64, err e
 	if !ok {
 		return 0, err
 	}
-	return ttl.ExpiresAt(oldest.Time, maxAge), nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return ttl.ExpiresAt(s.timeline.TimeOf(oldest.Time), maxAge), nil
 }
 
 // listAged returns up to expiryBatchSize sequences in [from, end) that are subject to MaxAge, and where to continue.
@@ -287,7 +290,7 @@ func (x *expirer) replaceWithMarkers(records []storage.Record) {
 		return
 	}
 	// Markers take the place of removed messages, so they are stored even if the store is low on space.
-	a := appender{stream: s, wb: s.writer.batchLocked(), now: s.engine.now()}
+	a := appender{stream: s, wb: s.writer.batchLocked(), now: s.saveClockLocked()}
 	for i := range records {
 		r := &records[i]
 		m, ok := s.index.Get(r.Seq)

@@ -90,6 +90,10 @@ func (x *expirer) hasExpired(ctx context.Context, messages storage.Range) bool {
 	s.mu.Lock()
 	maxAge := s.settings.MaxAge
 	suspended := s.engine.noExpiry || s.settings.Importing || s.sealedLocked() || s.frontend == nil
+	cutoff := s.engine.wallTime() - int64(maxAge)
+	if s.clock.running { // it must not start before the stream is loaded
+		cutoff = s.timeline.StampAt(s.nowLocked() - int64(maxAge))
+	}
 	s.mu.Unlock()
 	if maxAge <= 0 || suspended || messages.First > messages.Last {
 		return false
@@ -99,7 +103,7 @@ func (x *expirer) hasExpired(ctx context.Context, messages storage.Range) bool {
 	if found {
 		latest = time.Unix(0, next.Time)
 	}
-	if time.Unix(0, s.engine.now()).Sub(latest) < maxAge {
+	if latest.UnixNano() > cutoff {
 		return false
 	}
 	exempt, err := x.readExempt(ctx)

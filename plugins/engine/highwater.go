@@ -42,7 +42,7 @@ func (s *Stream) raiseMarkLocked() {
 		marks.Forget(s.id)
 		return
 	}
-	marks.Raise(s.id, highwater.Mark{Last: state.Last, Time: max(state.LastTime, s.engine.now())})
+	marks.Raise(s.id, highwater.Mark{Last: state.Last, Time: max(state.LastTime, s.engine.wallTime())})
 }
 
 // saveMark records the committed state before it leaves memory, because the store has failed or is closed.

@@ -45,6 +45,7 @@ func (s *Stream) Advance(from, to uint64, at int64) error {
 		return err
 	}
 	s.writer.batchLocked()
+	s.adoptTime(s.instantLocked(), at)
 	s.skipSequence(to, max(at, s.state.LastTime))
 	s.writer.submitLocked()
 	return nil

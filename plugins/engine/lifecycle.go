@@ -148,7 +148,7 @@ func (s *Stream) Update(ctx context.Context, settings Settings, config []byte) e
 func (s *Stream) applySettingsLocked(old *Settings) {
 	set, w := &s.settings, &s.writer
 	if set.Duplicates > old.Duplicates { // a longer window must not revive expired IDs
-		upTo := max(s.engine.now(), s.state.LastTime) - int64(old.Duplicates)
+		upTo := max(s.nowLocked(), s.timeline.TimeOf(s.state.LastTime)) - int64(old.Duplicates)
 		s.duplicates.Expire(upTo)
 		w.batchLocked().metadata.ExpireIDs(upTo)
 	}

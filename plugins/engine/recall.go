@@ -22,7 +22,7 @@ func (s *Stream) RecallIDs(ctx context.Context, idOf func(header []byte) []byte)
 	if window <= 0 {
 		return nil
 	}
-	from, err := s.reader.firstSince(ctx, s.engine.clock.Now().Add(-window))
+	from, err := s.reader.firstSince(ctx, s.stampBefore(s.now(), window))
 	if err != nil {
 		return fmt.Errorf("reading the message IDs of stream %q: %w", s.name.Stream, err)
 	}
@@ -31,7 +31,8 @@ func (s *Stream) RecallIDs(ctx context.Context, idOf func(header []byte) []byte)
 		if len(id) == 0 {
 			return
 		}
-		entry := dedup.Entry{Hash: s.duplicates.Hash(id), Seq: r.Seq, Time: max(r.Time, s.duplicates.Newest())}
+		at := max(s.timeline.TimeOf(r.Time), s.duplicates.Newest())
+		entry := dedup.Entry{Hash: s.duplicates.Hash(id), Seq: r.Seq, Time: at}
 		if s.duplicates.Find(entry.Hash) == 0 {
 			s.duplicates.Add(entry)
 			s.writer.batchLocked().metadata.MessageID(entry)
@@ -46,7 +47,7 @@ func (s *Stream) RecallTTLs(ctx context.Context, ttlOf func(header []byte) time.
 		if lifetime == 0 || !s.index.Contains(r.Seq) {
 			return
 		}
-		deadline := ttl.NewDeadline(r.Seq, r.Time, lifetime)
+		deadline := ttl.NewDeadline(r.Seq, s.timeline.TimeOf(r.Time), lifetime)
 		s.deadlines.Add(deadline)
 		s.writer.batchLocked().metadata.Deadline(deadline)
 		s.expirer.scheduleLocked(deadline.At)

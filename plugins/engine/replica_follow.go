@@ -76,7 +76,7 @@ func (f *follower) apply(ops []storage.Op) error {
 		s.metadata.bytes = cmp.Or(s.metadata.partBytes, s.metadata.bytes)
 		s.metadata.snapshotBytes = s.metadata.bytes
 	}
-	s.duplicates.Expire(s.state.LastTime - int64(s.settings.Duplicates))
+	s.duplicates.Expire(s.windowStart(s.state.LastTime))
 	s.deadlines.Compact(s.index)
 	if f.check != nil {
 		f.wb.occasion = checkpoint.Upkeep // a follower has no trimmer, and a check follows every change

@@ -22,10 +22,12 @@ func (r *Replica) Lead() error {
 		return err
 	}
 	s.stopped = nil
+	s.clock = streamClock{}
 	r.consumers = nil
 	r.restrictLocked(r.ownLimits)
 	s.consumers.reconcileLocked()
 	if s.revision == initialRevision { // the founders may have started with different settings
+		s.timeline.Reached = s.timeline.Reached || s.state.LastTime == 0
 		s.saveDocumentLocked(s.writer.batchLocked())
 	}
 	for c := range s.consumers.log.storedLocked {
@@ -44,6 +46,7 @@ func (r *Replica) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped == nil {
+		s.instantLocked() // starts the clock, so that it notices a jump
 		s.consumers.serveLocked()
 		if s.settings.MaxAge > 0 || s.deadlines.Next() != 0 {
 			e.tasks.Go(func() { s.expirer.run(e.ctx) })

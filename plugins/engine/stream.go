@@ -32,6 +32,7 @@ type Stream struct {
 	stopped error // if not nil, the stream refuses all changes with this error
 	sealed  bool  // see Seal
 
+	clock     streamClock
 	store     streamStore
 	writer    writer
 	reader    reader
@@ -44,7 +45,7 @@ type Stream struct {
 
 // newStream returns an empty stream that has no store yet.
 func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Stream {
-	s := &Stream{engine: e, id: id, name: name, created: created, openedAt: e.now()}
+	s := &Stream{engine: e, id: id, name: name, created: created, openedAt: e.wallTime()}
 	s.contents = newContents(s)
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
 	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s

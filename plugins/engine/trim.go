@@ -77,7 +77,7 @@ func (t *trimmer) writeBatch(ctx context.Context) bool {
 // prepareLocked marks the open write batch for trimming and returns true, if a log needs it.
 func (t *trimmer) prepareLocked() bool {
 	s := t.stream
-	upTo := max(s.engine.now(), s.state.LastTime) - int64(s.settings.Duplicates)
+	upTo := max(s.nowLocked(), s.timeline.TimeOf(s.state.LastTime)) - int64(s.settings.Duplicates)
 	snapshot := s.metadataMostlyObsolete(upTo)
 	if !snapshot && s.duplicates.Len() > 0 {
 		t.scheduleLocked() // the IDs expire later

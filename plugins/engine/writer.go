@@ -235,6 +235,9 @@ func (w *writer) close(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil // those who waited have had the error
 	}
+	if s.clock.running {
+		s.saveClockLocked()
+	}
 	s.consumers.log.markPostponedDirtyLocked()
 	w.submitLocked()
 	s.stopped = ErrClosed

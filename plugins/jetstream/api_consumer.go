@@ -175,7 +175,7 @@ func (r *request) pauseConsumer(response *api.ConsumerPauseResponse) error {
 	}
 	r.target.awaitRecord(r, c.Config())
 	response.PauseUntil = until
-	if now := r.js.Clock.Now(); now.Before(until) {
+	if now := r.js.env.Time.Wall(); now.Before(until) {
 		response.Paused, response.PauseRemaining = true, until.Sub(now)
 	}
 	return nil

@@ -62,6 +62,7 @@ type cluster struct {
 	controller *controller.Controller
 	feed       *controller.Feed
 	calls      calls
+	clocks     peerClocks
 
 	stopWatching []func()
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
@@ -90,7 +91,8 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
-	c.feed.Prepare = parts.LoadTransforms
+	c.feed.Prepare = c.prepare
+	c.clocks.readings = make(map[string]clockReading)
 	c.calls = c.newCalls()
 	c.storage.Store(new(meta.ServerInfo))
 	js.writeQueue.MaxWorkers = clusterWorkers
@@ -107,7 +109,17 @@ func (c *cluster) start() {
 	c.metaChanged()
 	c.feed.Start()
 	c.js.background(c.run)
+	c.js.background(c.watchClocks)
 	c.startIngestWatch()
+}
+
+// prepare runs before streams are served.
+func (c *cluster) prepare(ctx context.Context) error {
+	c.compareClocks(ctx)
+	if c.LoadTransforms == nil {
+		return nil
+	}
+	return c.LoadTransforms(ctx)
 }
 
 // run does the periodic work until ctx ends.

@@ -22,6 +22,7 @@ type calls struct {
 	list       *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
 	usage      *transport.Method[*string, serverUsage]
 	stopped    *transport.Method[*meta.ID, bool]
+	clock      *transport.Method[*struct{}, clockResponse]
 	holdAtHubs *transport.Method[*delivery.HoldRequest, struct{}]
 }
 
@@ -29,6 +30,7 @@ func (c *cluster) newCalls() calls {
 	return calls{
 		request: newCall(c, "js.request", c.execute), list: newCall(c, "js.list", c.describeStreams),
 		usage: newCall(c, "js.usage", c.accountUsage), stopped: newCall(c, "js.stopped", c.awaitStopped),
+		clock:      newCall(c, "js.clock", c.tellTime),
 		holdAtHubs: newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 	}
 }
@@ -58,6 +60,7 @@ func (c *cluster) serveCalls() {
 	c.calls.list.Serve()
 	c.calls.usage.Serve()
 	c.calls.stopped.Serve()
+	c.calls.clock.Serve()
 	c.calls.holdAtHubs.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
 	c.Transport.OnNotify(methodStepDown, c.receiveStepDown)
@@ -69,6 +72,7 @@ func (c *cluster) stopCalls() {
 	c.calls.list.Stop()
 	c.calls.usage.Stop()
 	c.calls.stopped.Stop()
+	c.calls.clock.Stop()
 	c.calls.holdAtHubs.Stop()
 	c.Transport.OnNotify(methodPulls, nil)
 	c.Transport.OnNotify(methodStepDown, nil)

@@ -156,7 +156,7 @@ func (l *localCopy) followerConsumers() (infos []*api.ConsumerInfo) {
 		return nil
 	}
 	for _, c := range e.Consumers() {
-		if info := consumer.Describe(l.env.Name, c, l.env.Now()); info != nil {
+		if info := consumer.Describe(l.env.Name, c, l.env.Time.Wall().UnixNano()); info != nil {
 			infos = append(infos, info)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -119,6 +120,7 @@ func Start(o Options) (*JetStream, error) {
 		noStore:  make(map[string][]engine.OfflineStream),
 	}
 	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
+	js.env.Time = timebase.Of(o.Clock)
 	js.env.Transforms = o.Transforms
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.settings.Store(&o.Settings)

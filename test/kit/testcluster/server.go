@@ -1,6 +1,7 @@
 package testcluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/syntax"
@@ -35,7 +37,9 @@ type Server struct {
 	Drivers *host.Drivers
 	// Modules replaces the built-in modules at the next Start, unless it is nil.
 	Modules []module.Module
-	Log     *Log
+	// Clock replaces the cluster's clock at the next Start, unless it is nil.
+	Clock clock.Clock
+	Log   *Log
 
 	cluster *Cluster
 	node    *node.Node // nil while stopped
@@ -75,7 +79,7 @@ func (s *Server) TryStart() error {
 		return err
 	}
 	s.Log.apply(o)
-	hooks := node.Hooks{Clock: s.cluster.clock}
+	hooks := node.Hooks{Clock: cmp.Or(s.Clock, s.cluster.clock)}
 	if s.cluster.network != nil {
 		hooks.Network = s.cluster.network.Host(s.Name + s.cluster.hostSuffix)
 	}

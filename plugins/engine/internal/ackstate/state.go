@@ -170,6 +170,9 @@ func (s *State) AdvanceTo(next uint64) { s.do(opAdvance, next-s.next) }
 // RetreatTo lowers the delivered position to last, after the stream has lost the messages above it.
 func (s *State) RetreatTo(last uint64) { s.do(opRetreat, s.delivered.Stream-last) }
 
+// Clock returns the state's clock, in Unix nanoseconds.
+func (s *State) Clock() int64 { return s.now }
+
 // SetClock advances the state's clock to now, in Unix nanoseconds. Deliveries are stamped with that clock.
 func (s *State) SetClock(now int64) {
 	if now > s.now {

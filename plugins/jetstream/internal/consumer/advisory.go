@@ -30,7 +30,7 @@ func (c *Consumer) adviseAction(event, action string) {
 // advisePause announces a pause, or its end if until is not in the future.
 func (c *Consumer) advisePause(until time.Time) {
 	c.advise("PAUSE", "consumer_pause", func(e api.ConsumerEvent) any {
-		paused := nanotime.From(until) > c.env.Now()
+		paused := c.env.FromWall(nanotime.From(until)) > c.env.Now()
 		return &api.ConsumerPauseAdvisory{ConsumerEvent: e, Paused: paused, PauseUntil: until}
 	})
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // Consumer delivers the messages of a stream to clients. Its exported methods are safe for concurrent use. All times
-// held as int64 are Unix ns.
+// held as int64 are steady times in Unix ns.
 type Consumer struct {
 	set     *Set
 	env     *env.Stream
@@ -61,7 +61,7 @@ type Consumer struct {
 	selector     *selector.Selector // nil unless it has a filter, a transform or order per key
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
-	pausedUntil  int64              // 0 unless paused
+	pausedUntil  int64              // a wall time; 0 unless paused
 	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
 	retryAt      int64              // earliest time to repeat a failed deletion for inactivity
 	stopped      bool               // deleted, being deleted or shut down
@@ -86,7 +86,7 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.buffer = s.env.Budget().NewBuffer(pageSize+s.stream.MaxMessageSize(), func() { c.wake(time.Time{}) })
 	c.fetchCtx = storage.WithDownloadHook(budget.With(c.ctx, c.buffer), c.awaitDownload)
 	c.touch()
-	c.keptUntil.Store(nanotime.From(e.Settings().KeptUntil))
+	c.keptUntil.Store(c.env.FromWall(nanotime.From(e.Settings().KeptUntil)))
 	c.deadLetters.consumer = c
 	if stored.Config.AckPolicy == api.AckFlowControl {
 		e.DeliverInOrder()
@@ -121,7 +121,8 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 	c.config.Store(config)
 	rate, _ := config.SampleRate() // validated
 	c.sampleRate.Store(int64(rate))
-	if c.pausedUntil = nanotime.From(config.PauseUntil); c.pausedUntil <= c.env.Now() {
+	c.pausedUntil = nanotime.From(config.PauseUntil)
+	if !c.paused(c.env.Now()) {
 		c.pausedUntil = 0 // a pause in the past gets no advisory of its end
 	}
 	c.demand.Configure(config)
@@ -143,7 +144,7 @@ func (c *Consumer) noteClient() {
 	}
 }
 
-func (c *Consumer) paused(now int64) bool { return now < c.pausedUntil }
+func (c *Consumer) paused(now int64) bool { return now < c.env.FromWall(c.pausedUntil) }
 
 // Info returns the consumer's state as the API reports it. It waits for the consumer's goroutine.
 func (c *Consumer) Info() (info *api.ConsumerInfo) {
@@ -163,11 +164,11 @@ func (c *Consumer) info() *api.ConsumerInfo {
 	now, state, config := c.env.Now(), c.engine.State(), c.Config()
 	info := &api.ConsumerInfo{
 		Stream: c.env.Name, Name: c.name, Created: c.created, Config: config,
-		Delivered:     sequencePair(state.Delivered, c.deliveredAt),
-		AckFloor:      sequencePair(state.Floor, c.ackedAt.Load()),
+		Delivered:     sequencePair(state.Delivered, c.env.ToWall(c.deliveredAt)),
+		AckFloor:      sequencePair(state.Floor, c.env.ToWall(c.ackedAt.Load())),
 		NumAckPending: state.Pending, NumRedelivered: state.Repeated, NumPending: state.Remaining,
 		PushBound: c.push != nil && c.hasSubscriber(), // push.Bound may lag behind the subscriptions
-		Time:      time.Unix(0, now).UTC(),
+		Time:      time.Unix(0, c.env.ToWall(now)).UTC(),
 	}
 	if config.MaxDeliver == 1 {
 		info.NumRedelivered = 0
@@ -179,7 +180,7 @@ func (c *Consumer) info() *api.ConsumerInfo {
 		if len(config.PriorityGroups) > 0 {
 			id, since := c.pull.Pin()
 			info.PriorityGroups = []api.PriorityGroupState{
-				{Group: config.PriorityGroups[0], PinnedClientID: id, Pinned: nanotime.ToTime(since)},
+				{Group: config.PriorityGroups[0], PinnedClientID: id, Pinned: nanotime.ToTime(c.env.ToWall(since))},
 			}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -198,7 +197,7 @@ func (s *Set) createNew(
 		return Created{}, err
 	}
 	defer release()
-	stored := storedConfig{Created: s.env.Clock.Now().UTC(), Config: *config, Author: authorOf(admitted)}
+	stored := storedConfig{Created: s.env.Time.Wall().UTC(), Config: *config, Author: authorOf(admitted)}
 	e, err := s.stream.Engine().AddConsumer(ctx, name, s.engineSettings(&stored), stored.encode())
 	if err != nil {
 		return Created{}, err
@@ -210,7 +209,7 @@ func (s *Set) createNew(
 		return Created{}, err
 	}
 	c.adviseAction("CREATED", "create")
-	if nanotime.From(config.PauseUntil) > s.env.Now() {
+	if config.PauseUntil.After(s.env.Time.Wall()) {
 		c.advisePause(config.PauseUntil)
 	}
 	return Created{Info: info, Activate: c.activate}, nil

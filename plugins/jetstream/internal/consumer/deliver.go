@@ -18,7 +18,7 @@ func (c *Consumer) step() (starved bool) {
 	if c.timerAt <= now {
 		c.timerAt = nanotime.Never
 	}
-	if c.pausedUntil != 0 && c.pausedUntil <= now {
+	if c.pausedUntil != 0 && !c.paused(now) {
 		c.pausedUntil = 0
 		c.advisePause(c.Config().PauseUntil)
 	}
@@ -42,7 +42,7 @@ func (c *Consumer) step() (starved bool) {
 		next = min(next, c.pull.Deadline()) // a delivery may have pinned a client
 	}
 	if c.pausedUntil != 0 {
-		next = min(next, c.pausedUntil)
+		next = min(next, c.env.FromWall(c.pausedUntil))
 	}
 	if inactiveAt := max(c.inactiveAt(now), c.retryAt); inactiveAt <= now {
 		c.set.deleteInactive(c)
@@ -219,7 +219,7 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	}
 	state := c.engine.State()
 	if !state.Patience.IsZero() {
-		deadline = max(deadline, nanotime.Add(state.Patience.UnixNano(), threshold))
+		deadline = max(deadline, nanotime.Add(c.env.FromWall(nanotime.From(state.Patience)), threshold))
 	}
 	// The engine reports only running ack waits, but the threshold also counts from the end of an expired one.
 	if ended := nanotime.Add(c.deliveredAt, c.Config().AckWait); state.Queued > 0 && ended <= now {

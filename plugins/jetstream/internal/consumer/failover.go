@@ -59,7 +59,10 @@ func (s *Set) Resign() Pulls {
 			})
 		}
 		c.stop(false)
-		c.call(func() { c.engine.SetActivity(engine.Activity{DeliveredAt: c.deliveredAt, AckedAt: c.ackedAt.Load()}) })
+		c.call(func() {
+			delivered, acked := s.env.ToWall(c.deliveredAt), s.env.ToWall(c.ackedAt.Load())
+			c.engine.SetActivity(engine.Activity{DeliveredAt: delivered, AckedAt: acked})
+		})
 	}
 	return pulls
 }

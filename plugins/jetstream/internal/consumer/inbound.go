@@ -156,7 +156,7 @@ func (c *Consumer) recordAck(kind wire.AckKind, m *wire.Metadata, deliveredAt ti
 	case wire.Ack, wire.AckNext:
 		c.ackedAt.Store(now)
 		if rate := int(c.sampleRate.Load()); rate > 0 && rand.IntN(100) < rate {
-			c.publishAckMetric(d, time.Duration(now-deliveredAt.UnixNano()))
+			c.publishAckMetric(d, time.Duration(c.env.ToWall(now)-deliveredAt.UnixNano()))
 		}
 	}
 }

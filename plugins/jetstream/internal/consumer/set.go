@@ -102,8 +102,8 @@ func (s *Set) Recover(e *engine.Consumer) error {
 	if err == nil {
 		c := newConsumer(s, e, stored, nil)
 		activity := e.Activity()
-		c.deliveredAt = activity.DeliveredAt
-		c.ackedAt.Store(activity.AckedAt)
+		c.deliveredAt = s.env.FromWall(activity.DeliveredAt)
+		c.ackedAt.Store(s.env.FromWall(activity.AckedAt))
 		s.add(c)
 		return nil
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
 )
 
 // Server holds the facilities that all streams of a server share.
@@ -16,6 +18,7 @@ type Server struct {
 	Broker  *broker.Broker
 	Service *broker.Service // receives API requests, and sends their responses and all advisories
 	Clock   clock.Clock
+	Time    *timebase.Clock // of Clock
 	Wheel   *clock.Wheel
 	Log     *slog.Logger
 	Domain  string // empty if the server is in no JetStream domain
@@ -29,8 +32,24 @@ type Transforms interface {
 	VariesByClient(account string) bool
 }
 
-// Now returns the current time in Unix ns.
-func (s *Server) Now() int64 { return s.Clock.Now().UnixNano() }
+// Now returns the steady time in Unix ns, which is for durations.
+func (s *Server) Now() int64 { return s.Time.Steady() }
+
+// ToWall converts a result of Now to wall time, and keeps 0.
+func (s *Server) ToWall(steady int64) int64 {
+	if steady == 0 {
+		return 0
+	}
+	return steady + int64(s.Time.Jumped())
+}
+
+// FromWall undoes ToWall. It also keeps nanotime.Never.
+func (s *Server) FromWall(wall int64) int64 {
+	if wall == 0 || wall == nanotime.Never {
+		return wall
+	}
+	return nanotime.Add(wall, -s.Time.Jumped())
+}
 
 // Drops returns the counts of the messages that the server has lost.
 func (s *Server) Drops() *drops.Log { return s.Broker.Sessions().Dispatcher().Drops() }

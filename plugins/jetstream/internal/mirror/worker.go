@@ -192,11 +192,11 @@ func (w *worker) runSession(ctx context.Context) error {
 		case err := <-s.failed:
 			release()
 			return err
-		case now := <-tick:
+		case <-tick:
 			if w.linkLost() {
 				return w.unreachable()
 			}
-			if now.UnixNano()-w.activeAt.Load() > int64(heartbeatTimeout) {
+			if w.env.Now()-w.activeAt.Load() > int64(heartbeatTimeout) {
 				return w.silent()
 			}
 			if w.isMirror && w.lag.Load() <= maxDirectLag {

@@ -93,7 +93,7 @@ func (s *Scheduler) Committed(e *Entry, err error) {
 		if !wire.LeadershipEnded(err) {
 			s.env.Log.Warn("A scheduled message was not stored", "subject", e.subject, "error", redact.Rejection(err))
 		}
-		s.requeue(e, s.env.Clock.Now().Add(retryDelay))
+		s.requeue(e, s.env.Time.Wall().Add(retryDelay))
 	}
 }
 
@@ -151,7 +151,7 @@ func (s *Scheduler) end(e *Entry) {
 
 func (s *Scheduler) armLocked() {
 	if first, ok := s.queue.Min(); ok {
-		s.env.Wheel.Arm(&s.timer, first.due.Sub(s.env.Clock.Now()), func(time.Time) { s.stream.Go(s.fire) })
+		s.env.Wheel.Arm(&s.timer, first.due.Sub(s.env.Time.Wall()), func(time.Time) { s.stream.Go(s.fire) })
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *Scheduler) popDue(now time.Time) (due []*Entry) {
 
 // fire appends the messages of all due schedules to the stream.
 func (s *Scheduler) fire(ctx context.Context) {
-	now := s.env.Clock.Now()
+	now := s.env.Time.Wall()
 	due := s.popDue(now)
 	if len(due) == 0 || s.stream.Config().Sealed {
 		return

@@ -119,15 +119,16 @@ func (c *codec) startKeepAlive(seconds uint16) {
 	}
 	var check func(time.Time)
 	check = func(now time.Time) {
-		heard := max(c.lastInput.Load(), min(c.conn.Publisher().Source().HeldUntil(), now.UnixNano()))
-		if left := limit - time.Duration(now.UnixNano()-heard); left > 0 {
+		sinceHeld := max(now.UnixNano()-c.conn.Publisher().Source().HeldUntil(), 0)
+		silence := min(c.server.time.Steady()-c.lastInput.Load(), sinceHeld)
+		if left := limit - time.Duration(silence); left > 0 {
 			c.arm(left, check)
 			return
 		}
 		c.conn.Debugf("Keep alive of %d seconds has expired", seconds)
 		c.end(ending{code: packet.KeepAliveTimeout}, reason)
 	}
-	c.lastInput.Store(c.server.clock.Now().UnixNano())
+	c.lastInput.Store(c.server.time.Steady())
 	c.arm(limit, check)
 }
 

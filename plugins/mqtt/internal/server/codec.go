@@ -57,14 +57,14 @@ type codec struct {
 	aliases *aliasTable // nil if the client takes none; set before the first delivery
 
 	timer     clock.Timer  // for CONNECT, and then for the keep alive
-	lastInput atomic.Int64 // Unix nanoseconds
+	lastInput atomic.Int64 // steady time
 }
 
 func (s *Server) newCodec(conn *session.Conn) session.Codec { return &codec{server: s, conn: conn} }
 
 // Decode implements [session.Codec].
 func (c *codec) Decode(p []byte) (n int, status netio.Status) {
-	c.lastInput.Store(c.conn.Link().BatchTime)
+	c.lastInput.Store(c.server.time.Steady())
 	limit := c.packetLimit()
 	for n < len(p) && status == netio.More {
 		h, err := packet.ReadHeader(p[n:])

@@ -159,7 +159,7 @@ func (c *codec) setProperties(s *encoderScratch) {
 	p := &s.Properties
 	if len(s.header) > 0 {
 		p.User = s.user
-		p.Read(s.header, c.server.clock.Now())
+		p.Read(s.header, c.server.time.Wall())
 	}
 	if s.correlation != nil {
 		p.CorrelationData = s.correlation

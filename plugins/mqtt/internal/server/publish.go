@@ -49,7 +49,7 @@ func (c *codec) publish(flags byte, body []byte) netio.Status {
 	room := len(body) + len(p.Topic) + plainHeaderSize + 2
 	if c.version == packet.V5 && !p.Properties.Empty() {
 		properties = &p.Properties
-		now = time.Unix(0, c.conn.Link().BatchTime)
+		now = c.server.time.Wall()
 		room += len(body) - len(p.Payload) + propertyRoom
 	}
 	mem := c.conn.Alloc(room)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/core/timing"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/mqtt/internal/state"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -36,6 +37,7 @@ type Server struct {
 	sessions *session.Manager
 	state    *state.Manager
 	clock    *timing.Clock
+	time     *timebase.Clock
 	settings Settings
 	redirect atomic.Bool
 	counts   counts
@@ -43,7 +45,8 @@ type Server struct {
 
 // NewServer returns the MQTT protocol for a session manager.
 func NewServer(sessions *session.Manager, stored *state.Manager, settings Settings) *Server {
-	return &Server{sessions: sessions, state: stored, clock: sessions.Dispatcher().Clock(), settings: settings}
+	clock := sessions.Dispatcher().Clock()
+	return &Server{sessions: sessions, state: stored, clock: clock, time: timebase.Of(clock.Clock), settings: settings}
 }
 
 // Protocol returns the protocol for connections of a type.

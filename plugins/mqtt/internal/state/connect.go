@@ -116,7 +116,7 @@ func (s *Session) bind(req *ConnectRequest) (previous *record, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("loading session %q: %w", s.id, err)
 	}
-	next, now := &record{ID: s.id}, a.manager.now()
+	next, now := &record{ID: s.id}, a.manager.time.Wall()
 	switch {
 	case stored == nil:
 	case stored.ID != s.id && !stored.expired(now):
@@ -234,7 +234,7 @@ func (s *Session) finish(d Disconnection) error {
 	if d.Expiry != nil {
 		next.setExpiry(*d.Expiry)
 	}
-	next.Disconnected = a.manager.now().UTC()
+	next.Disconnected = a.manager.time.Wall().UTC()
 	if will != nil && (will.delay == 0 || next.Clean) {
 		a.publishWill(will)
 		will = nil

@@ -137,7 +137,7 @@ func (a *account) appendMessageFields(dst, block []byte, qos uint8, retain bool)
 	}
 	dst = appendProperties(dst, block)
 	if a.messageTTL.Load() {
-		dst = appendTTL(dst, block, a.manager.now())
+		dst = appendTTL(dst, block, a.manager.time.Wall())
 	}
 	return dst
 }
@@ -160,7 +160,7 @@ func (a *account) appendRetainedBlock(
 	if !cleared {
 		dst = appendProperties(dst, block)
 		if a.retainedTTL.Load() {
-			dst = appendTTL(dst, block, m.now())
+			dst = appendTTL(dst, block, m.time.Wall())
 		}
 	}
 	return append(dst, crlf...)

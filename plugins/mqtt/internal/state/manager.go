@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/timebase"
 )
 
 const (
@@ -33,6 +34,7 @@ type Manager struct {
 	node       string // hash of the server name
 	dispatcher *delivery.Dispatcher
 	wheel      *clock.Wheel
+	time       *timebase.Clock
 	settings   atomic.Pointer[Settings]
 	closing    atomic.Bool
 	ctx        context.Context // ends when no more requests are answered
@@ -51,7 +53,7 @@ func New(config Config, settings Settings) *Manager {
 	}
 	m := &Manager{
 		config: config, node: Hash(config.ServerName), dispatcher: config.Broker.Sessions().Dispatcher(),
-		wheel: clock.NewWheel(config.Clock),
+		wheel: clock.NewWheel(config.Clock), time: timebase.Of(config.Clock),
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.mu.accounts = make(map[string]*account)

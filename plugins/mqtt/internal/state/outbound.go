@@ -168,7 +168,7 @@ func (out *outbound) admitLocked(o *outgoing, now time.Time) bool {
 		return true
 	}
 	if o.ID == 0 {
-		if expired(o.Header, now) {
+		if expired(o.Header, out.session.account.manager.time.WallAt(now)) {
 			out.finishLocked(o)
 			return true
 		}

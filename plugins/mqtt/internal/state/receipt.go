@@ -94,7 +94,7 @@ func (in *inbound) deleteReceiptsLocked(receipts []receipt) {
 // sweepReceipts deletes the receipts that a crash has left without their held message.
 func (a *account) sweepReceipts() (err error) {
 	a.receiptsChecked.Store(false) // in case the consumer was deleted
-	cutoff := a.manager.now().Add(-sweepInterval)
+	cutoff := a.manager.time.Wall().Add(-sweepInterval)
 	walkErr := a.js.Walk(messageStream, a.receiptSubjects()+">", 0, func(m *api.StoredMsg) bool {
 		if m.Time.After(cutoff) { // this and later ones are probably about to be deleted by their sessions
 			return false

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/jsclient"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -38,6 +39,25 @@ type record struct {
 	Will         *storedWill     `json:"will,omitempty"`
 	LastID       uint16          `json:"last_pi,omitempty"`
 	Unacked      []unackedRecord `json:"unacked,omitempty"`
+	Clock        recordClock     `json:"clock,omitzero"`
+}
+
+// recordClock is the state of the clock that a record's deadlines were read from.
+type recordClock struct {
+	Origin int64         `json:"origin"`
+	Jumped time.Duration `json:"jumped,omitempty"`
+}
+
+// followJumps moves the deadlines by the jumps of the wall time since this process stored the record, if it did.
+func (r *record) followJumps(c *timebase.Clock) {
+	if r.Clock.Origin != c.Origin() || r.Disconnected.IsZero() {
+		return
+	}
+	jumped := c.Jumped() - r.Clock.Jumped
+	r.Disconnected = r.Disconnected.Add(jumped)
+	if r.Will != nil {
+		r.Will.Due = r.Will.Due.Add(jumped)
+	}
 }
 
 type filterOptions struct {
@@ -213,6 +233,7 @@ func (a *account) loadRecord(hash string) (*record, uint64, error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("invalid session record %d: %w", m.Seq, err)
 	}
+	r.followJumps(a.manager.time)
 	return r, m.Seq, nil
 }
 
@@ -220,6 +241,10 @@ func (a *account) loadRecord(hash string) (*record, uint64, error) {
 func (a *account) storeRecord(r *record, previous uint64) (uint64, error) {
 	stored := *r
 	stored.Origin = a.manager.node
+	stored.Clock = recordClock{}
+	if _, ends := r.endsAt(); ends || r.Will != nil {
+		stored.Clock = recordClock{a.manager.time.Origin(), a.manager.time.Jumped()}
+	}
 	data, err := json.Marshal(&stored)
 	if err != nil {
 		return 0, err

@@ -204,7 +204,7 @@ func (f *retainedFeed) hasDeleted() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range f.index.appendMatches(nil, ">") {
-		if expired(m.header, now) {
+		if expired(m.header, r.account.manager.time.WallAt(now)) {
 			f.setLocked(m.subject, nil)
 		}
 	}

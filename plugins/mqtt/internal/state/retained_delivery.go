@@ -90,7 +90,7 @@ func (subs *subscriptions) retainedFor(
 	if sub.ID != 0 {
 		ids = []uint32{sub.ID}
 	}
-	now, rejectQoS2 := m.now(), m.settings.Load().RejectQoS2
+	now, rejectQoS2 := m.time.Wall(), m.settings.Load().RejectQoS2
 	list, memory := make([]*outgoing, 0, len(matches)), make([]outgoing, len(matches))
 	for i, r := range matches {
 		qos, name := min(r.qos, sub.QoS), []byte(r.subject)

@@ -36,6 +36,7 @@ func (w *sweeper) sweep() {
 	err := a.js.Walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *api.StoredMsg) bool {
 		w.next.Store(m.Seq + 1)
 		if r, err := decodeRecord(m.Data); err == nil {
+			r.followJumps(a.manager.time)
 			w.inspect(r, m.Seq)
 		}
 		return true
@@ -65,7 +66,7 @@ func (w *sweeper) schedule(r *record, seq uint64) {
 		ok = true
 	}
 	if ok {
-		w.arm(Hash(r.ID), seq, at.Sub(w.account.manager.now()))
+		w.arm(Hash(r.ID), seq, at.Sub(w.account.manager.time.Wall()))
 	}
 }
 
@@ -119,7 +120,7 @@ func (w *sweeper) expire(hash string) error {
 	if r == nil {
 		return err
 	}
-	now := a.manager.now()
+	now := a.manager.time.Wall()
 	orphaned := r.Disconnected.IsZero() && a.manager.stored(r)
 	if orphaned {
 		r.Disconnected = now.UTC()

@@ -125,7 +125,7 @@ func (a *account) publishWill(w *storedWill) {
 	for _, m := range w.Messages {
 		block, name := m.Header, []byte(m.Subject)
 		if w.Expiry > 0 {
-			at := strconv.AppendInt(nil, a.manager.now().Unix()+int64(w.Expiry), 10)
+			at := strconv.AppendInt(nil, a.manager.time.Wall().Unix()+int64(w.Expiry), 10)
 			block = header.AppendSet(nil, block, property.Expires, at)
 		}
 		var err error

@@ -46,8 +46,8 @@ type Log struct {
 	feed      natsconn.Conn // receives the consumer's deliveries
 	publisher *publisher
 	grew      func()
-	heard     atomic.Int64  // when the consumer last sent anything, in Unix nanoseconds
-	ready     chan struct{} // closed when the stream can be used
+	heard     atomic.Pointer[time.Time] // when the consumer last sent anything
+	ready     chan struct{}             // closed when the stream can be used
 
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
@@ -147,13 +147,13 @@ func (l *Log) unavailable() error {
 func (l *Log) watch(ctx context.Context) {
 	var inbox string
 	for {
-		if time.Since(time.Unix(0, l.heard.Load())) > maxSilence {
+		if heard := l.heard.Load(); heard == nil || time.Since(*heard) > maxSilence {
 			_ = l.feed.Unsubscribe(inbox) // the old consumer ends for lack of interest
 			inbox = "_INBOX." + nuid.Next()
 			if err := l.createConsumer(ctx, inbox); err != nil && ctx.Err() == nil {
 				l.Log.Debug(fmt.Sprintf("Channel %q polls its stream, because it has no consumer: %v", l.Channel, err))
 			}
-			l.heard.Store(time.Now().UnixNano())
+			l.heard.Store(new(time.Now()))
 		}
 		before := l.State().Last
 		if _, err := l.info(ctx); err == nil && l.State().Last != before {
@@ -179,7 +179,7 @@ func (l *Log) createConsumer(ctx context.Context, inbox string) error {
 
 // notified takes the stream sequence from the reply subject of a delivery.
 func (l *Log) notified(m *natsconn.Message) {
-	l.heard.Store(time.Now().UnixNano())
+	l.heard.Store(new(time.Now()))
 	if delivery, ok := jsclient.ParseDelivery(m.Reply); ok {
 		l.advance(delivery.StreamSeq)
 	}

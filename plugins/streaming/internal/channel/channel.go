@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/streaming/limits"
 	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/streaming/internal/natsconn"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -101,7 +102,7 @@ func (c *Channel) Start() {
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(context.Background())
 	c.Wake()
-	go (&deliverer{Channel: c}).run(ctx)
+	go (&deliverer{Channel: c, clock: timebase.Of(c.shared.Clock)}).run(ctx)
 }
 
 // Wake makes the channel look for messages to deliver.

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/streaming/store"
+	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -30,7 +31,8 @@ var deliverFromBatch = fastpath.Enabled("stan-deliver-from-batch")
 type deliverer struct {
 	*Channel
 	buffers
-	now     int64 // at the start of the round or the end of the last read, in Unix nanoseconds
+	clock   *timebase.Clock
+	now     int64 // at the start of the round or the end of the last read, in steady time
 	next    int64 // time of the next round
 	saveAt  int64 // 0: no group has changed
 	failed  bool  // a read of this round has failed
@@ -74,14 +76,14 @@ func (d *deliverer) run(ctx context.Context) {
 		} else if armed == 0 || next < armed {
 			armed = next
 			release()
-			timer, release = d.shared.Clock.After(time.Duration(next - d.shared.Clock.Now().UnixNano()))
+			timer, release = d.shared.Clock.After(time.Duration(next - d.clock.Steady()))
 		}
 	}
 }
 
 // round gives each group its due redeliveries and one page of new messages, and acknowledges the stored publishes.
 func (d *deliverer) round(ctx context.Context) {
-	d.now, d.next = d.shared.Clock.Now().UnixNano(), never
+	d.now, d.next = d.clock.Steady(), never
 	d.failing, d.failed = d.failed, false
 	d.mu.Lock()
 	d.batches, d.settled = d.settled, d.batches
@@ -242,7 +244,7 @@ func (d *deliverer) read(ctx context.Context, from uint64, n int) *page {
 	if err != nil && !d.failing && ctx.Err() == nil {
 		d.shared.Log.Error(fmt.Sprintf("Error looking up message %q:%d (%s)", d.name, from, redact.Rejection(err)))
 	}
-	d.now = d.shared.Clock.Now().UnixNano()
+	d.now = d.clock.Steady()
 	if err != nil {
 		d.failing, d.failed = true, true
 		return nil

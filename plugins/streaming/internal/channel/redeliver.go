@@ -78,8 +78,8 @@ func (d *deliverer) resendLocked(g *group, seq uint64, from *page) {
 		return
 	}
 	switch {
-	case p.deadline == dueRecovered && messages[0].time+int64(p.holder.ackWait) > d.now+redeliverySlack:
-		p.deadline = min(messages[0].time, d.now) + int64(p.holder.ackWait)
+	case p.deadline == dueRecovered && d.steady(messages[0].time)+int64(p.holder.ackWait) > d.now+redeliverySlack:
+		p.deadline = min(d.steady(messages[0].time), d.now) + int64(p.holder.ackWait)
 		g.due = min(g.due, p.deadline)
 		return
 	case p.deadline > dueRecovered && len(g.members) > 1:
@@ -106,3 +106,6 @@ func (d *deliverer) resend(p *pending, message []byte) {
 	d.resending = wire.AppendRedelivery(append(d.resending, message...), p.redeliveries)
 	d.out.deliver(p.holder.inbox, d.resending[start:])
 }
+
+// steady converts a message's timestamp to steady time.
+func (d *deliverer) steady(stamp int64) int64 { return stamp - int64(d.clock.Jumped()) }

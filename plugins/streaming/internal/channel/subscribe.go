@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/stan.go/pb"
 
 	"github.com/trellismq/trellis/internal/streaming/registry"
+	"github.com/trellismq/trellis/internal/timebase"
 )
 
 // queueName returns the name of the queue group that a request joins, or "".
@@ -95,7 +96,7 @@ func (c *Channel) startPosition(ctx context.Context, r *pb.SubscriptionRequest) 
 		if r.StartTimeDelta < 0 {
 			break
 		}
-		found, err := c.log.Seek(ctx, c.shared.Clock.Now().Add(-time.Duration(r.StartTimeDelta)))
+		found, err := c.log.Seek(ctx, timebase.Of(c.shared.Clock).Wall().Add(-time.Duration(r.StartTimeDelta)))
 		if err != nil {
 			return 0, err
 		}
