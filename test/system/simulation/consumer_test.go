@@ -60,6 +60,7 @@ func (st *stream) startConsumer(d dice, name string) {
 			return err
 		})
 	}
+	st.expectConsumer(name, true)
 	w.finally(c.name+" to get its messages", st.unlessForfeited(c.complete))
 }
 

@@ -20,6 +20,8 @@
 //     or transformed as deployed. A replay has no gaps, even during faults.
 //   - No sequence is given twice, and no message ID is stored twice.
 //   - Filters, order per key, confirmed acknowledgements, limits and retention hold. A deleted stream stays deleted.
+//   - A cluster keeps its consumers, also those of a stream that has lost its memory. A deleted one stays deleted.
+//   - Messages are redelivered and expire, whatever the servers' clocks have said.
 //   - The updates of a key-value bucket are linearizable.
 //   - A server exits or refuses to start only with a full or failing disk, a damaged store, the wrong bucket, or a
 //     snapshot whose objects are all gone.

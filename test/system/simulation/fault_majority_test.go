@@ -25,6 +25,7 @@ func loseMajority(w *world, d dice) {
 		}
 		end = w.fault("lost majority", "all but %s", s)
 		w.stopping.Store(true)
+		w.lostMajority.Store(true)
 		killAll(w.without(s), faulty.LoseNothing())
 		powerLosses = s.powerLosses.Load()
 		files = p.disks.snapshot(faulty.LoseNothing())

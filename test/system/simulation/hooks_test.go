@@ -19,7 +19,7 @@ import (
 var _ = register(&features, feature{name: "slow disks", share: 0.4})
 
 func (p *process) hooks() node.Hooks {
-	return node.Hooks{Network: p.host, Provide: streamhost.EngineOpener(p.openEngine).Provide}
+	return node.Hooks{Network: p.host, Clock: &p.server.clock, Provide: streamhost.EngineOpener(p.openEngine).Provide}
 }
 
 func (p *process) openEngine(

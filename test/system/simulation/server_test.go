@@ -26,13 +26,15 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/memory"
 	"github.com/trellismq/trellis/storage-drivers/tiered"
 	"github.com/trellismq/trellis/test/kit/vnet"
+	"github.com/trellismq/trellis/test/kit/wrongclock"
 )
 
 // server is a machine with a service manager, which starts the daemon whenever no fault holds it down.
 type server struct {
-	w    *world
-	name string
-	dir  string
+	w     *world
+	name  string
+	dir   string
+	clock wrongclock.Clock
 
 	mu      sync.Mutex
 	process *process // nil while none runs

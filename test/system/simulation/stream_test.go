@@ -48,7 +48,7 @@ func (w *world) addStream(d dice, config jetstream.StreamConfig) *stream {
 	config.Replicas = w.replicas(d)
 	if config.Mirror == nil && config.Sources == nil {
 		config.Subjects = []string{config.Name + ".*"}
-		config.Duplicates = time.Hour
+		config.Duplicates = 100 * time.Hour
 	}
 	if config.Storage == jetstream.FileStorage {
 		config.Metadata = w.anyStore(d)

@@ -46,6 +46,8 @@ type world struct {
 
 	activeFaults atomic.Int32
 	wiping       atomic.Bool // a wiped server is catching up
+
+	lostMajority atomic.Bool
 	repairing    atomic.Bool // the operator is busy with a damaged store, and begins no operation
 	paused       atomic.Bool // no further fault begins
 }
