@@ -145,7 +145,8 @@ func (c *Consumer) Backup(last uint64) ConsumerBackup {
 			break
 		}
 		b.Unsettled = append(b.Unsettled, UnackedMessage{
-			Seq: d.Seq, Position: d.ConsumerSeq, Given: c.wallTimeLocked(time.Unix(0, d.Time)), Attempts: int(d.Attempts),
+			Seq: d.Seq, Position: d.ConsumerSeq, Attempts: int(d.Attempts),
+			Given:   c.wallTimeLocked(time.Unix(0, d.Time)),
 			GivenUp: !d.Pending() && d.Phase != ackstate.Held, Held: d.Phase == ackstate.Held,
 		})
 	}

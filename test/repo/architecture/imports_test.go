@@ -43,6 +43,7 @@ var importRules = []importRule{
 	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session"}},
 	{folder: "internal/provided", standard: true},
 	{folder: "internal/machine"},
+	{folder: "internal/timebase", ours: []string{"core/clock"}, standard: true},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},
@@ -77,6 +78,7 @@ var importRules = []importRule{
 	{folder: "plugins/streaming/internal", ours: []string{
 		"core", "plugins/engine", "plugins/store", "plugins/jetstream/api", "sdk", "internal/streaming",
 		"internal/base", "internal/core/delivery", "internal/core/origin", "internal/jsclient", "internal/replication",
+		"internal/timebase",
 	}},
 	{folder: "internal/storemove", ours: []string{
 		"plugins/engine", "plugins/store", "sdk",
@@ -85,6 +87,7 @@ var importRules = []importRule{
 	{folder: "internal/mqtt", ours: []string{"core", "internal/base"}},
 	{folder: "plugins/mqtt/internal", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core", "internal/jsclient", "internal/mqtt",
+		"internal/timebase",
 	}},
 	{folder: "internal/migrate/natsstore", ours: []string{"internal/base"}},
 	{folder: "internal/migrate/stanstore", standard: true},
