@@ -95,7 +95,8 @@ func (g *Group) RescueLeaderless(ctx context.Context, up func(server string) boo
 	if err := g.Rescue(ctx); err != nil {
 		return err
 	}
-	for !g.hasLeader(up) {
+	// The group of a stream with one replica is closed as soon as it leads, which can be between two checks.
+	for !g.hasLeader(up) && g.ctx.Err() == nil {
 		if !wait.Sleep(ctx, time.Millisecond) {
 			return ctx.Err()
 		}
