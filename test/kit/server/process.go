@@ -282,9 +282,13 @@ func (s *Server) cleanup() {
 	if err := s.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		s.tb.Errorf("ending the program: %v", err)
 	}
+	timeout := Patience
+	if s.pid == os.Getpid() {
+		timeout *= 5 // a server in this process replays the history of each stream as it stops; see package enginetest
+	}
 	select {
 	case <-s.exited:
-	case <-time.After(Patience):
+	case <-time.After(timeout):
 		s.tb.Errorf("the program ignored SIGTERM; its log:\n%s", s.stderr)
 		if s.signal(os.Kill) == nil {
 			<-s.exited
