@@ -46,7 +46,7 @@ func probeTrials() []trial {
 	return []trial{
 		{size: 4, config: twoAccounts, run: bulkLoad{size: 4 << 10, inFlight: 1_000}.probeBeside, rows: []target{
 			{name: "probe beside acknowledged bulk: median"},
-			{name: "probe beside acknowledged bulk: p99", floor: 1.5, aim: 0.5},
+			{name: "probe beside acknowledged bulk: p99", aim: 0.5},
 			{name: "probe beside acknowledged bulk: bulk rate", unit: perSecond, higher: true},
 		}},
 		{size: 16, config: twoAccounts, run: bulkLoad{size: 16 << 10}.probeBeside, rows: []target{
