@@ -66,7 +66,8 @@ func (s *doctorService) assignedCopies(
 	ctx context.Context, kind string, c *controller.Controller,
 ) (copies []doctor.Finding) {
 	for _, local := range c.Copies() {
-		a, stream, err := local.Assignment(), local.Stream(), local.Health()
+		a, stream := local.Assignment(), local.Stream()
+		err := local.Health()
 		f := s.finding(findingName(engine.Name{Kind: kind, Account: a.Account, Stream: a.Name}), diagnosis.Of(err))
 		switch {
 		case a.Deleted:

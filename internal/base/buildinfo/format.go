@@ -18,4 +18,13 @@ package buildinfo
 //	stream      DeclaredLost, Dropped, UndeclaredDrops, PendingPurges; RescuedTo, the end of a rescued copy
 //	consumer    Missed
 //	assignment  named_store
-const StoredFormat = 4
+//
+// Format 5 stores these beyond format 4:
+//
+//	consumers of a cluster  in cluster-meta, the documents meta/consumer/ID and meta/consumer/ID/HASH; in a stream,
+//	                        the source offset ".consumers"
+//	high-water marks        the file trellis.marks
+//	jumps of the clock      a stream's Timeline, and an MQTT session's clock
+//	recovery                the bit "provisional" of a replica's position; next in meta-identity; in the catalogue,
+//	                        notes on set-aside streams with one replica
+const StoredFormat = 5
