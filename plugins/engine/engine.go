@@ -114,6 +114,7 @@ func Open(ctx context.Context, o Options) (*Engine, error) {
 	}
 	if e.marks != nil {
 		e.marks.Sample = e.sampleMarks
+		e.marks.Probe = e.probeStreams
 	}
 	jumped := e.clock.Jumped()
 	e.tasks.Go(func() { e.watchClock(jumped) })

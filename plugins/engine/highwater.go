@@ -27,6 +27,18 @@ func (e *Engine) sampleMarks() {
 	}
 }
 
+// probeStreams implements highwater.Tracker.Probe.
+func (e *Engine) probeStreams(store string) {
+	e.mu.Lock()
+	all := slices.Collect(maps.Values(e.streams))
+	e.mu.Unlock()
+	for _, s := range all {
+		if s.Settings().Store == store {
+			s.recovery.probe()
+		}
+	}
+}
+
 // mark returns the stream's high-water mark, which is zero if it has none.
 func (s *Stream) mark() highwater.Mark {
 	if s.engine.marks == nil {

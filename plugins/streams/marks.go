@@ -29,7 +29,9 @@ type markKeeper struct {
 	wake     chan struct{}
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
-	failing  bool // the last save has failed
+	stores   *store.Stores
+	reopened map[string]uint64 // how often each store was reopened, as of the last probe
+	failing  bool              // the last save has failed
 }
 
 func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
@@ -41,8 +43,9 @@ func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
 	if err != nil {
 		h.Log.Warn("Some high-water marks are unknown, so an old copy of a store may go unnoticed", "error", err)
 	}
-	k := &markKeeper{log: h.Log, wake: make(chan struct{}, 1)}
+	k := &markKeeper{log: h.Log, wake: make(chan struct{}, 1), stores: h.Stores(), reopened: make(map[string]uint64)}
 	k.tracker = highwater.Tracker{Table: table, Applies: assignsSequences, Wake: k.signal, Sample: func() {}}
+	k.tracker.Probe = func(string) {}
 	if r := h.Replication(); r != nil {
 		k.exchange = newMarkExchange(r, &k.tracker)
 	}
@@ -80,12 +83,23 @@ func (k *markKeeper) run(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
+			k.probeReopened()
 			k.flush()
 		case <-k.wake:
 			k.flush()
 			wait.Sleep(ctx, minMarkInterval)
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// probeReopened checks all streams of each store that was reopened, since it may have come back with older data.
+func (k *markKeeper) probeReopened() {
+	for _, status := range k.stores.Statuses() {
+		if count := status.Counts.Reopened; count != k.reopened[status.Name] {
+			k.reopened[status.Name] = count
+			k.tracker.Probe(status.Name)
 		}
 	}
 }

@@ -11,6 +11,8 @@ type Tracker struct {
 	Wake func()
 	// Sample is set by the engine when it opens. It compares every stream with its mark, and raises the lower one.
 	Sample func()
+	// Probe is set with Sample. It makes the idle streams of a store notice that it has failed or lost writes.
+	Probe func(store string)
 }
 
 type trackerKey struct{}

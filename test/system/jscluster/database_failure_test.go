@@ -54,6 +54,16 @@ func TestFailoverToALaggingStandbyReusesNoSequence(t *testing.T) {
 		_, _ = app.tryPublish("S.x", "11") // the write that finds the failover may be refused
 		app.expectLostRange("S", 6, 10)
 	})
+	t.Run("for an idle stream", func(t *testing.T) {
+		t.Parallel()
+		db := laggingDatabase{postgres, t, "idle_"}
+		app := connect(t, startAlone(t, db.config()), "app")
+		app.must("STREAM.CREATE.BUSY", streamConfig("BUSY", 1, ""), nil)
+		db.fill(app)
+		db.failOver()
+		_, _ = app.tryPublish("BUSY.x", "1") // the write that finds the failover may be refused
+		app.expectLostRange("S", 6, 10)
+	})
 	t.Run("with a new owner", func(t *testing.T) {
 		t.Parallel()
 		db := laggingDatabase{postgres, t, "next_"}
