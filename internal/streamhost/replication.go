@@ -2,6 +2,7 @@ package streamhost
 
 import (
 	"context"
+	"os"
 	"slices"
 	"sync/atomic"
 
@@ -56,11 +57,29 @@ func (r *Replication) LocalStores() map[string]meta.LocalStore {
 	described := make(map[string]meta.LocalStore)
 	for _, name := range *r.storeNames.Load() {
 		if s := r.Stores.Store(name); s != nil {
+			awaits := r.awaitsVolume(s)
 			described[name] = meta.LocalStore{
+				AwaitsVolume: awaits, Default: awaits && s == r.Stores.Of(store.Default),
 				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(), Tiered: r.Stores.Tiered(name),
 				MemoryOnly: !durable(s) && durable(r.Stores.Of(store.Default)),
 			}
 		}
 	}
 	return described
+}
+
+// awaitsVolume reports whether streams wait for data that a store lacks, and that was not set aside as damaged.
+func (r *Replication) awaitsVolume(s *store.Store) bool {
+	isAssigned := func(id store.StreamID) bool {
+		if r.Meta == nil { // the server is starting
+			return true
+		}
+		a := r.Meta.Get(meta.ID(id))
+		return a != nil && !a.Deleted && slices.Contains(a.Holders(), r.Meta.Name())
+	}
+	if !slices.ContainsFunc(r.Stores.Catalogue().SetAside(s.Name()), isAssigned) {
+		return false
+	}
+	damaged, _ := os.ReadDir(s.SetAside()) // there may be no such folder
+	return len(damaged) == 0
 }

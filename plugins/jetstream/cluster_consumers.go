@@ -3,7 +3,9 @@ package jetstream
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -22,17 +24,44 @@ func (l *localCopy) restoreConsumersLocked() error {
 	if l.Replica() == nil {
 		e.Adopt(controller.Offline{})
 	}
-	count, err := roster.Restore(c.js.ctx, c.Meta, e, l.unrecorded)
+	keep := roster.Protected(c.Meta, e)
+	for name := range keep {
+		l.env.Log.Warn("Keeping a consumer of an older copy of the stream; delete or update it again if needed",
+			"consumer", name)
+	}
+	maps.Copy(keep, l.unrecorded)
+	count, err := roster.Restore(c.js.ctx, c.Meta, e, keep)
 	if err != nil {
 		return fmt.Errorf("restoring the stream's consumers: %w", err)
 	}
 	l.unrecorded = nil
+	c.Meta.Restored().Forget(l.ID())
 	l.env.Log.Info("Restored the consumers of a stream from the cluster's record", "consumers", count)
 	return nil
 }
 
+// restoreNoteLifetime is how long a restored stream must have had a leader before its consumers count as recorded.
+const restoreNoteLifetime = time.Minute
+
+// expireRestoreNote forgets a restore that this server did not have to act on, so that no later old copy passes for it.
+func (l *localCopy) expireRestoreNote() {
+	m := l.cluster.Meta
+	if !m.Restored().Has(l.ID()) {
+		return
+	}
+	switch since := l.ledSince.Load(); {
+	case l.LeaderName() == "" || !m.Current():
+		l.ledSince.Store(nil)
+	case since == nil:
+		l.ledSince.Store(new(time.Now()))
+	case time.Since(*since) > restoreNoteLifetime:
+		m.Restored().Forget(l.ID())
+	}
+}
+
 // tickRecorder retries the recording, and restarts the service of a stream that turns out to be behind.
 func (l *localCopy) tickRecorder() {
+	l.expireRestoreNote()
 	s := l.leader()
 	if s == nil {
 		return

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/controller"
@@ -39,6 +40,8 @@ type localCopy struct {
 	directGets   *directget.Service
 	upstreamGets *directget.Service // of a mirror, for the name of its upstream
 	unrecorded   roster.Names       // the consumers that clients changed before the stream was found to be behind
+
+	ledSince atomic.Pointer[time.Time] // since when a stream with a restore note has had a leader
 }
 
 func (c *cluster) newLocalCopy(data *controller.Copy) controller.Service {

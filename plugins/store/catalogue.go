@@ -370,6 +370,9 @@ func (c *Catalogue) Where(id storage.LogID) (store string, ok bool) {
 func (c *Catalogue) In(store string) []storage.LogID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.counts[store] == 0 {
+		return nil
+	}
 	return slices.DeleteFunc(c.sorted(), func(id storage.LogID) bool { return c.byLog[id].store != store })
 }
 

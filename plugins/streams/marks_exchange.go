@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/highwater"
+	"github.com/trellismq/trellis/internal/base/setaside"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 // The notifications between servers. A server that does not know them ignores them.
@@ -116,13 +118,18 @@ func mayServe(server string, a *meta.Assignment) bool {
 	return a.SharedStore != "" || slices.Contains(a.Holders(), server)
 }
 
-// prune forgets, once in a while, the marks of streams that were deleted or have left this server.
+// prune forgets, once in a while, the marks and restore notes of streams that were deleted or have left this server.
 func (x *markExchange) prune() {
 	group := x.cluster.Meta
 	if time.Since(x.prunedAt) < pruneInterval || !group.Current() {
 		return
 	}
 	x.prunedAt = time.Now()
+	for _, note := range x.cluster.Stores.Catalogue().In(setaside.RestoredStore) {
+		if id := meta.ID(store.StreamOfLog(note)); !mayServe(group.Name(), group.Get(id)) {
+			group.Restored().Forget(id)
+		}
+	}
 	for id := range x.tracker.All() {
 		if !mayServe(group.Name(), group.Get(id)) {
 			x.tracker.Forget(id)

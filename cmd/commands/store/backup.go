@@ -73,6 +73,10 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 				if cmd.Bool("keep-set-aside") {
 					return s.restoreNewer(ctx, cmd, file, to, progress)
 				}
+				before, err := messageLogsOf(ctx, to.store)
+				if err != nil {
+					return err
+				}
 				report, err := transfer.Restore(ctx, file, to.Target, cmd.Bool("replace"), progress.show)
 				if errors.Is(err, transfer.ErrExists) {
 					return fmt.Errorf("%w: use --replace to overwrite it", err)
@@ -85,7 +89,7 @@ func restoreCommand(drivers daemon.Drivers) *cli.Command {
 					return err
 				}
 				printReport(cmd, "restored", report)
-				return s.recordRestored(to.store, report)
+				return s.finishRestore(ctx, cmd.Root().Writer, to.store, before, report)
 			})
 		}),
 	}

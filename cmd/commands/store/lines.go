@@ -129,7 +129,7 @@ Without --from, it is the one that the streaming block names.
 				}
 				progress.end()
 				printReport(cmd, "imported", report)
-				return s.recordRestored(to.store, report)
+				return s.recordImported(to.store, report)
 			})
 		}),
 	}

@@ -31,6 +31,7 @@ func putBackCommand(drivers daemon.Drivers) *cli.Command {
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
 			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "`DIRECTORY` with the intact files"},
+			&cli.BoolFlag{Name: "yes", Usage: "take a copy that lacks streams or messages"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			name := cmp.Or(cmd.String("store"), s.plan.Of(store.Default))
@@ -53,7 +54,15 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 		return err
 	}
 	if newer != nil && newer.SetAside() == "" && len(s.catalogue.SetAside(p.Name)) == 0 {
-		return fmt.Errorf("store %q can be opened, and was not set aside: there is nothing to put back", p.Name)
+		return fmt.Errorf("store %q can be opened, and was not set aside: there is nothing to put back, "+
+			"and the messages of the copy were not taken", p.Name)
+	}
+	check := copyCheck{set: s, name: p.Name, out: cmd.Root().Writer, acceptsLoss: cmd.Bool("yes")}
+	if newer != nil {
+		check.present, err = messageLogsOf(ctx, newer)
+		if err != nil {
+			return err
+		}
 	}
 	incoming, err := files.NewFolder("incoming-")
 	if err != nil {
@@ -69,13 +78,13 @@ func (s *storeSet) putBack(ctx context.Context, cmd *cli.Command, p *store.Plann
 	}
 	fmt.Fprintf(cmd.Root().Writer, "the present files go to %s\n", replaced)
 	if newer == nil {
-		return s.swap(ctx, p, incoming, replaced)
+		return s.swap(ctx, p, incoming, replaced, check)
 	}
 	backup := filepath.Join(replaced, "newer.backup")
 	if err := s.backUpAndClose(ctx, newer, backup); err != nil {
 		return err
 	}
-	if err := s.swap(ctx, p, incoming, replaced); err != nil {
+	if err := s.swap(ctx, p, incoming, replaced, check); err != nil {
 		return err
 	}
 	return s.load(ctx, cmd, backup, func(file io.ReadSeeker, to target, progress *bar) error {
@@ -94,8 +103,9 @@ func (s *storeSet) backUpAndClose(ctx context.Context, opened *store.Store, path
 	return errors.Join(err, closing)
 }
 
-// swap puts the incoming files in the place of a closed store. It undoes that if they cannot be opened.
-func (s *storeSet) swap(ctx context.Context, p *store.Planned, incoming, replaced string) error {
+// swap puts the incoming files in the place of a closed store. It undoes that if they cannot be opened, or fail the
+// check.
+func (s *storeSet) swap(ctx context.Context, p *store.Planned, incoming, replaced string, check copyCheck) error {
 	files := stopped.FilesOf(p)
 	if err := files.Move(files.Dir, replaced); err != nil {
 		return errors.Join(err, files.Move(replaced, files.Dir))
@@ -107,8 +117,13 @@ func (s *storeSet) swap(ctx context.Context, p *store.Planned, incoming, replace
 	}
 	if err != nil {
 		err = fmt.Errorf("the copy cannot be opened, so the store stays as it was: %w", err)
+	} else {
+		err = check.run(ctx, opened)
+		_, closing := opened.Close(ctx)
+		err = errors.Join(err, closing)
+	}
+	if err != nil {
 		return errors.Join(err, files.Move(files.Dir, incoming), files.Move(replaced, files.Dir))
 	}
-	_, err = opened.Close(ctx)
-	return err
+	return nil
 }

@@ -39,10 +39,13 @@ type Options struct {
 	// Simulations set these. Level replaces FormatLevel, and Random, which is called concurrently, supplies the IDs.
 	Level  int
 	Random func() uint64
+	// Restored names the copies that come from a backup.
+	Restored RestoreNotes
 }
 
 // Cluster is one server's view of the meta group. It is safe for concurrent use.
 type Cluster struct {
+	restored  RestoreNotes
 	name      string
 	network   *transport.Transport
 	node      *consensus.Node
@@ -96,7 +99,8 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		name: o.Transport.Name(), network: o.Transport, node: o.Node, store: o.Store,
+		restored: o.Restored,
+		name:     o.Transport.Name(), network: o.Transport, node: o.Node, store: o.Store,
 		log:  cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
 		rescuing: make(chan struct{}, 1), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),

@@ -49,6 +49,7 @@ type PlacementError struct {
 	TooMany      bool     `json:"too_many,omitempty"` // ServerInfo.MaxGroups
 	NoServers    bool     `json:"no_servers,omitempty"`
 	Shared       bool     `json:"shared,omitempty"`
+	NoVolume     bool     `json:"no_volume,omitempty"`
 	MissingTags  []string `json:"missing_tags,omitempty"`
 	ExcludedTags []string `json:"excluded_tags,omitempty"`
 	// Store is the store that the stream names, if the servers in NoStore lack it, or those in Volatile have a volatile
@@ -71,6 +72,7 @@ func (e *PlacementError) Error() string {
 		{e.NotUnique, "server tag not unique"},
 		{e.TooMany, "miscellaneous issue"},
 		{e.NoServers, "jetstream not enabled in cluster"},
+		{e.NoVolume, "a store waits for its volume"},
 		{e.Shared, "a shared store takes no replicas"},
 		{len(e.MissingTags) > 0, fmt.Sprintf("tags not matched ['%s']", strings.Join(e.MissingTags, "', '"))},
 		{len(e.ExcludedTags) > 0, fmt.Sprintf("tags excluded ['%s']", strings.Join(e.ExcludedTags, "', '"))},

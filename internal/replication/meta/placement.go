@@ -118,6 +118,8 @@ func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
 		return true
 	case (spec.Replicas > 1 || !q.isNew) && s.sharedStore(spec, &c.ServerInfo) != "":
 		why.Shared = true
+	case spec.Replicas == 1 && c.awaitsVolume(spec):
+		why.NoVolume = true
 	case c.free < max(spec.MaxBytes, 1):
 		why.NoStorage = true
 	case spec.Replicas > 1 && c.MaxGroups > 0 && c.groups >= c.MaxGroups:

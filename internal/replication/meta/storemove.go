@@ -23,6 +23,10 @@ type LocalStore struct {
 	Unwritable bool `json:"unwritable,omitempty"`
 	// Tiered is set if the store moves old messages to an object store, so that the capacity does not bound them.
 	Tiered bool `json:"tiered,omitempty"`
+	// AwaitsVolume is set while streams wait for the store's volume, which would hide what is stored meanwhile.
+	AwaitsVolume bool `json:"awaits_volume,omitempty"`
+	// Default is set with AwaitsVolume on the store for file streams.
+	Default bool `json:"default,omitempty"`
 }
 
 // CanWrite reports whether a store of the server accepts messages. The empty name is the store for file streams.
@@ -31,6 +35,19 @@ func (s *ServerInfo) CanWrite(store string) bool {
 		return !named.Unwritable
 	}
 	return !s.Unwritable
+}
+
+// awaitsVolume reports whether the server's store for a stream waits for its volume.
+func (s *ServerInfo) awaitsVolume(spec *Spec) bool {
+	if spec.Store != "" || spec.Memory {
+		return s.Stores[spec.Store].AwaitsVolume
+	}
+	for _, local := range s.Stores {
+		if local.Default {
+			return local.AwaitsVolume
+		}
+	}
+	return false
 }
 
 // StoreMove is the progress of a stream's members towards Spec.Store. It is immutable, and pauses during a Change.

@@ -190,3 +190,32 @@ func TestPutBackTakesOnlyAnIntactCopyForADamagedStore(t *testing.T) {
 	s.run("store", "put-back", "--from", "good").expect(t, succeeds)
 	succeeded(s.start().GetMsg("S", 1))(t)
 }
+
+func TestPutBackTakesTheRightCopyAfterRefusingAnOldOne(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	s.check(os.CopyFS(s.Path("old"), os.DirFS(s.Path("main"))))
+	succeeded(s.start().Publish("S", nil))(t)
+	s.Stop()
+	s.check(os.CopyFS(s.Path("good"), os.DirFS(s.Path("main"))))
+	s.overwrite("main/checkpoint.1", "main/checkpoint.2")
+	s.run("store", "put-back", "--from", "old").expect(t, fails, "lacks 2 to 2", "--yes")
+	s.run("store", "put-back", "--from", "good").expect(t, succeeds)
+	succeeded(s.start().GetMsg("S", 2))(t)
+}
+
+func TestRestoreIntoAStoreThatWasGivenUpReusesNoSequence(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.run("store", "backup", "--out", "backup").expect(t, succeeds)
+	succeeded(s.js.Publish("S", nil))(t)
+	s.Stop()
+	s.overwrite("main/checkpoint.1", "main/checkpoint.2")
+	s.follow("$G/S")
+	s.run("store", "restore", "--from", "backup").expect(t, succeeds, "lacks 2 to 2")
+	if ack := succeeded(s.start().Publish("S", nil))(t); ack.Sequence != 3 {
+		t.Errorf("the next sequence is %d, want 3", ack.Sequence)
+	}
+	s.WaitFor("Messages are lost")
+}

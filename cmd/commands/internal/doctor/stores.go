@@ -110,10 +110,27 @@ func (k storeCheck) missing(logs []storage.LogID) (diagnosis.Condition, remedy) 
 	if len(logs) == 0 {
 		return diagnosis.Condition{State: diagnosis.Serving, Summary: "does not exist yet, and starts empty"}, nil
 	}
+	logs = k.withoutPlaceholders(logs)
+	if len(logs) == 0 {
+		return diagnosis.Wait("a running server", "lacks only placeholders, which hold no data", startAdvice), nil
+	}
 	c := diagnosis.Wait("its volume", "lacks "+k.describe(logs),
 		"Mount its volume, or correct its settings. With a backup: "+k.command("restore", "BACKUP"))
 	c.Loss = "this server's copy of " + k.describe(logs) + ", and anything damaged in the store"
 	return k.inCluster(c), k.repair
+}
+
+// withoutPlaceholders drops those missing logs that only stood in for a stream that was set aside.
+func (k storeCheck) withoutPlaceholders(missing []storage.LogID) []storage.LogID {
+	back := make(map[storage.LogID]bool)
+	for _, id := range k.catalogue.SetAside(k.Name) {
+		back[id.MessageLog()] = true
+	}
+	for _, id := range missing {
+		delete(back, id)
+	}
+	isPlaceholder := func(id storage.LogID) bool { return back[store.StreamOfLog(id).MessageLog()] }
+	return slices.DeleteFunc(slices.Clone(missing), isPlaceholder)
 }
 
 func (k storeCheck) damaged(found *stopped.Findings) (diagnosis.Condition, remedy) {

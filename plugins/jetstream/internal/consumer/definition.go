@@ -3,6 +3,7 @@ package consumer
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"github.com/trellismq/trellis/plugins/engine"
 )
@@ -23,6 +24,17 @@ func Definition(e *engine.Consumer) []byte {
 func IsDurable(definition []byte) bool {
 	stored, err := decodeStoredConfig(definition)
 	return err == nil && stored.Config.Durable != ""
+}
+
+// SameInterest reports whether two definitions, which may be nil, are of one consumer with the same filters.
+func SameInterest(first, second []byte) bool {
+	a, firstErr := decodeStoredConfig(first)
+	b, secondErr := decodeStoredConfig(second)
+	if firstErr != nil || secondErr != nil || !a.Created.Equal(b.Created) {
+		return false
+	}
+	return a.Config.FilterSubject == b.Config.FilterSubject &&
+		slices.Equal(a.Config.FilterSubjects, b.Config.FilterSubjects)
 }
 
 // Define creates or updates a consumer of a stream that is not served. Limits do not apply, since the consumer has

@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -43,6 +44,24 @@ func Behind(ctx context.Context, m *meta.Cluster, stream *engine.Stream) bool {
 	}
 	version, err := versionOf(ctx, stream)
 	return err == nil && version < recorded
+}
+
+// Protected returns the consumers of a stream that differ from their records, and that [Restore] must keep: all after
+// an operator's restore, and otherwise those whose correction could remove messages.
+func Protected(m *meta.Cluster, stream *engine.Stream) Names {
+	restored := m.Restored().Has(stream.ID())
+	needsInterest := stream.Settings().Retention == engine.Interest && stream.State().Messages > 0
+	protected := make(Names)
+	for _, e := range stream.Consumers() {
+		stored, recorded := definitionOf(e), m.Consumer(stream.ID(), e.Name())
+		if stored == nil || bytes.Equal(stored, recorded) {
+			continue
+		}
+		if restored || needsInterest && !consumer.SameInterest(stored, recorded) {
+			protected[e.Name()] = true
+		}
+	}
+	return protected
 }
 
 // Restore gives a stream that is behind, and not served, its recorded consumers, and returns their number. It leaves
