@@ -85,7 +85,7 @@ func waiting(on, detail, advice, loss string) diagnosis.Condition {
 func (g *group) waitForServers(absence Presence) Plan {
 	servers := g.with(absence)
 	on, list := nameServers(servers...), strings.Join(servers, ", ")
-	detail := ", which may hold "+g.loss()
+	detail := ", which may hold " + g.loss()
 	switch absence {
 	case Silent:
 		return g.wait(on, detail, "The replica on "+list+" does not answer: resolve what is reported there.")
