@@ -126,7 +126,7 @@ func (s *swap) expectSettled(dir string) {
 	entries, err := os.ReadDir(s.path(dir))
 	s.check(err)
 	for _, entry := range entries {
-		if name := entry.Name(); name != "trellis.catalogue" && name != "trellis.lock" {
+		if name := entry.Name(); name != "trellis.catalogue" && name != "trellis.marks" && name != "trellis.lock" {
 			s.t.Errorf("%s remains in the store directory", name)
 		}
 	}
@@ -227,7 +227,7 @@ func TestEncryptedImplicitStore(t *testing.T) {
 			s.start(c.after)
 			s.expect("OLD")
 			s.Stop()
-			for _, name := range []string{"lite.db", "data/trellis.catalogue"} {
+			for _, name := range []string{"lite.db", "data/trellis.catalogue", "data/trellis.marks"} {
 				content, err := os.ReadFile(s.path(name))
 				s.check(err)
 				if bytes.Contains(content, []byte("confidential")) || bytes.Contains(content, []byte("/OLD ")) {
