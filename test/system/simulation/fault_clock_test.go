@@ -25,10 +25,12 @@ func setClock(w *world, d dice) {
 	s.clock.Set(0)
 }
 
+const expiringStream = "EXPIRING"
+
 // startExpiry adds a stream whose messages must all expire, by its maximum age or by their own TTL.
 func startExpiry(w *world, d dice) {
 	const lifetime = 2 * time.Second
-	config := jetstream.StreamConfig{Name: "EXPIRING", Replicas: w.replicas(d), AllowMsgTTL: d.chance(0.5)}
+	config := jetstream.StreamConfig{Name: expiringStream, Replicas: w.replicas(d), AllowMsgTTL: d.chance(0.5)}
 	var options []jetstream.PublishOpt
 	if config.AllowMsgTTL {
 		options = append(options, jetstream.WithMsgTTL(lifetime))

@@ -67,6 +67,12 @@ func (st *stream) keeps(payloads map[uint64][]byte) error {
 	}
 	sequences := slices.Sorted(maps.Keys(payloads))
 	config, state := st.config.Load(), handle.CachedInfo().State
+	if st.name == expiringStream { // its messages must go, so only their sequences remain
+		if state.LastSeq < slices.Max(sequences) {
+			return fmt.Errorf("it ends at %d", state.LastSeq)
+		}
+		return nil
+	}
 	if config.Retention == jetstream.LimitsPolicy && (config.MaxMsgs > 0 || config.MaxMsgsPerSubject > 0) {
 		if state.LastSeq < slices.Max(sequences) || state.Msgs == 0 {
 			return fmt.Errorf("it has %d messages up to %d", state.Msgs, state.LastSeq)
