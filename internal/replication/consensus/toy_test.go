@@ -147,6 +147,14 @@ func (m *toy) Serve(ctx context.Context, request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(values) == 0 { // the caller may be ahead
+		values, err = m.stored(ctx, 1)
+		if err != nil {
+			return nil, err
+		}
+		from = min(from, uint64(len(values))+1)
+		values = values[from-1:]
+	}
 	return json.Marshal(toyPage{values[:min(len(values), 20)], from - 1 + uint64(len(values))})
 }
 
@@ -193,6 +201,10 @@ func (m *toy) CatchUp(ctx context.Context, source Source) error {
 	}
 	if err == nil {
 		last, err = pull(source.Cut, storage.MaxSequence)
+	}
+	if err == nil && uint64(len(m.list())) > last { // a partial copy can be ahead of its source
+		err = m.write(ctx, storage.Op{Kind: storage.TruncateAfter, Log: m.log, Seq: last})
+		m.locked(func() { m.values = slices.Clone(m.values[:last]) })
 	}
 	for err == nil && uint64(len(m.list())) < last {
 		_, err = pull(source.Fetch, last)
