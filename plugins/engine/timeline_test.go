@@ -21,7 +21,8 @@ func TestTimestampsTellAgesAfterAnyJumps(t *testing.T) {
 			now.Time += elapsed
 			now.Wall += elapsed
 			if random.IntN(5) == 0 {
-				now.Wall += duration() - duration()
+				forward, back := duration(), duration()
+				now.Wall += forward - back
 			}
 			stamp, _ := line.Next(now, last)
 			if stamp <= last || stamp < now.Wall || !timeline.Near(line.TimeOf(stamp), now.Time) {
