@@ -497,3 +497,11 @@ func (c *client) acknowledge(stream, name string, done, last uint64) uint64 {
 	}
 	return done
 }
+
+// lead makes a server the leader of a stream.
+func (c *client) lead(stream, server string) {
+	c.t.Helper()
+	if c.settled(stream).Cluster.Leader != server {
+		c.must("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
+	}
+}

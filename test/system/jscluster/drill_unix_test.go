@@ -37,14 +37,6 @@ func (p *process) awaitMessages(n uint64) {
 	})
 }
 
-// lead makes a server the leader of a stream.
-func (c *client) lead(stream, server string) {
-	c.t.Helper()
-	if c.settled(stream).Cluster.Leader != server {
-		c.must("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
-	}
-}
-
 // A publisher and a consumer go on while one server after the other is killed, frozen or wiped. The first round of each
 // fault hits the leader.
 func TestDrillLosesNothingAcknowledged(t *testing.T) {
