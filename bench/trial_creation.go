@@ -24,6 +24,12 @@ func creationTrials() (trials []trial) {
 
 // createDurables measures the time to create consumers on a new stream, in turn and at once.
 func createDurables(c *clusterSite, config string) ([]float64, error) {
+	if err := c.awaitHealth(); err != nil {
+		return nil, err
+	}
+	if err := c.connectTo(0); err != nil {
+		return nil, err
+	}
 	if err := c.retry(func() error { return c.createStream(streamName, config) }); err != nil {
 		return nil, err
 	}
