@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// batchDelay is how long changes that nobody waits for are collected.
+	// batchDelay is how long changes are batched if no response waits for them.
 	batchDelay = 50 * time.Millisecond
 	// flushTimeout bounds Flush. It is below the request timeout of clients.
 	flushTimeout = 2 * time.Second
