@@ -53,6 +53,9 @@ type Attempt struct {
 	// connection, empty when none does.
 	Proxy string
 
+	// Recheck is true, for every driver in the chain, when the credentials belong to a live connection that was
+	// admitted with them. A driver must not count such an attempt as another use of a one-time credential.
+	Recheck bool
 	// Before is set when a live connection is authenticated again, after a reload or host.Host.Announce. It is the
 	// identity that this driver returned for the same credentials. It is nil for a new connection, and for every driver
 	// except the one that issued the identity.
