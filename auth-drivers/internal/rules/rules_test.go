@@ -129,8 +129,8 @@ func checkExpansion(t interface{ Fatalf(string, ...any) }, subject, value string
 			t.Fatalf("%q with %q gives %q", subject, value, got)
 		}
 	}
-	if decoded, err := url.PathUnescape(escape(value)); err != nil || decoded != value {
-		t.Fatalf("%q is encoded as %q", value, escape(value))
+	if decoded, err := url.PathUnescape(auth.SubjectToken(value)); err != nil || decoded != value {
+		t.Fatalf("%q is encoded as %q", value, auth.SubjectToken(value))
 	}
 }
 

@@ -134,7 +134,7 @@ func (p pattern) expand(user string, values func(name string) []string, limit in
 		for _, prefix := range subjects {
 			for _, choice := range choices {
 				if s.placeholder {
-					choice = escape(choice)
+					choice = auth.SubjectToken(choice)
 				}
 				longer = append(longer, prefix+choice)
 			}
@@ -142,19 +142,4 @@ func (p pattern) expand(user string, values func(name string) []string, limit in
 		subjects = longer
 	}
 	return subjects, nil
-}
-
-// escape percent-encodes a value for use in one subject token. Different values give different results. A leading
-// underscore is encoded so that a value cannot name a reserved prefix such as _INBOX.
-func escape(value string) string {
-	var b strings.Builder
-	for i := range len(value) {
-		switch c := value[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9', c == '-', c == '@', c == '_' && i > 0:
-			b.WriteByte(c)
-		default:
-			fmt.Fprintf(&b, "%%%02X", c)
-		}
-	}
-	return b.String()
 }
