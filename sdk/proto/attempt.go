@@ -16,7 +16,7 @@ func EncodeAttempt(a *auth.Attempt) *pluginpb.Attempt {
 		User: a.User, Password: a.Password, Token: a.Token, Nkey: a.NKey,
 		Signature: a.Signature, Jwt: a.JWT, Nonce: a.Nonce,
 		Name: a.Name, Lang: a.Lang, Version: a.Version, Protocol: int32(a.Protocol),
-		Proxy: a.Proxy, Default: a.Default, Before: encodeIdentity(a.Before),
+		Proxy: a.Proxy, Default: a.Default, Recheck: a.Recheck, Before: encodeIdentity(a.Before),
 	}
 	if a.Remote.IsValid() {
 		m.Remote = a.Remote.String()
@@ -40,7 +40,7 @@ func DecodeAttempt(m *pluginpb.Attempt) (*auth.Attempt, error) {
 		User: m.GetUser(), Password: m.GetPassword(), Token: m.GetToken(), NKey: m.GetNkey(),
 		Signature: m.GetSignature(), JWT: m.GetJwt(), Nonce: m.GetNonce(),
 		Name: m.GetName(), Lang: m.GetLang(), Version: m.GetVersion(), Protocol: int(m.GetProtocol()),
-		Proxy: m.GetProxy(), Default: m.GetDefault(), Before: decodeIdentity(m.GetBefore()),
+		Proxy: m.GetProxy(), Default: m.GetDefault(), Recheck: m.GetRecheck(), Before: decodeIdentity(m.GetBefore()),
 	}
 	if m.GetRemote() != "" {
 		remote, err := netip.ParseAddrPort(m.GetRemote())

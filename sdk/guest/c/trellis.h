@@ -281,7 +281,7 @@ static inline void trellis_refuse(const char *reason) { trellis_fail_call(trelli
 enum {
     TRELLIS_ATTEMPT_ID = 1, TRELLIS_ATTEMPT_TYPE, TRELLIS_ATTEMPT_REMOTE, TRELLIS_ATTEMPT_USER, TRELLIS_ATTEMPT_PASSWORD,
     TRELLIS_ATTEMPT_TOKEN, TRELLIS_ATTEMPT_NKEY, TRELLIS_ATTEMPT_SIGNATURE, TRELLIS_ATTEMPT_JWT, TRELLIS_ATTEMPT_NONCE,
-    TRELLIS_ATTEMPT_NAME
+    TRELLIS_ATTEMPT_NAME, TRELLIS_ATTEMPT_RECHECK = 20 /* a number: 1 if a live connection is checked again */
 };
 
 /* The identity for trellis_accept. Empty members count as unset. expires is in Unix nanoseconds,

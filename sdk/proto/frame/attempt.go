@@ -25,6 +25,7 @@ func attempt(r *fieldCodec, a *auth.Attempt) {
 	optional(r, 17, &a.Before, identity)
 	optional(r, 18, &a.Judged, verdict)
 	r.flag(19, &a.Default)
+	r.flag(20, &a.Recheck)
 }
 
 func readRemote(r *fieldCodec, text string) netip.AddrPort {

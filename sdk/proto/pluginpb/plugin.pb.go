@@ -1910,7 +1910,9 @@ type Attempt struct {
 	// The broker's time.
 	Now *timestamppb.Timestamp `protobuf:"bytes,20,opt,name=now,proto3" json:"now,omitempty"`
 	// Identifies this call in a Lookup.
-	Call          uint64 `protobuf:"varint,21,opt,name=call,proto3" json:"call,omitempty"`
+	Call uint64 `protobuf:"varint,21,opt,name=call,proto3" json:"call,omitempty"`
+	// The credentials belong to a live connection that was admitted with them. Every driver in the chain gets this.
+	Recheck       bool `protobuf:"varint,22,opt,name=recheck,proto3" json:"recheck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2090,6 +2092,13 @@ func (x *Attempt) GetCall() uint64 {
 		return x.Call
 	}
 	return 0
+}
+
+func (x *Attempt) GetRecheck() bool {
+	if x != nil {
+		return x.Recheck
+	}
+	return false
 }
 
 type TLS struct {
@@ -4125,7 +4134,7 @@ const file_plugin_proto_rawDesc = "" +
 	"\vTickRequest\x12,\n" +
 	"\x03now\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\"D\n" +
 	"\fTickResponse\x124\n" +
-	"\afailure\x18\x01 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\"\xc8\x04\n" +
+	"\afailure\x18\x01 \x01(\v2\x1a.trellis.plugin.v1.FailureR\afailure\"\xe2\x04\n" +
 	"\aAttempt\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x16\n" +
@@ -4148,7 +4157,8 @@ const file_plugin_proto_rawDesc = "" +
 	"\x06judged\x18\x12 \x01(\v2\x1a.trellis.plugin.v1.VerdictR\x06judged\x12\x18\n" +
 	"\adefault\x18\x13 \x01(\bR\adefault\x12,\n" +
 	"\x03now\x18\x14 \x01(\v2\x1a.google.protobuf.TimestampR\x03now\x12\x12\n" +
-	"\x04call\x18\x15 \x01(\x04R\x04call\"\x7f\n" +
+	"\x04call\x18\x15 \x01(\x04R\x04call\x12\x18\n" +
+	"\arecheck\x18\x16 \x01(\bR\arecheck\"\x7f\n" +
 	"\x03TLS\x12+\n" +
 	"\x11peer_certificates\x18\x01 \x03(\fR\x10peerCertificates\x12\x19\n" +
 	"\bmap_user\x18\x02 \x01(\bR\amapUser\x12\x18\n" +

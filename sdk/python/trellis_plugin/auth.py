@@ -46,6 +46,8 @@ class Attempt:
     nonce: bytes = b""
     certificates: Sequence[bytes] = ()
     """The client's verified TLS chain in DER, leaf first."""
+    recheck: bool = False
+    """A live connection is checked again. That is no further use of a one-time credential."""
     host: Host = field(default_factory=Host, repr=False, compare=False)
     """The host services. `announce` also works after the call."""
 

@@ -36,6 +36,7 @@ def decode_attempt(attempt: pb.Attempt, broker: Broker | None) -> Attempt:
         connection_type=attempt.type,
         remote=attempt.remote,
         client_name=attempt.name,
+        recheck=attempt.recheck,
         user=attempt.user,
         password=attempt.password,
         token=attempt.token,

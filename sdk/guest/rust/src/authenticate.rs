@@ -42,6 +42,11 @@ impl<'a> Attempt<'a> {
         self.0.bytes(10)
     }
 
+    /// Whether a live connection is checked again. That is no further use of a one-time credential.
+    pub fn recheck(&self) -> bool {
+        self.0.number(20) != 0
+    }
+
     /// All fields, by their numbers in docs/plugins/abi.md.
     pub fn fields(&self) -> Fields<'a> {
         self.0
