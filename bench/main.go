@@ -27,6 +27,7 @@ type options struct {
 	nats      string
 	mosquitto string // binary to compare with instead of nats-server
 	storage   string
+	postgres  string // directory of PostgreSQL's programs
 	baseline  string // binary of the Trellis build to compare with
 	disable   string // fast paths that the baseline runs without
 	open      bool
@@ -88,6 +89,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.mosquitto, "mosquitto", "",
 		"run the MQTT scenarios beside this binary of mosquitto instead of nats-server; implies -open")
 	flags.StringVar(&o.storage, "store", "", "compare trellis that keeps streams in this, "+strings.Join(storageNames(), " or ")+", with trellis that has its own files, instead of with nats-server")
+	flags.StringVar(&o.postgres, "postgres", "", "run the PostgreSQL scenarios, with the programs in this directory")
 	flags.StringVar(&o.baseline, "baseline", "", "compare with this binary of trellis instead of with nats-server")
 	flags.StringVar(&o.disable, "disable", "",
 		"compare with trellis without these fast paths (comma-separated names, or all) instead of with nats-server")
@@ -180,6 +182,8 @@ func (o options) check() error {
 	case o.footprint && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both" ||
 		o.open || o.storage != "" || o.disable != ""):
 		return errors.New("-footprint cannot be used with another suite, -futex, -server, -open, -store or -disable")
+	case o.postgres != "" && (o.storage != "" || !o.hasBaseline() && o.server != "trellis"):
+		return errors.New("-postgres needs -baseline, -disable or -server trellis, and cannot be used with -store")
 	case o.soak < 0:
 		return errors.New("-soak must not be negative")
 	case o.timing.warmup < 0:
@@ -252,7 +256,11 @@ func (o options) programs(ctx context.Context, dir string) ([]program, error) {
 
 // scenarios returns those that were asked for.
 func (o options) scenarios() []scenario {
-	return slices.DeleteFunc(scenarios(), func(s scenario) bool {
+	all := scenarios()
+	if o.postgres != "" {
+		all = postgresScenarios(o.postgres)
+	}
+	return slices.DeleteFunc(all, func(s scenario) bool {
 		return !o.run.MatchString(s.name) || o.skip.MatchString(s.name) || o.mosquitto != "" && !s.mqtt
 	})
 }

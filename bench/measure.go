@@ -70,6 +70,14 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 		}
 		sc.start = func(l *load, _ generator) error { return backend.start(ctx, l) }
 	}
+	if sc.postgres != "" {
+		db := &database{programs: sc.postgres}
+		defer func() { err = errors.Join(err, db.stop()) }()
+		p.more, err = db.start(ctx)
+		if err != nil {
+			return noSample(), err
+		}
+	}
 	running := max(len(sc.topology), 1)
 	if sc.joins > 0 {
 		running--

@@ -27,16 +27,20 @@ func dialect(settings *option.Settings) *rowstore.Dialect {
 		always:  rowstore.Sync.Get(settings) == rowstore.SyncAlways,
 		timeout: rowstore.Timeout.Get(settings),
 	}
-	return &rowstore.Dialect{
+	d := &rowstore.Dialect{
 		Begin:      "BEGIN",
 		Upsert:     onDuplicate,
 		Migrations: migrations,
 		Views:      views,
-		Prepare:    s.prepare,
 		Label:      label,
 		Evict:      evict,
 		Fault:      fault,
 	}
+	d.Prepare = func(ctx context.Context, conn *sql.Conn) (storage.Class, error) {
+		d.Pipeline = pipelineOf(ctx, conn)
+		return s.prepare(ctx, conn)
+	}
+	return d
 }
 
 // onDuplicate is MySQL's equivalent of ON CONFLICT.

@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -70,6 +71,9 @@ func newConnector(dsn string, log *slog.Logger) (driver.Connector, error) {
 	}
 	connection.ClientFoundRows = true // an UPDATE counts matched rows, even unchanged ones
 	connection.MaxAllowedPacket = 0   // use the server's value
+	if !strings.Contains(dsn, "multiStatements=") {
+		connection.MultiStatements = true
+	}
 	connection.Logger = logger{log}
 	connector, err := mysql.NewConnector(connection)
 	if err != nil {

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
@@ -51,16 +52,37 @@ func TestServerKilled(t *testing.T) {
 	subject.Killed(t, dbserver.MariaDB)
 }
 
-func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
+func serverSocket(t *testing.T) string {
 	subject.Settings(t) // skips without a server
 	config, err := mysql.ParseDSN(server.DSN)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if config.Net != "unix" {
-		t.Skip("NOT TESTED: the bytes that reads transfer, over TCP")
+		t.Skip("NOT TESTED: the traffic to the database, over TCP")
 	}
-	subject.Transfers(t, config.Addr)
+	return config.Addr
+}
+
+func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) { subject.Transfers(t, serverSocket(t)) }
+
+func TestACommitTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	subject.RoundTrips(t, serverSocket(t))
+}
+
+func TestNothingIsStoredBehindAFailedFence(t *testing.T) {
+	t.Parallel()
+	subject.Fence(t)
+}
+
+func TestTheFenceHoldsWithOneStatementPerQuery(t *testing.T) {
+	t.Parallel()
+	single := subject
+	single.Settings = func(t testing.TB) string {
+		return strings.Replace(subject.Settings(t), `/test"`, `/test?multiStatements=false"`, 1)
+	}
+	single.Fence(t)
 }
 
 func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8)) }

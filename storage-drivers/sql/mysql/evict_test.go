@@ -18,6 +18,7 @@ func TestTakeoverEndsTheTransactionOfAFrozenOwner(t *testing.T) {
 			t.Fatal(err)
 		}
 		connection.ClientFoundRows = true
+		connection.MultiStatements = true
 		connector, err := mysql.NewConnector(connection)
 		if err != nil {
 			t.Fatal(err)

@@ -25,6 +25,7 @@ const (
 	tableCrashed         = 1194
 	lockTimeout          = 1205
 	deadlock             = 1213
+	subqueryNotScalar    = 1242
 	readOnlyServer       = 1290
 	readOnlyTransaction  = 1792
 	readOnlyMode         = 1836
@@ -51,6 +52,8 @@ func fault(err error) rowstore.Fault {
 		return rowstore.ReadOnly
 	case lockTimeout, deadlock:
 		return rowstore.RolledBack
+	case subqueryNotScalar:
+		return rowstore.Unmatched
 	case tableExists:
 		return rowstore.Exists
 	case tableCorrupt, tableCrashed:

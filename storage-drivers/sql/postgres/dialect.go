@@ -26,6 +26,7 @@ func dialect(settings *option.Settings, log *slog.Logger) *rowstore.Dialect {
 	}
 	d := &rowstore.Dialect{
 		Unprepared: true, // pgx caches statements, unless a pooler is in between
+		Pipeline:   &pipeline,
 		Numbered:   true,
 		Upsert:     rowstore.OnConflict,
 		Arrays:     arrayType,

@@ -57,7 +57,7 @@ func TestServerKilled(t *testing.T) {
 	subject.Killed(t, dbserver.Postgres)
 }
 
-func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
+func serverSocket(t *testing.T) string {
 	subject.Settings(t) // skips without a server
 	config, err := pgconn.ParseConfig(server.DSN)
 	if err != nil {
@@ -65,9 +65,21 @@ func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) {
 	}
 	network, socket := pgconn.NetworkAddress(config.Host, config.Port)
 	if network != "unix" {
-		t.Skip("NOT TESTED: the bytes that reads transfer, over TCP")
+		t.Skip("NOT TESTED: the traffic to the database, over TCP")
 	}
-	subject.Transfers(t, socket)
+	return socket
+}
+
+func TestReadsTransferLittleMoreThanTheyDeliver(t *testing.T) { subject.Transfers(t, serverSocket(t)) }
+
+func TestACommitTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	subject.RoundTrips(t, serverSocket(t))
+}
+
+func TestNothingIsStoredBehindAFailedFence(t *testing.T) {
+	t.Parallel()
+	subject.Fence(t)
 }
 
 func TestRemovals(t *testing.T) { subject.Removals(t, testsize.Pick(5, 8)) }

@@ -16,6 +16,7 @@ const (
 	insufficientPrivilege = "42501"
 	unknownParameter      = "42704"
 	featureMissing        = "0A000"
+	divisionByZero        = "22012"
 	diskFull              = "53100"
 	readOnlyTransaction   = "25006"
 	serializationFailure  = "40001"
@@ -44,6 +45,8 @@ func fault(err error) rowstore.Fault {
 	switch c := code(err); c {
 	case "", databaseMissing, invalidPassword, invalidAuthorization:
 		return rowstore.Unavailable
+	case divisionByZero:
+		return rowstore.Unmatched
 	case diskFull:
 		return rowstore.Full
 	case readOnlyTransaction:

@@ -56,7 +56,7 @@ func (s *Store) commit(ctx context.Context, batches []*storage.Batch) (int, erro
 	for attempt := 1; ; attempt++ {
 		g := newGroup(s)
 		n := 0
-		err := s.tables.within(ctx, s.writer.conn, func() (err error) {
+		err := s.pipelined(ctx, func() (err error) {
 			n, err = g.apply(ctx, batches)
 			if err == nil && s.tables.Committing != nil {
 				s.tables.Committing()

@@ -50,7 +50,7 @@ func (a *arrays) take() []any {
 		} else {
 			args[i] = column.numbers
 		}
-		column.numbers, column.bytes = column.numbers[:0], column.bytes[:0]
+		*column = array{} // a queued statement keeps the slices
 	}
 	return args
 }

@@ -50,7 +50,7 @@ func (b *bulk) insert(
 			row = values(i+k, row[:0])
 			args.add(row)
 		}
-		if _, err := w.exec(ctx, text, args.take()...); err != nil {
+		if err := w.exec(ctx, text, args.take()...); err != nil {
 			return err
 		}
 		i += rows

@@ -13,8 +13,10 @@ import (
 
 // Dialect holds what differs between kinds of database.
 type Dialect struct {
-	// Begin starts a transaction that is going to write. Prepare may change it.
+	// Begin starts a transaction that is going to write, with statements that "; " separates. Prepare may change it.
 	Begin string
+	// Pipeline is nil if each statement is sent by itself. Prepare may change it.
+	Pipeline *Pipeline
 	// Insert replaces the keyword INSERT, if set.
 	Insert string
 	// Embedded means that the database runs in this process, so statements need no cancellation. The timeout is checked
@@ -72,6 +74,7 @@ const (
 	Corrupt           // the database reports corruption
 	Unavailable       // unreachable, perhaps temporarily
 	Exists            // the table or view already exists
+	Unmatched         // see Pipeline.RequireRow
 )
 
 // tables generates SQL for one dialect and one store's table names.

@@ -58,7 +58,7 @@ func (g *group) writeDocuments(ctx context.Context) error {
 			continue
 		}
 		for _, text := range []string{texts.deleteDocument, texts.deleteName} {
-			if _, err := g.writer.exec(ctx, text, []byte(name)); err != nil {
+			if err := g.writer.exec(ctx, text, []byte(name)); err != nil {
 				return err
 			}
 		}

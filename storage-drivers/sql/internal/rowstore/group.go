@@ -79,8 +79,7 @@ func (g *group) drop(ctx context.Context, log *logRow) error {
 		return err
 	}
 	g.logs[log.id] = nil
-	_, err := g.writer.exec(ctx, g.store.texts.dropLog, log.no)
-	return err
+	return g.writer.exec(ctx, g.store.texts.dropLog, log.no)
 }
 
 func (g *group) append(log *logRow, records []storage.Record) error {
@@ -175,9 +174,8 @@ func (g *group) repairOne(ctx context.Context, log *logRow, r *storage.Record) e
 		return err
 	}
 	g.healed = append(g.healed, removal{log, storage.Range{First: r.Seq, Last: r.Seq}})
-	_, err = g.writer.exec(ctx, texts.repair, r.Time, notNull(r.Subject), notNull(r.Header), notNull(r.Payload),
+	return g.writer.exec(ctx, texts.repair, r.Time, notNull(r.Subject), notNull(r.Header), notNull(r.Payload),
 		int64(r.Sum), int64(r.Size()), log.no, int64(r.Seq))
-	return err
 }
 
 // flush sends the queued inserts and removals of records.

@@ -90,13 +90,17 @@ func (t *tables) within(ctx context.Context, conn *sql.Conn, do func() error) er
 		_, err = conn.ExecContext(ctx, "COMMIT")
 	}
 	if err != nil {
-		// The error that matters is the first one; a connection that cannot roll back is not used again.
-		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
-		defer cancel()
-		if t.Embedded {
-			undo = unwatched{undo}
-		}
-		_, _ = conn.ExecContext(undo, "ROLLBACK")
+		t.rollback(ctx, conn)
 	}
 	return err
+}
+
+// rollback ends a failed transaction. It reports no error: a connection that cannot roll back is not used again.
+func (t *tables) rollback(ctx context.Context, conn *sql.Conn) {
+	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+	defer cancel()
+	if t.Embedded {
+		undo = unwatched{undo}
+	}
+	_, _ = conn.ExecContext(undo, "ROLLBACK")
 }

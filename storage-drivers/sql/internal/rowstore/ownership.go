@@ -91,17 +91,26 @@ func (s *Store) begin(ctx context.Context, w *writer) (storage.Opening, error) {
 // this store left it: behind a connection pooler, a failover does not even break the connection.
 func (g *group) fence(ctx context.Context, last position) error {
 	s := g.store
-	n, err := g.writer.exec(ctx, s.texts.fence, int64(last.epoch), int64(last.number),
-		int64(s.epoch), s.holder, int64(s.applied.epoch), int64(s.applied.number))
-	if err != nil {
+	g.applied = last
+	args := []any{
+		int64(last.epoch), int64(last.number),
+		int64(s.epoch), s.holder, int64(s.applied.epoch), int64(s.applied.number),
+	}
+	if q := g.writer.queue; q != nil {
+		q.add(Statement{q.RequireRow(s.texts.fence), args})
+		return nil
+	}
+	n, err := g.writer.run(ctx, s.texts.fence, args...)
+	if err == nil && n == 0 {
+		return s.fenceError(ctx, g.writer.conn)
+	}
+	return err
+}
+
+// fenceError finds out why the fence has matched no row.
+func (s *Store) fenceError(ctx context.Context, conn *sql.Conn) error {
+	if _, err := s.ownRow(ctx, conn); err != nil {
 		return err
 	}
-	if n == 0 {
-		if _, err := s.ownRow(ctx, g.writer.conn); err != nil {
-			return err
-		}
-		return errBehind
-	}
-	g.applied = last
-	return nil
+	return errBehind
 }

@@ -97,7 +97,7 @@ func (g *group) removeRange(ctx context.Context, r removal) error {
 // deleteRange deletes the rows of a range, which have been counted.
 func (g *group) deleteRange(ctx context.Context, r removal, count, bytes uint64) error {
 	if count > 0 {
-		if _, err := g.writer.exec(ctx, g.store.texts.remove, r.log.no, int64(r.First), int64(r.Last)); err != nil {
+		if err := g.writer.exec(ctx, g.store.texts.remove, r.log.no, int64(r.First), int64(r.Last)); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (g *group) removeSingle(ctx context.Context, log *logRow, seqs []uint64) er
 	if err := g.writer.first(ctx, g.store.texts.measureListed, args, &count, &bytes); err != nil {
 		return err
 	}
-	if _, err := g.writer.exec(ctx, g.store.texts.removeListed, args...); err != nil {
+	if err := g.writer.exec(ctx, g.store.texts.removeListed, args...); err != nil {
 		return err
 	}
 	g.subtract(log, storage.Range{First: seqs[0], Last: seqs[len(seqs)-1]}, count, bytes)

@@ -141,14 +141,13 @@ func (g *group) empty(ctx context.Context, log *logRow) error {
 			return nil
 		}
 		// From the first record on: PostgreSQL would go through all that it has not vacuumed yet.
-		_, err := g.writer.exec(ctx, texts.remove, log.no, bound(log.first), bound(log.last))
-		return err
+		return g.writer.exec(ctx, texts.remove, log.no, bound(log.first), bound(log.last))
 	}
 	old := log.no
 	log.no = g.next
 	g.next++
 	for _, text := range []string{texts.dropLog, texts.dropTasks} {
-		if _, err := g.writer.exec(ctx, text, old); err != nil {
+		if err := g.writer.exec(ctx, text, old); err != nil {
 			return err
 		}
 	}
@@ -161,7 +160,7 @@ func (g *group) unhideAbove(ctx context.Context, log *logRow, seq uint64) error 
 		return nil
 	}
 	log.hidden = log.hidden.without(storage.Range{First: seq + 1, Last: storage.MaxSequence})
-	if _, err := g.writer.exec(ctx, g.store.texts.dropTasks, log.no); err != nil {
+	if err := g.writer.exec(ctx, g.store.texts.dropTasks, log.no); err != nil {
 		return err
 	}
 	return g.schedule(ctx, log.no, log.hidden)
@@ -310,10 +309,9 @@ func (g *group) step(ctx context.Context, log *logRow, t *task) error {
 func (g *group) saveTask(ctx context.Context, log *logRow, t *task) error {
 	texts := &g.store.texts
 	if encoded := t.ranges.encode(); len(encoded) > 0 {
-		_, err := g.writer.exec(ctx, texts.updateTask, encoded, t.sum(encoded), t.log, t.no)
-		return err
+		return g.writer.exec(ctx, texts.updateTask, encoded, t.sum(encoded), t.log, t.no)
 	}
-	if _, err := g.writer.exec(ctx, texts.dropTask, t.log, t.no); err != nil {
+	if err := g.writer.exec(ctx, texts.dropTask, t.log, t.no); err != nil {
 		return err
 	}
 	var no int64

@@ -12,6 +12,7 @@ type writer struct {
 	statements                                   // those that return rows
 	changes    map[string]driver.StmtExecContext // those that change them
 	args       []driver.NamedValue               // of the statement under way
+	queue      *queue                            // nil outside a pipelined transaction
 }
 
 func newWriter(conn *sql.Conn, unprepared bool) *writer {
@@ -21,10 +22,31 @@ func newWriter(conn *sql.Conn, unprepared bool) *writer {
 	}
 }
 
-// exec runs a statement that changes rows, and returns their number. It calls the database's driver directly, because
+// exec runs or queues a statement that changes rows. The contents of its arguments must last until the commit.
+func (w *writer) exec(ctx context.Context, text string, args ...any) error {
+	if w.queue != nil {
+		queued, err := w.queue.offer(ctx, Statement{text, args})
+		if queued || err != nil {
+			return err
+		}
+	}
+	_, err := w.run(ctx, text, args...)
+	return err
+}
+
+// first is statements.first, in one round trip with what is queued.
+func (w *writer) first(ctx context.Context, text string, args []any, into ...any) error {
+	if w.queue == nil {
+		return w.statements.first(ctx, text, args, into...)
+	}
+	w.queue.add(Statement{text, args})
+	return w.queue.send(ctx, into...)
+}
+
+// run runs a statement that changes rows, and returns their number. It calls the database's driver directly, because
 // database/sql converts and copies each argument, which is a quarter of the cost of an insert in SQLite. So arguments
 // must be int64, string or []byte, which every driver accepts.
-func (w *writer) exec(ctx context.Context, text string, args ...any) (int64, error) {
+func (w *writer) run(ctx context.Context, text string, args ...any) (int64, error) {
 	w.args = w.args[:0]
 	for i, arg := range args {
 		w.args = append(w.args, driver.NamedValue{Ordinal: i + 1, Value: arg})

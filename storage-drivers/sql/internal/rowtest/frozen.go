@@ -44,7 +44,8 @@ func (s Subject) Frozen(t *testing.T, connect func(*option.Settings) (*sql.DB, *
 	w.Must(t, Create(logA), w.Append(logA, 3, 10))
 	freezing.Store(true)
 	outcome := make(chan error, 1)
-	go func() { outcome <- w.Try(w.Append(logA, 1, 10)) }()
+	// A removal reads rows, so the transaction has begun before its commit is sent.
+	go func() { outcome <- w.Try(w.Append(logA, 2, 10), scattered(1, 1, 1, 1)) }()
 	<-frozen
 
 	next, opening, err := s.open(t, settings)
