@@ -2,9 +2,7 @@ package s3
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -21,19 +19,43 @@ func credentialsOf(settings *option.Settings) *credentials.Credentials {
 	sources := []source{
 		{"the AWS variables", &credentials.EnvAWS{}},
 		{"the MinIO variables", &credentials.EnvMinio{}},
-		{"the shared credentials file", sharedFile{&credentials.FileAWSCredentials{}}},
 	}
-	// The provider of roles has one endpoint for whichever source it picks.
-	assigned := cmp.Or(os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
-		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
-	switch {
-	case assigned != "":
-		sources = append(sources, source{"the web identity or the container's role", &credentials.IAM{}})
-	case !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
-		role := &credentials.IAM{Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
-		sources = append(sources, source{"the instance's role, as no other source has any", role})
+	if profileUsesEnvironment() {
+		sources = nil
+	}
+	sources = append(sources, source{"the shared credentials file", &profileProvider{region: regionOf(settings)}})
+	if kind, role := platformRole(); kind != "" {
+		sources = append(sources, role)
 	}
 	return credentials.New(&chain{sources: sources})
+}
+
+// regionOf returns the configured region, or "".
+func regionOf(settings *option.Settings) string {
+	return cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+}
+
+// Kinds of platformRole, as a profile's credential_source names them.
+const (
+	containerSource = "EcsContainer"
+	instanceSource  = "Ec2InstanceMetadata"
+)
+
+// platformRole returns the source that the library's provider of roles picks in this environment. kind is empty if
+// there is none.
+func platformRole() (kind string, role source) {
+	container := cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+	switch {
+	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
+		return "a web identity", source{"the web identity", &credentials.IAM{}}
+	case container != "":
+		return containerSource, source{"the container's role", &credentials.IAM{}}
+	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
+		return "", source{}
+	}
+	instance := &credentials.IAM{Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
+	return instanceSource, source{"the instance's role, as no other source has any", instance}
 }
 
 type source struct {
@@ -72,23 +94,3 @@ func (c *chain) Retrieve() (credentials.Value, error) { return c.RetrieveWithCre
 
 // IsExpired implements [credentials.Provider].
 func (c *chain) IsExpired() bool { return c.current == nil || c.current.IsExpired() }
-
-// sharedFile has no credentials, and no error, if the default profile does not exist.
-type sharedFile struct{ credentials.Provider }
-
-// RetrieveWithCredContext implements [credentials.Provider].
-func (f sharedFile) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	value, err := f.Provider.RetrieveWithCredContext(cc)
-	if err != nil && os.Getenv("AWS_PROFILE") == "" && meansNoProfile(err) {
-		return credentials.Value{}, nil
-	}
-	return value, err
-}
-
-// meansNoProfile recognizes a missing file, section or home directory. The last two errors have no type.
-func meansNoProfile(err error) bool {
-	_, noHome := os.UserHomeDir()
-	file, isFile := err.(*fs.PathError) // the files of a profile that exists have wrapped errors
-	return isFile && file.Op == "open" && errors.Is(err, fs.ErrNotExist) ||
-		err.Error() == `section "default" does not exist` || noHome != nil && err.Error() == noHome.Error()
-}

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -14,7 +13,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
@@ -57,7 +55,7 @@ func (b *bucket) newClient(settings *option.Settings) (*minio.Core, error) {
 	options := &minio.Options{
 		Creds: credentialsOf(settings), Secure: b.endpoint.Scheme == "https", Transport: b.transport,
 		MaxRetries: attempts,
-		Region:     cmp.Or(regionOption.Get(settings), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		Region:     regionOf(settings),
 	}
 	if pathStyleOption.Get(settings) {
 		options.BucketLookup = minio.BucketLookupPath
