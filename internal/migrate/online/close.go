@@ -1,11 +1,9 @@
 package online
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +14,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
-// This file stops and restarts streams and consumers, with requests that any server since nats-server 2.10 knows.
+// This file stops and restarts streams, with requests that any server since nats-server 2.10 knows.
 
 // closureKey is the metadata of a closed stream. Its value is a closure in JSON.
 const closureKey = "trellis.closed"
@@ -114,47 +112,4 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	}
 	return nil
-}
-
-// pausedUntil is the deadline by which a pause of this command is recognized. No user would choose it.
-func pausedUntil() time.Time { return time.Date(2200, time.March, 17, 9, 41, 23, 0, time.UTC) }
-
-// isMigrationPause reports whether a deadline of one of the stream's consumers was set by a migration.
-func (s *streamInfo) isMigrationPause(deadline time.Time) bool {
-	record := cmp.Or(s.closure, s.reopened)
-	byFirstRelease := record != nil && record.PausedUntil.IsZero()
-	return deadline.Equal(pausedUntil()) || byFirstRelease && deadline.Equal(firstReleasePause())
-}
-
-// firstReleasePause is the deadline that the first release set, and that users choose too.
-func firstReleasePause() time.Time { return time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC) }
-
-// needsPause reports whether a consumer delivers to clients. That of a mirror or source does not.
-func (i *consumerInfo) needsPause() bool {
-	return !i.config.PauseUntil.After(time.Now()) && i.config.AckPolicy != api.AckFlowControl
-}
-
-// pause pauses a consumer. One that is paused already keeps its deadline.
-func (c *client) pause(ctx context.Context, stream string, i *consumerInfo) error {
-	if !i.needsPause() {
-		return nil
-	}
-	return c.setPause(context.WithoutCancel(ctx), stream, i.Name, &api.ConsumerPauseRequest{PauseUntil: pausedUntil()})
-}
-
-// resume undoes pause and liftThreshold.
-func (c *client) resume(ctx context.Context, stream string, i *consumerInfo) error {
-	err := c.restoreThreshold(ctx, stream, i)
-	if !i.pausedByMigration {
-		return err
-	}
-	return errors.Join(err, c.setPause(ctx, stream, i.Name, nil))
-}
-
-func (c *client) setPause(ctx context.Context, stream, consumer string, request any) error {
-	err := c.call(ctx, fmt.Sprintf("CONSUMER.PAUSE.%s.%s", stream, consumer), request, nil)
-	if errors.Is(err, api.ErrConsumerNotFound) {
-		return nil
-	}
-	return err
 }

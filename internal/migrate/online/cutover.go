@@ -82,11 +82,13 @@ func (m *Migration) confirmOpen(ctx context.Context) error {
 	return err
 }
 
-// checkPaused fails if a consumer of a moved stream delivers on the old side.
+// checkPaused fails if a consumer of a moved stream delivers on the old side. It extends a pause that would end.
 func (c *streamCopy) checkPaused(ctx context.Context) error {
 	consumers, err := c.account.from.consumers(ctx, c.original)
 	for _, i := range consumers {
-		if c.account.canPause && i.needsPause() {
+		if i.Paused {
+			err = errors.Join(err, c.account.from.pause(ctx, c.name, i))
+		} else if c.account.canPause && i.needsPause() {
 			return finalf("its consumer %q delivers on both sides: pause or delete it on the old side, or run "+
 				"`trellis migrate rollback` with --to", i.Name)
 		}

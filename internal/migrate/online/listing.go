@@ -242,6 +242,7 @@ type consumerInfo struct {
 	NumAckPending  int                      `json:"num_ack_pending"`
 	NumRedelivered int                      `json:"num_redelivered"`
 	NumPending     uint64                   `json:"num_pending"`
+	Paused         bool                     `json:"paused"`
 	Cluster        *struct{ Leader string } `json:"cluster"`
 
 	config            api.ConsumerConfig

@@ -256,7 +256,7 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	}
 	for _, i := range consumers {
 		if until := i.config.PauseUntil; until.After(time.Now()) && until.Before(firstReleasePause()) {
-			p.notes = append(p.notes, fmt.Sprintf("its consumer %q is paused until %s, and then resumes on both sides",
+			p.notes = append(p.notes, fmt.Sprintf("its consumer %q is paused until %s, and resumes on the new side",
 				i.Name, until.Format(time.RFC3339)))
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -18,7 +17,7 @@ func (i *consumerInfo) migrated() *api.ConsumerInfo {
 	config := i.config
 	config.Metadata = ownMetadata(config.Metadata)
 	if i.pausedByMigration {
-		config.PauseUntil = time.Time{}
+		config.PauseUntil = originalDeadline(config.PauseUntil)
 	}
 	return &api.ConsumerInfo{
 		Name: i.Name, Created: i.Created, Config: &config,

@@ -106,7 +106,11 @@ func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUp
 			return err
 		}
 	}
-	state := migratedState(stream, from, &settings)
+	start, err := startOf(ctx, stream, from, &settings)
+	if err != nil {
+		return err
+	}
+	state := migratedState(stream, from, &settings, start)
 	state.Unsettled = append(givenUp(stream, from, &settings, &state, givenUpTo), state.Unsettled...)
 	if settings.Start == engine.StartWithLastPerSubject {
 		firstNew, err := firstSequenceSince(ctx, stream, from.Created)
@@ -161,7 +165,7 @@ func (s *Set) StoreMigratedFollower(ctx context.Context, requested *api.Consumer
 // migratedState derives an acknowledgement state from an info. That has the number of unacknowledged messages but not
 // their sequences, so every message between the ack floor and the last delivery counts as one.
 func migratedState(
-	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings,
+	stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings, start uint64,
 ) engine.ConsumerBackup {
 	last := stream.State().Last
 	delivered := engine.Position{Consumer: from.Delivered.Consumer, Stream: from.Delivered.Stream}
@@ -172,9 +176,7 @@ func migratedState(
 		return engine.ConsumerBackup{Delivered: delivered}
 	}
 	floor := engine.Position{Consumer: from.AckFloor.Consumer, Stream: min(from.AckFloor.Stream, delivered.Stream)}
-	if floor.Consumer == 0 && !settings.Selective {
-		floor.Stream = max(floor.Stream, startOf(stream, delivered, settings))
-	}
+	floor.Stream = max(floor.Stream, min(start, delivered.Stream))
 	limit := maxMigratedPending
 	if settings.MaxPending > 0 {
 		limit = min(limit, settings.MaxPending)
@@ -195,17 +197,34 @@ func migratedState(
 
 // startOf returns a sequence below the first delivery of a consumer. nats-server reports an ack floor of 0 until that
 // is acknowledged, wherever the consumer has started.
-func startOf(stream *engine.Stream, delivered engine.Position, settings *engine.ConsumerSettings) uint64 {
+func startOf(
+	ctx context.Context, stream *engine.Stream, from *api.ConsumerInfo, settings *engine.ConsumerSettings,
+) (uint64, error) {
 	switch {
+	case from.NumAckPending == 0, from.AckFloor.Consumer > 0, settings.Selective: // the info suffices
+		return 0, nil
 	case settings.Start == engine.StartAtSequence:
-		return min(max(settings.StartSeq, 1)-1, delivered.Stream)
+		return max(settings.StartSeq, 1) - 1, nil
 	case settings.Start == engine.StartWithAll, settings.Start == engine.StartWithLastPerSubject,
-		delivered.Consumer > maxMigratedPending:
-		return 0
+		from.Delivered.Consumer > maxMigratedPending:
+		return 0, nil
 	}
-	seqs := stream.LastMatching(settings.Filters, 1, delivered.Stream, int(delivered.Consumer))
-	if len(seqs) == 0 {
-		return 0
+	// Counting the deliveries back falls short if the filter has been widened, and times do in a mirror that lags.
+	// So the lower of the two results applies.
+	counted := stream.LastMatching(settings.Filters, 1, from.Delivered.Stream, int(from.Delivered.Consumer))
+	if len(counted) == 0 {
+		return 0, nil
 	}
-	return seqs[0] - 1
+	since := from.Created
+	if settings.Start == engine.StartAtTime && from.Config.Start().Before(since) {
+		since = from.Config.Start()
+	}
+	timed, err := firstSequenceSince(ctx, stream, since)
+	if err != nil {
+		return 0, err
+	}
+	if from.Config.DeliverPolicy == api.DeliverLast && counted[0] >= timed {
+		return 0, nil // it may have started with the last match of an earlier filter, which is unknown
+	}
+	return min(counted[0], timed) - 1, nil
 }
