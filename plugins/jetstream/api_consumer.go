@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -44,6 +46,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 			return err
 		}
 	}
+	if err := s.checkConsumerMetadata(&body.Config); err != nil {
+		return err
+	}
 	created, err := s.consumers.Create(r, &body, r.clientInfo)
 	r.afterResponse = created.Activate
 	if err != nil {
@@ -53,6 +58,22 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	response.ConsumerInfo = r.describeConsumer(created.Info)
 	if config := created.Info.Config; s.local != nil && !config.Push() {
 		r.interest = []subscriptionRef{{Subject: wire.PullPrefix + s.Name + "." + created.Info.Name}}
+	}
+	return nil
+}
+
+// checkConsumerMetadata checks the entries that a request adds to the metadata of a consumer.
+func (s *stream) checkConsumerMetadata(c *api.ConsumerConfig) error {
+	if len(c.Metadata) == 0 {
+		return nil
+	}
+	name := cmp.Or(c.Name, c.Durable)
+	var old map[string]string
+	if existing, err := s.consumers.Get(name); err == nil {
+		old = existing.Config().Metadata
+	}
+	if err := metakey.Consumer.Check(s.Log, name, c.Metadata, old); err != nil {
+		return api.ErrConsumerCreate.With(err)
 	}
 	return nil
 }

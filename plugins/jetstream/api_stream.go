@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -27,6 +28,9 @@ func (r *request) createStream(response *api.StreamResponse) error {
 	s, err := a.stream(c.Name)
 	switch {
 	case err == api.ErrStreamNotFound:
+		if err := a.checkMetadata(c, nil); err != nil {
+			return err
+		}
 		s, err = a.createStream(r, c)
 	case err == nil && !s.Config().Same(c):
 		err = api.ErrStreamNameExist
@@ -77,6 +81,9 @@ func (a *account) createStream(ctx context.Context, c *api.StreamConfig) (*strea
 		if errors.Is(err, engine.ErrOutOfRange) {
 			return nil, api.ErrStreamInvalidConfig.With(err)
 		}
+		if errors.Is(err, streamhost.ErrNoStore) {
+			return nil, api.ErrStreamCreate.With(describeMissingStore(settings.Store))
+		}
 		s.Log.Error("Failed to create a stream", "error", err)
 		return nil, api.ErrStreamCreate.With("error creating store for stream")
 	}
@@ -105,6 +112,9 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	}
 	s, err := r.stream()
 	if err != nil {
+		return err
+	}
+	if err := a.checkMetadata(c, s.Config().Metadata); err != nil {
 		return err
 	}
 	if err := cmp.Or(c.Succeed(s.Config()), a.checkReservation(c, false), s.checkConsumerLimits(c)); err != nil {
@@ -160,7 +170,11 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err
 	}
-	if err := s.engine.Update(ctx, settings, document); err != nil {
+	err = s.engine.Update(ctx, settings, document)
+	if errors.Is(err, streamhost.ErrNoStore) {
+		return api.ErrStreamUpdate.With(describeMissingStore(settings.Store))
+	}
+	if err != nil {
 		return err
 	}
 	s.account.replaceConfig(s, compiled)

@@ -61,7 +61,7 @@ func (c *cluster) create(
 	}
 	a = c.Meta.Lookup(account.name, config.Name)
 	if a == nil { // a stream that exists is only compared, and does not wait for the commits of others
-		if err := config.CheckFilters(); err != nil {
+		if err := cmp.Or(config.CheckFilters(), account.checkMetadata(config, nil)); err != nil {
 			return nil, false, err
 		}
 		spec := specOf(account.name, config, document.WithVersion(wire.MustMarshal(config), 1))
@@ -254,6 +254,9 @@ func (c *cluster) validateUpdate(
 	}
 	a, old, err := c.lookup(account.name, name)
 	if err != nil {
+		return nil, nil, err
+	}
+	if err := account.checkMetadata(config, old.Metadata); err != nil {
 		return nil, nil, err
 	}
 	if err := cmp.Or(config.Succeed(old), account.checkReservation(config, false)); err != nil {

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/metakey"
 )
 
 // storeKey is the key in a stream's metadata that names its store.
@@ -78,6 +80,22 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error
 	}
 	return nil
 }
+
+// checkMetadata checks the entries that a request adds to a stream's old metadata, which is nil for a new stream.
+func (a *account) checkMetadata(c *api.StreamConfig, old map[string]string) error {
+	log := a.js.Log.With("account", a.name)
+	err := metakey.Stream.Check(log, c.Name, c.Metadata, old)
+	if err == nil {
+		return nil
+	}
+	if c.Metadata[transfer.OriginKey] != "" { // the entry is not new to the original
+		log.Warn("A migrated stream has metadata without effect", "stream", c.Name, "error", err)
+		return nil
+	}
+	return api.ErrStreamInvalidConfig.With(err)
+}
+
+func describeMissingStore(name string) string { return fmt.Sprintf("there is no store %.80q", name) }
 
 // checkDurability refuses to put a stream with file storage into a volatile store. from is its present store, or the
 // default one for a new stream. If that is volatile too, the operator has chosen so and no guarantee is lowered.
