@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/urfave/cli/v3"
@@ -70,14 +71,32 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err != nil {
 				return err
 			}
+			out := cmd.Root().Writer
+			skipped := 0
+			suite.NotTested = func(check, reason string) {
+				skipped++
+				_, name, _ := strings.Cut(check, "/")
+				fmt.Fprintf(out, "NOT TESTED: %s: %s\n", name, reason)
+			}
 			return runTest(cmd, filepath.Base(artefact), func(t *testing.T) {
 				suite.Run(t, p)
 				if !t.Failed() {
-					fmt.Fprintf(cmd.Root().Writer, "%s conforms to its contract\n", artefact)
+					fmt.Fprintln(out, artefact, describeSuccess(cmd.String("run"), skipped))
 				}
 			})
 		},
 	}
+}
+
+// describeSuccess says what a run without failures has shown.
+func describeSuccess(pattern string, skipped int) string {
+	switch {
+	case pattern != "":
+		return fmt.Sprintf("fails no test that matches %q; the others were not run", pattern)
+	case skipped > 0:
+		return fmt.Sprintf("conforms to its contract as far as tested (checks not run: %d)", skipped)
+	}
+	return "conforms to its contract"
 }
 
 // isAttempt reports whether a test case is for an authenticator.

@@ -36,6 +36,8 @@ type Suite struct {
 	Class string `json:"class"`
 	// Histories is the number of random operation sequences to run on a store.
 	Histories int `json:"histories"`
+	// NotTested, unless nil, is told what could not be tested of a store.
+	NotTested func(check, reason string) `json:"-"`
 
 	file source // empty unless Read made the suite
 }
@@ -156,8 +158,21 @@ func (s *Suite) auth(t *testing.T, p *artefact.Plugin) {
 	authtest.Run(t, suite)
 }
 
+// killable is a storage driver whose runtime may be able to kill it.
+type killable interface {
+	// KillHook returns [storagetest.Suite.Kill], which may be nil.
+	KillHook() func()
+}
+
 func (s *Suite) storage(t *testing.T, p *artefact.Plugin) {
 	suite := storagetest.Suite{Driver: p.Storage, Settings: s.settings, Invalid: s.invalid(), Histories: s.Histories}
+	suite.NotTested = s.NotTested
+	if driver, ok := p.Storage.(killable); ok {
+		suite.Kill = driver.KillHook()
+	}
+	if s.NotTested != nil && s.Class == storage.SurvivesPower.String() {
+		s.NotTested(t.Name()+"/survives_a_power_loss", "a kill does not show whether writes are synced")
+	}
 	for _, class := range []storage.Class{storage.SurvivesNothing, storage.SurvivesProcess, storage.SurvivesPower} {
 		if class.String() == s.Class {
 			suite.Class = class

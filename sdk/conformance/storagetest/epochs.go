@@ -152,7 +152,7 @@ func (k *kit) readsDuringReopen() {
 func (k *kit) secondOpening() {
 	first := k.open()
 	if !first.persistent() {
-		k.Skip("the store is not persistent")
+		k.skip("the store is not persistent")
 	}
 	first.must(create(logA), add(logA, 1))
 	ctx := context.Background()
@@ -192,7 +192,7 @@ func (k *kit) secondOpening() {
 // connection. It covers a second store that has written or not, and that is still open or not.
 func (k *kit) reopensAfterTakeover() {
 	if c := k.Driver.Describe().Capabilities; c&storage.Persistent == 0 || c&storage.Exclusive != 0 {
-		k.Skip("the store is exclusive or not persistent")
+		k.skip("the store is exclusive or not persistent")
 	}
 	ctx := context.Background()
 	for _, c := range []struct{ writes, closes bool }{{false, false}, {true, false}, {true, true}} {
@@ -242,7 +242,7 @@ func (s *session) fenced() {
 func (k *kit) takenOver() {
 	first := k.open()
 	if !first.persistent() || first.exclusive() {
-		k.Skip("the store is exclusive or not persistent")
+		k.skip("the store is exclusive or not persistent")
 	}
 	first.must(create(logA))
 	submitting := make(chan int)

@@ -65,7 +65,7 @@ func (k *kit) shapes() {
 // checksums.
 func (k *kit) keepsSums() {
 	if k.Layer {
-		k.Skip("a layer computes the checksums itself")
+		k.skip("a layer computes the checksums itself")
 	}
 	s := k.open()
 	s.must(create(logA))
@@ -163,7 +163,7 @@ func (k *kit) checksIntact() {
 func (k *kit) damaged() *session {
 	s, text := k.openFresh(k.TB)
 	if k.Damage == nil {
-		k.Skip("the suite has no Damage hook")
+		k.skip("corrupting stored data needs the Damage hook of a Go test")
 	}
 	s.must(create(logA), create(logB))
 	for seq := range uint64(40) {
@@ -263,7 +263,7 @@ func (k *kit) repairs() {
 // survivesWriteFailure makes writes fail under an open store, ends the failure, and continues.
 func (k *kit) survivesWriteFailure() {
 	if k.Break == nil {
-		k.Skip("the suite has no Break hook")
+		k.skip("making writes fail needs the Break hook of a Go test")
 	}
 	s, text := k.openFresh(k.TB)
 	s.must(create(logA))

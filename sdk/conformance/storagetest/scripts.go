@@ -479,7 +479,7 @@ func copied(b batch) batch {
 func (c script) run(k *kit) {
 	s := k.open()
 	if missing := c.needs &^ s.driver.Describe().Capabilities; missing != 0 {
-		k.Skipf("needs capability %b", missing)
+		k.skip("the driver does not declare the capability")
 	}
 	last := len(c.batches) - 1
 	for i, ops := range c.batches {

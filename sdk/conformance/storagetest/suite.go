@@ -48,6 +48,10 @@ type Suite struct {
 	Damage func(t testing.TB, settings string, log storage.LogID, seq uint64)
 	// Break, unless nil, makes all writes of an open store fail, as on a full disk, until mend is called.
 	Break func(t testing.TB, settings string) (mend func())
+	// Kill, unless nil, ends the processes or instances of all open stores as kill -9 does. Reopen starts another.
+	Kill func()
+	// NotTested, unless nil, is told of each check that is skipped.
+	NotTested func(check, reason string)
 }
 
 // kit is one check of a suite while it runs.
@@ -72,7 +76,7 @@ func Run(t *testing.T, s Suite) {
 	workers := make(chan struct{}, max(s.Workers, 1))
 	for _, c := range list {
 		run := func() { t.Run(c.name, func(t *testing.T) { c.run(&kit{t, s}) }) }
-		if s.Workers <= 1 || c.name == leakCheck {
+		if s.Workers <= 1 || c.name == leakCheck || c.name == killCheck {
 			running.Wait()
 			run()
 			continue
@@ -97,7 +101,16 @@ func checks() []check {
 	}
 	return slices.Concat(list, orderChecks, readChecks, epochChecks, integrityChecks,
 		limitChecks, concurrencyChecks, shutdownChecks,
-		[]check{{"random histories", (*kit).histories}})
+		[]check{{killCheck, (*kit).survivesKill}, {"random histories", (*kit).histories}})
+}
+
+// skip ends a check that does not apply or cannot run.
+func (k *kit) skip(reason string) {
+	k.Helper()
+	if k.NotTested != nil {
+		k.NotTested(k.Name(), reason)
+	}
+	k.Skip(reason)
 }
 
 // open opens a fresh store, which is closed when the check ends.

@@ -104,6 +104,9 @@ func storageKit(t *testing.T, c cell) {
 		s.Workers = 4
 		s.Class, s.Settings, s.Damage, s.Break = storage.SurvivesProcess, c.freshStore, c.damageStore, c.breakStore
 	}
+	if driver, ok := c.Storage.(interface{ KillHook() func() }); ok {
+		s.Kill = driver.KillHook()
+	}
 	storagetest.Run(t, s)
 }
 
