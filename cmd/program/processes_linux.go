@@ -29,3 +29,12 @@ func siblings(name string) ([]int, error) {
 	slices.Sort(pids)
 	return pids, nil
 }
+
+// argumentsOf returns the arguments of a process after its name, or nil if they cannot be read.
+func argumentsOf(pid int) []string {
+	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
+	if err != nil {
+		return nil
+	}
+	return strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")[1:]
+}

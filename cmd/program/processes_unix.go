@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,4 +28,16 @@ func siblings(name string) ([]int, error) {
 	}
 	slices.Sort(pids)
 	return pids, nil
+}
+
+// argumentsOf returns the arguments of a process after its name, or nil if they cannot be read.
+func argumentsOf(pid int) []string {
+	out, err := exec.Command("ps", "-o", "args=", "-p", strconv.Itoa(pid)).Output()
+	self, _ := os.Executable() // siblings were found by its name
+	// The path of the program may contain blanks.
+	_, args, found := strings.Cut(string(out), filepath.Base(self)+" ")
+	if err != nil || !found {
+		return nil
+	}
+	return strings.Fields(args)
 }

@@ -68,6 +68,7 @@ func processes(target string) ([]int, error) {
 	}
 	name = filepath.Base(name)
 	pids, err := siblings(name)
+	pids = slices.DeleteFunc(pids, runsCommand)
 	switch {
 	case err != nil:
 		return nil, err
@@ -83,6 +84,15 @@ func processes(target string) ([]int, error) {
 		return nil, &signalError{text}
 	}
 	return pids, nil
+}
+
+// runsCommand reports whether a process of this program is no server, such as a plugin or a subscriber.
+func runsCommand(pid int) bool {
+	args := argumentsOf(pid)
+	if len(args) == 0 || args[0] == "account-server" { // which handles signals too
+		return false
+	}
+	return args[0] != "" && !strings.HasPrefix(args[0], "-")
 }
 
 var errNoProcessList = signalErrorf("unable to resolve pid, try providing one")

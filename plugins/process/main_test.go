@@ -37,8 +37,8 @@ var behaviours = map[string]func(){
 	},
 	"panics":          func() { panic("out of cheese") },
 	"is mute":         hang,
-	"babbles":         func() { fmt.Println("Hello, I am a plugin!"); hang() },
-	"floods":          func() { fmt.Print(strings.Repeat("x", 1<<20)); hang() },
+	"babbles":         func() { fmt.Println("Hello, I am a plugin!"); os.Exit(0) },
+	"floods":          func() { fmt.Print(strings.Repeat("x", 1<<20)); os.Exit(0) },
 	"is of version 0": func() { fmt.Println("1|0|unix|/nowhere|grpc|"); hang() },
 	"is of version 2": func() { fmt.Println("1|2|unix|/nowhere|grpc|"); hang() },
 	"is older":        func() { fmt.Println("1|1|unix|/nowhere|netrpc|"); hang() },
@@ -54,6 +54,10 @@ var behaviours = map[string]func(){
 			panic(err)
 		}
 		fmt.Fprintln(os.Stderr, "child", child.Process.Pid)
+		plugin.Serve(plugin.Drivers{Auth: doorkeeper{}})
+	},
+	"greets": func() {
+		fmt.Print("a banner\r\n\n1|2|3|4|5\n", strings.Repeat("x", 1<<16), "\nloading...")
 		plugin.Serve(plugin.Drivers{Auth: doorkeeper{}})
 	},
 	"talks nonsense": serveNonsense,

@@ -119,13 +119,13 @@ func (p *program) explain(ctx context.Context, process *child, err error) error 
 	process.end()
 	switch {
 	case ctx.Err() != nil:
-		return context.Cause(ctx)
+		return process.stdout.explain(context.Cause(ctx))
 	case process.stdout.failed != nil:
 		return process.stdout.failed
 	case !process.stdout.said && process.killed.Load():
-		return fmt.Errorf("no handshake within %v: %w", p.timeout, process.reason())
+		return process.stdout.explain(fmt.Errorf("no handshake within %v: %w", p.timeout, process.reason()))
 	case !process.stdout.said:
-		return fmt.Errorf("no handshake: %w", process.reason())
+		return process.stdout.explain(fmt.Errorf("no handshake: %w", process.reason()))
 	}
 	return errors.Join(err, process.reason())
 }
