@@ -80,6 +80,39 @@ func createRetainingStream(g *generator) {
 	g.call(api("consumer create", "CONSUMER.CREATE."+name+".impatient", object{"stream_name": name, "config": c}))
 }
 
+// widenFilter adds a consumer whose filter grows while its first messages are unacknowledged.
+func widenFilter(g *generator) {
+	g.call(api("stream create", "STREAM.CREATE.W", object{"name": "W", "subjects": []string{"w.>"}}))
+	if g.state.streams["W"] == nil { // the account is at a limit
+		return
+	}
+	send := func(subject string) { g.send(g.account, request{operation: "publish", subject: subject}) }
+	c := object{"durable_name": "widened", "ack_policy": "explicit", "ack_wait": decades}
+	c["deliver_policy"] = pick(g, "new", "new", "last", "all")
+	setFilter := func(operation, filter string) {
+		c["filter_subject"] = filter
+		g.call(api(operation, "CONSUMER.CREATE.W.widened", object{"stream_name": "W", "config": c}))
+	}
+	send("w.x.1")
+	setFilter("consumer create", "w.x.1")
+	if g.state.streams["W"].consumers["widened"] == nil {
+		return
+	}
+	for _, subject := range []string{pick(g, "w.x.1", "w.x.2"), "w.x.2", "w.x.1"} {
+		send(subject)
+	}
+	g.converge()
+	pending := g.state.streams["W"].consumers["widened"].NumPending
+	g.keepDeliveries(g.change(g.account, pull("W.widened", object{"batch": pending, "no_wait": true})))
+	setFilter("consumer update", "w.x.*")
+}
+
+// pauseForAWhile sets a deadline that a cutover must move to the new side, and extend on the old one.
+func pauseForAWhile(g *generator) {
+	body := object{"pause_until": "2096-02-29T12:00:00.123456789Z"}
+	g.call(api("consumer pause", "CONSUMER.PAUSE."+g.consumerPath(), body))
+}
+
 // TestMigratedTwin runs one random history on two nats-servers, and moves one of them to Trellis at a random point.
 func TestMigratedTwin(t *testing.T) {
 	t.Parallel()
@@ -98,6 +131,8 @@ func TestMigratedTwin(t *testing.T) {
 			for len(w.state.streams) == 0 {
 				createStream(w.generator)
 			}
+			w.steps([]operation{{1, widenFilter}}, 1)
+			w.steps([]operation{{1, updateConsumer}, {2, pauseForAWhile}}, 2)
 			w.move()
 			w.steps(operations, stepsAfterMove)
 			w.drainAll()
@@ -356,6 +391,10 @@ func (w *twins) requireSilence() {
 		if !isConsumer {
 			old.must(old.nc.Publish(prefix(stream)+".x.1", nil))
 			continue
+		}
+		until := field(old.api("CONSUMER.INFO."+stream+"."+consumer, ""), "config", "pause_until")
+		if until != missing && fmt.Sprint(until) < distantFuture {
+			w.fail(fmt.Errorf("%s resumes on the old side at %v", key, until))
 		}
 		natsgo.Subscribe(w.t, old.nc, "deliver."+stream+"."+consumer)
 		old.must(old.nc.PublishRequest(apiPrefix+"CONSUMER.MSG.NEXT."+stream+"."+consumer, deliveries.Subject, nil))
