@@ -37,7 +37,7 @@ func lazyPattern(pattern string) func() *regexp.Regexp {
 
 var (
 	bcryptForm = lazyPattern(`^(bcrypt\$|bcrypt_sha256\$)?(\$2[aby]\$\d\d\$[./A-Za-z0-9]{53})$`)
-	argon2Form = lazyPattern(`^\$argon2id\$v=19\$([mtp]=\d+,[mtp]=\d+,[mtp]=\d+)\$([^$]+)\$([^$]+)$`)
+	argon2Form = lazyPattern(`^\$argon2id?\$v=19\$([mtp]=\d+,[mtp]=\d+,[mtp]=\d+)\$([^$]+)\$([^$]+)$`)
 )
 
 func parseBcrypt(text string) (Hash, error) {
@@ -78,11 +78,15 @@ func parseArgon2(text string) (Hash, error) {
 	case passes == 0, lanes == 0, memory < 8*lanes, !complete(salt, digest):
 		return Hash{}, ErrUnknown
 	case memory > maxMemoryKiB, passes > maxArgon2Passes, memory*passes > maxArgon2Work, lanes > maxArgon2Lanes:
-		return Hash{}, fmt.Errorf("%w: the limits of Argon2id are m=%d, t=%d, p=%d, and %d for m times t",
+		return Hash{}, fmt.Errorf("%w: the limits of Argon2 are m=%d, t=%d, p=%d, and %d for m times t",
 			ErrTooCostly, maxMemoryKiB, maxArgon2Passes, maxArgon2Lanes, maxArgon2Work)
 	}
+	derive := argon2.IDKey
+	if strings.HasPrefix(text, "$argon2i$") {
+		derive = argon2.Key
+	}
 	return Hash{memoryKiB: int(memory), matches: func(password string) bool {
-		got := argon2.IDKey([]byte(password), salt, uint32(passes), uint32(memory), uint8(lanes), uint32(len(digest)))
+		got := derive([]byte(password), salt, uint32(passes), uint32(memory), uint8(lanes), uint32(len(digest)))
 		return subtle.ConstantTimeCompare(got, digest) == 1
 	}}, nil
 }
@@ -101,7 +105,8 @@ var pbkdf2Forms = []struct {
 }
 
 var pbkdf2Functions = map[string]func() hash.Hash{
-	"": sha1.New, "sha1": sha1.New, "sha256": sha256.New, "sha512": sha512.New,
+	"": sha1.New, "sha1": sha1.New,
+	"sha224": sha256.New224, "sha256": sha256.New, "sha384": sha512.New384, "sha512": sha512.New,
 }
 
 func parsePBKDF2(text string) (Hash, error) {
@@ -124,6 +129,61 @@ func newPBKDF2(function func() hash.Hash, iterations uint64, salt, digest []byte
 	return Hash{matches: func(password string) bool {
 		got, err := pbkdf2.Key(function, password, salt, int(iterations), len(digest))
 		return err == nil && subtle.ConstantTimeCompare(got, digest) == 1
+	}}, nil
+}
+
+var springForm = lazyPattern(`^\{(\w+)(?:@SpringSecurity_v5_8)?\}(.+)$`)
+
+// parseSpring reads a hash after the ID of its encoder in Spring Security.
+func parseSpring(text string) (Hash, error) {
+	parts := springForm().FindStringSubmatch(text)
+	if parts == nil {
+		return Hash{}, ErrUnknown
+	}
+	switch parts[1] {
+	case "bcrypt":
+		return parseBcrypt(parts[2])
+	case "argon2":
+		return parseArgon2(parts[2])
+	case "scrypt":
+		return parseScrypt(parts[2])
+	case "pbkdf2":
+		return parseSpringPBKDF2(fromHex(parts[2]))
+	}
+	return Hash{}, ErrUnknown
+}
+
+// parseSpringPBKDF2 reads a salt and a digest. The parameters are not stored, but the length of the salt tells the
+// defaults of version 5.5 from those of 5.8.
+func parseSpringPBKDF2(stored []byte) (Hash, error) {
+	const digestLength = 32
+	switch saltLength := len(stored) - digestLength; saltLength {
+	case 8:
+		return newPBKDF2(sha1.New, 185_000, stored[:saltLength], stored[saltLength:])
+	case 16:
+		return newPBKDF2(sha256.New, 310_000, stored[:saltLength], stored[saltLength:])
+	}
+	return Hash{}, ErrUnknown
+}
+
+// mosquittoForm ends with padding, which the different hashes $6$ and $7$ of crypt lack.
+var mosquittoForm = lazyPattern(`^\$(?:6|7\$(\d+))\$([^$]+)\$([^$]+==)$`)
+
+func parseMosquitto(text string) (Hash, error) {
+	parts := mosquittoForm().FindStringSubmatch(text)
+	if parts == nil {
+		return Hash{}, ErrUnknown
+	}
+	salt, digest := fromBase64(parts[2]), fromBase64(parts[3])
+	switch iterations := parts[1]; {
+	case !complete(salt, digest):
+		return Hash{}, ErrUnknown
+	case iterations != "":
+		return newPBKDF2(sha512.New, count(iterations), salt, digest)
+	}
+	return Hash{matches: func(password string) bool {
+		got := sha512.Sum512(append([]byte(password), salt...))
+		return subtle.ConstantTimeCompare(got[:], digest) == 1
 	}}, nil
 }
 

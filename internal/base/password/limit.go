@@ -7,15 +7,10 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-const (
-	maxMemoryKiB  = 256 << 10
-	memoryUnitKiB = 1 << 10
-)
-
 // These are channels, and not a semaphore with waiters, so that servers in different synctest bubbles can share them.
 var (
 	processors  = make(chan struct{}, runtime.GOMAXPROCS(0))
-	memoryUnits = make(chan struct{}, maxMemoryKiB/memoryUnitKiB)
+	memoryUnits = make(chan struct{}, totalUnits)
 	// reserving is held while units are collected, so that two callers cannot wait for each other's.
 	reserving = make(chan struct{}, 1)
 )
@@ -26,7 +21,7 @@ func reserve(ctx context.Context, memoryKiB int) (release func(), err error) {
 		return nil, err
 	}
 	defer give(reserving, 1)
-	units := (memoryKiB + memoryUnitKiB - 1) / memoryUnitKiB
+	units := unitsOf(memoryKiB)
 	if err := take(ctx, memoryUnits, units); err != nil {
 		return nil, err
 	}
@@ -35,6 +30,7 @@ func reserve(ctx context.Context, memoryKiB int) (release func(), err error) {
 		return nil, err
 	}
 	return func() {
+		collect(memoryKiB)
 		give(processors, 1)
 		give(memoryUnits, units)
 	}, nil

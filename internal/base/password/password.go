@@ -9,7 +9,7 @@ import (
 
 // The errors of Parse. They never contain a part of the hash, which may be a password in plain text.
 var (
-	ErrUnknown   = errors.New("the password hash is not in a known form of bcrypt, Argon2id or PBKDF2")
+	ErrUnknown   = errors.New("the password hash is not in a known form of bcrypt, Argon2, scrypt or PBKDF2")
 	ErrTooCostly = errors.New("the password hash is too costly")
 )
 
@@ -42,9 +42,22 @@ func VerifyContext(ctx context.Context, hash, password string) (bool, error) {
 
 // Parse reads the text form of a hash.
 func Parse(text string) (Hash, error) {
-	switch {
-	case len(text) > maxHashLength:
+	if len(text) > maxHashLength {
 		return Hash{}, ErrUnknown
+	}
+	hash, err := parseForm(text)
+	if err != nil {
+		return Hash{}, err
+	}
+	return hash, checkMemory(hash.memoryKiB)
+}
+
+func parseForm(text string) (Hash, error) {
+	switch {
+	case strings.HasPrefix(text, "{"):
+		return parseSpring(text)
+	case strings.HasPrefix(text, "$6$"), strings.HasPrefix(text, "$7$"):
+		return parseMosquitto(text)
 	case strings.HasPrefix(text, "$2"), strings.HasPrefix(text, "bcrypt"):
 		return parseBcrypt(text)
 	case strings.HasPrefix(text, "$argon2"), strings.HasPrefix(text, "argon2$"):
@@ -52,7 +65,7 @@ func Parse(text string) (Hash, error) {
 	case strings.HasPrefix(text, "$pbkdf2"), strings.HasPrefix(text, "pbkdf2"):
 		return parsePBKDF2(text)
 	}
-	return Hash{}, ErrUnknown
+	return parseScrypt(text)
 }
 
 // Verify reports whether h was made of password. It fails only if it cannot wait longer for other verifications.

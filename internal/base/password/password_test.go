@@ -3,6 +3,8 @@ package password
 import (
 	"context"
 	"errors"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/test/kit/proptest"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 const (
@@ -37,6 +40,29 @@ var hashes = map[string]string{
 	"passlib SHA512": "$pbkdf2-sha512$10$................" +
 		"$ypNSiRJRLUmcasEJ0rMXsd2.FwqrjTq4qSIMa5G3OuivkT.w6bYG1c2wZNewPGruxVFWtLwXd4T95F6jZ7kZ/w",
 	"Werkzeug": "pbkdf2:sha256:10$1oFJe6XQH8eUXDa1$86b9879f0775e651e4c3fe8c510f6045433f82fd722fe1891a9f5b0df43e1b6a",
+
+	"Spring bcrypt": "{bcrypt}$2a$04$0EIyT5cMD0DkZdxcBD2A2uob6uLeapVSh.jkKy8.YHmJTmNQf0NTy",
+	"Spring scrypt": "{scrypt}$40802$x20DtHllKV1EVa74mwjU20KzI6fdGx3folPZzQq2k6zuwWQzT1ZokM9AegQUryOjHDSPTP" +
+		"5nDgOfWKFC1JyLAg==$n03dchHiqLIAkxEr+r/HCw2OgWOLfUxoyzPYOOC+gis=",
+	"Spring scrypt 5.8": "{scrypt@SpringSecurity_v5_8}$a0801$BwL10svq86HvK8B/WciWIA==$3tiRBAbRyOqwIwBT3KS1Zxnm6" +
+		"UNMTmsupWHsD4sKAxA=",
+	"Spring argon2": "{argon2}$argon2id$v=19$m=4096,t=3,p=1$ENQljvjAd/1eqMO4BxCLEw$UUz9NmQ2dcqO3x5xvg+2h8By" +
+		"0h3LDZvPYZXNBvnRM10",
+	"Spring argon2 5.8": "{argon2@SpringSecurity_v5_8}$argon2id$v=19$m=64,t=2,p=1$5GcVxaknoUW+50i2yXlTPA$6pKCJS" +
+		"MjJJ8im6Xl2f1UcuyTzfa1C1EalXDKDIgSZjI",
+	"Werkzeug SHA384": "pbkdf2:sha384:10$bkJSP43oNbgC6QKk$79268695cbec58da0fae10e077ccdaf82dd4856a16ebad4adda" +
+		"782db9fa7f80ea7a9d18d1b66113e8173fe6364a83805",
+	"Django scrypt": "scrypt$16$BGosBuBCLibkb4OEVuRKdq$8$5$lCle3VoxgI49LVAPYjEN4MB5Nge1V/moVooIFwJ6zBOh49CK" +
+		"i1KK6bfvtfWTiJDaLtBWrjm3825WYh3i0jySqA==",
+	"PHP bcrypt": "$2y$04$Eji2eGvehik14HSA/k99a.rAFceChwXa5B7.M2yBtGitTs3CvM4/u",
+	"PHP argon2i": "$argon2i$v=19$m=64,t=4,p=1$UmFNUFJLUElKeW82YmJrZw$pjjTqL3HeYGHUSXe59V6z7sRx3S0ZIAExDZ" +
+		"kOdbAGk0",
+	"PHP argon2id": "$argon2id$v=19$m=64,t=4,p=1$a1lqMW1JM0ZnaFk5Y09TQg$aFZIqxVSQ3VyQkbcwIM1tfdtOuPSoOZzBm" +
+		"QISC6Yeuc",
+	"Mosquitto sha512": "$6$/5pSP7e3N2tuwu3M$rjf99Z/YvgPxByHOA9qTz93nsdyfnq0kA1umKlf3VpUXhijdqeUD1WieLq+cvEuIU" +
+		"24v7zCfnM1ZQGpRE0G57w==",
+	"Mosquitto sha512-pbkdf2": "$7$101$9ZkyNNqO2RRB/wmw$6v2DpEQfzw78SaAA95p98P30cvHeAR5ADILehs35VdGRYdcUfF7HDnaWdqCq9" +
+		"dBnjdPQ2R9kdNW4XzNjEyGlPA==",
 }
 
 func TestHashesOfOtherLibrariesMatchOnlyTheirPassword(t *testing.T) {
@@ -47,6 +73,42 @@ func TestHashesOfOtherLibrariesMatchOnlyTheirPassword(t *testing.T) {
 				t.Errorf("%s with %q: %v, %v", name, given, matches, err)
 			}
 		}
+	}
+}
+
+func TestHashesWithTheDefaultCostMatch(t *testing.T) {
+	t.Parallel()
+	for name, hash := range map[string]string{
+		"Spring pbkdf2": "{pbkdf2}86823cdebbc6da70fe0c7a6b6419b5ffd7c7db332b93d9b6a6488bfd2c95234be53ab59585e0b" +
+			"919",
+		"Spring pbkdf2 5.8": "{pbkdf2@SpringSecurity_v5_8}04c4c39d8cb93ff1ef064b749a6f95bc814fefb5e9d2f809aff7d5c41" +
+			"c48e6c312b2e7fc3b7ac71448f525158772e629",
+		"Werkzeug default": "scrypt:32768:8:1$tQKHfCjw4qrtNKHF$53635ee1bc750a5969edbe2a38748ca0ed024b73538df91cc9c" +
+			"339c5719a28af99046a5c514657895a27fa17babdc3e122c89247395106ec09ffcfcbce14fe0e",
+	} {
+		if matches, err := Verify(hash, secret); err != nil || !matches {
+			t.Errorf("%s: %v, %v", name, matches, err)
+		}
+	}
+}
+
+// It is not parallel, because it sets the memory limit of the process.
+func TestHashesStayWithinTheMemoryLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(256 << 20))
+	const djangoKiB = 100 << 10
+	if concurrent := totalUnits / unitsOf(djangoKiB); concurrent != 1 {
+		t.Errorf("%d of Django's hashes run at once", concurrent)
+	}
+	if _, err := Parse("$argon2id$v=19$m=262144,t=1,p=1" + salt + digest); !errors.Is(err, ErrTooCostly) {
+		t.Errorf("a hash as large as the limit: %v", err)
+	}
+	if _, err := Verify("$argon2id$v=19$m=16384,t=1,p=1"+salt+digest, secret); err != nil {
+		t.Fatal(err)
+	}
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	if testsize.MeasuresMemory() && stats.HeapAlloc >= 16<<20 {
+		t.Errorf("the heap still has %d bytes", stats.HeapAlloc)
 	}
 }
 
@@ -61,8 +123,15 @@ func TestUnknownAndCostlyHashesAreErrors(t *testing.T) {
 		"pbkdf2_sha256$1$salt$": ErrUnknown,
 
 		"pbkdf2_sha256$0$salt" + digest:                            ErrUnknown,
+		"{noop}" + secret:                                          ErrUnknown,
+		"{pbkdf2}00":                                               ErrUnknown,
+		"scrypt$15$salt$8$1" + digest:                              ErrUnknown,
+		"scrypt$16$salt$0$1" + digest:                              ErrUnknown,
+		"scrypt$524288$salt$8$1" + digest:                          ErrTooCostly,
+		"scrypt$65536$salt$8$17" + digest:                          ErrTooCostly,
+		"{scrypt}$ff0801" + salt + digest:                          ErrTooCostly,
 		"pbkdf2_md5$1$salt" + digest:                               ErrUnknown,
-		"$argon2i$v=19$m=32,t=1,p=4" + salt + digest:               ErrUnknown,
+		"$argon2d$v=19$m=32,t=1,p=4" + salt + digest:               ErrUnknown,
 		"$argon2id$v=19$m=32,m=32,p=4" + salt + digest:             ErrUnknown,
 		"$argon2id$v=19$m=32,t=1,p=0" + salt + digest:              ErrUnknown,
 		strings.Replace(hashes["bcrypt"], "$04$", "$16$", 1):       ErrTooCostly,
@@ -112,7 +181,10 @@ func checkParse(t rapid.TB, text string) {
 func TestNoTruncatedHashMatchesAnotherPassword(t *testing.T) {
 	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {
-		name := rapid.SampledFrom([]string{"argon2-cffi", "bcrypt", "Django", "passlib SHA512", "Werkzeug"})
+		name := rapid.SampledFrom([]string{
+			"argon2-cffi", "bcrypt", "Django", "passlib SHA512", "Werkzeug", "Django scrypt", "Spring scrypt",
+			"Mosquitto sha512", "Mosquitto sha512-pbkdf2",
+		})
 		hash := hashes[name.Draw(t, "name")]
 		hash = hash[:rapid.IntRange(0, len(hash)).Draw(t, "length")]
 		checkParse(t, hash)
