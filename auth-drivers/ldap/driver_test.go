@@ -266,3 +266,16 @@ func FuzzLoginName(f *testing.F) {
 	f.Add(`*)(uid=a,ou=b\ `)
 	f.Fuzz(func(t *testing.T, name string) { checkEscaping(t, name) })
 }
+
+func TestAPasswordThatMustBeChangedIsRejected(t *testing.T) {
+	t.Parallel()
+	d := sso.StartDirectory(t)
+	d.ResetPassword("alice")
+	for _, lookup := range []string{direct, direct + "," + service, userSearch + "," + service} {
+		a, _ := authtest.Open(t, Driver{}, settings(member("url", d.URL), patient, lookup, everyUser))
+		verdict, err := a.Authenticate(t.Context(), new(login("alice", "alice-password")))
+		if verdict.Outcome != auth.Reject || !strings.Contains(verdict.Detail, "only for changing it") {
+			t.Errorf("%s: %+v, %v", lookup, verdict, err)
+		}
+	}
+}

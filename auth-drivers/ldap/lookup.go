@@ -1,6 +1,7 @@
 package ldap
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,10 +73,13 @@ func (l *lookup) run(conn *ldap.Conn, login, password string) (result, error) {
 
 func (l *lookup) bindDirectly(conn *ldap.Conn, login, password string) (result, error) {
 	dn := userDN(l.userDN, login)
-	if err := conn.Bind(dn, password); ldap.IsErrorAnyOf(err, refusedBind...) {
+	switch err := bindUser(conn, dn, password); {
+	case errors.Is(err, errMustChange):
+		return refusal(auth.Reject, "%q: %v", dn, err), nil
+	case ldap.IsErrorAnyOf(err, refusedBind...):
 		// An unknown user looks like a wrong password, and a later authenticator may know the name.
 		return refusal(auth.NotMine, "%v", requestError("bind", err)), nil
-	} else if err != nil {
+	case err != nil:
 		return result{}, requestError("bind", err)
 	}
 	entry, err := l.readEntry(conn, dn)
@@ -150,9 +154,12 @@ func (l *lookup) searchAndBind(conn *ldap.Conn, login, password string) (result,
 		return refusal(auth.NotMine, "user_search found no entry"), nil
 	}
 	entry := found.Entries[0]
-	if err := conn.Bind(entry.DN, password); ldap.IsErrorAnyOf(err, refusedBind...) {
+	switch err := bindUser(conn, entry.DN, password); {
+	case errors.Is(err, errMustChange):
+		return refusal(auth.Reject, "%q: %v", entry.DN, err), nil
+	case ldap.IsErrorAnyOf(err, refusedBind...):
 		return refusal(auth.Reject, "%v", requestError(fmt.Sprintf("bind as %q", entry.DN), err)), nil
-	} else if err != nil {
+	case err != nil:
 		return result{}, requestError("bind", err)
 	}
 	own, err := l.readEntry(conn, entry.DN)
@@ -160,6 +167,31 @@ func (l *lookup) searchAndBind(conn *ldap.Conn, login, password string) (result,
 		return result{}, err
 	}
 	return result{entry: complete(entry, own)}, l.bindService(conn)
+}
+
+var errMustChange = errors.New("the directory accepts the password only for changing it")
+
+// bindUser binds as a user. The bind with a password that has been reset succeeds, and only a control tells.
+func bindUser(conn *ldap.Conn, dn, password string) error {
+	controls := []ldap.Control{ldap.NewControlBeheraPasswordPolicy()}
+	bound, err := conn.SimpleBind(ldap.NewSimpleBindRequest(dn, password, controls))
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(bound.Controls, demandsChange) {
+		return errMustChange
+	}
+	return nil
+}
+
+func demandsChange(control ldap.Control) bool {
+	switch c := control.(type) {
+	case *ldap.ControlBeheraPasswordPolicy:
+		return c.Error == ldap.BeheraChangeAfterReset || c.Error == ldap.BeheraPasswordExpired
+	case *ldap.ControlVChuPasswordMustChange:
+		return c.MustChange
+	}
+	return false
 }
 
 // bindService binds as the service account, if there is one.

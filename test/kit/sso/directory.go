@@ -38,6 +38,7 @@ include /etc/ldap/schema/inetorgperson.schema
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload memberof
+moduleload ppolicy
 allow bind_anon_dn
 TLSCertificateFile %q
 TLSCertificateKeyFile %q
@@ -48,6 +49,7 @@ suffix "dc=example,dc=com"
 rootdn %q
 rootpw %q
 overlay memberof
+overlay ppolicy
 access to attrs=userPassword by anonymous auth
 %s
 access to dn.subtree="ou=groups,dc=example,dc=com" by dn.exact=%q read
@@ -150,6 +152,19 @@ func (d *Directory) RemoveMember(group, user string) {
 	change := ldap.NewModifyRequest("cn="+group+",ou=groups,dc=example,dc=com", nil)
 	change.Delete("member", []string{"uid=" + user + ",ou=people,dc=example,dc=com"})
 	check(d.tb, d.Admin().Modify(change))
+}
+
+// ResetPassword marks the password of a user of ou=people as one that must be changed.
+func (d *Directory) ResetPassword(user string) {
+	d.tb.Helper()
+	conn := d.Admin()
+	policy := "cn=policy-" + user + ",dc=example,dc=com"
+	const attributes = "\nobjectClass: device\nobjectClass: pwdPolicy\npwdAttribute: userPassword\npwdMustChange: TRUE"
+	check(d.tb, conn.Add(addRequest("dn: "+policy+attributes)))
+	change := ldap.NewModifyRequest("uid="+user+",ou=people,dc=example,dc=com", nil)
+	change.Replace("pwdPolicySubentry", []string{policy})
+	change.Replace("pwdReset", []string{"TRUE"})
+	check(d.tb, conn.Modify(change))
 }
 
 func (d *Directory) bindAsRoot() (*ldap.Conn, error) {
