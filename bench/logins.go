@@ -22,7 +22,9 @@ const loginClients = 16
 const loginScript = `export default function (attempt, ctx) {
   const entry = ctx.kv("STREAMS/keys").get(ctx.sha256(attempt.token))?.json();
   if (!entry) return;
-  return { user: entry.user, account: "BENCH", publish: ["users." + entry.user + ".>"], subscribe: ["_INBOX.>"] };
+  const name = ctx.subjectToken(entry.user);
+  return { user: entry.user, account: "BENCH",
+    publish: ["users." + name + ".>"], subscribe: ["_INBOX." + name + ".>"] };
 }`
 
 // A userSource says where the users of a login scenario are.
@@ -49,7 +51,7 @@ type userRecord struct {
 }
 
 func recordOf(user string) userRecord {
-	return userRecord{user, "BENCH", []string{"users." + user + ".>"}, []string{"_INBOX.>"}}
+	return userRecord{user, "BENCH", []string{"users." + user + ".>"}, []string{"_INBOX." + user + ".>"}}
 }
 
 // A loginBackend holds the users for one measurement. Trellis looks them up itself, and nats-server through a callout.

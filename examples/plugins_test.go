@@ -66,7 +66,7 @@ func TestWebhook(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 			return
 		}
-		fmt.Fprint(w, `{"account": "SHOP"}`)
+		fmt.Fprint(w, `{"result": "allow", "account": "SHOP"}`)
 	}))
 	defer service.Close()
 	s := server.Start(t, server.Options{

@@ -2,9 +2,11 @@ package wasm
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -47,7 +49,7 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 		return auth.Verdict{}, err
 	}
 	s := a.plugin.script
-	q := frame.Question{Call: frame.Authenticate, Now: a.hostState.host.Now(), Attempt: attempt}
+	q := frame.Question{Call: frame.Authenticate, Now: a.hostState.host.Now(), Attempt: forInterpreter(attempt)}
 	var r frame.Reply
 	i.linear.refused = false
 	err = i.call(ctx, &q, &r, a.plugin.limits.fuel)
@@ -71,6 +73,28 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 	return auth.Verdict{Outcome: auth.Reject, Detail: "script error: " + text}, nil
 }
 
+// loginDetails are the members of a script's attempt that most logins lack.
+type loginDetails struct {
+	Recheck     bool             `json:"recheck"`
+	Certificate *certnames.Names `json:"certificate,omitempty"`
+}
+
+// forInterpreter returns an attempt as the interpreter reads it. That cannot parse certificates and has no use for a
+// nonce, so the field Nonce carries any loginDetails as JSON.
+func forInterpreter(attempt *auth.Attempt) *auth.Attempt {
+	details := loginDetails{Recheck: attempt.Recheck}
+	if attempt.TLS != nil {
+		details.Certificate = certnames.Of(attempt.TLS.PeerCertificates)
+	}
+	given := *attempt
+	given.TLS = nil
+	given.Nonce = nil
+	if details != (loginDetails{}) {
+		given.Nonce, _ = json.Marshal(details) // these types cannot fail
+	}
+	return &given
+}
+
 // announceDelay lets a login finish before its announcements take effect. Otherwise one that announces its own user
 // would be repeated without end.
 const announceDelay = 100 * time.Millisecond
@@ -79,7 +103,7 @@ const announceDelay = 100 * time.Millisecond
 func (a *scriptAuthenticator) announce(i *instance, attempt *auth.Attempt) {
 	changes := i.announced
 	i.announced = nil
-	if len(changes) == 0 || attempt.Before != nil {
+	if len(changes) == 0 || attempt.Recheck || attempt.Before != nil {
 		return
 	}
 	h := a.hostState.host

@@ -36,9 +36,11 @@ var (
 				n.Errorf("max_response must be between 1 and %d bytes", largestMaxResponse)
 			}
 		})
+	requireResultOption = option.Switch("require_result").
+				Doc("Count every response as an outage unless it has status 200 and a result.")
 
 	table = option.NewTable(urlOption, secretOption, transport.CAFile, certOption, keyOption, transport.AllowPlaintext,
-		maxResponseOption).Check(checkSettings)
+		maxResponseOption, requireResultOption).Check(checkSettings)
 )
 
 // checkSettings does not quote the URL, which may contain a secret.

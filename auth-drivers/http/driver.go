@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"fmt"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"time"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
+	"github.com/trellismq/trellis/internal/base/certnames"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -30,7 +31,7 @@ type Driver struct{}
 
 // Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
-	posted := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote}
+	posted := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsTLS}
 	return auth.Description{
 		Name:         "http",
 		Summary:      "users and tokens that a web service knows",
@@ -42,7 +43,7 @@ func (Driver) Describe() auth.Description {
 }
 
 // Open reads the TLS files. It does not contact the service.
-func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) (auth.Authenticator, error) {
+func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	config, err := tlsConfig(settings)
 	if err != nil {
 		return nil, err
@@ -50,6 +51,7 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 	network := hostnet.From(ctx)
 	return &authenticator{
 		url: urlOption.Get(settings), secret: secretOption.Get(settings), maxResponse: maxResponseOption.Get(settings),
+		requireResult: requireResultOption.Get(settings), host: h,
 		client: &http.Client{
 			Transport: &http.Transport{
 				DialContext: func(ctx context.Context, protocol, address string) (net.Conn, error) {
@@ -71,47 +73,99 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
-	url, secret string
-	maxResponse int64
-	client      *http.Client
+	url, secret   string
+	maxResponse   int64
+	requireResult bool
+	host          host.Host
+	client        *http.Client
 }
 
-// Authenticate posts an attempt that has a user or a token.
+// Authenticate posts an attempt that has credentials.
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	isText := backend.IsText(attempt.User) && backend.IsText(attempt.Password) && backend.IsText(attempt.Token)
-	if attempt.User == "" && attempt.Token == "" || attempt.Default || !isText {
+	if !a.hasCredentials(attempt) || attempt.Default || !isText {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
-	verdict, err := a.ask(ctx, attempt)
+	verdict, err := a.judge(ctx, attempt)
 	if err != nil {
 		return auth.Verdict{}, backend.Redact(err, attempt, a.secret)
+	}
+	if verdict.Detail != "" {
+		verdict.Detail = backend.RedactText(verdict.Detail, attempt, a.secret)
 	}
 	return verdict, nil
 }
 
-func (a *authenticator) ask(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+// hasCredentials counts a certificate only with require_result. Other services may rely on a user or a token, and
+// would reject the users of a later tlsmap entry.
+func (a *authenticator) hasCredentials(attempt *auth.Attempt) bool {
+	return attempt.User != "" || attempt.Token != "" || a.requireResult && backend.Certificate(attempt) != nil
+}
+
+func (a *authenticator) judge(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	d, err := a.ask(ctx, attempt)
+	if err != nil || d.outcome != auth.Accept {
+		return auth.Verdict{Outcome: d.outcome, Detail: d.detail}, err
+	}
+	var name string
+	if d.record.User == "" {
+		name, err = a.verifiedName(ctx, attempt)
+		if err != nil {
+			return auth.Verdict{}, err
+		}
+	}
+	verdict, err := d.record.Accept(attempt, name)
+	if err != nil {
+		return auth.Verdict{Outcome: auth.Reject, Detail: "invalid response: " + err.Error()}, nil
+	}
+	return verdict, nil
+}
+
+// verifiedName returns the name of a client that the service has accepted without naming it, or "" if the service may
+// have ignored that name. A token or a certificate is valid under any name, so the password must suffice without them.
+func (a *authenticator) verifiedName(ctx context.Context, attempt *auth.Attempt) (string, error) {
+	unnamed := *attempt
+	unnamed.User = ""
+	switch {
+	case !a.hasCredentials(&unnamed), attempt.Before != nil && attempt.Before.User == attempt.User:
+		return attempt.User, nil
+	case attempt.User == "", attempt.Password == "":
+		return "", nil
+	}
+	byPassword := attempt.Only(auth.ReadsUser, auth.ReadsPassword, auth.ReadsRemote)
+	byPassword.Recheck = true
+	d, err := a.ask(ctx, byPassword)
+	switch {
+	case err != nil && !isMissingMember(err):
+		return "", err
+	case d.outcome == auth.Accept && (d.record.User == "" || d.record.User == attempt.User):
+		return attempt.User, nil
+	}
+	return "", nil
+}
+
+// isMissingMember reports whether err has a status with which web frameworks answer a request that lacks a member.
+func isMissingMember(err error) bool {
+	failure, _ := errors.AsType[statusError](err)
+	switch failure.status {
+	case http.StatusBadRequest, http.StatusUnprocessableEntity, http.StatusInternalServerError:
+		return true
+	}
+	return false
+}
+
+func (a *authenticator) ask(ctx context.Context, attempt *auth.Attempt) (decision, error) {
 	response, err := a.post(ctx, attempt)
 	if err != nil {
-		return auth.Verdict{}, redact.Error(err)
+		return decision{}, redact.Error(err)
 	}
 	defer response.Body.Close()
-	status := response.StatusCode
-	if status != http.StatusOK {
-		// A body that has been read leaves the connection reusable. The status counts without it.
-		_, _ = io.CopyN(io.Discard, response.Body, a.maxResponse)
+	if response.StatusCode == http.StatusOK {
+		return a.readBody(response.Body)
 	}
-	switch {
-	case status == http.StatusOK:
-		return a.accept(response.Body, attempt)
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
-		detail := fmt.Sprintf("the service answers with status %d", status)
-		return auth.Verdict{Outcome: auth.Reject, Detail: detail}, nil
-	case status == http.StatusNotFound:
-		return auth.Verdict{Outcome: auth.NotMine}, nil
-	case status/100 == 3:
-		return auth.Verdict{}, fmt.Errorf("the service answers with status %d, and no redirect is followed", status)
-	}
-	return auth.Verdict{}, fmt.Errorf("the service answers with status %d, not 200, 401, 403 or 404", status)
+	// A body that has been read leaves the connection reusable. The status counts without it.
+	_, _ = io.CopyN(io.Discard, response.Body, a.maxResponse)
+	return a.readStatus(response)
 }
 
 // credentials is the body of a request.
@@ -121,10 +175,16 @@ type credentials struct {
 	Token    string `json:"token,omitempty"`
 	Client   string `json:"client,omitempty"`
 	Address  string `json:"address,omitempty"`
+
+	ClientID    string           `json:"client_id,omitempty"`
+	Certificate *certnames.Names `json:"certificate,omitempty"`
 }
 
 func (a *authenticator) post(ctx context.Context, attempt *auth.Attempt) (*http.Response, error) {
-	posted := credentials{User: attempt.User, Password: attempt.Password, Token: attempt.Token, Client: attempt.Name}
+	posted := credentials{
+		User: attempt.User, Password: attempt.Password, Token: attempt.Token, Client: attempt.Name,
+		ClientID: backend.ClientID(attempt), Certificate: backend.Certificate(attempt),
+	}
 	if attempt.Remote.IsValid() {
 		posted.Address = attempt.Remote.Addr().Unmap().String()
 	}
@@ -141,27 +201,10 @@ func (a *authenticator) post(ctx context.Context, attempt *auth.Attempt) (*http.
 	if a.secret != "" {
 		request.Header.Set("Authorization", "Bearer "+a.secret)
 	}
+	if attempt.Recheck {
+		request.Header.Set("Trellis-Recheck", "true")
+	}
 	return a.client.Do(request)
-}
-
-// accept returns the verdict for a response with status 200.
-func (a *authenticator) accept(body io.Reader, attempt *auth.Attempt) (auth.Verdict, error) {
-	text, err := io.ReadAll(io.LimitReader(body, a.maxResponse+1))
-	if err != nil {
-		return auth.Verdict{}, fmt.Errorf("reading the response: %w", err)
-	}
-	if int64(len(text)) > a.maxResponse {
-		return auth.Verdict{}, fmt.Errorf("the response exceeds max_response of %d bytes", a.maxResponse)
-	}
-	var verdict auth.Verdict
-	record, err := parseResponse(text)
-	if err == nil {
-		verdict, err = record.Accept(attempt)
-	}
-	if err != nil {
-		return auth.Verdict{}, fmt.Errorf("invalid response: %w", err)
-	}
-	return verdict, nil
 }
 
 // Close closes the connections to the service.

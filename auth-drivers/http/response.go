@@ -5,41 +5,136 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
+	"strconv"
 	"time"
-	"unicode/utf8"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// latestExpiry is the end of the year 9999. A time in milliseconds is above it.
-const latestExpiry = 253402300799
+// decision is the service's own answer. What a proxy could have sent in its place is an error instead.
+type decision struct {
+	outcome auth.Outcome
+	record  *backend.Record // with Accept
+	detail  string          // with Reject
+}
 
-// parseResponse reads the body of a response with status 200. It goes member by member, because encoding/json ignores
-// the case of names and lets the last of two members win.
-func parseResponse(text []byte) (*backend.Record, error) {
-	text = bytes.TrimPrefix(text, []byte("\ufeff"))
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	if first, _ := decoder.Token(); first != json.Delim('{') || !utf8.Valid(text) || !json.Valid(text) {
-		return nil, errors.New("it is not a JSON object in UTF-8")
+var (
+	knownMembers = []string{"result", "user", "account", "publish", "subscribe", "allow_responses", "expires"}
+	results      = map[string]auth.Outcome{"allow": auth.Accept, "deny": auth.Reject, "ignore": auth.NotMine}
+)
+
+// statusError is a status that decides nothing.
+type statusError struct {
+	status int
+	remark string
+}
+
+func (e statusError) Error() string {
+	return fmt.Sprintf("the service answers with status %d, %s", e.status, e.remark)
+}
+
+// readStatus interprets a response whose status is not 200.
+func (a *authenticator) readStatus(response *http.Response) (decision, error) {
+	status, retryAfter := response.StatusCode, response.Header.Get("Retry-After")
+	switch {
+	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable && retryAfter != "":
+		err := statusError{status, "and asks for fewer requests"}
+		return decision{}, outage.Throttled(err, pauseOf(response.Header, a.host.Now()))
+	case status/100 == 3:
+		return decision{}, statusError{status, "and no redirect is followed"}
+	case a.requireResult:
+		return decision{}, statusError{status, "but require_result needs 200"}
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return decision{outcome: auth.Reject, detail: fmt.Sprintf("the service answers with status %d", status)}, nil
+	case status == http.StatusNotFound:
+		return decision{outcome: auth.NotMine}, nil
+	}
+	return decision{}, statusError{status, "not 200, 401, 403 or 404"}
+}
+
+// pauseOf reads Retry-After, and returns 0 if it cannot. A date counts from the response's own, as clocks may differ.
+func pauseOf(header http.Header, now time.Time) time.Duration {
+	text := header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	until, err := http.ParseTime(text)
+	if err != nil {
+		return 0
+	}
+	if sent, err := http.ParseTime(header.Get("Date")); err == nil {
+		now = sent
+	}
+	return max(0, until.Sub(now))
+}
+
+// readBody interprets the body of a response with status 200.
+func (a *authenticator) readBody(body io.Reader) (decision, error) {
+	text, err := io.ReadAll(io.LimitReader(body, a.maxResponse+1))
+	if err != nil {
+		return decision{}, fmt.Errorf("reading the response: %w", err)
+	}
+	members, err := backend.Members(bytes.TrimPrefix(text, []byte("\ufeff")))
+	if int64(len(text)) > a.maxResponse {
+		return malformed(members, fmt.Errorf("it exceeds max_response of %d bytes", a.maxResponse))
+	}
+	if err != nil {
+		return decision{}, fmt.Errorf("invalid response: %w", err)
+	}
+	outcome, err := a.resultOf(members)
+	switch {
+	case err != nil:
+		return decision{}, fmt.Errorf("invalid response: %w", err)
+	case outcome == auth.Reject:
+		return decision{outcome: outcome, detail: `the service answers "deny"`}, nil
+	case outcome == auth.NotMine:
+		return decision{outcome: outcome}, nil
+	}
+	record, err := recordOf(members)
+	if err != nil {
+		return malformed(members, err)
+	}
+	return decision{outcome: auth.Accept, record: record}, nil
+}
+
+// malformed rejects a login for a fault in the body, unless no member shows that the body is about a user.
+func malformed(members []backend.Member, fault error) (decision, error) {
+	err := fmt.Errorf("invalid response: %w", fault)
+	if !slices.ContainsFunc(members, func(m backend.Member) bool { return slices.Contains(knownMembers, m.Name) }) {
+		return decision{}, err
+	}
+	return decision{outcome: auth.Reject, detail: err.Error()}, nil
+}
+
+func (a *authenticator) resultOf(members []backend.Member) (auth.Outcome, error) {
+	i := slices.IndexFunc(members, func(m backend.Member) bool { return m.Name == "result" })
+	switch {
+	case i < 0 && a.requireResult:
+		return 0, errors.New("it has no result, which require_result needs")
+	case i < 0:
+		return auth.Accept, nil
+	}
+	var result string
+	err := json.Unmarshal(members[i].Value, &result)
+	outcome, known := results[result]
+	if err != nil || !known {
+		return 0, errors.New(`result must be "allow", "deny" or "ignore"`)
+	}
+	return outcome, nil
+}
+
+func recordOf(members []backend.Member) (*backend.Record, error) {
+	if err := backend.CheckMembers(members, knownMembers...); err != nil {
+		return nil, err
 	}
 	record := new(backend.Record)
-	var seen []string
-	for decoder.More() {
-		token, err := decoder.Token()
-		if err != nil {
-			return nil, err
-		}
-		name, _ := token.(string)
-		if slices.Contains(seen, name) {
-			return nil, fmt.Errorf("it has the member %q twice", name)
-		}
-		seen = append(seen, name)
-		var value json.RawMessage
-		if err := decoder.Decode(&value); err != nil {
-			return nil, err
-		}
-		if err := setMember(record, name, value); err != nil {
+	for _, m := range members {
+		if err := setMember(record, m.Name, m.Value); err != nil {
 			return nil, err
 		}
 	}
@@ -60,15 +155,14 @@ func setMember(record *backend.Record, name string, value []byte) error {
 			return errors.New("account must be a string")
 		}
 		return record.SetAccount(account)
-	case "publish", "subscribe":
-		return record.SetSubjects(name, value)
+	case "publish", "subscribe", "allow_responses":
+		return record.SetPermission(name, value)
 	case "expires":
-		var seconds float64
-		if json.Unmarshal(value, &seconds) != nil || seconds <= 0 || seconds > latestExpiry {
+		expires, valid := backend.ParseSeconds(value)
+		if !valid {
 			return errors.New("expires must be a number of seconds since 1970; leave it out for never")
 		}
-		record.Expires = time.Unix(int64(seconds), 0)
-		return nil
+		record.Expires = expires
 	}
-	return fmt.Errorf("unknown member %q, expected user, account, publish, subscribe or expires", name)
+	return nil
 }

@@ -32,6 +32,8 @@ type dialect struct {
 	dollars bool
 	// reopens is set if each login opens the database anew. An open file would stay in use after it has been replaced.
 	reopens bool
+	// reservesUser is set if the word user, without quotes or a table, is the role of the connection.
+	reservesUser bool
 }
 
 var dialects = map[string]*dialect{
@@ -40,7 +42,7 @@ var dialects = map[string]*dialect{
 		opaque: opaque(`'[^']*'`, `"[^"]*"`, "`[^`]*`", `\[[^\]]*\]`, `--[^\n]*`),
 	},
 	"postgres": {
-		connector: postgresConnector, dollars: true,
+		connector: postgresConnector, dollars: true, reservesUser: true,
 		opaque: opaque(`[eE]'(?:[^'\\]|\\.|'')*'`, `'[^']*'`, `"[^"]*"`, `--[^\n]*`),
 	},
 	"mysql": {
@@ -67,12 +69,17 @@ func sqliteConnector(dsn string) (driver.Connector, error) {
 	if !info.Mode().IsRegular() {
 		return nil, errors.New("it is not the path of a SQLite file")
 	}
+	return sqlite.NewConnector(sqliteURI(file))
+}
+
+// sqliteURI returns the URI that opens an absolute path for reading.
+func sqliteURI(file string) string {
 	path := filepath.ToSlash(file)
 	if filepath.VolumeName(file) != "" {
 		path = "/" + path
 	}
 	uri := url.URL{Scheme: "file", Path: path, RawQuery: "mode=ro&_pragma=busy_timeout(1000)"}
-	return sqlite.NewConnector(uri.String())
+	return uri.String()
 }
 
 func postgresConnector(dsn string) (driver.Connector, error) {

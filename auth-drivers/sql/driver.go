@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"database/sql"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -30,27 +32,39 @@ type Driver struct{}
 
 // Describe returns the driver's name, options and capabilities.
 func (Driver) Describe() auth.Description {
-	credentials := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken}
+	credentials := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsTLS}
 	return auth.Description{
 		Name:         "sql",
 		Summary:      "users in a database of SQLite, PostgreSQL, MariaDB or MySQL",
 		Reads:        credentials,
-		CacheKey:     credentials,
+		CacheKey:     append([]auth.AttemptField{auth.ReadsClient}, credentials...),
 		Options:      table,
 		Capabilities: auth.Reevaluates | auth.Rereads,
 	}
 }
 
 // Open checks the connection string. It does not connect.
-func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) (auth.Authenticator, error) {
+func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
 	q, err := queryOf(settings)
 	if err != nil {
 		return nil, err
 	}
+	if q.readsRole {
+		h.Log().Warn(`In the query, user without quotes is the database role, which is the same for all clients: ` +
+			`write "user" or TABLE.user for the column`)
+	}
+	dsn := strings.TrimSpace(dsnOption.Get(settings))
 	d := dialects[databaseOption.Get(settings)]
-	connector, err := d.connector(strings.TrimSpace(dsnOption.Get(settings)))
+	connector, err := d.connector(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("dsn: %w", err)
+	}
+	var file string
+	if d.reopens {
+		file, err = filepath.Abs(dsn)
+		if err != nil {
+			return nil, fmt.Errorf("dsn: %w", err)
+		}
 	}
 	db, connections := sql.OpenDB(timedConnector{connector}), int(maxConnectionsOption.Get(settings))
 	db.SetMaxOpenConns(connections)
@@ -60,15 +74,17 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, _ host.Host) 
 		db.SetMaxIdleConns(0)
 		db.SetConnMaxLifetime(time.Nanosecond) // the pool would pass a connection on to a waiting login
 	}
-	return &authenticator{db: db, query: q, notes: auth.Notes(ctx)}, nil
+	return &authenticator{db: db, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx)}, nil
 }
 
 type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
-	db    *sql.DB
-	query *query
-	notes *sync.Map // holds the decoy, which so outlasts a reload
+	db       *sql.DB
+	file     string // of SQLite; "" for a server
+	query    *query
+	verifier *verifier
+	notes    *sync.Map // holds the decoy, which so outlasts a reload
 }
 
 // Authenticate looks up an attempt that has every parameter of the query.
@@ -84,8 +100,22 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	return verdict, nil
 }
 
+func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {
+	if a.file == "" {
+		return a.query.fetch(ctx, a.db, arguments)
+	}
+	err = readSQLite(ctx, a.db, a.file, func(db querier) (err error) {
+		found, hashed, err = a.query.fetch(ctx, db, arguments)
+		return err
+	})
+	return found, hashed, err
+}
+
 func (a *authenticator) lookUp(ctx context.Context, attempt *auth.Attempt, arguments []any) (auth.Verdict, error) {
-	found, hashed, err := a.query.fetch(ctx, a.db, arguments)
+	found, hashed, err := a.fetch(ctx, arguments)
+	if errors.Is(err, errSeveralRows) {
+		return auth.Verdict{Outcome: auth.Reject, Detail: err.Error()}, nil
+	}
 	if err != nil && isUnfitArgument(err, arguments) {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
@@ -107,10 +137,10 @@ func (a *authenticator) lookUp(ctx context.Context, attempt *auth.Attempt, argum
 	var verdict auth.Verdict
 	record, err := found.record()
 	if err == nil {
-		verdict, err = record.Accept(attempt)
+		verdict, err = record.Accept(attempt, attempt.User) // a query without :user returns the name
 	}
 	if err != nil {
-		return auth.Verdict{}, fmt.Errorf("invalid row: %w", err)
+		return auth.Verdict{Outcome: auth.Reject, Detail: backend.RedactText("invalid row: "+err.Error(), attempt)}, nil
 	}
 	verdict.Identity.Proof = proof(found[hashColumn])
 	return verdict, nil
@@ -129,7 +159,7 @@ func (a *authenticator) checkPassword(ctx context.Context, attempt *auth.Attempt
 		return err.Error(), a.verifyDecoy(ctx, attempt)
 	}
 	a.notes.Store(decoyNote, hash)
-	if matches, err := hash.Verify(ctx, attempt.Password); err != nil || !matches {
+	if matches, err := a.verifier.verify(ctx, attempt, stored, hash); err != nil || !matches {
 		return "wrong password", err
 	}
 	return "", nil
@@ -137,7 +167,7 @@ func (a *authenticator) checkPassword(ctx context.Context, attempt *auth.Attempt
 
 // verifyDecoy takes as long as the check of a password, unless no client waits for the answer.
 func (a *authenticator) verifyDecoy(ctx context.Context, attempt *auth.Attempt) error {
-	if attempt.Before != nil {
+	if attempt.Recheck || attempt.Before != nil {
 		return nil
 	}
 	note, _ := a.notes.Load(decoyNote)
@@ -149,7 +179,7 @@ func (a *authenticator) verifyDecoy(ctx context.Context, attempt *auth.Attempt) 
 			return err
 		}
 	}
-	_, err := decoy.Verify(ctx, attempt.Password)
+	_, err := a.verifier.verify(ctx, attempt, "", decoy)
 	return err
 }
 

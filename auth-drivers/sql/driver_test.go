@@ -2,6 +2,8 @@ package sql
 
 import (
 	"context"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"database/sql"
 	"database/sql/driver"
 	"errors"
@@ -109,11 +111,11 @@ func conform(t *testing.T, database, dsn string) {
 			{Name: "a binary name", Attempt: login("ann\xff"), Outcome: auth.NotMine},
 			{Name: "a token", Attempt: auth.Attempt{Token: "the-token"}, Outcome: auth.NotMine},
 			{Name: "no_auth_user", Attempt: auth.Attempt{User: "ann", Default: true}, Outcome: auth.NotMine},
-			{Name: "two rows", Attempt: login("twin"), Fails: true},
-			{Name: "NULL for a list", Attempt: login("no-list"), Fails: true},
-			{Name: "JSON's null for a list", Attempt: login("null-list"), Fails: true},
-			{Name: "NULL for the account", Attempt: login("no-account"), Fails: true},
-			{Name: "an empty account", Attempt: login("empty-account"), Fails: true},
+			{Name: "two rows", Attempt: login("twin"), Outcome: auth.Reject},
+			{Name: "NULL for a list", Attempt: login("no-list"), Outcome: auth.Reject},
+			{Name: "JSON's null for a list", Attempt: login("null-list"), Outcome: auth.Reject},
+			{Name: "NULL for the account", Attempt: login("no-account"), Outcome: auth.Reject},
+			{Name: "an empty account", Attempt: login("empty-account"), Outcome: auth.Reject},
 			{Name: "an invalid row stays hidden from strangers", Attempt: wrong("no-list"), Outcome: auth.Reject},
 		},
 	})
@@ -128,7 +130,7 @@ func says(t *testing.T, a auth.Authenticator, attempt auth.Attempt) string {
 	if id := verdict.Identity; id != nil {
 		return "accept " + id.User
 	}
-	return verdict.Outcome.String()
+	return verdict.Outcome.String() + " " + verdict.Detail
 }
 
 func expect(t *testing.T, a auth.Authenticator, attempt auth.Attempt, want string) {
@@ -164,6 +166,13 @@ func TestConformanceOnServers(t *testing.T) {
 				const query = byName + " AND 1 = (:password || name)::int"
 				quoting, _ := authtest.Open(t, cheapDecoy{}, settings(c.database, s.DSN, query))
 				expect(t, quoting, login("ann"), "[REDACTED]")
+			}
+
+			expiring := "SELECT password_hash, true AS allow_responses, TIMESTAMP '2100-01-01 00:00:00' AS expires " +
+				"FROM users WHERE name = :user AND COALESCE(:client_id, name) = name"
+			id := identityOf(t, settings(c.database, s.DSN, expiring), login("ann"))
+			if id.Expires.Unix() != year2100 || id.Permissions.Responses == nil {
+				t.Errorf("got %+v", id)
 			}
 
 			execute("CREATE TABLE tokens (name TEXT, token " + c.narrow + ")")
@@ -254,6 +263,79 @@ func TestAHashIsComputedForEveryNewLoginButNotForARecheck(t *testing.T) {
 		_, err := opened.(*authenticator).checkPassword(ended, attempt, c.stored)
 		if errors.Is(err, context.Canceled) != c.computes {
 			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+func TestARecheckOfAnotherEntrysUserComputesNoDecoy(t *testing.T) {
+	t.Parallel()
+	opened, _ := authtest.Open(t, Driver{}, settings("sqlite", sqliteFile(t), byName))
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	attempt := &auth.Attempt{Password: secret, Recheck: true}
+	if _, err := opened.(*authenticator).checkPassword(ended, attempt, ""); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestClientsWithTheSameCredentialsShareAHash(t *testing.T) {
+	t.Parallel()
+	v := newVerifier()
+	for _, computed := range []string{hash, firstDecoy} { // the second would not match
+		parsed, err := password.Parse(computed)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if matches, err := v.verify(t.Context(), new(login("ann")), hash, parsed); !matches {
+			t.Errorf("%s: %v", computed, err)
+		}
+	}
+}
+
+func identityOf(t *testing.T, settings string, attempt auth.Attempt) *auth.Identity {
+	t.Helper()
+	a, _ := authtest.Open(t, Driver{}, settings)
+	verdict, err := a.Authenticate(t.Context(), &attempt)
+	if verdict.Identity == nil {
+		t.Fatalf("%s: %+v, %v", settings, verdict, err)
+	}
+	return verdict.Identity
+}
+
+func TestThePlaceholderIsTheRowsUserAsOneToken(t *testing.T) {
+	t.Parallel()
+	const query = `SELECT 'ann.lee' AS user, '["users.{{user()}}.>"]' AS publish, NULL AS expires WHERE :token = 't'`
+	id := identityOf(t, settings("sqlite", sqliteFile(t), query), auth.Attempt{User: "boss", Token: "t"})
+	if id.Permissions.Publish.Allow[0] != "users.ann%2Elee.>" || !id.Expires.IsZero() {
+		t.Errorf("got %+v until %v", id.Permissions, id.Expires)
+	}
+}
+
+func TestAQueryGetsTheCertificateAndTheClientID(t *testing.T) {
+	t.Parallel()
+	const query = "SELECT concat_ws(' ', :cert_subject, :cert_common_name, :cert_alt_names, " +
+		"coalesce(:client_id, 'none')) AS user"
+	a, _ := authtest.Open(t, Driver{}, settings("sqlite", sqliteFile(t), query))
+	state := &auth.TLSState{PeerCertificates: []*x509.Certificate{
+		{Subject: pkix.Name{CommonName: "door"}, DNSNames: []string{"door.test"}},
+	}}
+	expect(t, a, auth.Attempt{Type: auth.MQTT, Name: "d1", TLS: state}, `accept CN=door door ["door.test"] d1`)
+	expect(t, a, auth.Attempt{Name: "d1", TLS: state}, `accept CN=door door ["door.test"] none`)
+	expect(t, a, auth.Attempt{Type: auth.MQTT, Name: "d1", TLS: new(auth.TLSState)}, "not mine")
+}
+
+func TestAnUnquotedUserOnPostgreSQLIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	for query, warns := range map[string]bool{
+		`SELECT user FROM t WHERE k = :token`:                         true,
+		`SELECT a AS "b", USER AS user FROM t WHERE k = :token`:       true,
+		`SELECT password_hash FROM t WHERE user = :user`:              true,
+		`SELECT "user", 'user' FROM users WHERE user_id = :user`:      false,
+		`SELECT t.user, name AS user FROM t WHERE k = :token -- user`: false,
+	} {
+		_, h := authtest.Open(t, Driver{}, settings("postgres", "postgres://127.0.0.1/unused", query))
+		if strings.Contains(h.Logged(), "database role") != warns {
+			t.Errorf("%s: logged %q", query, h.Logged())
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -16,24 +17,40 @@ const (
 	userParameter     = ":user"
 	passwordParameter = ":password"
 	tokenParameter    = ":token"
+
+	clientIDParameter   = ":client_id"
+	subjectParameter    = ":cert_subject"
+	commonNameParameter = ":cert_common_name"
+	altNamesParameter   = ":cert_alt_names"
+)
+
+var (
+	// A login must have those of credentialParameters that the query uses. The others are NULL if it lacks them.
+	credentialParameters  = []string{userParameter, passwordParameter, tokenParameter}
+	certificateParameters = []string{subjectParameter, commonNameParameter, altNamesParameter}
+	knownParameters       = slices.Concat(credentialParameters, []string{clientIDParameter}, certificateParameters)
 )
 
 // query is a configured query in the database's own syntax.
 type query struct {
 	text       string
 	parameters []string // one for each placeholder
+	readsRole  bool     // it has the word user where that means the role of the connection
 }
 
 var (
 	// plain matches what must be skipped as a whole: a cast, the end of an array slice, or a word.
 	plain     = regexp.MustCompile(`^(?:::|\d+:|\w[\w$]*)`)
 	parameter = regexp.MustCompile(`^:[A-Za-z_]\w*`)
+	// roleWord matches the word user, with what makes it the name of a column if there is such a thing.
+	roleWord  = regexp.MustCompile(`(?i)(\.\s*|\bas\s+)?\buser\b`)
 	dollarTag = regexp.MustCompile(`^\$(?:[A-Za-z_]\w*)?\$`)
 )
 
 // parseQuery replaces the named parameters outside of strings and comments by the dialect's placeholders.
 func parseQuery(text string, d *dialect) (*query, error) {
 	var native strings.Builder
+	var code strings.Builder // without strings, comments and parameters
 	var names []string
 	for text != "" {
 		name := parameter.FindString(text)
@@ -43,11 +60,14 @@ func parseQuery(text string, d *dialect) (*query, error) {
 				return nil, err
 			}
 			native.WriteString(text[:n])
+			if !d.opaque.MatchString(text[:n]) && text[0] != '$' {
+				code.WriteString(text[:n])
+			}
 			text = text[n:]
 			continue
 		}
-		if name != userParameter && name != passwordParameter && name != tokenParameter {
-			return nil, fmt.Errorf("unknown parameter %s, expected :user, :password or :token", name)
+		if !slices.Contains(knownParameters, name) {
+			return nil, fmt.Errorf("unknown parameter %s, expected one of %v", name, knownParameters)
 		}
 		names = append(names, name)
 		text = text[len(name):]
@@ -57,10 +77,15 @@ func parseQuery(text string, d *dialect) (*query, error) {
 			native.WriteString(" ?")
 		}
 	}
-	if !slices.Contains(names, userParameter) && !slices.Contains(names, tokenParameter) {
-		return nil, errors.New("it must contain :user or :token, without quotes")
+	q := &query{text: native.String(), parameters: names, readsRole: d.reservesUser && hasRoleWord(code.String())}
+	if q.needsCertificate() && !slices.ContainsFunc(certificateParameters, q.has) {
+		return nil, errors.New("it must contain :user, :token or a certificate's name, without quotes")
 	}
-	return &query{text: native.String(), parameters: names}, nil
+	return q, nil
+}
+
+func hasRoleWord(code string) bool {
+	return slices.ContainsFunc(roleWord.FindAllStringSubmatch(code, -1), func(m []string) bool { return m[1] == "" })
 }
 
 // skip returns the length of what text begins with, which is no named parameter.
@@ -84,23 +109,48 @@ func skip(text string, d *dialect) (int, error) {
 	return 1, nil
 }
 
-// arguments returns the values of the placeholders. It reports false if the attempt lacks one of them.
+// arguments returns the values of the placeholders. It reports false if the attempt lacks a credential.
 func (q *query) arguments(attempt *auth.Attempt) ([]any, bool) {
+	if q.needsCertificate() && backend.Certificate(attempt) == nil {
+		return nil, false
+	}
 	values := make([]any, len(q.parameters))
 	for i, name := range q.parameters {
-		value := attempt.User
-		switch name {
-		case passwordParameter:
-			value = attempt.Password
-		case tokenParameter:
-			value = attempt.Token
-		}
-		if value == "" || !backend.IsText(value) {
+		switch value := valueOf(name, attempt); {
+		case !backend.IsText(value), value == "" && slices.Contains(credentialParameters, name):
 			return nil, false
+		case value != "":
+			values[i] = value
 		}
-		values[i] = value
 	}
 	return values, true
 }
+
+func valueOf(parameter string, attempt *auth.Attempt) string {
+	switch parameter {
+	case userParameter:
+		return attempt.User
+	case passwordParameter:
+		return attempt.Password
+	case tokenParameter:
+		return attempt.Token
+	case clientIDParameter:
+		return backend.ClientID(attempt)
+	}
+	names := backend.Certificate(attempt)
+	switch {
+	case names == nil:
+		return ""
+	case parameter == subjectParameter:
+		return names.Subject
+	case parameter == commonNameParameter:
+		return names.CommonName
+	}
+	list, _ := json.Marshal(append(names.DNS, slices.Concat(names.Emails, names.URIs)...)) // strings cannot fail
+	return string(list)
+}
+
+// needsCertificate reports whether only a certificate can say who the client is.
+func (q *query) needsCertificate() bool { return !q.has(userParameter) && !q.has(tokenParameter) }
 
 func (q *query) has(parameter string) bool { return slices.Contains(q.parameters, parameter) }

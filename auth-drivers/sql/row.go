@@ -7,19 +7,33 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/backend"
 )
 
-const hashColumn = "password_hash"
+const (
+	hashColumn    = "password_hash"
+	expiresColumn = "expires"
+)
 
-var knownColumns = []string{hashColumn, "user", "account", "publish", "subscribe"}
+var (
+	permissionColumns = []string{"publish", "subscribe", "allow_responses"}
+	knownColumns      = slices.Concat([]string{hashColumn, "user", "account", expiresColumn}, permissionColumns)
+)
 
-// row holds the selected columns by name. NULL is "".
+var errSeveralRows = errors.New("the query returns more than one row")
+
+// querier is a pool or one of its connections.
+type querier interface {
+	QueryContext(ctx context.Context, query string, arguments ...any) (*sql.Rows, error)
+}
+
+// row holds the selected columns by name. NULL is "", but an expiry of NULL is left out.
 type row map[string]string
 
 // fetch runs the query. It returns nil if there is no row.
-func (q *query) fetch(ctx context.Context, db *sql.DB, arguments []any) (found row, hashed bool, err error) {
+func (q *query) fetch(ctx context.Context, db querier, arguments []any) (found row, hashed bool, err error) {
 	rows, err := db.QueryContext(ctx, q.text, arguments...)
 	if err != nil {
 		return nil, false, err
@@ -35,14 +49,16 @@ func (q *query) fetch(ctx context.Context, db *sql.DB, arguments []any) (found r
 	}
 	for rows.Next() {
 		if found != nil {
-			return nil, false, errors.New("the query returns more than one row")
+			return nil, false, errSeveralRows
 		}
 		if err := rows.Scan(targets...); err != nil {
 			return nil, false, err
 		}
 		found = make(row)
 		for i, name := range columns {
-			found[name] = values[i].String
+			if values[i].Valid || name != expiresColumn {
+				found[name] = values[i].String
+			}
 		}
 	}
 	return found, slices.Contains(columns, hashColumn), rows.Err()
@@ -66,8 +82,9 @@ func (q *query) columns(rows *sql.Rows) ([]string, error) {
 		}
 		names = append(names, name)
 	}
+	checksSecret := slices.Contains(names, hashColumn) || q.has(passwordParameter) || q.has(tokenParameter)
 	switch {
-	case !slices.Contains(names, hashColumn) && !q.has(passwordParameter) && !q.has(tokenParameter):
+	case !checksSecret && !q.needsCertificate():
 		return nil, errors.New("the query checks no secret: select password_hash, or use :password or :token")
 	case !slices.Contains(names, "user") && !q.has(userParameter):
 		return nil, errors.New("a query without :user must return the column user")
@@ -85,10 +102,35 @@ func (r row) record() (*backend.Record, error) {
 	if account, selected := r["account"]; selected {
 		errs = append(errs, record.SetAccount(account))
 	}
-	for _, field := range []string{"publish", "subscribe"} {
+	for _, field := range permissionColumns {
 		if list, selected := r[field]; selected {
-			errs = append(errs, record.SetSubjects(field, []byte(list)))
+			errs = append(errs, record.SetPermission(field, []byte(list)))
 		}
 	}
+	if text, selected := r[expiresColumn]; selected {
+		expires, err := parseExpiry(text)
+		record.Expires = expires
+		errs = append(errs, err)
+	}
 	return record, errors.Join(errs...)
+}
+
+// timeLayouts are the forms in which databases return a time, once a space has replaced the T.
+var timeLayouts = []string{time.DateTime + "Z07:00", time.DateTime + "Z07", time.DateTime, time.DateOnly}
+
+// parseExpiry returns the zero time for never. A time without a zone is in UTC.
+func parseExpiry(text string) (time.Time, error) {
+	if strings.EqualFold(text, "infinity") {
+		return time.Time{}, nil
+	}
+	if expires, valid := backend.ParseSeconds([]byte(text)); valid {
+		return expires, nil
+	}
+	for _, layout := range timeLayouts {
+		expires, err := time.Parse(layout, strings.Replace(text, "T", " ", 1))
+		if err == nil && expires.Unix() > 0 {
+			return expires, nil
+		}
+	}
+	return time.Time{}, errors.New("expires must be a time after 1970, the seconds since 1970, or NULL for never")
 }

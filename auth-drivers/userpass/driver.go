@@ -66,7 +66,7 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 	}
 	user := a.users[attempt.User]
 	if user == nil {
-		if attempt.Before == nil {
+		if !attempt.Recheck && attempt.Before == nil {
 			a.decoy.Matches(attempt.Password)
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil

@@ -5,11 +5,16 @@ package script
 import (
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
+
+	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -17,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func loadAuth(tb testing.TB, path, beside string) *artefact.Plugin {
@@ -63,7 +69,8 @@ const doorScript = "../../sdk/guest/typescript/door.ts"
 
 func TestAuthScriptConforms(t *testing.T) {
 	ann := &auth.Identity{User: "ann", Key: "ann", Renamed: true, Account: "APP", Permissions: &auth.Permissions{
-		Publish: auth.Subjects{Allow: []string{"users.ann.>"}}, Subscribe: auth.Subjects{Allow: []string{"_INBOX.>"}},
+		Publish:   auth.Subjects{Allow: []string{"users.ann.>"}},
+		Subscribe: auth.Subjects{Allow: []string{"_INBOX.ann.>"}},
 	}}
 	authtest.Run(t, authtest.Suite{
 		Driver: withKeys{loadAuth(t, doorScript, `{"limits": {"timeout": "1m"}}`).Auth}, Settings: "{}",
@@ -139,7 +146,11 @@ func TestOnlyAnObjectWithAUserAccepts(t *testing.T) {
 		`{user: ""}`, `{user: null}`, `{user: 7}`, `{user: ["a"]}`, `{user: "a\n"}`, `{user: "\ud800"}`,
 		`{user: Promise.resolve("a")}`, `Promise.reject()`, `new Promise(() => {})`, `Object.create({user: "a"})`,
 		`{user: "a", account: undefined}`, `{user: "a", account: ""}`, `{user: "a", account: null}`,
-		`{user: "a", publish: null}`, `{user: "a", publish: "a"}`, `{user: "a", publish: {deny: ["a"]}}`,
+		`{user: "a", publish: null}`, `{user: "a", publish: "a"}`, `{user: "a", publish: {}}`,
+		`{user: "a", publish: {deny: undefined}}`, `{user: "a", publish: {allow: [], dny: []}}`,
+		`{user: "a", publish: {deny: '["a"]'}}`, `{user: "a", allow_responses: null}`,
+		`{user: "a", allow_responses: {max: 1.5}}`, `{user: "a", allow_responses: {expires: "1m-"}}`,
+		`{user: "a", allow_responses: {expires: ""}}`, `{user: ctx.subjectToken(undefined)}`,
 		`{user: "a", subscribe: [undefined]}`, `{user: "a", subscribe: new Array(1)}`, `{user: "a", subscribe: [""]}`,
 		`{user: "a", expires: 0}`, `{user: "a", expires: "1"}`, `{user: "a", expires: new Date("x")}`,
 		`{user: "a", get publish() { throw 1 }}`, `ctx.kv("AUTH/keys").get(undefined)`, `ctx.sha256(undefined)`,
@@ -147,6 +158,36 @@ func TestOnlyAnObjectWithAUserAccepts(t *testing.T) {
 	} {
 		if got := run("return " + result); !strings.HasPrefix(got, "reject: script error: ") {
 			t.Errorf("%s gives %q", result, got)
+		}
+	}
+}
+
+func TestScriptsEncodeNamesAndReadDurationsAsGoDoes(t *testing.T) {
+	t.Parallel()
+	const script = `export default (a, ctx) => ({user: ctx.subjectToken(a.user), allow_responses: {expires: a.client}})`
+	a, _ := authtest.Open(t, loadAuth(t, writeScript(t, script), `{"limits": {"timeout": "1m"}}`).Auth, "{}")
+	proptest.Check(t, func(t *rapid.T) {
+		name := rapid.OneOf(rapid.String(), rapid.StringMatching(`(%40|[_a.@\n]|[ -~])*`)).Draw(t, "name")
+		limit := time.Duration(rapid.Int64Range(1, 1e14).Draw(t, "limit"))
+		verdict, err := a.Authenticate(t.Context(), &auth.Attempt{User: name, Name: limit.String()})
+		id := verdict.Identity
+		if id == nil || id.User != auth.SubjectToken(name) || id.Permissions.Responses.Expires != limit {
+			t.Fatalf("got %+v, %+v, %v", verdict, id, err)
+		}
+	})
+}
+
+func TestAScriptSeesTheCertificateTheClientIDAndRechecks(t *testing.T) {
+	t.Parallel()
+	const script = `export default (a) => ({user: [a.recheck, a.client_id, a.certificate?.common_name].join()})`
+	a, _ := authtest.Open(t, loadAuth(t, writeScript(t, script), `{"limits": {"timeout": "1m"}}`).Auth, "{}")
+	state := &auth.TLSState{PeerCertificates: []*x509.Certificate{{Subject: pkix.Name{CommonName: "door"}}}}
+	for want, attempt := range map[string]*auth.Attempt{
+		"false,,": {Name: "d1"}, "true,,": {Recheck: true}, "false,d1,door": {Type: auth.MQTT, Name: "d1", TLS: state},
+	} {
+		verdict, err := a.Authenticate(t.Context(), attempt)
+		if verdict.Identity == nil || verdict.Identity.User != want {
+			t.Errorf("got %+v, %v; want %s", verdict.Identity, err, want)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func describe(b *bundle.Bundle) transform.Description {
 }
 
 func describeAuth(b *bundle.Bundle) auth.Description {
-	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote}
+	reads := []auth.AttemptField{auth.ReadsUser, auth.ReadsPassword, auth.ReadsToken, auth.ReadsRemote, auth.ReadsTLS}
 	return auth.Description{
 		Name:         "script",
 		Summary:      "the script " + b.Entry(),

@@ -4,20 +4,19 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 // Record describes an accepted user. A field that the backend leaves out is zero.
 type Record struct {
-	User, Account      string
-	Publish, Subscribe []string
-	Expires            time.Time
+	User, Account string
+	auth.Permissions
+	Expires time.Time
 }
 
 // SetUser sets a name that the backend has given. It passes null as "".
@@ -38,37 +37,37 @@ func (r *Record) SetAccount(name string) error {
 	return nil
 }
 
-// SetSubjects sets the field "publish" or "subscribe" to a JSON list.
-func (r *Record) SetSubjects(field string, text []byte) error {
-	var list []string
-	if !utf8.Valid(text) || json.Unmarshal(text, &list) != nil || list == nil {
-		return fmt.Errorf(`%s must be a JSON list of subjects: [] permits none, and [">"] all`, field)
+// latestExpiry is the end of the year 9999. A time in milliseconds is above it.
+const latestExpiry = 253402300799
+
+// ParseSeconds reads a JSON number of seconds since 1970.
+func ParseSeconds(text []byte) (t time.Time, valid bool) {
+	var seconds float64
+	if json.Unmarshal(text, &seconds) != nil || seconds <= 0 || seconds > latestExpiry {
+		return time.Time{}, false
 	}
-	if field == "publish" {
-		r.Publish = list
-	} else {
-		r.Subscribe = list
-	}
-	return nil
+	return time.Unix(int64(seconds), 0), true
 }
 
-// Accept returns the verdict for an attempt that the backend has answered with r.
-func (r *Record) Accept(attempt *auth.Attempt) (auth.Verdict, error) {
-	user := cmp.Or(r.User, attempt.User)
-	if user == "" {
+// namelessKey identifies the users who have no name. They look like those of a configured token.
+const namelessKey = "token"
+
+// Accept returns the verdict for an attempt that the backend has answered with r. verifiedName is the name that the
+// client has sent if the backend has checked it, and otherwise "". The caller must reject the attempt after an error.
+func (r *Record) Accept(attempt *auth.Attempt, verifiedName string) (auth.Verdict, error) {
+	if r.User == "" && attempt.User == "" {
 		return auth.Verdict{}, errors.New("the user has no name")
 	}
+	user := cmp.Or(r.User, verifiedName)
 	if strings.ContainsFunc(user, unicode.IsControl) {
 		return auth.Verdict{}, errors.New("the user's name has a control character")
 	}
-	id := &auth.Identity{User: user, Renamed: user != attempt.User, Key: user, Account: r.Account, Expires: r.Expires}
-	if r.Publish != nil || r.Subscribe != nil {
-		id.Permissions = &auth.Permissions{
-			Publish: auth.Subjects{Allow: r.Publish}, Subscribe: auth.Subjects{Allow: r.Subscribe},
-		}
-	}
-	if err := id.Permissions.Validate(); err != nil {
+	permissions, err := r.permissionsOf(user)
+	if err != nil {
 		return auth.Verdict{}, err
 	}
-	return auth.Verdict{Outcome: auth.Accept, Identity: id}, nil
+	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{
+		User: cmp.Or(user, option.Redacted), Renamed: user != attempt.User, Key: cmp.Or(user, namelessKey),
+		Account: r.Account, Permissions: permissions, Expires: r.Expires,
+	}}, nil
 }

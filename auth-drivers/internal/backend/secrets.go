@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -20,9 +21,17 @@ const (
 // so different credentials would become equal.
 func IsText(s string) bool { return utf8.ValidString(s) && !strings.Contains(s, "\x00") }
 
-// Redact returns an error that may quote a backend as one short line, without the attempt's secrets or the others.
+// Redact returns an error with the text that RedactText makes. Of its chain, only a request to pause is kept.
 func Redact(err error, attempt *auth.Attempt, others ...string) error {
-	text := err.Error()
+	redacted := errors.New(RedactText(err.Error(), attempt, others...))
+	if pause, throttled := outage.RetryAfter(err); throttled {
+		return outage.Throttled(redacted, pause)
+	}
+	return redacted
+}
+
+// RedactText returns a text that may quote a backend as one short line, without the attempt's secrets or the others.
+func RedactText(text string, attempt *auth.Attempt, others ...string) string {
 	for _, secret := range append([]string{attempt.Password, attempt.Token}, others...) {
 		if len(secret) >= minHiddenLength {
 			quoted := strconv.Quote(secret)
@@ -30,5 +39,5 @@ func Redact(err error, attempt *auth.Attempt, others ...string) error {
 		}
 	}
 	text = strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
-	return errors.New(strings.ToValidUTF8(text[:min(len(text), maxErrorLength)], ""))
+	return strings.ToValidUTF8(text[:min(len(text), maxErrorLength)], "")
 }

@@ -33,7 +33,10 @@ func TestConformance(t *testing.T) {
 				Name: "listed", Attempt: auth.Attempt{User: "carol", Password: "1234-5678"}, Outcome: auth.Accept,
 				Identity: &auth.Identity{
 					User: "carol", Key: "carol", Account: "BADGE",
-					Permissions: &auth.Permissions{Publish: auth.Subjects{Allow: []string{"door.>"}}},
+					Permissions: &auth.Permissions{
+						Publish:   auth.Subjects{Allow: []string{"door.>"}},
+						Subscribe: auth.Subjects{Allow: []string{"door.>", "_INBOX.carol.>"}},
+					},
 				},
 			},
 			{Name: "somebody else's number", Attempt: auth.Attempt{User: "carol", Password: "8765-4321"}, Outcome: auth.Reject},

@@ -22,7 +22,8 @@ type Driver struct{}
 var (
 	service = option.Text("url").Required().Doc("Where attempts are posted to, http or https.")
 	secret  = option.Text("secret").Secret().Doc("What the service knows the broker by: sent as a bearer token.")
-	table   = option.NewTable(service, secret)
+	strict  = option.Switch("require_result").Doc("Trust only status 200 with a result, which no proxy sends.")
+	table   = option.NewTable(service, secret, strict)
 )
 
 // Describe returns the driver's name, options and capabilities.
@@ -55,13 +56,14 @@ func (Driver) Open(_ context.Context, settings *option.Settings, _ host.Host) (a
 		// The status 200 of a page that a redirect leads to is no verdict on the credentials.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	return &hook{url: to.String(), secret: secret.Get(settings), client: client}, nil
+	return &hook{url: to.String(), secret: secret.Get(settings), strict: strict.Get(settings), client: client}, nil
 }
 
 type hook struct {
 	auth.NoAccounts // the driver defines no accounts
 	auth.NoTick
 	url, secret string
+	strict      bool
 	client      *http.Client
 }
 
@@ -76,7 +78,8 @@ type attempt struct {
 
 // decision is the body of a response with status 200.
 type decision struct {
-	User      string   `json:"user"`    // default: the user that the client sent
+	Result    string   `json:"result"`  // allow, deny or ignore
+	User      string   `json:"user"`    // default: the user that the client sent, unless it has a token
 	Account   string   `json:"account"` // default: the broker's default account
 	Publish   []string `json:"publish"` // allowed subjects; all if absent, none if empty
 	Subscribe []string `json:"subscribe"`
@@ -86,8 +89,8 @@ type decision struct {
 // maxResponse is the size limit of a response, in bytes.
 const maxResponse = 64 << 10
 
-// Authenticate calls the service. 401 and 403 reject, 404 leaves the attempt to the next authenticator, and any other
-// status except 200 is an error.
+// Authenticate calls the service. Without require_result, 401 and 403 reject, and 404 leaves the attempt to the next
+// authenticator. Any other status except 200 is an error.
 func (h *hook) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
 	if a.User == "" && a.Token == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
@@ -96,16 +99,30 @@ func (h *hook) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict,
 	switch {
 	case err != nil:
 		return auth.Verdict{}, err
-	case status == http.StatusNotFound:
+	case !h.strict && status == http.StatusNotFound:
 		return auth.Verdict{Outcome: auth.NotMine}, nil
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+	case !h.strict && (status == http.StatusUnauthorized || status == http.StatusForbidden):
 		return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: "the service says no"}, nil
 	case status != http.StatusOK:
 		return auth.Verdict{}, fmt.Errorf("the service answers with status %d", status)
 	}
 	d, err := parseDecision(answer)
+	if err != nil && isVerdict(answer) { // an error would leave a connected user the old rights
+		return auth.Verdict{Outcome: auth.Reject, Detail: "the service's response is malformed"}, nil
+	}
 	if err != nil {
 		return auth.Verdict{}, fmt.Errorf("invalid response of the service: %w", err)
+	}
+	switch {
+	case d.Result == "deny":
+		return auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials, Detail: "the service says no"}, nil
+	case d.Result == "ignore":
+		return auth.Verdict{Outcome: auth.NotMine}, nil
+	case d.Result != "allow" && (h.strict || d.Result != ""):
+		return auth.Verdict{}, errors.New("the result of the service is not allow, deny or ignore")
+	}
+	if d.User == "" && a.User != "" && a.Token != "" {
+		d.User = option.Redacted // a token is valid beside any name
 	}
 	if d.User == "" {
 		d.User = a.User
@@ -133,6 +150,9 @@ func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []
 	if h.secret != "" {
 		request.Header.Set("Authorization", "Bearer "+h.secret)
 	}
+	if a.Recheck {
+		request.Header.Set("Trellis-Recheck", "true")
+	}
 	response, err := h.client.Do(request)
 	if err != nil {
 		return 0, nil, err
@@ -140,6 +160,12 @@ func (h *hook) post(ctx context.Context, a *auth.Attempt) (status int, answer []
 	defer response.Body.Close() //nolint:errcheck // it was only read
 	answer, err = io.ReadAll(io.LimitReader(response.Body, maxResponse))
 	return response.StatusCode, answer, err
+}
+
+// isVerdict reports whether the service itself has allowed or denied the attempt.
+func isVerdict(body []byte) bool {
+	var d struct{ Result string }
+	return json.Unmarshal(body, &d) == nil && (d.Result == "allow" || d.Result == "deny")
 }
 
 // parseDecision refuses what could be a restriction that it does not understand: an unknown member, or one that is

@@ -54,6 +54,15 @@ func TestConformance(t *testing.T) {
 			},
 			{Name: "wrong password", Attempt: auth.Attempt{User: "ann", Password: "x"}, Outcome: auth.Reject},
 			{Name: "somebody else's", Attempt: auth.Attempt{User: "bob", Password: "x"}, Outcome: auth.NotMine},
+			{Name: "denied", Attempt: auth.Attempt{User: "echo", Password: `{"result":"deny"}`}, Outcome: auth.Reject},
+			{
+				Name: "a name beside a token", Attempt: auth.Attempt{User: "boss", Token: "nobody"},
+				Outcome: auth.Accept, Identity: &auth.Identity{User: "[REDACTED]", Key: "[REDACTED]"},
+			},
+			{
+				Name: "malformed rights", Outcome: auth.Reject,
+				Attempt: auth.Attempt{User: "echo", Password: `{"result":"allow","publish":null}`},
+			},
 			{Name: "nothing shown", Outcome: auth.NotMine},
 		},
 	})

@@ -113,15 +113,26 @@ declare module "trellis" {
     /** The IP address. */
     address: string;
     connection: "STANDARD" | "WEBSOCKET" | "MQTT" | "MQTT_WS" | "LEAFNODE" | "LEAFNODE_WS" | "IN_PROCESS" | "MODULE";
+    /** The client ID of an MQTT client. */
+    client_id: string;
+    /** The names of the client's certificate, if the listener has verified one. */
+    certificate?: { subject: string; common_name: string; dns: string[]; emails: string[]; uris: string[] };
+    /** Whether a live connection is checked again. That is not another use of a one-time credential. */
+    recheck: boolean;
   }
+
+  /** A plain list is an allow list. Deny wins over allow. */
+  export type Permission = string[] | { allow?: string | string[]; deny?: string | string[] };
 
   /** A member may be left out, but not be undefined, null or "". */
   export interface Identity {
     user: string;
     account?: string;
     /** The allowed subjects: none if the list is empty, and all if it is left out. */
-    publish?: string[];
-    subscribe?: string[];
+    publish?: Permission;
+    subscribe?: Permission;
+    /** Permits replies to received requests: by default one, within "2m". Other subjects then need an allow list. */
+    allow_responses?: boolean | { max?: number; expires?: string };
     /** When the connection is closed. A number is in seconds since 1970. */
     expires?: Date | number;
   }
@@ -136,11 +147,13 @@ declare module "trellis" {
     kv(bucket: string): { get(key: string): Value | undefined };
     /** Sends a request to "ACCOUNT/subject". An object is sent as JSON. It needs the grant "ask". */
     ask(subject: string, body?: unknown): Value;
+    /** Turns any name into one subject token that no other name gives: "ann.lee" becomes "ann%2Elee". */
+    subjectToken(name: string): string;
     /** The digest, in lower-case hexadecimal. */
     sha256(data: Bytes): string;
     /** The HMAC with SHA-256, in lower-case hexadecimal. */
     hmac(key: Bytes, data: Bytes): string;
-    /** Checks a password against a bcrypt, Argon2id or PBKDF2 hash. It throws if the hash is none of these. */
+    /** Checks a password against a bcrypt, Argon2, scrypt or PBKDF2 hash. It throws if the hash is none of these. */
     verifyPassword(hash: string, password: string): boolean;
     /** Has this script's connections checked again after the login: all, or those of a user or an account. */
     announce(change?: { user?: string; account?: string }): void;

@@ -61,11 +61,12 @@ func httpExample(t *testing.T, page string) (config string, service *httptest.Se
 		case err != nil || r.Header.Get("Authorization") != "Bearer "+urlSecret:
 			w.WriteHeader(http.StatusBadRequest)
 		case !known:
-			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprint(w, `{"result": "ignore"}`)
 		case attempt.Password != backendPassword:
-			w.WriteHeader(http.StatusUnauthorized)
+			fmt.Fprint(w, `{"result": "deny"}`)
 		default:
-			fmt.Fprintf(w, `{"account": %q, "publish": %s, "subscribe": %s}`, user[0], user[1], user[2])
+			fmt.Fprintf(w, `{"result": "allow", "account": %q, "publish": %s, "subscribe": %s}`,
+				user[0], user[1], user[2])
 		}
 	}))
 	t.Cleanup(service.Close)
@@ -190,7 +191,7 @@ func TestAuthTestShowsEachEntryAndTheRights(t *testing.T) {
 		`user +ann\naccount +APP\npublish +ann\.>\nsubscribe +no subjects\n$`
 	expect("ann", backendPassword, true, "^asking the running server.*"+rights)
 	expect("ann", backendPassword, true, rights, "--offline")
-	expect("ann", "wrong", false, `http +reject: the service answers with status 401\n.*refused`)
+	expect("ann", "wrong", false, `http +reject: the service answers "deny"\n.*refused`)
 	expect("bob", "wrong", false, `http +not mine\n.*refused: no authenticator recognizes`)
 	expect("lost", backendPassword, false, `refused: the account "NOWHERE" does not exist`, "--offline")
 	expect("root", backendPassword, false, `http +error: .*not among its accounts.*refused`)

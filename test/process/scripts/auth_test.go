@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/wire"
 )
 
 // checkDoor gives a user a token, logs in with it, and deletes it.
@@ -24,7 +25,7 @@ func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 	keys, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
 	must(t, err)
 	key := fmt.Sprintf("%x", sha256.Sum256([]byte("key-of-ann")))
-	_, err = keys.PutString(key, `{"user": "ann"}`)
+	_, err = keys.PutString(key, `{"user": "ann.lee"}`)
 	must(t, err)
 
 	var ann *nats.Conn
@@ -33,6 +34,11 @@ func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 		return err
 	})
 	defer ann.Close()
+	c := wire.Ready(t, s.Addr(), `"auth_token":"key-of-ann"`)
+	c.Send("SUB _INBOX.ann%2Elee.> 1\r\n", wire.Pub("users.ann%2Elee.a", ""))
+	c.Send("SUB _INBOX.> 2\r\n", wire.Pub("users.ann.lee.a", ""))
+	c.ExpectErr(`Permissions Violation for Subscription to "_INBOX.>"`)
+	c.ExpectErr(`Permissions Violation for Publish to "users.ann.lee.a"`)
 	must(t, keys.Delete(key))
 	poll.Until(t, func() error {
 		if !ann.IsClosed() {

@@ -21,6 +21,7 @@ var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
 	"internal/base/jsonindex", "internal/base/mistake", "internal/base/pattern", "internal/base/redact",
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
+	"internal/base/certnames",
 }
 
 // driverPrivileges are the internal packages through which the server and a built-in driver share something, and why
@@ -28,6 +29,7 @@ var driverLibraries = []string{
 var driverPrivileges = map[string]string{
 	"internal/base/budget":    "compilers charge a tenant as they allocate, which needs much of the budget's API",
 	"internal/base/hostnet":   "only tests replace the network",
+	"internal/base/outage":    "the plugin protocol cannot carry a backend's request to pause",
 	"internal/base/pagecache": "its eviction is tied to the engine's index; another driver sizes a cache by an option",
 	"internal/base/password":  "all password hashes of the process share one queue",
 	"internal/base/storedir":  "it names files and logs in the formats of the file and tiered drivers",

@@ -13,8 +13,11 @@
 // oxlint-disable-next-line no-unused-vars -- prelude.js calls it
 function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   const calls = { sha256: 72, hmac: 73, verifyPassword: 74 };
-  const members = ["user", "account", "publish", "subscribe", "expires"];
-  const isUnknown = (/** @type {string} */ member) => !members.includes(member);
+  const members = ["user", "account", "publish", "subscribe", "allow_responses", "expires"];
+  /** @type {Record<string, number>} */
+  const nanosecondsPer = { ns: 1, us: 1e3, "\u00B5s": 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
+  const defaultMaxResponses = 1;
+  const defaultResponseExpiry = 2 * nanosecondsPer.m;
   /** A shorter secret would be found in ordinary words, and be revealed by the gaps. */
   const minHiddenLength = 4;
   /** The end of the times that the broker can hold, in milliseconds. */
@@ -64,6 +67,74 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
     return checked;
   }
 
+  /** @param {unknown} value */
+  function isPlain(value) {
+    const prototype = typeof value === "object" && value !== null && Object.getPrototypeOf(value);
+    return prototype === Object.prototype || prototype === null;
+  }
+
+  /** @param {string} what @param {unknown} object @param {string[]} known */
+  function checkMembers(what, object, known) {
+    const unknown = Object.getOwnPropertyNames(object).find((member) => !known.includes(member));
+    if (unknown !== undefined) {
+      throw new TypeError(`${what} has the unknown member "${unknown}", want: ${known.join(", ")}`);
+    }
+  }
+
+  /** A list that is still JSON is no subject: it would deny nothing. @param {string} what @param {unknown} value */
+  function oneOrMany(what, value) {
+    return subjects(what, typeof value === "string" && value[0] !== "[" ? [value] : value);
+  }
+
+  /** Returns the allow list and the deny list. @param {string} what @param {unknown} value */
+  function permission(what, value) {
+    if (Array.isArray(value) || !isPlain(value)) return [subjects(what, value), undefined];
+    checkMembers(what, value, ["allow", "deny"]);
+    const allow = optional(value, "allow", oneOrMany);
+    const deny = optional(value, "deny", oneOrMany);
+    if (!allow && !deny) throw new TypeError(`${what} must have allow or deny`);
+    return [allow, deny];
+  }
+
+  /** @param {string} what @param {unknown} value */
+  function integer(what, value) {
+    if (typeof value === "number" && (value | 0) === value) return value;
+    throw new TypeError(`${what} must be an integer of 32 bits`);
+  }
+
+  /** Returns the nanoseconds of a text such as "1m30s". @param {string} what @param {unknown} value */
+  function duration(what, value) {
+    const written = text(what, value);
+    let total = 0;
+    const sign = written.replace(/(\d*\.?\d+)([nu\u00B5m]?s|m|h)/g, (_, number, unit) => {
+      total += number * nanosecondsPer[unit];
+      return "";
+    });
+    const wellFormed = sign !== written && sign === (written[0] === "-" ? "-" : "");
+    if (!wellFormed || total >= 2 ** 63) throw new RangeError(`${what} must be a duration, such as "1m"`);
+    return Math.round(sign ? -total : total);
+  }
+
+  /** Returns the number of replies and their time limit. @param {string} what @param {unknown} value */
+  function responses(what, value) {
+    if (value === false) return undefined;
+    const limits = value === true ? {} : value;
+    if (!isPlain(limits)) throw new TypeError(`${what} must be true, false, or an object with max or expires`);
+    checkMembers(what, limits, ["max", "expires"]);
+    return [
+      optional(limits, "max", integer) || defaultMaxResponses,
+      optional(limits, "expires", duration) || defaultResponseExpiry,
+    ];
+  }
+
+  /** Encodes a name as auth.SubjectToken does in Go. @param {unknown} value */
+  function subjectToken(value) {
+    const written = text("a name", value);
+    if (/^[A-Za-z0-9][\w@-]*$/.test(written)) return written;
+    const percent = (/** @type {string} */ c) => `%${c.charCodeAt(0).toString(16).toUpperCase()}`;
+    return encodeURIComponent(written).replace(/^_|[.!~*'()]/g, percent).replaceAll("%40", "@") || "%";
+  }
+
   /** Returns an expiry in milliseconds since 1970. @param {string} what @param {unknown} value */
   function time(what, value) {
     const milliseconds = value instanceof Date ? value.getTime() : typeof value === "number" ? value * 1000 : NaN;
@@ -85,20 +156,19 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   function verdictOf(result) {
     if (rejection !== undefined) return [hide(rejection)];
     if (result === undefined) return undefined;
-    const prototype = typeof result === "object" && result !== null && Object.getPrototypeOf(result);
-    if (prototype !== Object.prototype && prototype !== null) {
+    if (!isPlain(result)) {
       throw new TypeError(`the result must be a plain object with user, or undefined, not ${typeName(result)}`);
     }
-    const unknown = Object.getOwnPropertyNames(result).find(isUnknown);
-    if (unknown !== undefined) {
-      throw new TypeError(`the result has the unknown member "${unknown}", want: ${members.join(", ")}`);
-    }
+    checkMembers("the result", result, members);
+    const replies = optional(result, "allow_responses", responses);
+    const publish = optional(result, "publish", permission);
     return [
       undefined,
       name("user", Object.hasOwn(result, "user") ? result.user : undefined),
       optional(result, "account", name) ?? "",
-      optional(result, "publish", subjects),
-      optional(result, "subscribe", subjects),
+      replies ? [publish?.[0] ?? [], publish?.[1]] : publish, // as in the configuration
+      optional(result, "subscribe", permission),
+      replies,
       optional(result, "expires", time),
     ];
   }
@@ -106,16 +176,19 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   /**
    * @param {string} user @param {string} password @param {string} token @param {string} client
    * @param {string} remote an address with a port, or "" @param {string} connection
+   * @param {string} details further members as JSON, or ""
    */
-  function beginLogin(user, password, token, client, remote, connection) {
+  function beginLogin(user, password, token, client, remote, connection, details) {
     secrets = [password, token];
     const address = remote[0] === "[" ? remote.slice(1, remote.lastIndexOf("]")) : remote.slice(0, remote.indexOf(":"));
-    return { user, password, token, client, address, connection };
+    const clientId = connection === "MQTT" || connection === "MQTT_WS" ? client : "";
+    const attempt = { user, password, token, client, address, connection, client_id: clientId, recheck: false };
+    return details === "" ? attempt : Object.assign(attempt, JSON.parse(details));
   }
 
   const { config, log, now, ask, count, state } = context;
   const loginContext = {
-    config, log, now, ask, count, state,
+    config, log, now, ask, count, state, subjectToken,
     reject(reason = "rejected") {
       rejection = `${reason}`.toWellFormed();
     },

@@ -69,6 +69,7 @@ static JSValue begin_login(trellis_bytes attempt) {
     static const uint32_t fields[] = {
         TRELLIS_ATTEMPT_USER, TRELLIS_ATTEMPT_PASSWORD, TRELLIS_ATTEMPT_TOKEN,
         TRELLIS_ATTEMPT_NAME, TRELLIS_ATTEMPT_REMOTE,   TRELLIS_ATTEMPT_TYPE,
+        TRELLIS_ATTEMPT_NONCE, /* further members as JSON, or empty */
     };
     JSValue texts[COUNT_OF(fields)];
     for (uint32_t i = 0; i < COUNT_OF(fields); i++)
@@ -78,20 +79,41 @@ static JSValue begin_login(trellis_bytes attempt) {
 }
 
 /* The members of the array that verdictOf returns. */
-enum { LOGIN_REJECTION, LOGIN_USER, LOGIN_ACCOUNT, LOGIN_PUBLISH, LOGIN_SUBSCRIBE, LOGIN_EXPIRES, LOGIN_MEMBERS };
+enum {
+    LOGIN_REJECTION, LOGIN_USER, LOGIN_ACCOUNT, LOGIN_PUBLISH, LOGIN_SUBSCRIBE, LOGIN_RESPONSES, LOGIN_EXPIRES,
+    LOGIN_MEMBERS
+};
 
-/* Writes an allow list, unless it is undefined. */
-static void put_subjects(uint32_t number, JSValueConst list) {
-    if (JS_IsUndefined(list))
-        return;
-    int64_t length = 0;
-    JS_GetLength(js, list, &length);
-    uint32_t subjects = trellis_begin(number);
-    if (length == 0)
-        trellis_number(3, 1);
+/* Writes a list of strings, and returns its length, or -1 if it is undefined. */
+static int64_t put_texts(uint32_t number, JSValueConst list) {
+    int64_t length = -1;
+    if (!JS_IsUndefined(list))
+        JS_GetLength(js, list, &length);
     for (uint32_t i = 0; i < length; i++)
-        trellis_text(1, text_of(JS_GetPropertyUint32(js, list, i)));
+        trellis_text(number, text_of(JS_GetPropertyUint32(js, list, i)));
+    return length;
+}
+
+/* Writes a pair of an allow list and a deny list, unless it is undefined. */
+static void put_subjects(uint32_t number, JSValueConst pair) {
+    if (JS_IsUndefined(pair))
+        return;
+    uint32_t subjects = trellis_begin(number);
+    int64_t allowed = put_texts(1, JS_GetPropertyUint32(js, pair, 0));
+    put_texts(2, JS_GetPropertyUint32(js, pair, 1));
+    if (allowed == 0)
+        trellis_number(3, 1);
     trellis_end(subjects);
+}
+
+/* Writes a pair of a count and nanoseconds, unless it is undefined. */
+static void put_responses(JSValueConst pair) {
+    if (JS_IsUndefined(pair))
+        return;
+    uint32_t responses = trellis_begin(3);
+    trellis_number(1, integer_of(JS_GetPropertyUint32(js, pair, 0)));
+    trellis_number(2, integer_of(JS_GetPropertyUint32(js, pair, 1)));
+    trellis_end(responses);
 }
 
 static void put_identity(const JSValue *members) {
@@ -104,6 +126,7 @@ static void put_identity(const JSValue *members) {
         uint32_t permissions = trellis_begin(5);
         put_subjects(1, members[LOGIN_PUBLISH]);
         put_subjects(2, members[LOGIN_SUBSCRIBE]);
+        put_responses(members[LOGIN_RESPONSES]);
         trellis_end(permissions);
     }
     if (!JS_IsUndefined(members[LOGIN_EXPIRES]))

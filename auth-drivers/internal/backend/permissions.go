@@ -1,0 +1,149 @@
+package backend
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/trellismq/trellis/sdk/auth"
+)
+
+// userPlaceholder stands in a subject for the user's name as one token, as in the rules of ldap and oidc.
+const userPlaceholder = "{{user()}}"
+
+// SetPermission sets the field "publish", "subscribe" or "allow_responses" from its JSON.
+func (r *Record) SetPermission(field string, text []byte) (err error) {
+	switch field {
+	case "publish":
+		r.Publish, err = parseSubjects(field, text)
+	case "subscribe":
+		r.Subscribe, err = parseSubjects(field, text)
+	default:
+		r.Responses, err = parseResponses(text)
+	}
+	return err
+}
+
+// parseSubjects refuses {}, which would permit everything, and is how PostgreSQL and Lua write an empty list.
+func parseSubjects(field string, text []byte) (auth.Subjects, error) {
+	if list := parseList(text); list != nil {
+		return auth.Subjects{Allow: list}, nil
+	}
+	var subjects auth.Subjects
+	members, err := Members(text)
+	if err != nil || len(members) == 0 {
+		return subjects, fmt.Errorf("%s must be a JSON list of subjects, or an object with allow or deny: "+
+			`[] permits none, and [">"] all`, field)
+	}
+	if err := CheckMembers(members, "allow", "deny"); err != nil {
+		return subjects, fmt.Errorf("%s: %w", field, err)
+	}
+	for _, m := range members {
+		list := parseOneOrMany(m.Value)
+		switch {
+		case list == nil:
+			return subjects, fmt.Errorf("%s.%s must be a subject or a JSON list of subjects", field, m.Name)
+		case m.Name == "allow":
+			subjects.Allow = list
+		default:
+			subjects.Deny = list
+		}
+	}
+	return subjects, nil
+}
+
+// parseList returns nil if text is not a list of strings.
+func parseList(text []byte) []string {
+	var list []string
+	if !utf8.Valid(text) || json.Unmarshal(text, &list) != nil {
+		return nil
+	}
+	return list
+}
+
+// parseOneOrMany also reads a single subject, but no list that was encoded twice: that would deny nothing.
+func parseOneOrMany(text []byte) []string {
+	var subject string
+	if json.Unmarshal(text, &subject) != nil {
+		return parseList(text)
+	}
+	if subject == "" || subject[0] == '[' {
+		return nil
+	}
+	return []string{subject}
+}
+
+func parseResponses(text []byte) (*auth.Responses, error) {
+	responses := &auth.Responses{Max: auth.DefaultMaxResponses, Expires: auth.DefaultResponseExpires}
+	switch string(text) {
+	case "true", "1": // SQLite and MySQL have no booleans
+		return responses, nil
+	case "false", "0":
+		return nil, nil
+	}
+	members, err := Members(text)
+	if err != nil {
+		return nil, errors.New("allow_responses must be true, false, or an object with max or expires")
+	}
+	if err := CheckMembers(members, "max", "expires"); err != nil {
+		return nil, fmt.Errorf("allow_responses: %w", err)
+	}
+	for _, m := range members {
+		if m.Name == "max" {
+			responses.Max, err = parseMaxResponses(m.Value)
+		} else {
+			responses.Expires, err = parseResponseExpiry(m.Value)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return responses, nil
+}
+
+func parseMaxResponses(text []byte) (int, error) {
+	var limit *int32
+	if json.Unmarshal(text, &limit) != nil || limit == nil {
+		return 0, errors.New("allow_responses.max must be an integer of 32 bits")
+	}
+	return cmp.Or(int(*limit), auth.DefaultMaxResponses), nil
+}
+
+func parseResponseExpiry(text []byte) (time.Duration, error) {
+	var written string
+	_ = json.Unmarshal(text, &written) // another type leaves it empty, which is no duration
+	duration, err := time.ParseDuration(written)
+	if err != nil {
+		return 0, errors.New(`allow_responses.expires must be a duration, such as "1m"`)
+	}
+	return cmp.Or(duration, auth.DefaultResponseExpires), nil
+}
+
+// permissionsOf fills in the user's name. It returns nil if the record says nothing about permissions.
+func (r *Record) permissionsOf(user string) (*auth.Permissions, error) {
+	p := r.Permissions
+	if p.Responses != nil && p.Publish.Allow == nil {
+		p.Publish.Allow = []string{} // as in the configuration
+	}
+	restricted := false
+	for _, list := range [][]string{p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny} {
+		restricted = restricted || list != nil
+		for i, subject := range list {
+			if !strings.Contains(subject, userPlaceholder) {
+				continue
+			}
+			if user == "" {
+				return nil, errors.New(userPlaceholder + " needs the user's name")
+			}
+			list[i] = strings.ReplaceAll(subject, userPlaceholder, auth.SubjectToken(user))
+		}
+	}
+	if !restricted {
+		return nil, nil
+	}
+	return &p, p.Validate()
+}
