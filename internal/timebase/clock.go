@@ -19,8 +19,9 @@ const (
 // Clock is a clock whose Now is unchanged. It is safe for concurrent use. Times held as int64 are Unix nanoseconds.
 type Clock struct {
 	clock.Clock
-	start  time.Time
-	agreed atomic.Pointer[bounds] // nil while too few servers are known
+	start   time.Time
+	suspend *suspendMeter
+	agreed  atomic.Pointer[bounds] // nil while too few servers are known
 }
 
 // bounds are the offsets from steady time between which no majority contradicts the machine's time.
@@ -31,7 +32,7 @@ func Of(c clock.Clock) *Clock {
 	if shared, ok := c.(*Clock); ok {
 		return shared
 	}
-	return &Clock{Clock: c, start: c.Now()}
+	return &Clock{Clock: c, start: c.Now(), suspend: newSuspendMeter(c)}
 }
 
 // Track implements clock.Virtual.
@@ -45,12 +46,24 @@ func (c *Clock) Track(w *clock.Wheel) {
 func (c *Clock) Origin() int64 { return c.start.UnixNano() }
 
 // Steady returns the steady time.
-func (c *Clock) Steady() int64 { return c.Origin() + int64(c.Now().Sub(c.start)) }
+func (c *Clock) Steady() int64 { return c.Origin() + int64(c.elapsed(c.Now())) }
+
+// elapsed returns the time since the start, including that in suspend.
+func (c *Clock) elapsed(now time.Time) time.Duration {
+	awake := now.Sub(c.start)
+	return awake + c.suspend.at(time.Duration(now.UnixNano()-c.Origin())-awake)
+}
+
+// Suspended returns the time in suspend since the start. Steady time counts it, and timers do not.
+func (c *Clock) Suspended() time.Duration {
+	now := c.Now()
+	return c.elapsed(now) - now.Sub(c.start)
+}
 
 // Read returns the steady time and the wall time.
 func (c *Clock) Read() (steady, wall int64) {
 	now := c.Now()
-	return c.Origin() + int64(now.Sub(c.start)), now.UnixNano() + int64(c.correction(now))
+	return c.Origin() + int64(c.elapsed(now)), now.UnixNano() + int64(c.correction(now))
 }
 
 // Wall returns the wall time.
@@ -73,7 +86,7 @@ func (c *Clock) correction(now time.Time) time.Duration {
 	if agreed == nil {
 		return 0
 	}
-	own := time.Duration(now.UnixNano()-c.Origin()) - now.Sub(c.start)
+	own := time.Duration(now.UnixNano()-c.Origin()) - c.elapsed(now)
 	correction := min(max(own, agreed.low), agreed.high) - own
 	if correction.Abs() <= MaxSkew {
 		return 0

@@ -64,17 +64,19 @@ func (s *Stream) stampBefore(now int64, age time.Duration) time.Time {
 func (e *Engine) watchClock(saved time.Duration) {
 	ticker := time.NewTicker(jumpCheckInterval)
 	defer ticker.Stop()
+	var handledSuspend time.Duration
 	for {
 		select {
 		case <-ticker.C:
 		case <-e.ctx.Done():
 			return
 		}
-		jumped := e.clock.Jumped()
-		if jumped == saved {
+		jumped, suspended := e.clock.Jumped(), e.clock.Suspended()
+		if jumped == saved && suspended == handledSuspend {
 			continue
 		}
 		saved = jumped
+		handledSuspend = suspended
 		for _, s := range e.allStreams() {
 			s.handleJump()
 		}
@@ -89,6 +91,7 @@ func (s *Stream) handleJump() {
 	}
 	s.saveClockLocked()
 	s.writer.submitLocked()
+	s.expirer.rearmLocked()
 	for _, c := range s.consumers.byName {
 		if !c.settings.Paused.IsZero() && s.frontend != nil { // a pause ends at a wall time
 			s.engine.tasks.Go(c.wake)

@@ -42,6 +42,14 @@ func (x *expirer) scheduleLocked(at int64) {
 	e.wheel.Arm(&x.timer, max(left, 0), func(time.Time) { e.tasks.Go(func() { x.run(e.ctx) }) })
 }
 
+// rearmLocked sets the timer again, because it does not count time in suspend.
+func (x *expirer) rearmLocked() {
+	if due := x.due; x.timer.Armed() {
+		x.due = 0
+		x.scheduleLocked(due)
+	}
+}
+
 // run removes the expired messages and schedules the next pass.
 func (x *expirer) run(ctx context.Context) {
 	s := x.stream

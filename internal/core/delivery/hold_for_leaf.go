@@ -23,17 +23,19 @@ const (
 
 // holdBudget limits the share of its time for which leaf clusters hold a publisher.
 type holdBudget struct {
-	countedTo, paidAt int64 // in Unix nanoseconds
+	countedTo time.Time
+	debt      time.Duration // at countedTo
 }
 
-func (b *holdBudget) allows(now time.Time) bool { return b.paidAt-now.UnixNano() < int64(maxHoldDebt) }
+func (b *holdBudget) allows(now time.Time) bool { return b.debtAt(now) < maxHoldDebt }
 
-// spend counts a wait, except for its overlap with the previous one. A step of the wall clock does not lengthen it.
+func (b *holdBudget) debtAt(t time.Time) time.Duration { return max(b.debt-t.Sub(b.countedTo), 0) }
+
+// spend counts a wait, except for its overlap with the previous one.
 func (b *holdBudget) spend(start, end time.Time) {
-	now := end.UnixNano()
-	length := min(now-max(start.UnixNano(), b.countedTo), int64(maxLeafHold))
-	b.paidAt = max(b.paidAt, now-length) + holdCost*length
-	b.countedTo = now
+	length := min(end.Sub(start), end.Sub(b.countedTo), maxLeafHold)
+	b.debt = b.debtAt(end.Add(-length)) + (holdCost-1)*length
+	b.countedTo = end
 }
 
 // leafHold is what only a hold for a leaf cluster has. It is immutable.

@@ -1,6 +1,7 @@
 package natsclient
 
 import (
+	"math"
 	"math/rand/v2"
 	"sync/atomic"
 	"time"
@@ -47,8 +48,11 @@ func (c *codec) schedulePing(d time.Duration) {
 // pingDue runs on the timer wheel.
 func (c *codec) pingDue(now time.Time) {
 	settings, ns := c.server.settings.Load(), now.UnixNano()
-	heard := max(c.ping.lastInput.Load(), c.conn.Publisher().Source().HeldUntil())
-	idle := ns-heard >= int64(settings.PingInterval)
+	// A time far in the future is from before the clock was set back.
+	recent := func(at int64) bool { return time.Duration(ns-at).Abs() < settings.PingInterval }
+	heldUntil := c.conn.Publisher().Source().HeldUntil()
+	held := heldUntil == math.MaxInt64 || recent(heldUntil)
+	idle := !held && !recent(c.ping.lastInput.Load())
 	if idle || ns-c.ping.lastPing.Load() >= int64(maxRTTAge) {
 		if int(c.ping.outstanding.Load()) >= settings.PingMax {
 			c.conn.Debugf("Stale Client Connection - Closing")

@@ -9,10 +9,19 @@ import (
 )
 
 // Clock implements clock.Clock. The zero value tells the right time.
-type Clock struct{ offset atomic.Int64 }
+type Clock struct{ offset, suspended atomic.Int64 }
 
 // Set puts the clock ahead of the right time, or behind it.
 func (c *Clock) Set(offset time.Duration) { c.offset.Store(int64(offset)) }
+
+// Suspend lets time pass that neither the monotonic clock nor the timers count.
+func (c *Clock) Suspend(d time.Duration) {
+	c.suspended.Add(int64(d))
+	c.offset.Add(int64(d))
+}
+
+// Suspended returns the total of Suspend.
+func (c *Clock) Suspended() time.Duration { return time.Duration(c.suspended.Load()) }
 
 // reference has a monotonic reading, which the times inside a bubble lack.
 var reference = time.Now()

@@ -43,7 +43,7 @@ var importRules = []importRule{
 	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session"}},
 	{folder: "internal/provided", standard: true},
 	{folder: "internal/machine"},
-	{folder: "internal/timebase", ours: []string{"core/clock"}, standard: true},
+	{folder: "internal/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
 	{folder: "internal/observe", ours: []string{"sdk"}},

@@ -207,3 +207,38 @@ func TestInactivityPinsAndMarkersIgnoreTheClock(t *testing.T) {
 		}
 	})
 }
+
+func TestTimeInSuspendCountsTowardsMaxAge(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startClockTest(t, 1, 1)
+		c.store("AGED.x")
+		for _, want := range []uint64{1, 0} {
+			c.Servers[0].Clock.(*wrongclock.Clock).Suspend(lifetime / 2)
+			time.Sleep(3 * time.Second)
+			if got := c.app.info("AGED").State.Messages; got != want {
+				t.Fatalf("the stream has %d messages, want %d", got, want)
+			}
+		}
+	})
+}
+
+func TestSilentClientIsClosedAfterTheClockIsSetBack(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startClockTest(t, 1, 1).Servers[0]
+		conn, err := vnet.Current().Host("silent").DialContext(t.Context(), "tcp", s.Addr)
+		check(t, err)
+		defer conn.Close()
+		_, err = fmt.Fprint(conn, `CONNECT {"user":"app","pass":"app"}`+"\r\nPUB a 0\r\n\r\n")
+		check(t, err)
+		time.Sleep(5 * time.Second)
+		setClocks(-time.Hour, s)
+		start := time.Now()
+		check(t, conn.SetReadDeadline(start.Add(10*time.Minute)))
+		for err == nil {
+			_, err = conn.Read(make([]byte, 4096))
+		}
+		if took := time.Since(start); took == 0 || took >= 10*time.Minute {
+			t.Errorf("the connection ends after %v with: %v", took, err)
+		}
+	})
+}
