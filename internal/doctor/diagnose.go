@@ -102,7 +102,7 @@ func (e *Evidence) absentServers() (findings []Finding) {
 		f := Finding{Name: ServerName(name), Condition: diagnosis.Wait("server "+name, "does not answer",
 			fmt.Sprintf("Start %s, with an empty directory if its data is lost, or repair its routes.", name))}
 		if e.hasMetaLeader() {
-			f.Loss = "its place in the cluster, and what only it holds"
+			f.Loss = e.removalLoss(name)
 			f.Remedy = Remedy{Action: RemoveServer, Servers: []string{name}}
 		}
 		findings = append(findings, f)
@@ -114,6 +114,33 @@ func (e *Evidence) absentServers() (findings []Finding) {
 			"Start those servers, or take them out of the routes.")})
 	}
 	return findings
+}
+
+// maxNamed is how many streams a loss names.
+const maxNamed = 10
+
+// removalLoss says what the removal of a server gives up.
+func (e *Evidence) removalLoss(server string) string {
+	var onlyCopies []string
+	replicas := 0
+	for _, a := range e.Assignments {
+		switch holders := a.Holders(); {
+		case a.SharedStore != "" || !slices.Contains(holders, server):
+		case len(holders) == 1:
+			onlyCopies = append(onlyCopies, diagnosis.StreamName(a.Account, a.Name))
+		default:
+			replicas++
+		}
+	}
+	loss := fmt.Sprintf("its place in the cluster and in %d of the replicated streams", replicas)
+	if len(onlyCopies) == 0 {
+		return loss + " (no stream has its only copy there)"
+	}
+	slices.Sort(onlyCopies)
+	if more := len(onlyCopies) - maxNamed; more > 0 {
+		onlyCopies = append(onlyCopies[:maxNamed], fmt.Sprintf("and %d more", more))
+	}
+	return loss + " (streams with their only copy there stay offline: " + list(onlyCopies) + ")"
 }
 
 func (e *Evidence) metadata() []Finding {
@@ -155,7 +182,10 @@ func rescueFinding(name string, plan meta.Rescue, remedy Remedy) Finding {
 		c.Summary += "; " + plan.Error
 		return Finding{Name: name, Condition: c}
 	}
-	c.Loss = strings.Join(append([]string{loss}, plan.Warnings...), "; ")
+	c.Loss = loss
+	if len(plan.Warnings) > 0 {
+		c.Loss += " (" + strings.Join(plan.Warnings, "; ") + ")"
+	}
 	return Finding{Name: name, Condition: c, Remedy: remedy}
 }
 

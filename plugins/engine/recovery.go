@@ -21,8 +21,9 @@ const (
 // readable meanwhile.
 type recovery struct {
 	stream  *Stream
-	running bool // a goroutine is in run
-	probing bool // a goroutine is about to run probeIndex
+	running bool          // a goroutine is in run
+	probing bool          // a goroutine is about to run probeIndex
+	wake    chan struct{} // ends the delay before the next attempt; nil until the first recovery
 }
 
 // stop marks the stream as stopped. When the last write batch in flight has failed too, it starts the recovery.
@@ -48,6 +49,7 @@ func (r *recovery) stop() {
 
 func (r *recovery) startLocked() {
 	r.running = true
+	r.wake = make(chan struct{}, 1)
 	cause := r.stream.stopped
 	r.stream.engine.tasks.Go(func() { r.run(cause) })
 }
@@ -72,7 +74,8 @@ func (r *recovery) run(cause error) {
 		if !reloaded { // so that readers see what the store has
 			reloaded = s.reload(e.ctx) == nil
 		}
-		if !wait.SleepOn(e.ctx, e.clock, backoff.Next()) {
+		r.sleep(backoff.Next())
+		if e.ctx.Err() != nil {
 			return
 		}
 	}
@@ -80,6 +83,26 @@ func (r *recovery) run(cause error) {
 	r.emit(Event{Kind: Resumed})
 	if s.adoptedFrontend() != nil {
 		s.expirer.run(e.ctx)
+	}
+}
+
+// sleep waits between two attempts.
+func (r *recovery) sleep(d time.Duration) {
+	e := r.stream.engine
+	fired, release := e.clock.After(d)
+	defer release()
+	select {
+	case <-fired:
+	case <-r.wake:
+	case <-e.ctx.Done():
+	}
+}
+
+// retryNowLocked is called when the cause of the stop may have ended.
+func (r *recovery) retryNowLocked() {
+	select {
+	case r.wake <- struct{}{}:
+	default:
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *Stream) checkKnownLocked(r storage.Range) error {
 		return nil // the server's own state: one lost MQTT session must not lock out all new clients
 	}
 	if run, ok := s.undeclaredDrops.From(r.First); ok && run.First <= r.Last {
-		return fmt.Errorf("%w: message %d is gone, so run `trellis store declare-lost`", ErrUnknownSubject, run.First)
+		return fmt.Errorf("%w: message %d is gone, so run `trellis doctor`", ErrUnknownSubject, run.First)
 	}
 	if !s.unindexed.Overlaps(r) {
 		return nil
@@ -46,7 +46,7 @@ func (s *Stream) checkKnownLocked(r storage.Range) error {
 		undeclared.Remove(declared)
 	}
 	if run, ok := undeclared.From(r.First); ok && run.First <= r.Last {
-		return fmt.Errorf("%w: repair message %d, or run `trellis store declare-lost`", ErrUnknownSubject, run.First)
+		return fmt.Errorf("%w: repair message %d, or run `trellis doctor`", ErrUnknownSubject, run.First)
 	}
 	return nil
 }

@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/internal/base/storefault"
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -27,7 +29,8 @@ const (
 type rebuildable struct {
 	*rebuildOptions
 	owner    *Store
-	envelope []storage.Document // of a sealed store; the database may lose it
+	envelope []storage.Document                  // of a sealed store; the database may lose it
+	obstacle atomic.Pointer[diagnosis.Condition] // why the last rebuild has failed, or nil
 
 	swapMu  sync.RWMutex  // held for reading during each call of current
 	current storage.Store // nil after it was closed, until its successor is open
@@ -125,10 +128,24 @@ func (r *rebuildable) Reopen(ctx context.Context) (storage.Opening, error) {
 		if err := r.writeSuccessor(ctx); err != nil {
 			r.owner.log.Error("The database is malformed and cannot be rebuilt yet; retrying",
 				"store", r.planned.Name, "error", errors.Join(err, removeDatabase(r.planned.successorPath())))
+			r.obstacle.Store(new(diagnosis.Wait("a rebuild", "is malformed, and cannot be rebuilt yet: "+err.Error(),
+				"Start the servers with the other replicas, and free space for a second copy of the database. "+
+					"If a damaged stream has no other replica, stop the server and run `trellis doctor -c FILE`.")))
 			return r.current.Reopen(ctx)
 		}
 	}
+	r.obstacle.Store(nil)
 	return r.swap(ctx, damage)
+}
+
+// rebuildObstacle returns why a malformed database is still in use, or nil.
+func (s *Store) rebuildObstacle() error {
+	if r, ok := s.inner.(*rebuildable); ok {
+		if obstacle := r.obstacle.Load(); obstacle != nil {
+			return obstacle
+		}
+	}
+	return nil
 }
 
 func (r *rebuildable) endAttempt() {

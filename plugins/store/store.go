@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
@@ -162,6 +163,8 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if opening.Unwritable != nil {
 		s.phase = offline
 		s.cause = opening.Unwritable
+	}
+	if opening.Unwritable != nil && !readonly.Requested(ctx) {
 		s.recoverySignal <- struct{}{}
 	}
 	go s.recoveryLoop(running)
@@ -231,6 +234,9 @@ func (s *Store) Status() Status {
 	if s.phase == online && s.stall.stalled() {
 		status.Phase = "stalled"
 		status.Cause = errStalled
+	}
+	if status.Cause == nil {
+		status.Cause = s.rebuildObstacle()
 	}
 	return status
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -61,6 +62,9 @@ func (d Driver) Open(
 		}
 		medium = directory
 		space = directory.Space
+	}
+	if readonly.Requested(ctx) {
+		medium = readOnlyDisk{medium}
 	}
 	if err := refuseForeign(medium); err != nil {
 		return nil, storage.Opening{}, err

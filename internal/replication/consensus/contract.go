@@ -114,6 +114,8 @@ type Options struct {
 type GroupOptions struct {
 	ID   GroupID
 	Name string // for log lines and the label of the Raft log
+	// DoctorName is the name under which `trellis doctor` rescues the group.
+	DoctorName string
 
 	// Store is a session that only this group writes to, and StoreEpoch is its epoch. The group reopens the session
 	// after a failure. The caller closes it after the group.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/recovery"
 )
 
@@ -172,8 +173,8 @@ func (s *supervisor) publishPlan(plan recovery.Plan) {
 	lasts := !s.leaderless.IsZero() && time.Since(s.leaderless) >= waitingInterval
 	if plan.Action == recovery.Wait && lasts && plan.Condition.On != s.survey.logged {
 		s.survey.logged = plan.Condition.On
-		s.logger.Error("The group has lost its majority, and is not restarted", "reason", plan.Condition.Error(),
-			"remedy", "`trellis doctor` prints the command that gives up what is missing")
+		s.logger.Error("The group has lost its majority, and is not restarted",
+			"reason", diagnosis.Explain(s.options.DoctorName, &plan.Condition))
 	}
 }
 

@@ -160,7 +160,7 @@ func (c *Cluster) startGroup(ctx context.Context) error {
 	session, opening := c.store.Session()
 	group, err := c.node.OpenGroup(ctx, consensus.GroupOptions{
 		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, StoreEpoch: opening.Epoch,
-		StoreName:   c.store.Name(),
+		StoreName: c.store.Name(), DoctorName: "metadata",
 		Incarnation: incarnation, Bootstrap: id.Founders, Machine: (*machine)(c), LogBytes: metaLogBytes,
 		OnChange: func(consensus.Status) { signal(c.wake) },
 	})

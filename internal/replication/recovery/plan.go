@@ -48,7 +48,7 @@ func (g *group) restart() Plan {
 		return g.has(func(r Replica) bool { return r.Server == voter })
 	})
 	for _, server := range g.servers(func(r Replica) bool { return r.SetAside }) {
-		p.Warnings = append(p.Warnings, "gives up the store that was set aside on "+server)
+		p.Warnings = append(p.Warnings, "this gives up the store that was set aside on "+server)
 	}
 	if g.survivor.Partial {
 		p.Warnings = append(p.Warnings, "the copy is unfinished, and may lack consumers and acknowledgements")
@@ -97,7 +97,7 @@ func (g *group) waitForServers(absence Presence) Plan {
 
 func (g *group) waitForSetAside() Plan {
 	servers := g.servers(func(r Replica) bool { return r.SetAside })
-	on := "the damaged store that was set aside on " + nameServers(servers...)
+	on := "the store that is missing or was set aside on " + nameServers(servers...)
 	return g.wait(on, ", which may hold "+g.loss(), setAsideAdvice)
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -84,7 +85,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		return nil, fmt.Errorf("stream %q: %w", o.Name.Stream, err)
 	}
 	r.group, err = o.Node.OpenGroup(ctx, consensus.GroupOptions{
-		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream,
+		ID: o.ID, Name: o.Name.Account + "/" + o.Name.Stream, DoctorName: doctorName(o.Name),
 		Store: r.session.Store, StoreEpoch: r.session.Opening.Epoch, StoreName: o.Settings.Store,
 		Unsynced:    r.session.Opening.Class != storage.SurvivesPower,
 		BatchBytes:  r.session.Description.Limits.Batch / 2,
@@ -288,4 +289,12 @@ func (r *Replica) end(ctx context.Context, endGroup, endStream func(context.Cont
 func (r *Replica) closeSession(ctx context.Context) error {
 	_, err := r.session.Close(ctx)
 	return err
+}
+
+// doctorName returns consensus.GroupOptions.DoctorName. The groups of NATS Streaming are rescued together.
+func doctorName(n engine.Name) string {
+	if n.Kind == "stan" {
+		return "streaming"
+	}
+	return diagnosis.StreamName(n.Account, n.Stream)
 }

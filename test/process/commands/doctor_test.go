@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -218,4 +219,48 @@ func TestRestoreIntoAStoreThatWasGivenUpReusesNoSequence(t *testing.T) {
 		t.Errorf("the next sequence is %d, want 3", ack.Sequence)
 	}
 	s.WaitFor("Messages are lost")
+}
+
+func TestDoctorLeavesTheFilesOfAStoppedServerUnchanged(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		store  string
+		killed bool
+	}{
+		"file": {fileStore, false}, "file after a crash": {fileStore, true},
+		"SQLite": {`driver: sqlite, file: main.db`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startSingleServer(t, c.store)
+			if c.killed {
+				for _, size := range []int{100, 8000, 600_000} {
+					for range 20 {
+						succeeded(s.js.Publish("S", make([]byte, size)))(t)
+					}
+				}
+				succeeded(s.js.Publish("S", nil))(t)
+				s.Kill()
+			} else {
+				s.Stop()
+			}
+			before := s.files()
+			s.run("doctor").expect(t, succeeds, "its stores are intact")
+			if !maps.Equal(before, s.files()) {
+				t.Error("doctor has changed the files")
+			}
+		})
+	}
+}
+
+// files returns the contents of all files of the server.
+func (s *singleServer) files() map[string]string {
+	contents := make(map[string]string)
+	s.check(filepath.WalkDir(s.options.Dir, func(path string, entry os.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			contents[path] = string(succeeded(os.ReadFile(path))(s.t))
+		}
+		return err
+	}))
+	return contents
 }

@@ -177,6 +177,7 @@ func TestMalformedDatabaseStaysWhileAnOnlyCopyIsUnreadable(t *testing.T) {
 		app.publish("S", 6, 6)
 		time.Sleep(10 * time.Second)
 		app.settled("S")
+		doctorOf(t, s).await("store:main", "cannot be rebuilt yet", "its only copy")
 		if s.Log.Count("its files were set aside") > 0 {
 			t.Error("the database was set aside")
 		}

@@ -13,6 +13,7 @@ import (
 	storecommand "github.com/trellismq/trellis/cmd/commands/store"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/plugins/host"
@@ -54,7 +55,7 @@ func (s *stoppedServer) diagnose(ctx context.Context, q doctor.Request) (result 
 	}
 	defer discard()
 	s.plan = s.plan.WithImplicit(catalogue)
-	result = doctor.NewResult(s.examineAll(ctx, catalogue))
+	result = doctor.NewResult(s.examineAll(readonly.Request(ctx), catalogue))
 	if !q.All {
 		result = result.Brief()
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/seal"
@@ -72,7 +73,8 @@ func (k storeCheck) examine(ctx context.Context) (diagnosis.Condition, remedy) {
 	case found.Damaged():
 		return k.damaged(found)
 	}
-	if _, opening := opened.Session(); opening.Unwritable != nil {
+	_, opening := opened.Session()
+	if opening.Unwritable != nil && !errors.Is(opening.Unwritable, readonly.ErrRequested) {
 		return diagnosis.Wait("its disk or database", "cannot be written: "+opening.Unwritable.Error(),
 			"Free space, or make it writable."), nil
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -166,6 +167,12 @@ func (s *Store) take(ctx context.Context, w *writer) (storage.Opening, error) {
 	var opening storage.Opening
 	err = s.tables.migrate(ctx, w.conn)
 	s.outdated = err != nil
+	if err == nil && readonly.Requested(ctx) {
+		opening, err = s.loadUnwritable(ctx, w)
+		opening.Class = class
+		opening.Unwritable = readonly.ErrRequested
+		return opening, err
+	}
 	if err == nil {
 		err = s.tables.within(ctx, w.conn, func() (err error) {
 			opening, err = s.begin(ctx, w)
