@@ -28,6 +28,10 @@ type Replication struct {
 	storeNames atomic.Pointer[[]string]
 }
 
+// MarkRecall fetches the high-water marks of this server's streams with one replica from the other servers, and makes
+// those wait whose data is missing. It runs once the assignments are current, before any stream is served.
+type MarkRecall func(context.Context) error
+
 // Incarnation returns that of an open store, or 0 if the store takes no replicas.
 func (r *Replication) Incarnation(name string) uint64 { return Incarnation(r.Stores, name) }
 

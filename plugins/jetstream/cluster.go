@@ -36,6 +36,8 @@ type Cluster struct {
 	Importing func() string
 	// LoadTransforms, if set, installs the transforms that Meta records. No stream is served until it succeeds.
 	LoadTransforms func(context.Context) error
+
+	recallMarks func(context.Context) error // a streamhost.MarkRecall, or nil
 }
 
 const (
@@ -116,6 +118,11 @@ func (c *cluster) start() {
 // prepare runs before streams are served.
 func (c *cluster) prepare(ctx context.Context) error {
 	c.compareClocks(ctx)
+	if c.recallMarks != nil {
+		if err := c.recallMarks(ctx); err != nil {
+			return err
+		}
+	}
 	if c.LoadTransforms == nil {
 		return nil
 	}

@@ -67,6 +67,7 @@ func (s *Store) incarnationAt(ctx context.Context, boot string) (uint64, error) 
 			return 0, fmt.Errorf("store %q: writing its incarnation: %w", s.name, err)
 		}
 	}
+	s.recordIdentity(stored.ID, next.ID)
 	s.incarnation = next
 	return next.ID, nil
 }

@@ -21,6 +21,7 @@ type MissingError struct {
 	example                    string       // the label of one of the logs, if any has one
 	held                       []labeledLog // what the store has
 	setAside                   bool         // the store has replaced a damaged one, for which replicas still wait
+	known                      bool         // the catalogue lists the identity of the store
 }
 
 func (e *MissingError) Error() string {
@@ -79,7 +80,10 @@ func (p *Planned) openListed(
 		lost, err = s.lostLogs(c, held)
 	}
 	if err == nil && len(lost) > 0 {
-		if err = p.missing(c, lost, held); accept {
+		missing := p.missing(c, lost, held)
+		missing.known = s.isKnownTo(ctx, c)
+		err = missing
+		if accept {
 			return s, held, err
 		}
 		if unfinished := s.Finished(ctx); unfinished != nil { // the cause, and it has another remedy
@@ -124,7 +128,7 @@ func (s *Store) lostLogs(c *Catalogue, held []labeledLog) ([]storage.LogID, erro
 
 func (s *Store) persistent() bool { return s.description.Capabilities&storage.Persistent != 0 }
 
-func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog) error {
+func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog) *MissingError {
 	e := &MissingError{Logs: lost, held: held, store: p.Name, location: p.location(), catalogue: absolute(c.path)}
 	entries := c.entries()
 	labels := make([]string, len(lost))

@@ -39,14 +39,14 @@ func (c *change) open(ctx context.Context, planned *Planned) (*Store, []labeledL
 	return p.openListed(ctx, s.clock, s.log, catalogue, false)
 }
 
-// canStartWithout reports whether a store may be used although it lacks logs. It may if it is empty, or is an earlier
-// state of the right store that hides no only copy.
+// canStartWithout reports whether a store may be used although it lacks logs. It may if it is empty, or is one that
+// this server has used before. Any other must have some of the streams, and hide no only copy.
 func (c *change) canStartWithout(p *Planned, catalogue *Catalogue, missing *MissingError) bool {
 	if !catalogue.intact() || p.path() == "" {
 		return false
 	}
 	onlyCopies := catalogue.unreplicated(missing.Logs)
-	if len(missing.held) == 0 {
+	if len(missing.held) == 0 || missing.known {
 		return len(onlyCopies) == 0 || !c.plan.streaming
 	}
 	isKnown := func(l labeledLog) bool {

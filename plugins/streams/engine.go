@@ -55,6 +55,7 @@ func (s *engineService) start(ctx context.Context, o *config.Options) error {
 	s.marks.start()
 	s.warnOfUnservedStreams(e)
 	module.Provide(s.Contract(), e)
+	module.Provide[streamhost.MarkRecall](s.Contract(), s.marks.recall)
 	module.Provide(s.Contract(), streamhost.EngineLoadTime(time.Since(began)))
 	return nil
 }

@@ -35,11 +35,7 @@ type markKeeper struct {
 }
 
 func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
-	dir := ""
-	if configured.StoreDir(o) {
-		dir = store.Directory(o)
-	}
-	table, err := highwater.Open(dir)
+	table, err := highwater.Open(marksDirectory(o))
 	if err != nil {
 		h.Log.Warn("Some high-water marks are unknown, so an old copy of a store may go unnoticed", "error", err)
 	}
@@ -50,6 +46,14 @@ func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
 		k.exchange = newMarkExchange(r, &k.tracker)
 	}
 	return k
+}
+
+// marksDirectory returns "" if the marks are only in memory.
+func marksDirectory(o *config.Options) string {
+	if configured.StoreDir(o) {
+		return store.Directory(o)
+	}
+	return ""
 }
 
 // assignsSequences reports whether a stream is one of JetStream that numbers its own messages. A mirror fetches what it

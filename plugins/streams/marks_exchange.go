@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -24,22 +26,31 @@ const (
 )
 
 // markExchange sends each mark to the servers that may serve its stream next: the other replicas, or all servers for a
-// stream in a shared store.
+// stream in a shared store. All servers also get the mark of a stream with one replica; see marks_recall.go.
 type markExchange struct {
 	cluster  *streamhost.Replication
 	tracker  *highwater.Tracker
 	prunedAt time.Time // belongs to prune
+	unwatch  func()
 
-	mu     sync.Mutex
-	behind map[string]bool // the servers that may have missed marks; guarded by mu
+	mu         sync.Mutex
+	behind     map[string]bool // the servers that may have missed marks; guarded by mu
+	reassigned highwater.Marks // unchanged marks that more servers may need now; guarded by mu
 }
 
 func newMarkExchange(r *streamhost.Replication, tracker *highwater.Tracker) *markExchange {
-	return &markExchange{cluster: r, tracker: tracker, prunedAt: time.Now(), behind: make(map[string]bool)}
+	return &markExchange{
+		cluster: r, tracker: tracker, prunedAt: time.Now(),
+		behind: make(map[string]bool), reassigned: make(highwater.Marks),
+	}
 }
 
 func (x *markExchange) start() {
 	t := x.cluster.Transport
+	x.unwatch = x.cluster.Meta.Watch(x.assigned)
+	t.Handle(marksFetchMethod, func(context.Context, string, []byte) ([]byte, error) {
+		return x.tracker.All().Encode(), nil
+	})
 	t.OnNotify(marksMethod, x.receive)
 	t.OnNotify(marksRequestMethod, func(from string, _ []byte) { x.scheduleAll(from) })
 	t.Observe(func(server string, up bool) {
@@ -54,6 +65,7 @@ func (x *markExchange) start() {
 }
 
 func (x *markExchange) stop() {
+	x.unwatch()
 	x.cluster.Transport.OnNotify(marksMethod, nil)
 	x.cluster.Transport.OnNotify(marksRequestMethod, nil)
 }
@@ -63,6 +75,25 @@ func (x *markExchange) receive(_ string, body []byte) {
 	for id, m := range marks {
 		x.tracker.Raise(id, m)
 	}
+}
+
+// assigned shares the mark of an idle stream that was adopted, moved or scaled down.
+func (x *markExchange) assigned(a *meta.Assignment) {
+	mark := x.tracker.Get(a.ID)
+	if !hasOneCopy(a) || mark.Last == 0 {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.reassigned[a.ID] = mark
+}
+
+func (x *markExchange) takeReassigned() highwater.Marks {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	marks := x.reassigned
+	x.reassigned = make(highwater.Marks)
+	return marks
 }
 
 // scheduleAll has all marks that concern a server sent to it at once.
@@ -81,8 +112,10 @@ func (x *markExchange) swapBehind(server string, behind bool) (was bool) {
 
 // share sends changed marks to the other servers, and all marks to those that are behind.
 func (x *markExchange) share(changes highwater.Marks) {
+	due := x.takeReassigned()
+	maps.Copy(due, changes)
 	for _, server := range x.cluster.Transport.Peers() {
-		marks := changes
+		marks := due
 		wasBehind := x.swapBehind(server, false)
 		if wasBehind {
 			marks = x.tracker.All()
@@ -96,10 +129,12 @@ func (x *markExchange) share(changes highwater.Marks) {
 	}
 }
 
-// encodeFor returns the notifications with those marks that concern a server.
+// encodeFor returns the notifications with those marks that concern a server. A mark that is only kept for
+// another server is not passed on: recall must be the first to see it.
 func (x *markExchange) encodeFor(server string, marks highwater.Marks) (bodies [][]byte) {
 	for id, m := range marks {
-		if !mayServe(server, x.cluster.Meta.Get(id)) {
+		a := x.cluster.Meta.Get(id)
+		if !mayServe(x.cluster.Meta.Name(), a) || !keepsMark(server, a) {
 			continue
 		}
 		if len(bodies) == 0 || len(bodies[len(bodies)-1]) >= maxMarksBytes {
@@ -110,6 +145,8 @@ func (x *markExchange) encodeFor(server string, marks highwater.Marks) (bodies [
 	}
 	return bodies
 }
+
+func keepsMark(server string, a *meta.Assignment) bool { return hasOneCopy(a) || mayServe(server, a) }
 
 func mayServe(server string, a *meta.Assignment) bool {
 	if a == nil || a.Deleted {
@@ -131,7 +168,7 @@ func (x *markExchange) prune() {
 		}
 	}
 	for id := range x.tracker.All() {
-		if !mayServe(group.Name(), group.Get(id)) {
+		if !keepsMark(group.Name(), group.Get(id)) {
 			x.tracker.Forget(id)
 		}
 	}

@@ -117,6 +117,7 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	r.Transport.Handle(doctorMethod, func(ctx context.Context, _ string, request []byte) ([]byte, error) {
 		return answerDoctor(ctx, request)
 	})
+	r.Transport.Handle(marksFetchMethod, savedMarksHandler(marksDirectory(o)))
 	r.Node = consensus.NewNode(consensus.Options{
 		Server: s.Broker().Name(), Network: r.Transport, Logger: log, Loading: true,
 		Memory: s.Budgets().Server(),

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/highwater"
@@ -58,18 +59,20 @@ type messageLogs map[store.StreamID]messageLog
 type messageLog struct {
 	storage.LogInfo
 	replicated bool
+	hasLosses  bool
 }
 
 func messageLogsOf(ctx context.Context, in *store.Store) (messageLogs, error) {
-	logs := make(messageLogs)
+	logs, withLosses := make(messageLogs), streamsWithLosses(ctx, in)
 	session, _ := in.Session()
 	err := storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
 		id := store.StreamOfLog(l.ID)
 		messages, found := logs[id] // it is listed before the Raft log
 		if l.ID == id.MessageLog() {
-			logs[id] = messageLog{LogInfo: *l}
+			logs[id] = messageLog{LogInfo: *l, hasLosses: withLosses[id]}
 		} else if found && l.ID == raftLog(id) {
-			logs[id] = messageLog{LogInfo: messages.LogInfo, replicated: true}
+			messages.replicated = true
+			logs[id] = messages
 		}
 		return nil
 	})
@@ -88,4 +91,20 @@ func (l messageLog) describeGap(mark uint64, title string) string {
 		return "may lack " + gap + ", which are lost unless its Raft log or another server has them"
 	}
 	return "lacks " + gap
+}
+
+// streamsWithLosses returns the streams of a store whose documents record lost messages. It skips what cannot be read,
+// so that a damaged store can be replaced.
+func streamsWithLosses(ctx context.Context, in *store.Store) streamSet {
+	set := make(streamSet)
+	session, _ := in.Session()
+	_ = storage.EachDocument(ctx, session, func(d *storage.Document) error {
+		var stream struct{ Dropped []json.RawMessage } // see the engine's streamDocument
+		id, ofStream := store.StreamOfDocument(d.Key)
+		if ofStream && json.Unmarshal(d.Value, &stream) == nil && len(stream.Dropped) > 0 {
+			set[id] = true
+		}
+		return nil
+	})
+	return set
 }

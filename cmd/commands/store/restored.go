@@ -44,7 +44,9 @@ func (s *storeSet) finishRestore(
 			continue
 		}
 		previous, held := before[id]
-		if held && !setAside[id] && previous.Last > after[id].Last {
+		wasLost := !held || setAside[id] || previous.hasLosses
+		othersKeepMark := configured.Replicated(s.options) && !after[id].replicated
+		if !wasLost && !othersKeepMark && previous.Last > after[id].Last {
 			marks.Forget(id)
 		}
 		if mark := marks.Get(id).Last; after[id].Last < mark {

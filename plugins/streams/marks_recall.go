@@ -1,0 +1,118 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/highwater"
+	"github.com/trellismq/trellis/internal/base/setaside"
+	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/transport"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// The marks of a stream with one replica may be lost together with its data. So all other servers keep them too, and
+// its server asks for them before it serves any stream.
+
+const (
+	marksFetchMethod  = "marks.fetch" // a call that returns all marks
+	marksFetchTimeout = 2 * time.Second
+)
+
+// savedMarksHandler serves marksFetchMethod until the engine is open, which a server with data does last.
+func savedMarksHandler(dir string) transport.Handler {
+	return func(context.Context, string, []byte) ([]byte, error) {
+		table, _ := highwater.Open(dir) // the mark keeper logs any damage
+		return table.All().Encode(), nil
+	}
+}
+
+// hasOneCopy reports whether a stream is meant to be on the disk of one server alone.
+func hasOneCopy(a *meta.Assignment) bool {
+	return a != nil && len(a.Members) == 1 && !a.Memory && a.SharedStore == ""
+}
+
+// recall implements streamhost.MarkRecall.
+func (k *markKeeper) recall(ctx context.Context) error {
+	if k.exchange == nil {
+		return nil
+	}
+	group := k.exchange.cluster.Meta
+	var own []*meta.Assignment
+	for _, a := range group.All() {
+		if hasOneCopy(a) && mayServe(group.Name(), a) {
+			own = append(own, a)
+		}
+	}
+	if len(own) == 0 {
+		return nil
+	}
+	marks, err := k.exchange.fetch(ctx)
+	if err != nil {
+		k.log.Warn("Streams wait for the high-water marks of another server; retrying", "error", err)
+		return err
+	}
+	for _, a := range own {
+		mark := marks[a.ID]
+		if mark.Last <= k.tracker.Get(a.ID).Last { // the catalogue is as recent, and knows what was given up
+			continue
+		}
+		if err := k.setAsideIfLost(a, mark); err != nil {
+			k.log.Error("Failed to record a missing stream", "account", a.Account, "stream", a.Name, "error", err)
+			continue
+		}
+		k.tracker.Raise(a.ID, mark)
+	}
+	return nil
+}
+
+// setAsideIfLost keeps a stream from starting empty if this server has no trace of its only copy.
+func (k *markKeeper) setAsideIfLost(a *meta.Assignment, mark highwater.Mark) error {
+	catalogue := k.stores.Catalogue()
+	_, listed := catalogue.Where(store.StreamID(a.ID).MessageLog())
+	if listed || a.Replicated() || !assignsSequences(jetStreamKind, a.Config) {
+		return nil
+	}
+	in := k.stores.Store(cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)))
+	if in == nil || in.Description().Capabilities&storage.Persistent == 0 {
+		return nil
+	}
+	k.log.Error("The only copy of a stream is missing, so it stays offline. If its volume is not mounted, mount it "+
+		"and restart the server", "account", a.Account, "stream", a.Name, "store", in.Name(), "last", mark.Last)
+	note := storage.LogID(append(a.ID[:], setaside.LogNumber))
+	return catalogue.Place(note, setaside.StorePrefix+in.Name(), "")
+}
+
+// fetch returns the highest marks of the connected servers. It fails if some may have marks, and none answers.
+func (x *markExchange) fetch(ctx context.Context) (highwater.Marks, error) {
+	ctx, cancel := context.WithTimeout(ctx, marksFetchTimeout)
+	defer cancel()
+	t := x.cluster.Transport
+	peers := t.Peers()
+	bodies, errs := make([][]byte, len(peers)), make([]error, len(peers))
+	var calls sync.WaitGroup
+	for i, server := range peers {
+		calls.Go(func() { bodies[i], errs[i] = t.Call(ctx, server, marksFetchMethod, nil) })
+	}
+	calls.Wait()
+	answered := func(err error) bool { return err == nil || errors.Is(err, transport.ErrNotSent) } // an older release
+	if len(peers) > 0 && !slices.ContainsFunc(errs, answered) {
+		return nil, fmt.Errorf("server %s: %w", peers[0], errs[0])
+	}
+	highest := make(highwater.Marks)
+	for _, body := range bodies {
+		marks, _ := highwater.Decode(body)
+		for id, m := range marks {
+			if m.Last > highest[id].Last {
+				highest[id] = m
+			}
+		}
+	}
+	return highest, nil
+}
