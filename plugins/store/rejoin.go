@@ -46,7 +46,9 @@ func (c *change) canStartWithout(p *Planned, catalogue *Catalogue, missing *Miss
 		return false
 	}
 	onlyCopies := catalogue.unreplicated(missing.Logs)
-	if len(missing.held) == 0 || missing.known {
+	// While streams are set aside, the files may be those of an interrupted put-back, which a restore must complete.
+	remounted := missing.known && !missing.setAside
+	if len(missing.held) == 0 || remounted {
 		return len(onlyCopies) == 0 || !c.plan.streaming
 	}
 	isKnown := func(l labeledLog) bool {
