@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
-	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // errRolledBack reports a loss that deferred durability allows, or that a failover has caused.

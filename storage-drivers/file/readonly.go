@@ -3,7 +3,7 @@ package file
 import (
 	"cmp"
 
-	"github.com/trellismq/trellis/internal/base/readonly"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
 

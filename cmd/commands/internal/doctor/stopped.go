@@ -13,11 +13,11 @@ import (
 	storecommand "github.com/trellismq/trellis/cmd/commands/store"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // stoppedServer examines the stores of a configuration.

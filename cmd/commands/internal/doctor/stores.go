@@ -12,12 +12,12 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/base/readonly"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 const startAdvice = "Start the server, which copies what other servers have, and run `trellis doctor` again."

@@ -2,12 +2,11 @@ package readonly
 
 import (
 	"context"
-	"fmt"
-	"syscall"
+	"errors"
 )
 
-// ErrRequested is why such a store cannot be written.
-var ErrRequested = fmt.Errorf("the store was opened only for reading: %w", syscall.EROFS)
+// ErrRequested is what a driver that follows the request reports in storage.Opening.Unwritable.
+var ErrRequested = errors.New("the store was opened only for reading")
 
 type contextKey struct{}
 
