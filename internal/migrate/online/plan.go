@@ -191,6 +191,7 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 	if len(originals.found)+len(originals.absent) == 0 {
 		p.problems = append(p.problems, a.strandedCopies(existing)...)
 	}
+	a.discountOrphans(room, originals, existing)
 	a.planAccount(p, room)
 	return p, passing
 }

@@ -34,6 +34,24 @@ func (a *account) demandOf(p *StreamPlan, original, copied *streamInfo) demand {
 	return d
 }
 
+// discountOrphans takes the copies of deleted originals out of an account's number of streams, because they are deleted
+// before any copy is created.
+func (a *account) discountOrphans(account *api.AccountInfo, originals, existing *listing[*streamInfo]) {
+	for name, s := range existing.found {
+		_, absent := originals.absent[name]
+		hasOriginal := absent || originals.found[name] != nil || slices.Contains(a.migration.options.Exclude, name)
+		if hasOriginal || s.config.Metadata[transfer.OriginKey] == "" {
+			continue
+		}
+		account.Usage.Streams--
+		tierName := fmt.Sprint("R", s.config.Replicas)
+		if tier, ok := account.Tiers[tierName]; ok {
+			tier.Streams--
+			account.Tiers[tierName] = tier
+		}
+	}
+}
+
 // accountShortages returns the limits of an account, or of its tiers, that some streams would exceed.
 func accountShortages(streams []*StreamPlan, account *api.AccountInfo) (all []string) {
 	if len(account.Tiers) == 0 {
