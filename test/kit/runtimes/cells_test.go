@@ -105,7 +105,12 @@ func storageKit(t *testing.T, c cell) {
 		s.Class, s.Settings, s.Damage, s.Break = storage.SurvivesProcess, c.freshStore, c.damageStore, c.breakStore
 	}
 	if driver, ok := c.Storage.(interface{ KillHook() func() }); ok {
-		s.Kill = driver.KillHook()
+		s.Kill = func() {
+			if err := moody.Unlock(c.dir); err != nil {
+				t.Error(err)
+			}
+			driver.KillHook()()
+		}
 	}
 	storagetest.Run(t, s)
 }

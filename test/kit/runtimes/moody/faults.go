@@ -19,6 +19,15 @@ func Break(dir string) (mend func() error, err error) {
 	return func() error { return os.Remove(path) }, os.WriteFile(path, nil, 0o600)
 }
 
+// Unlock releases the locks of the stores below a folder, for a kill. WASM has no lock that ends with its holder.
+func Unlock(parent string) error {
+	stores, err := os.ReadDir(parent)
+	for _, s := range stores {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(parent, s.Name(), lockFile)))
+	}
+	return err
+}
+
 func (s *store) broken() error {
 	if _, err := os.Stat(s.path(brokenFile)); err != nil {
 		return nil

@@ -90,12 +90,14 @@ func (s *store) load(ctx context.Context) (_ storage.Opening, err error) {
 
 func (s *store) replay(ctx context.Context) error {
 	rest, err := os.ReadFile(s.path(journalFile))
+	size := len(rest)
 	for err == nil && len(rest) > 0 {
-		var h frame.Header
-		if h, err = frame.ReadHeader(rest); err == nil {
-			err = s.redo(ctx, rest[:h.Size])
-			rest = rest[h.Size:]
+		h, broken := frame.ReadHeader(rest)
+		if broken != nil || int(h.Size) > len(rest) { // a kill has cut the last write off
+			return os.Truncate(s.path(journalFile), int64(size-len(rest)))
 		}
+		err = s.redo(ctx, rest[:h.Size])
+		rest = rest[h.Size:]
 	}
 	return err
 }
