@@ -226,6 +226,25 @@ func TestOneUserCannotTakeAllSessions(t *testing.T) {
 	s.awaitConsoleConnections(2)
 }
 
+func TestTenantsCannotTakeAllSessions(t *testing.T) {
+	t.Parallel()
+	s := start(t, `accounts {
+			A { users: [{user: a1, password: pw}, {user: a2, password: pw}] }
+			B { users: [{user: b, password: pw}] }
+			SYS { users: [{user: admin, password: pw}] }
+		}
+		system_account: SYS
+		console { login: true, max_sessions: 2 }`)
+	first := s.login("a1")
+	second := s.login("a2")
+	s.login("b")
+	first.awaitEnd()
+	operator := s.login("admin")
+	second.awaitEnd()
+	s.browser().logIn(object{"user": "a1", "password": "pw"}).is(http.StatusServiceUnavailable, "max_sessions")
+	operator.get("servers").ok()
+}
+
 func TestGuessingIsSlowedDown(t *testing.T) {
 	t.Parallel()
 	s := start(t, accounts("")+loginOn)

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -107,20 +108,30 @@ func (t *sessionTable) add(conn *userconn.Conn, id Identity, address netip.Addr,
 	return s, nil
 }
 
-// victimLocked chooses the session that makes room for a new one: the least recently used of the user who would have
-// the most. It returns nil if that is a user's only one. So no user can lock the others out.
+// victimLocked chooses the session that makes room for a new one, or returns nil. Of those that may go, it is the least
+// recently used of the user with the most, in the account with the most. So neither a user nor an account can lock the
+// others out, and no number of accounts can lock out the operator.
 func (t *sessionTable) victimLocked(newcomer Identity) (victim *session) {
-	counts := map[Identity]int{newcomer: 1}
+	ofUser, ofAccount := map[Identity]int{newcomer: 1}, map[string]int{newcomer.Account: 1}
 	for _, s := range t.byID {
-		counts[s.identity]++
+		ofUser[s.identity]++
+		ofAccount[s.identity.Account]++
+	}
+	mayGo := func(id Identity) bool {
+		excess := ofAccount[id.Account] - ofAccount[newcomer.Account]
+		isSpare := ofUser[id] > 1 && excess >= 0
+		yields := !id.System && (excess > 0 || newcomer.System && ofUser[newcomer] == 1)
+		return isSpare || yields
+	}
+	goesBefore := func(a, b *session) bool {
+		return cmp.Or(
+			cmp.Compare(ofAccount[b.identity.Account], ofAccount[a.identity.Account]),
+			cmp.Compare(ofUser[b.identity], ofUser[a.identity]),
+			a.lastUsed.Compare(b.lastUsed),
+		) < 0
 	}
 	for _, s := range t.byID {
-		n := counts[s.identity]
-		if n < 2 {
-			continue
-		}
-		if victim == nil || n > counts[victim.identity] ||
-			n == counts[victim.identity] && s.lastUsed.Before(victim.lastUsed) {
+		if mayGo(s.identity) && (victim == nil || goesBefore(s, victim)) {
 			victim = s
 		}
 	}
