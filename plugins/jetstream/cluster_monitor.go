@@ -266,7 +266,7 @@ func (l *localCopy) health() []HealthIssue {
 	}
 	return []HealthIssue{{
 		Account: l.env.Account, Stream: l.env.Name,
-		Warning: err == api.ErrNotEnabledForAccount && l.cluster.js.StaticAccounts,
+		Warning: err == api.ErrNotEnabledForAccount && l.cluster.js.isWithdrawn(l.env.Account),
 		Text: fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", l.env.Account, l.env.Name,
 			diagnosis.Explain(diagnosis.StreamName(l.env.Account, l.env.Name), err)),
 	}}

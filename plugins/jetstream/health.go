@@ -40,7 +40,7 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 	for _, name := range js.Waiting() {
 		if _, known := js.Broker.InspectAccount(name); !known {
 			text := fmt.Sprintf("JetStream account '%s' could not be resolved", name)
-			issues = append(issues, HealthIssue{Account: name, Warning: js.StaticAccounts, Text: text})
+			issues = append(issues, HealthIssue{Account: name, Warning: js.isWithdrawn(name), Text: text})
 		}
 	}
 	for _, a := range js.sortedAccounts() {
@@ -51,6 +51,16 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 		issues = append(issues, HealthIssue{Text: text})
 	}
 	return append(issues, js.storageIssues()...)
+}
+
+// isWithdrawn reports whether an account that is not served is meant to be so. Its streams are then leftovers, and no
+// fault of the server.
+func (js *JetStream) isWithdrawn(account string) bool {
+	if js.StaticAccounts || js.withdrawn == nil {
+		return js.StaticAccounts
+	}
+	_, found := js.withdrawn.Load(account)
+	return found
 }
 
 // storageIssues warns of the server's limits that are exceeded.

@@ -44,6 +44,8 @@ type Options struct {
 	// StaticAccounts says that the configuration lists all accounts. Streams of an unknown account are then leftovers,
 	// which health checks report as a warning. Otherwise the account may be one that a resolver fails to find.
 	StaticAccounts bool
+	// withdrawn names the JWT accounts that were ever found deleted, expired or without JetStream. It may be nil.
+	withdrawn *sync.Map
 	// Cluster is nil on a single server.
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
@@ -65,6 +66,7 @@ func (s *moduleService) applyJWTLimits(a *auth.Account) {
 		return
 	}
 	if len(a.Streams) == 0 {
+		s.withdrawn.Store(a.Name, true)
 		js.Disable(a.Name)
 		return
 	}
@@ -82,7 +84,7 @@ func (s *moduleService) enableJWTAccounts(ctx context.Context, js *JetStream) {
 	ctx, cancel := context.WithTimeout(ctx, accountLoadTimeout)
 	defer cancel()
 	for _, name := range js.Waiting() {
-		if err := s.JWTAccounts().Load(ctx, name); err != nil {
+		if err := s.resolveAccount(ctx, name); err != nil {
 			s.Logger.Warnf("Streams of account [%s] are offline until its JWT is loaded: %v", name, err)
 		}
 	}
@@ -93,7 +95,16 @@ func (s *moduleService) enableJWTAccounts(ctx context.Context, js *JetStream) {
 func (s *moduleService) loadJWTAccount(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, accountLoadTimeout)
 	defer cancel()
-	if err := s.JWTAccounts().Load(ctx, name); err != nil {
+	if err := s.resolveAccount(ctx, name); err != nil {
 		s.Logger.Debugf("Cannot load account [%s] for JetStream: %v", name, err)
 	}
+}
+
+// resolveAccount loads a JWT account. It is withdrawn if the resolver says so, and not if the resolver fails.
+func (s *moduleService) resolveAccount(ctx context.Context, name string) error {
+	err := s.JWTAccounts().Load(ctx, name)
+	if errors.Is(err, auth.ErrUnknownAccount) || errors.Is(err, auth.ErrAccountExpired) {
+		s.withdrawn.Store(name, true)
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,8 @@ import (
 type moduleService struct {
 	streamhost.Host
 	running atomic.Pointer[JetStream] // nil while JetStream is disabled
+
+	withdrawn sync.Map // see JetStream.isWithdrawn
 }
 
 func (s *moduleService) component() module.Component {
@@ -58,6 +61,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(o),
+		withdrawn:  &s.withdrawn,
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 	})
 	if err != nil {
