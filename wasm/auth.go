@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	authoutage "github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -69,6 +70,9 @@ func (a *authenticator) ask(ctx context.Context, q frame.Question, use func(*fra
 func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (verdict auth.Verdict, err error) {
 	err = a.ask(ctx, frame.Question{Call: frame.Authenticate, Attempt: attempt},
 		func(r *frame.Reply) { verdict = r.Verdict })
+	if errors.Is(err, ErrAnswer) {
+		err = authoutage.InvalidVerdict(err)
+	}
 	return verdict, err
 }
 

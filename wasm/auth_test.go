@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/wasm"
@@ -38,6 +39,9 @@ func TestHostileAuthenticators(t *testing.T) {
 		verdict, err := gate.Authenticate(t.Context(), &auth.Attempt{User: user})
 		if err == nil || want != nil && !errors.Is(err, want) || verdict.Outcome == auth.Accept {
 			t.Errorf("%s: %+v, %v, want %v", user, verdict, err, want)
+		}
+		if invalid := outage.IsInvalidVerdict(err); invalid != (user == "garbage") {
+			t.Errorf("%s: the verdict counts as invalid: %t", user, invalid)
 		}
 		verdict, err = gate.Authenticate(t.Context(), &auth.Attempt{User: "good"})
 		if err != nil || verdict.Outcome != auth.Accept || verdict.Identity.User != "good" {

@@ -23,6 +23,8 @@ type Authenticator struct {
 	Cache time.Duration
 	// Recheck is the interval at which the driver's live connections are authenticated again; 0 means never.
 	Recheck time.Duration
+	// Grace is how long live connections stay while the driver fails to check them again; 0 means two minutes.
+	Grace time.Duration
 	// MaxCalls limits the concurrent calls of the driver; 0 means no limit.
 	MaxCalls int64
 	// Grants are the host services that the driver may use; nil for none. Buckets and subjects begin with "ACCOUNT/".
@@ -56,6 +58,10 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		Otherwise(`{key} must be a duration in quotes, such as "5m"; without them, 5m is five million`).
 		Doc("Interval at which the driver's live connections are authenticated again; default: never."),
 		func(a *Authenticator) *time.Duration { return &a.Recheck }),
+	option.Into(option.Duration("grace").
+		Otherwise(`{key} must be a duration in quotes, such as "5m"; without them, 5m is five million`).
+		Doc("How long live connections stay while the driver fails to check them again; default: 2 minutes."),
+		func(a *Authenticator) *time.Duration { return &a.Grace }),
 	option.Into(option.Number("max_calls").
 		Doc("Maximum concurrent calls of the driver; default: unlimited."),
 		func(a *Authenticator) *int64 { return &a.MaxCalls }),
@@ -75,6 +81,9 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 		}
 		if a.Recheck != 0 && a.Recheck < time.Second {
 			n.Errorf("recheck of an authenticator must be at least one second")
+		}
+		if a.Written.Has("grace") && a.Grace < time.Second {
+			n.Errorf("grace of an authenticator must be at least one second")
 		}
 		if a.Written.Has("max_calls") && (a.MaxCalls < 1 || a.MaxCalls > math.MaxInt32) {
 			n.Errorf("max_calls of an authenticator must be between 1 and %d; leave it out for no limit", math.MaxInt32)

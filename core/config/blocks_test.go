@@ -203,6 +203,7 @@ var refusals = []struct {
 	{"", "auth: [ {driver: a, cache: \"-1s\"} ]", []string{`1:8: cache of an authenticator must not be negative`}},
 	{"", "auth: [ {driver: a, recheck: 5m} ]", []string{`1:20: recheck must be a duration in quotes, such as "5m"; ` +
 		`without them, 5m is five million`}},
+	{"", "auth: [ {driver: a, grace: 9ms} ]", []string{`1:8: grace of an authenticator must be at least one second`}},
 	{"", "auth: [ {driver: a, recheck: 9ms} ]",
 		[]string{`1:8: recheck of an authenticator must be at least one second`}},
 	{"", "auth: [ {driver: a, max_calls: 0} ]", []string{`1:8: max_calls of an authenticator must be between 1 and ` +

@@ -21,7 +21,6 @@ type Authentication struct {
 	drivers     *Plugins
 	environment Environment
 	stats       statsTable
-	provisional provisionalLogins
 	current     atomic.Pointer[chain]
 	opened      uint64 // number of generations opened; used only by Prepare
 }
@@ -31,7 +30,6 @@ func NewAuthentication(drivers *Plugins, e Environment) *Authentication {
 	e.setDefaults()
 	a := &Authentication{drivers: drivers, environment: e}
 	a.environment.services = hostservice.NewLoginManager(e.Broker, e.Now, NewLog(e.Log), a.keysChanged)
-	a.provisional.recheck = e.Recheck
 	return a
 }
 

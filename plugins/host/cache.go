@@ -72,6 +72,7 @@ func (c *cache) get(
 	c.mu.Lock()
 	if res, ok := c.lookup(key); ok {
 		c.mu.Unlock()
+		res.cached = true
 		return res
 	}
 	shared := c.calls[key]

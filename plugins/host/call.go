@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -14,18 +15,12 @@ import (
 // errNoResult is the error of a driver whose goroutine exited without returning.
 var errNoResult = errors.New("exited without a result")
 
-// invalidVerdictError is the error for a verdict that a driver may not give.
-type invalidVerdictError struct{ error }
-
-func (e invalidVerdictError) Unwrap() error { return e.error }
-
-func isInvalidVerdict(err error) bool { return errors.As(err, new(invalidVerdictError)) }
-
 // result is a driver's validated verdict on an attempt, or its error.
 type result struct {
 	verdict auth.Verdict
 	err     error
 	reads   *hostservice.Reads // the keys that the driver has looked up, or nil
+	cached  bool
 }
 
 // call is one call of a driver's Authenticate.
@@ -54,12 +49,12 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 		if err == nil {
 			verdict, err = g.checkVerdict(verdict)
 			if err != nil {
-				err = invalidVerdictError{err}
+				err = outage.InvalidVerdict(err)
 			}
 		} else {
 			verdict = auth.Verdict{Account: verdict.Account}
 		}
-		res = result{verdict, err, reads}
+		res = result{verdict: verdict, err: err, reads: reads}
 	}()
 	return c
 }

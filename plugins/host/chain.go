@@ -64,7 +64,7 @@ func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at
 		if !g.users.has(attempt.User) || verdict.Outcome != auth.NotMine && !g.reviews() {
 			continue
 		}
-		ask, next := g.authenticate, c.fallback(at, attempt.User)
+		ask, next := g.authenticate, c.fallback(at, attempt)
 		if next != nil {
 			ask = g.authenticateInHalfTime
 		}
@@ -74,7 +74,7 @@ func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at
 			fallback, failed = next, g
 			failure = fmt.Errorf("authenticator %s: %w", g.name, err)
 			if fallback == nil {
-				return auth.Verdict{Outcome: auth.Reject, Account: answer.Account}, c.failure(ctx, attempt, g, failure)
+				return c.failure(ctx, attempt, g, answer.Account, failure)
 			}
 		} else if answer.Outcome != auth.NotMine {
 			verdict = answer
@@ -82,7 +82,7 @@ func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at
 	}
 	if fallback != nil {
 		if verdict.Outcome != auth.Accept || verdict.Identity.Driver != fallback.name {
-			return auth.Verdict{Outcome: auth.Reject}, c.failure(ctx, attempt, failed, failure)
+			return c.failure(ctx, attempt, failed, "", failure)
 		}
 		if attempt.Before == nil { // re-checks follow until the link has recovered
 			fallback.host.log.Warn("Local user accepted despite a failed plugin",

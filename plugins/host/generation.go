@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -66,25 +67,44 @@ func (g *generation) close(ctx context.Context) error {
 
 // authenticate gets the driver's verdict on an attempt, possibly from the cache. It waits until ctx ends or the link's
 // timeout expires. The driver may keep running after that: its result is discarded, and it stays open until it returns.
+// A re-check that has to wait for its turn gets lease.ErrQueued.
 func (g *generation) authenticate(
 	ctx context.Context, attempt *auth.Attempt, before *auth.Verdict,
-) (verdict auth.Verdict, err error) {
+) (auth.Verdict, error) {
 	began := time.Now()
-	defer func() { g.stats.record(began, &verdict, err) }()
+	var res result
+	backend := lease.Backend{Name: g.name, Grace: g.grace, MaxCalls: int(g.maxCalls)}
+	err := lease.Call(ctx, backend, func() lease.Result {
+		res = g.callOnce(ctx, g.visibleAttempt(attempt, before))
+		return lease.Result{
+			Err: res.err, Outage: g.isOutage(attempt, res.err) && !endsIdentities(res.err),
+			Accepted: res.verdict.Outcome == auth.Accept && !res.cached,
+		}
+	})
+	if err != nil {
+		return auth.Verdict{}, err
+	}
+	g.stats.record(began, &res.verdict, res.err)
+	return res.verdict, res.err
+}
+
+// callOnce gets a result from the cache or the driver, within the link's timeout.
+func (g *generation) callOnce(ctx context.Context, visible *auth.Attempt) result {
 	if g.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, g.timeout)
 		defer cancel()
 	}
 	ctx = wait.LimitQueueing(ctx)
-	res := g.host.cache.get(ctx, g.visibleAttempt(attempt, before), attempt.Before != nil, g.startCall)
+	res := g.host.cache.get(ctx, visible, visible.Recheck, g.startCall)
 	hostservice.AddToLogin(ctx, res.reads)
-	return res.verdict, res.err
+	return res
 }
 
 // visibleAttempt returns the part of an attempt that the driver may see. before is the verdict of the earlier links.
 func (g *generation) visibleAttempt(attempt *auth.Attempt, before *auth.Verdict) *auth.Attempt {
 	visible := attempt.Only(g.description.Reads...)
+	visible.Recheck = attempt.Recheck || attempt.Before != nil
 	visible.Judged = nil
 	if g.reviews() {
 		visible.Judged = before

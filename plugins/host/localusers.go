@@ -34,13 +34,14 @@ func (l *linkOptions) isLocal(user string) bool {
 	return found && l.users.has(user)
 }
 
-// fallback returns the later link that may accept a user if the link at index at fails, or nil.
-func (c *chain) fallback(at int, user string) *generation {
+// fallback returns the later link that may accept a user if the link at index at fails, or nil. A failure does not
+// move a live connection to another link.
+func (c *chain) fallback(at int, attempt *auth.Attempt) *generation {
 	if g := c.links[at]; !g.allowsFallback || g.reviews() {
 		return nil
 	}
 	for _, g := range c.links[at+1:] {
-		if g.isLocal(user) {
+		if g.isLocal(attempt.User) && (attempt.Before == nil || attempt.Before.Driver == g.name) {
 			return g
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -15,13 +17,43 @@ import (
 // issuerTimeout bounds the call that asks an identity's own link after another one has failed.
 const issuerTimeout = 2 * time.Second
 
-// failure returns the error of an attempt on which a link has failed. It is an outage unless there is a reason to
-// refuse the attempt.
-func (c *chain) failure(ctx context.Context, attempt *auth.Attempt, failed *generation, err error) error {
-	if isInvalidVerdict(err) || failed.refusesOnFailure() || !c.mayStillHold(ctx, attempt, failed, err) {
-		return err
+// failure returns the result of an attempt on which a link has failed. The error is an outage unless there is a reason
+// to refuse the attempt. account is notified of a refusal. Rights that a live connection's own link has changed apply
+// all the same.
+func (c *chain) failure(
+	ctx context.Context, attempt *auth.Attempt, failed *generation, account string, err error,
+) (auth.Verdict, error) {
+	refusal := auth.Verdict{Outcome: auth.Reject, Account: account}
+	if !failed.isOutage(attempt, err) {
+		return refusal, err
 	}
-	return outage.Mark(err)
+	before := attempt.Before
+	if before == nil {
+		return refusal, outage.Mark(err)
+	}
+	switch id := c.issuedIdentity(ctx, attempt, failed, err); {
+	case id == nil:
+		return refusal, err
+	case sameRights(id, before):
+		return refusal, outage.Mark(err)
+	case slices.ContainsFunc(c.links, (*generation).reviews): // new rights must not bypass a review
+		return refusal, err
+	default:
+		return auth.Verdict{Outcome: auth.Accept, Identity: id}, nil
+	}
+}
+
+func sameRights(a, b *auth.Identity) bool {
+	return accountOrDefault(a.Account) == accountOrDefault(b.Account) && reflect.DeepEqual(a.Permissions, b.Permissions)
+}
+
+// isOutage reports whether err, which may be nil, says only that the link could not answer.
+func (g *generation) isOutage(attempt *auth.Attempt, err error) bool {
+	inOwnQueue := errors.Is(err, lease.ErrQueued) || errors.Is(err, wait.ErrQueueTimeout)
+	if inOwnQueue && attempt.Before != nil {
+		return true
+	}
+	return err != nil && !outage.IsInvalidVerdict(err) && !g.refusesOnFailure()
 }
 
 // refusesOnFailure reports whether the link is auth callout or operator mode, whose failures nats-server treats as
@@ -30,32 +62,33 @@ func (g *generation) refusesOnFailure() bool {
 	return g.grant.subject != "" || g.description.Capabilities&auth.KeepsDocuments != 0
 }
 
-// mayStillHold reports false if the link that issued a live connection's identity no longer grants the same. The
-// failure of another link must not delay that.
-func (c *chain) mayStillHold(ctx context.Context, attempt *auth.Attempt, failed *generation, failure error) bool {
+// issuedIdentity returns what the link that accepted a live connection grants it now, or nil. The failure of another
+// link must not delay that. If the issuer cannot answer, the identity stays.
+func (c *chain) issuedIdentity(
+	ctx context.Context, attempt *auth.Attempt, failed *generation, failure error,
+) *auth.Identity {
 	before := attempt.Before
-	if before == nil {
-		return true
-	}
 	i := slices.IndexFunc(c.links, func(g *generation) bool { return g.name == before.Driver })
-	switch {
-	case i < 0 || !c.links[i].users.has(attempt.User) || !c.links[i].scope.allows(before.Account):
-		return false
-	case c.links[i] == failed:
-		return !endsIdentities(failure)
+	if i < 0 || !c.links[i].users.has(attempt.User) || !c.links[i].scope.allows(before.Account) {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issuerTimeout) // the failure may have used up ctx
-	defer cancel()
-	verdict, err := c.links[i].authenticate(ctx, attempt, new(auth.Verdict))
-	if err != nil {
-		return !endsIdentities(err)
+	if issuer := c.links[i]; issuer != failed {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issuerTimeout) // the failure may have used it up
+		defer cancel()
+		verdict, err := issuer.authenticate(ctx, attempt, new(auth.Verdict))
+		if err == nil {
+			return verdict.Identity
+		}
+		failure = err
 	}
-	id := verdict.Identity
-	return id != nil && id.Account == before.Account && reflect.DeepEqual(id.Permissions, before.Permissions)
+	if endsIdentities(failure) {
+		return nil
+	}
+	return before
 }
 
 // endsIdentities reports whether a link's error leaves its connections no grace period. A bucket that was deleted has
 // taken their keys along.
 func endsIdentities(err error) bool {
-	return isInvalidVerdict(err) || errors.Is(err, hostservice.ErrNoBucket)
+	return outage.IsInvalidVerdict(err) || errors.Is(err, hostservice.ErrNoBucket)
 }

@@ -40,6 +40,7 @@ type linkOptions struct {
 	timeout        time.Duration  // 0 means that only the attempt's deadline applies
 	cache          time.Duration  // how long results are cached; 0 disables caching
 	recheck        time.Duration  // how often live connections are re-authenticated; 0 means never
+	grace          time.Duration  // how long live connections outlast a failure; 0 means the default
 	maxCalls       int64          // limits concurrent calls; 0 means no limit
 	locals         []string       // see localUsers; set only for the compiled-in driver that serves them
 	allowsFallback bool           // if the link fails, a later one may still accept local users
@@ -84,13 +85,15 @@ func (p *planner) explicit(o *config.Options) {
 			timeout: entry.Timeout, cache: entry.Cache, recheck: entry.Recheck, maxCalls: entry.MaxCalls,
 		}
 		l.grants = entry.Grants
-		l.allowsFallback = entry.Driver == "" && entry.Serves == "" && len(entry.Users) == 0
+		l.grace = entry.Grace
+		l.allowsFallback = entry.Serves == "" && len(entry.Users) == 0
 		if settings == nil {
 			part := cmp.Or(entry.Driver, entry.Serves)
 			if i := slices.IndexFunc(p.requirements, func(n requirement) bool { return n.driver == part }); i >= 0 {
 				// The configuration already assigns these users to their accounts.
 				settings = p.requirements[i].settings
 				l.scope.except = ""
+				l.allowsFallback = false
 				l.grant = p.requirements[i].grant
 				p.requirements = slices.Delete(p.requirements, i, i+1)
 				if entry.Driver == userpassDriver {
@@ -159,6 +162,6 @@ func (l *planned) same(m *planned) bool {
 		l.name == m.name && l.origin == m.origin && l.description.Name == m.description.Name &&
 		l.timeout == m.timeout && l.cache == m.cache && l.recheck == m.recheck && l.maxCalls == m.maxCalls &&
 		l.allowsFallback == m.allowsFallback && slices.Equal(l.locals, m.locals) && slices.Equal(l.users, m.users) &&
-		reflect.DeepEqual(l.grants, m.grants) &&
+		reflect.DeepEqual(l.grants, m.grants) && l.grace == m.grace &&
 		l.scope.equal(m.scope) && l.grant == m.grant && sameSettings(l.raw, m.raw)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/password"
 	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -73,7 +74,7 @@ func (g *generation) callTracked(ctx context.Context, attempt *auth.Attempt) (au
 	verdict, err := g.callDriver(ctx, attempt)
 	switch failure := call.Failure(); {
 	case errors.Is(failure, sdk.ErrNotGranted):
-		err = invalidVerdictError{failure}
+		err = outage.InvalidVerdict(failure)
 	case failure != nil:
 		err = failure
 	}
@@ -92,19 +93,13 @@ func (a *Authentication) authenticateTracked(
 	if reads == nil {
 		reads = new(hostservice.Reads)
 	}
-	var failed bool
-	verdict, err := c.ask(hostservice.WithLogin(ctx, reads), attempt, func(_ int, r result) {
-		failed = failed || r.err != nil
-	})
+	verdict, err := c.ask(hostservice.WithLogin(ctx, reads), attempt, func(int, result) {})
 	if verdict.Identity == nil {
 		return verdict, err
 	}
 	id := *verdict.Identity // which the cache may share
 	id.Lookups = reads
 	verdict.Identity = &id
-	if failed {
-		a.provisional.add(reads)
-	}
 	return verdict, err
 }
 

@@ -2,12 +2,16 @@ package process
 
 import (
 	"context"
+	"strings"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // authDriver is an authenticator driver in a plugin.
@@ -43,14 +47,31 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	m.Now = proto.EncodeTime(a.opening.host.Now())
 	m.Call = a.scoped.begin(ctx)
 	defer a.scoped.end(m.Call)
+	var malformed bool
 	answer, err := call(ctx, a.supervisor, func(ctx context.Context, s *session) (*pluginpb.Verdict, error) {
-		return s.auth().Authenticate(ctx, m)
+		answer, err := s.auth().Authenticate(ctx, m)
+		malformed = isEncodingError(err)
+		return answer, err
 	})
+	if malformed {
+		err = outage.InvalidVerdict(err)
+	}
 	if err != nil {
 		return auth.Verdict{}, err
 	}
 	verdict, err := proto.DecodeVerdict(answer)
 	return verdict, a.opening.privacy.hide(err)
+}
+
+// isEncodingError reports whether a message could not be encoded or decoded, as for a subject that is not UTF-8. gRPC
+// has no code of its own for that.
+func isEncodingError(err error) bool {
+	if status.Code(err) != codes.Internal {
+		return false
+	}
+	text := status.Convert(err).Message()
+	return strings.HasPrefix(text, "grpc: failed to unmarshal") ||
+		strings.HasPrefix(text, "grpc: error while marshaling")
 }
 
 // Resolve implements auth.Accounts.

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
@@ -121,6 +122,16 @@ func TestDriversThatFail(t *testing.T) {
 	}
 	if status := loaded.Status(); status.State != artefact.Running || status.Restarts == 0 || status.PID == 0 {
 		t.Errorf("status %+v", status)
+	}
+}
+
+func TestRightsThatCannotBeEncodedAreNoOutage(t *testing.T) {
+	t.Parallel()
+	a, _, _ := opened(t, "good", "")
+	for user, want := range map[string]bool{"latin1": true, "panics": false} {
+		if _, err := asked(t, a, user, patienceOfTests); err == nil || outage.IsInvalidVerdict(err) != want {
+			t.Errorf("%s: %v; want an invalid verdict: %t", user, err, want)
+		}
 	}
 }
 

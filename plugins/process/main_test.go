@@ -120,6 +120,9 @@ func (d *door) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict,
 	case "sleeps":
 		<-ctx.Done()
 		return auth.Verdict{}, ctx.Err()
+	case "latin1":
+		rights := &auth.Permissions{Publish: auth.Subjects{Allow: []string{"caf\xe9"}}}
+		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{Permissions: rights}}, nil
 	case "who":
 		return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprint(os.Getpid())}, nil
 	case "environment":

@@ -15,7 +15,6 @@ type authChanges struct {
 }
 
 type authChange struct {
-	number  uint64
 	selects func(*auth.Identity) bool // nil for all identities
 	next    atomic.Pointer[authChange]
 }
@@ -25,7 +24,7 @@ func (h *authChanges) add(selects func(*auth.Identity) bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	previous := h.latestLocked()
-	h.last = &authChange{number: previous.number + 1, selects: selects}
+	h.last = &authChange{selects: selects}
 	previous.next.Store(h.last)
 }
 

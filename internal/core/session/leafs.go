@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -21,9 +22,11 @@ type Leaf interface {
 	Subscriptions() []*delivery.Subscription
 	// Review applies the current definition of its account. It does not block.
 	Review()
-	// Recheck authenticates it again if selects accepts its identity. It blocks. It returns the error of an outage, and
-	// then leaves the connection open.
-	Recheck(selects func(*auth.Identity) bool) error
+	// LeasedIdentity returns the identity that the authenticators of clients have given it, or nil.
+	LeasedIdentity() *auth.Identity
+	// Recheck authenticates it again. It blocks. It returns the error of an outage, and then leaves the connection
+	// open.
+	Recheck(*lease.Check) error
 	Disconnect(Reason)
 }
 
@@ -46,9 +49,9 @@ type LeafObserver interface {
 
 // AuthenticateLeaf checks credentials with the authenticators of clients, or with own if that is not nil. It completes
 // the attempt with the default user and the trusted proxy. It blocks.
-func (m *Manager) AuthenticateLeaf(a *auth.Attempt, proxySignature string, own func(*auth.Attempt) auth.Verdict) (
-	auth.Verdict, error,
-) {
+func (m *Manager) AuthenticateLeaf(
+	check *lease.Check, a *auth.Attempt, proxySignature string, own func(*auth.Attempt) auth.Verdict,
+) (auth.Verdict, error) {
 	settings := m.settings.Load()
 	var trusted bool
 	if a.Proxy, trusted = settings.TrustedProxies.verify(a.Nonce, proxySignature); !trusted {
@@ -63,7 +66,7 @@ func (m *Manager) AuthenticateLeaf(a *auth.Attempt, proxySignature string, own f
 	}
 	l := Login{NoAuthUser: settings.NoAuthUser, NoAuthIsNKey: settings.NoAuthIsNKey, Timeout: settings.AuthTimeout}
 	l.ApplyDefaultUser(a)
-	return m.authenticate(a, l)
+	return m.authenticate(check, a, l)
 }
 
 // LeafAuthFailed logs and reports refused credentials, and returns the close reason.
@@ -92,8 +95,19 @@ func (m *Manager) Limits(a *account.Account, id *auth.Identity) (payload, subscr
 	return s.payloadLimit(a.Limits(), id), s.subscriptionLimit(a.Limits(), id)
 }
 
-// AuthGeneration changes with anything that decides who may log in.
-func (m *Manager) AuthGeneration() uint64 { return m.authChanges.latest().number }
+// BeginLeafLogin returns the check for a login, and a function that starts the lease of the established connection.
+func (m *Manager) BeginLeafLogin(l Leaf) (check *lease.Check, established func()) {
+	began, check := m.authChanges.latest(), m.leases.Login()
+	return check, func() {
+		switch id := l.LeasedIdentity(); {
+		case id == nil:
+		case began.laterOneSelects(id): // the recheck may have missed this connection
+			m.leases.Renew(leafHolder(l, id))
+		default:
+			m.leases.Begin(leafHolder(l, id), check)
+		}
+	}
+}
 
 // AddLeaf registers a connection. It reports false if the account has reached its limit across the cluster.
 func (m *Manager) AddLeaf(l Leaf, a *account.Account) bool {
@@ -123,6 +137,7 @@ func (m *Manager) RemoveLeaf(l Leaf) {
 	if !registered {
 		return
 	}
+	m.leases.End(l.ID())
 	removed := m.config.Observer.LeafDisconnected(l, name)
 	m.mu.Lock()
 	delete(m.mu.leafs, l)

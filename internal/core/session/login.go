@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -61,14 +62,16 @@ func (c *Conn) Authenticate(credentials auth.Attempt, proxySignature string) boo
 	c.SetRTT(m.clock.Now().Sub(c.started))
 	c.description.Store(newDescription(&credentials, anonymous.identity))
 	for {
-		began := m.authChanges.latest()
-		if !l.tryAuthenticate(credentials, proxySignature) {
+		began, check := m.authChanges.latest(), m.leases.Login()
+		if !l.tryAuthenticate(check, credentials, proxySignature) {
 			return false
 		}
-		if !began.laterOneSelects(l.current().identity) {
+		if id := l.current().identity; !began.laterOneSelects(id) {
+			m.leases.Begin(c.holder(id), check)
 			return true
 		}
 		l.unbind() // the rules changed meanwhile, and the recheck may have missed this connection
+		credentials.Recheck = true
 	}
 }
 
@@ -113,7 +116,7 @@ func (l *login) current() *grant {
 	return anonymous
 }
 
-func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
+func (l *login) tryAuthenticate(check *lease.Check, a auth.Attempt, proxySignature string) bool {
 	c, settings := l.conn, l.conn.manager.settings.Load()
 	a.ID, a.Type, a.Remote, a.TLS, a.Nonce = c.ID(), c.connType, c.Remote(), l.tlsState(), l.nonce
 	rules := c.EffectiveLogin()
@@ -124,7 +127,7 @@ func (l *login) tryAuthenticate(a auth.Attempt, proxySignature string) bool {
 		l.reject(auth.Verdict{Reason: auth.ProxyNotTrusted, Detail: "the signature is not that of a trusted proxy"})
 		return false
 	}
-	verdict, err := c.manager.authenticate(&a, rules)
+	verdict, err := c.manager.authenticate(check, &a, rules)
 	if err != nil {
 		l.fail(verdict, err)
 		return false
@@ -149,7 +152,7 @@ func (l *login) fail(verdict auth.Verdict, err error) {
 }
 
 // authenticate calls the authenticator.
-func (m *Manager) authenticate(a *auth.Attempt, rules Login) (auth.Verdict, error) {
+func (m *Manager) authenticate(check *lease.Check, a *auth.Attempt, rules Login) (auth.Verdict, error) {
 	if rules.Authenticate != nil {
 		return rules.Authenticate(a), nil
 	}
@@ -158,7 +161,7 @@ func (m *Manager) authenticate(a *auth.Attempt, rules Login) (auth.Verdict, erro
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, rules.Timeout)
 	defer cancel()
-	return m.config.Authenticator.Authenticate(ctx, a)
+	return m.config.Authenticator.Authenticate(check.Context(ctx), a)
 }
 
 func (l *login) tlsState() *auth.TLSState {

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/base/logf"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/timing"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -53,6 +54,7 @@ type Manager struct {
 	ctx            context.Context // ends at shutdown
 	clock          *timing.Clock
 	defaultAccount *delivery.Account
+	leases         *lease.Scheduler
 	compiler       account.Compiler
 
 	settings      atomic.Pointer[Settings]
@@ -78,6 +80,7 @@ type Manager struct {
 // NewManager returns a manager without listeners. Authentication calls are cancelled when ctx ends.
 func NewManager(ctx context.Context, config Config, settings Settings) (*Manager, error) {
 	m := &Manager{config: config, ctx: ctx, clock: config.Dispatcher.Clock()}
+	m.leases = lease.NewScheduler(m.clock, config.Log.Warnf)
 	m.setSettings(settings)
 	var err error
 	m.defaultAccount, err = config.Dispatcher.Account(account.Default)
@@ -158,6 +161,7 @@ func (m *Manager) register(c *Conn) (admitted bool, err error) {
 }
 
 func (m *Manager) unregister(c *Conn) {
+	m.leases.End(c.ID())
 	removed := m.config.Observer.Disconnected(c)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,4 +185,5 @@ func (m *Manager) Shutdown() {
 		c.Close(ServerShutdown)
 	}
 	m.rechecks.Wait()
+	m.leases.Close()
 }

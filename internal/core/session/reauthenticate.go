@@ -25,9 +25,11 @@ func (c *Conn) Reauthenticate(a auth.Attempt) bool {
 	a.ID, a.Type, a.Remote, a.TLS, a.Nonce = c.ID(), c.connType, c.Remote(), l.tlsState(), l.nonce
 	a.Name, a.Proxy = l.attempt.Name, l.attempt.Proxy
 	l.attempt = &a
-	for !c.IsClosed() {
+	for repeated := false; !c.IsClosed(); repeated = true {
 		began, g := m.authChanges.latest(), l.current()
-		verdict, err := m.authenticate(&a, c.EffectiveLogin())
+		attempt, check := a, m.leases.Login()
+		attempt.Recheck = repeated
+		verdict, err := m.authenticate(check, &attempt, c.EffectiveLogin())
 		if err != nil {
 			l.fail(verdict, err)
 			return false
@@ -39,6 +41,7 @@ func (c *Conn) Reauthenticate(a auth.Attempt) bool {
 		}
 		l.regrantAs(g, &a, id)
 		if l.current().attempt == &a && !began.laterOneSelects(id) {
+			m.leases.Begin(c.holder(id), check)
 			break
 		}
 	}

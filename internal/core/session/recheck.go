@@ -2,27 +2,14 @@ package session
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/trellismq/trellis/core/account"
-	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/sdk/auth"
-)
-
-const (
-	// recheckWorkers is the number of connections that are authenticated again at a time.
-	recheckWorkers = 16
-	// outageGrace is how long a connection stays while an outage prevents its recheck.
-	outageGrace = 2 * time.Minute
-	// outagePause is the time between two rounds over such connections.
-	outagePause = 2 * time.Second
 )
 
 // Recheck authenticates again, in the background, the connections whose identity selects accepts. It closes those
@@ -36,112 +23,64 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
 		// A login that has no grant yet will notice the change itself.
 		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.login.grant.Load() == nil })
-		m.rechecks.Go(func() { m.recheckAll(dueRechecks(conns, leafs, selects)) })
+		m.rechecks.Go(func() { m.leases.Renew(holders(conns, leafs, selects)...) })
 	}
 }
 
-// dueRecheck is a client or leaf node connection that is to be authenticated again.
-type dueRecheck struct {
-	id    uint64
-	run   func() error // fails only for an outage
-	close func(Reason)
-	err   error // of the last run
-}
-
-func dueRechecks(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (due []dueRecheck) {
+// holders returns the clients and leaf nodes whose identity selects accepts.
+func holders(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (selected []lease.Holder) {
 	for _, c := range conns {
 		if g := c.login.grant.Load(); g != nil && selects(g.identity) {
-			due = append(due, dueRecheck{id: c.ID(), run: c.login.recheck, close: c.Close})
+			selected = append(selected, c.holder(g.identity))
 		}
 	}
 	for _, l := range leafs {
-		due = append(due, dueRecheck{id: l.ID(), run: func() error { return l.Recheck(selects) }, close: l.Disconnect})
-	}
-	return due
-}
-
-// recheckAll repeats the rechecks until each has a verdict. After the grace period it closes the remaining connections
-// without an error, so that their clients reconnect.
-func (m *Manager) recheckAll(due []dueRecheck) {
-	deadline := m.clock.Now().Add(outageGrace)
-	due = m.recheckRound(m.ctx, due, deadline)
-	if len(due) > 0 {
-		m.config.Log.Warnf("Cannot authenticate %d connections again; they stay for up to %v: %v",
-			len(due), outageGrace, due[0].err)
-	}
-	for len(due) > 0 && m.clock.Now().Before(deadline) {
-		paused := make(chan struct{})
-		var timer clock.Timer
-		m.clock.Arm(&timer, outagePause, func(time.Time) { close(paused) })
-		select {
-		case <-paused:
-		case <-m.ctx.Done():
-			m.clock.Stop(&timer)
-			return
+		if id := l.LeasedIdentity(); id != nil && selects(id) {
+			selected = append(selected, leafHolder(l, id))
 		}
-		due = m.recheckRound(m.ctx, due, deadline)
 	}
-	for _, d := range due {
-		d.close(AuthUnavailable)
+	return selected
+}
+
+// holder describes c to the scheduler. An expired lease closes it without an error, so that the client reconnects.
+func (c *Conn) holder(id *auth.Identity) lease.Holder {
+	return lease.Holder{
+		ID: c.ID(), Issuer: id.Driver, Renew: c.login.recheck, Expire: func() { c.Close(AuthUnavailable) },
 	}
 }
 
-// recheckRound returns the rechecks that have met an outage. Once one has, it starts none after the deadline. It
-// drops those that it has not started when ctx ends.
-func (m *Manager) recheckRound(ctx context.Context, due []dueRecheck, deadline time.Time) []dueRecheck {
-	var workers sync.WaitGroup
-	var failure atomic.Pointer[error]
-	queue := make(chan *dueRecheck)
-	for range min(recheckWorkers, len(due)) {
-		workers.Go(func() {
-			for d := range queue {
-				if ctx.Err() != nil {
-					d.err = nil
-					continue
-				}
-				if err := failure.Load(); err != nil && m.clock.Now().After(deadline) {
-					d.err = *err
-					continue
-				}
-				d.err = d.run()
-				if d.err != nil {
-					failure.Store(new(d.err))
-				}
-			}
-		})
+func leafHolder(l Leaf, id *auth.Identity) lease.Holder {
+	return lease.Holder{
+		ID: l.ID(), Issuer: id.Driver, Renew: l.Recheck, Expire: func() { l.Disconnect(AuthUnavailable) },
 	}
-	for i := range due {
-		queue <- &due[i]
-	}
-	close(queue)
-	workers.Wait()
-	return slices.DeleteFunc(due, func(d dueRecheck) bool { return d.err == nil })
 }
 
 // recheck repeats the check if the grant was replaced meanwhile, because the replacement may follow older rules. It
 // returns the error of an outage.
-func (l *login) recheck() error {
+func (l *login) recheck(check *lease.Check) error {
 	for {
-		if superseded, err := l.recheckOnce(); !superseded {
+		if superseded, err := l.recheckOnce(check); !superseded {
 			return err
 		}
 	}
 }
 
-func (l *login) recheckOnce() (superseded bool, err error) {
+func (l *login) recheckOnce(check *lease.Check) (superseded bool, err error) {
 	c, g := l.conn, l.grant.Load()
 	if g == nil || c.IsClosed() {
 		return false, nil
 	}
 	attempt := *g.attempt
 	attempt.Before = g.identity
-	verdict, err := c.manager.authenticate(&attempt, c.EffectiveLogin())
+	attempt.Recheck = true
+	verdict, err := c.manager.authenticate(check, &attempt, c.EffectiveLogin())
 	switch id := verdict.Identity; {
 	case c.manager.ctx.Err() != nil: // shutting down
 	case outage.Is(err):
 		return false, err
 	case err != nil:
 		c.Errorf("authentication failed: %v", err)
+		c.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, AuthFailure, verdict)
 	case verdict.Outcome != auth.Accept || id == nil:
 		l.lockOut(g, verdict)

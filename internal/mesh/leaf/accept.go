@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/session"
@@ -115,8 +116,8 @@ func (l *link) Connect(document []byte) {
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("invalid CONNECT: %v", err))
 		return
 	}
-	generation := m.sessions.AuthGeneration()
-	g := l.authenticate(connect)
+	check, established := m.sessions.BeginLeafLogin(l)
+	g := l.authenticate(check, connect)
 	if g == nil || !l.checkConnect(connect) {
 		return
 	}
@@ -145,15 +146,11 @@ func (l *link) Connect(document []byte) {
 		l.conn.Send(info.Line())
 	})
 	l.armExpiry(g.identity)
-	if m.sessions.AuthGeneration() != generation { // a recheck may have missed this connection
-		if err := l.Recheck(func(*auth.Identity) bool { return true }); err != nil {
-			l.Disconnect(session.AuthUnavailable)
-		}
-	}
+	established()
 }
 
 // authenticate checks the credentials. If they are wrong, it closes the connection and returns nil.
-func (l *link) authenticate(c *peerproto.LeafConnect) *login {
+func (l *link) authenticate(check *lease.Check, c *peerproto.LeafConnect) *login {
 	g := &login{proxySignature: c.ProxySignature, attempt: auth.Attempt{
 		ID: l.ID(), Type: l.ws.connectionType(), Remote: l.conn.Addr(), Nonce: []byte(l.nonce),
 		Name: c.Name, Version: c.Version,
@@ -174,7 +171,7 @@ func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 			w.login.ApplyDefaultUser(&g.attempt)
 		}
 	}
-	g.identity, _ = l.identify(&g.attempt, g.proxySignature) // only a recheck gets an error
+	g.identity, _ = l.identify(check, &g.attempt, g.proxySignature) // only a recheck gets an error
 	if g.identity == nil {
 		return nil
 	}
@@ -183,9 +180,9 @@ func (l *link) authenticate(c *peerproto.LeafConnect) *login {
 
 // identify returns who an attempt is, with the name of its account. Otherwise it closes the connection, except that
 // it returns the error of an outage during a recheck.
-func (l *link) identify(a *auth.Attempt, proxySignature string) (*auth.Identity, error) {
+func (l *link) identify(check *lease.Check, a *auth.Attempt, proxySignature string) (*auth.Identity, error) {
 	sessions, o := l.manager.sessions, l.manager.options.Load().Listener
-	verdict, err := sessions.AuthenticateLeaf(a, proxySignature, o.Authenticate)
+	verdict, err := sessions.AuthenticateLeaf(check, a, proxySignature, o.Authenticate)
 	if o.ProxyRequired && a.Proxy == "" && verdict.Outcome == auth.Accept {
 		verdict = auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
 	}
@@ -311,16 +308,25 @@ func (l *link) armExpiry(id *auth.Identity) {
 	})
 }
 
-// Recheck implements [session.Leaf].
-func (l *link) Recheck(selects func(*auth.Identity) bool) error {
+// LeasedIdentity implements [session.Leaf].
+func (l *link) LeasedIdentity() *auth.Identity {
 	b := l.state.Load()
-	if b == nil || b.login == nil || l.conn.Closed() || l.manager.options.Load().Listener.Authenticate != nil ||
-		!selects(b.login.identity) {
+	if b == nil || b.login == nil || l.conn.Closed() || l.manager.options.Load().Listener.Authenticate != nil {
 		return nil
 	}
+	return b.login.identity
+}
+
+// Recheck implements [session.Leaf].
+func (l *link) Recheck(check *lease.Check) error {
+	if l.LeasedIdentity() == nil {
+		return nil
+	}
+	b := l.state.Load()
 	attempt := b.login.attempt
 	attempt.Before = b.login.identity
-	id, err := l.identify(&attempt, b.login.proxySignature)
+	attempt.Recheck = true
+	id, err := l.identify(check, &attempt, b.login.proxySignature)
 	switch {
 	case id == nil:
 	case id.Account != b.Account.Name() || id.Limits != b.login.identity.Limits ||

@@ -17,10 +17,15 @@ EARLIEST_EXPIRY = datetime(1970, 1, 2, tzinfo=UTC)
 
 
 def authenticate(driver: Authenticator, attempt: pb.Attempt, broker: Broker | None) -> pb.Verdict:
+    verdict: Verdict | None = None
     try:
-        return encode_verdict(driver.authenticate(decode_attempt(attempt, broker)))
+        verdict = driver.authenticate(decode_attempt(attempt, broker))
+        return encode_verdict(verdict)
     except Exception as error:  # noqa: BLE001 - reported to the broker
-        return pb.Verdict(failure=pb.Failure(text=without_secrets(describe_error(error), attempt)))
+        text = without_secrets(describe_error(error), attempt)
+        if attempt.recheck and isinstance(verdict, Accept | Reject):  # an outage would keep the old rights
+            return pb.Verdict(outcome="REJECT", detail=f"malformed verdict: {text}")
+        return pb.Verdict(failure=pb.Failure(text=text))
 
 
 def without_secrets(text: str, attempt: pb.Attempt) -> str:

@@ -28,6 +28,7 @@ type userService struct {
 	auth.NoTick
 	down    atomic.Bool
 	removed sync.Map
+	before  atomic.Pointer[func(context.Context, *auth.Attempt) error] // see intercept
 }
 
 func (*userService) Describe() auth.Description {
@@ -44,7 +45,12 @@ func (u *userService) Open(context.Context, *option.Settings, host.Host) (auth.A
 
 func (*userService) Close(context.Context) error { return nil }
 
-func (u *userService) Authenticate(_ context.Context, a *auth.Attempt) (auth.Verdict, error) {
+func (u *userService) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
+	if before := u.before.Load(); before != nil {
+		if err := (*before)(ctx, a); err != nil {
+			return auth.Verdict{}, err
+		}
+	}
 	if u.down.Load() {
 		return auth.Verdict{}, errors.New("the service is down")
 	}

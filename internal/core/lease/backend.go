@@ -1,0 +1,88 @@
+package lease
+
+import (
+	"cmp"
+	"container/list"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+)
+
+const (
+	defaultGrace = 2 * time.Minute
+	// minBackendFailures and minLeaseFailures are the failures in a row, of a backend and for one lease, without which
+	// the grace period does not end. Fewer happen by chance at a rate limit.
+	minBackendFailures, minLeaseFailures = 3, 8
+)
+
+// Backend describes an entry of the authenticator chain.
+type Backend struct {
+	Name string
+	// Grace is how long leases outlast its failure; 0 means two minutes.
+	Grace time.Duration
+	// MaxCalls is its limit of concurrent calls, or 0. Renewals leave half of them to logins.
+	MaxCalls int
+}
+
+// backend holds the queue and the pace of a Backend.
+type backend struct {
+	Backend
+	pace
+	timer clock.Timer
+
+	due      []*lease // issued by this backend, and yet to go through the chain
+	checking int      // those that are going through it
+
+	// The queue has two lanes, which take turns: leases that always fail must neither starve nor block the others.
+	untried, failed list.List // of *lease, by notBefore
+	lastLane        *list.List
+	calls           int // of renewals, in progress or reserved
+
+	renewed time.Time // when it last answered a renewal
+	warned  time.Time
+}
+
+func (b *backend) grace() time.Duration { return cmp.Or(b.Grace, defaultGrace) }
+
+// share returns the number of concurrent calls that renewals may make.
+func (b *backend) share() int {
+	if b.MaxCalls == 0 {
+		return maxRenewals
+	}
+	return min(max(b.MaxCalls/2, 1), maxRenewals)
+}
+
+// isDown reports whether the backend has answered nobody for the grace period.
+func (b *backend) isDown(now time.Time) bool {
+	return b.failures >= minBackendFailures && now.Sub(b.failingSince) >= b.grace()
+}
+
+func (b *backend) enqueue(l *lease, lane *list.List, notBefore time.Time) {
+	l.dequeue()
+	l.queue = b
+	l.lane = lane
+	l.notBefore = notBefore
+	for e := lane.Back(); e != nil; e = e.Prev() {
+		if !e.Value.(*lease).notBefore.After(notBefore) {
+			l.place = lane.InsertAfter(l, e)
+			return
+		}
+	}
+	l.place = lane.PushFront(l)
+}
+
+// next returns the lease that has the next turn, or nil.
+func (b *backend) next(now time.Time) *lease {
+	untried, failed := first(&b.untried), first(&b.failed)
+	if failed != nil && b.lastLane == &b.untried && !now.Before(failed.notBefore) {
+		return failed
+	}
+	return cmp.Or(untried, failed)
+}
+
+func first(lane *list.List) *lease {
+	if lane.Len() == 0 {
+		return nil
+	}
+	return lane.Front().Value.(*lease)
+}

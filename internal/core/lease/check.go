@@ -1,0 +1,165 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/wait"
+)
+
+// A login that fails where renewals have used up a rate limit is repeated so often, after this pause.
+const (
+	loginRetries = 4
+	loginPause   = 300 * time.Millisecond
+)
+
+// ErrQueued is the error of [Call] for a renewal that has to wait for its turn.
+var ErrQueued = errors.New("the re-check waits for its turn")
+
+// Check is one pass of a login or a renewal through the authenticator chain.
+type Check struct {
+	scheduler *Scheduler
+	lease     *lease   // nil for a login
+	turn      *backend // where a call is reserved for it, or nil
+	missing   *backend // the first that has not answered, or nil
+	err       error    // of missing
+}
+
+type checkKey struct{}
+
+// Context returns a context with which [Call] finds c.
+func (c *Check) Context(ctx context.Context) context.Context {
+	return context.WithValue(ctx, checkKey{}, c)
+}
+
+// Result is what a call says about a backend.
+type Result struct {
+	// Err is set if the backend has given no verdict. A lease that survives this is checked again.
+	Err error
+	// Outage is set if Err means that the backend could not answer.
+	Outage bool
+	// Accepted is set if the backend itself, and no cache, has accepted the credentials. Only such a login shows that
+	// the backend works: a driver may refuse others without asking it.
+	Accepted bool
+}
+
+// Call makes a call to a backend for the check in ctx, if there is one. For a renewal it may return [ErrQueued]
+// instead, and for a login it may repeat the call.
+func Call(ctx context.Context, to Backend, call func() Result) error {
+	c, found := ctx.Value(checkKey{}).(*Check)
+	switch {
+	case !found:
+		call()
+	case c.lease == nil:
+		c.callForLogin(ctx, to, call)
+	default:
+		b, epoch := c.admit(to)
+		if b == nil {
+			return ErrQueued
+		}
+		c.recordRenewal(b, epoch, call())
+	}
+	return nil
+}
+
+func (c *Check) callForLogin(ctx context.Context, to Backend, call func() Result) {
+	s, result := c.scheduler, call()
+	for retries := 0; result.Outage && retries < loginRetries; retries++ {
+		pause := max(retryAfter(result.Err), loginPause)
+		deadline, limited := ctx.Deadline()
+		outOfTime := limited && time.Until(deadline) < pause+loginPause
+		if outOfTime || !s.yield(to.Name, pause+loginPause) || !wait.SleepOn(ctx, clock.System(), pause) {
+			break
+		}
+		result = call()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.backendLocked(to.Name)
+	b.Backend = to
+	if result.Err != nil {
+		c.missLocked(b, result.Err)
+	} else if result.Accepted {
+		b.noteAnswer()
+	}
+}
+
+// yield holds back the renewals at a backend for a while, if they are what keeps it at its limit.
+func (s *Scheduler) yield(name string, d time.Duration) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b, now := s.backendLocked(name), s.clock.Now()
+	competes := b.isPaced(now) && now.Sub(b.renewed) < maxInterval
+	if competes {
+		b.yieldsUntil = now.Add(d)
+	}
+	return competes
+}
+
+// admit counts the call of a renewal, and returns the backend with its epoch. It returns nil if the renewal must wait.
+func (c *Check) admit(to Backend) (*backend, uint64) {
+	s := c.scheduler
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b, now := s.backendLocked(to.Name), s.clock.Now()
+	b.Backend = to
+	if c.turn == b {
+		c.turn = nil
+		return b, b.epoch
+	}
+	isFull := b.MaxCalls > 0 && b.calls >= b.share()
+	mustWait := isFull || b.isPaced(now)
+	if c.turn != nil { // on the way to its turn; two queues would otherwise pass it back and forth
+		mustWait = now.Before(b.pausedUntil)
+	}
+	if mustWait {
+		c.missLocked(b, ErrQueued)
+		return nil, 0
+	}
+	b.calls++
+	return b, b.epoch
+}
+
+// recordRenewal ends an admitted call.
+func (c *Check) recordRenewal(b *backend, epoch uint64, result Result) {
+	s, l := c.scheduler, c.lease
+	err := result.Err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.dispatchLocked(b)
+	now := s.clock.Now()
+	b.calls--
+	if err != nil {
+		c.missLocked(b, err)
+	}
+	if !result.Outage {
+		b.renewed = now
+		b.noteAnswer()
+		b.speedUp()
+		return
+	}
+	inOwnQueue := errors.Is(err, wait.ErrQueueTimeout)
+	if inOwnQueue || !l.failsAlone(b) {
+		b.slowDown(now, epoch, retryAfter(err))
+	}
+	_, throttled := outage.RetryAfter(err)
+	throttlesAll := throttled && !b.renewed.After(l.lastFailure)
+	if !inOwnQueue && !throttlesAll {
+		l.noteFailure(now)
+	}
+}
+
+func (c *Check) missLocked(b *backend, err error) {
+	if c.missing == nil {
+		c.missing = b
+		c.err = err
+	}
+}
+
+func retryAfter(err error) time.Duration {
+	pause, _ := outage.RetryAfter(err)
+	return min(max(pause, 0), maxRetryAfter)
+}

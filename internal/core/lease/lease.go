@@ -1,0 +1,64 @@
+package lease
+
+import (
+	"container/list"
+	"time"
+)
+
+// Holder is a live connection with a login.
+type Holder struct {
+	ID uint64
+	// Issuer names the backend that has accepted it.
+	Issuer string
+	// Renew authenticates it again with the check in the context, and applies the verdict. It fails only for an outage.
+	Renew func(*Check) error
+	// Expire closes it at the end of the grace period.
+	Expire func()
+}
+
+// lease is a login that awaits a verdict.
+type lease struct {
+	Holder
+	isDue  bool
+	latest *Check // of the renewal in progress whose result counts, or nil
+
+	// Its place in a queue, which it keeps if it becomes due again. queue is nil without one.
+	queue     *backend
+	lane      *list.List
+	place     *list.Element
+	notBefore time.Time
+
+	// unconfirmed is the start of its grace period. It is zero while the chain accepts it without the failed backend.
+	unconfirmed time.Time
+
+	failures                  int // of its own calls
+	firstFailure, lastFailure time.Time
+}
+
+func (l *lease) dequeue() {
+	if l.queue != nil {
+		l.lane.Remove(l.place)
+		l.queue = nil
+	}
+}
+
+// failsAlone reports whether the lease keeps failing while b renews others. That is no sign of overload.
+func (l *lease) failsAlone(b *backend) bool { return l.failures >= 2 && b.renewed.After(l.lastFailure) }
+
+func (l *lease) noteFailure(now time.Time) {
+	if l.failures == 0 {
+		l.firstFailure = now
+	}
+	l.failures++
+	l.lastFailure = now
+}
+
+// hasExpired reports whether the grace period of a lease in a queue is over.
+func (l *lease) hasExpired(now time.Time) bool {
+	grace := l.queue.grace()
+	if l.unconfirmed.IsZero() || now.Sub(l.unconfirmed) < grace {
+		return false
+	}
+	keepsFailing := l.failures >= minLeaseFailures && now.Sub(l.firstFailure) >= grace
+	return keepsFailing || l.queue.isDown(now)
+}
