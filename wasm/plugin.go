@@ -98,6 +98,8 @@ type opened struct {
 	lease     *budget.Lease // for the source and the snapshot of a script
 	snapshot  *snapshot     // of an opened script whose instances are copies; otherwise nil
 
+	// storeContext is passed to a store when it is opened. Its applier's lock guards it.
+	storeContext frame.StoreContext
 	// storeMemory is the memory size of a store's single instance, or 0 if there is none.
 	storeMemory atomic.Uint64
 
@@ -199,6 +201,7 @@ func (o *opened) startProgram(p *program) (*instance, *frame.Reply, error) {
 	r := new(frame.Reply)
 	q := frame.Question{
 		Call: frame.Open, Now: o.hostState.host.Now(), Contract: o.hostState.contract, Settings: o.settings,
+		Context: o.storeContext,
 	}
 	if err = i.call(context.Background(), &q, r, startFuel); err == nil {
 		err = r.Failure

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -14,8 +16,8 @@ import (
 )
 
 const (
-	// storeFuel is the minimum budget of a store's call. A store that runs out may lose all its data, so this covers
-	// occasional work of its language runtime, such as garbage collection.
+	// storeFuel is the minimum budget of a store's call or batch. A store that runs out may lose all its data, so this
+	// covers occasional work of its language runtime, such as garbage collection.
 	storeFuel = 100_000_000
 	// storeBudget limits a store's queued batches, in bytes.
 	storeBudget = 16 << 20
@@ -43,21 +45,29 @@ func (d *storageDriver) Open(
 	if err != nil {
 		return nil, storage.Opening{}, err
 	}
-	a := &applier{opened: o, driver: d}
+	a := &applier{opened: o, driver: d, space: storage.SpaceFrom(ctx), config: settings}
+	o.storeContext = frame.StoreContext{Existing: storage.ExistingRequired(ctx), MaxWaste: a.space.MaxWaste}
 	opening, err := a.begin()
 	if err != nil {
 		return nil, opening, errors.Join(err, o.close())
 	}
+	o.storeContext.Existing = d.Describe().Capabilities&storage.Persistent != 0
+	s := &store{Store: storage.NewSerial(a, opening, d.Describe().Limits, storeBudget), applier: a}
+	s.addGauge(&opening)
 	d.stores.Store(a, nil)
-	return storage.NewSerial(a, opening, d.Describe().Limits, storeBudget), opening, nil
+	return s, opening, nil
 }
 
 // applier is a guest that stores data. It has exactly one instance, because that holds the store's state.
 type applier struct {
-	*opened
-	driver *storageDriver
+	space    storage.Space
+	features atomic.Pointer[frame.StoreFeatures] // of the latest instance
+	usage    *memoryUsage                        // nil for a persistent store
 
-	mu         sync.Mutex       // held during calls; guards all below
+	mu sync.Mutex // held during calls; guards all below
+	*opened
+	driver     *storageDriver
+	config     *option.Settings
 	instance   *instance        // nil after it failed
 	unreported *storage.Opening // set by a swap; Apply fails until Reopen has reported it
 	owned      *program         // set by a swap
@@ -67,11 +77,13 @@ var _ storage.Applier = (*applier)(nil)
 
 // begin starts the instance, which opens the store.
 func (a *applier) begin() (storage.Opening, error) {
+	a.storeContext.Limit = a.space.Limit()
 	i, r, err := a.start()
 	if err != nil {
 		return storage.Opening{}, err
 	}
 	a.instance = i
+	a.features.Store(new(r.Features))
 	a.plugin.succeeded()
 	a.storeMemory.Store(uint64(i.memory.Size()))
 	return ownOpening(r.Opening), nil
@@ -107,7 +119,10 @@ func (a *applier) askLocked(q *frame.Question, r *frame.Reply, use func()) error
 		return errLost
 	}
 	q.Now = a.hostState.host.Now()
-	if err := a.instance.call(context.Background(), q, r, max(a.program.limits.fuel, storeFuel)); err != nil {
+	q.Context.Limit = a.space.Limit()
+	batches := int64(max(len(q.Batches), 1))
+	fuel := min(max(a.program.limits.fuel, storeFuel), math.MaxInt64/batches) * batches
+	if err := a.instance.call(context.Background(), q, r, fuel); err != nil {
 		a.end()
 		a.plugin.failed(err)
 		return fmt.Errorf("%w: %w", storage.ErrStopped, err)
@@ -139,7 +154,7 @@ func (a *applier) Apply(_ context.Context, batches []*storage.Batch) (int, error
 		}
 		q.Call = frame.Apply
 		var r frame.Reply
-		err := a.ask(&q, &r, func() {})
+		err := a.ask(&q, &r, func() { a.usage.add(q.Batches[:min(max(r.Applied, 0), len(q.Batches))]) })
 		if err == nil && r.Applied != len(q.Batches) {
 			err = fmt.Errorf("%w: %d of %d batches were applied", ErrAnswer, r.Applied, len(q.Batches))
 		}
@@ -157,9 +172,9 @@ func (a *applier) Sync(context.Context) error {
 }
 
 // Read implements storage.Applier.
-func (a *applier) Read(_ context.Context, q *storage.Query, f *storage.Frame) error {
+func (a *applier) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	r := frame.Reply{Page: *f}
-	err := a.ask(&frame.Question{Call: frame.Read, Query: q}, &r, func() {})
+	err := a.ask(&frame.Question{Call: frame.Read, Query: q, Context: frame.ReadContext(ctx)}, &r, func() {})
 	*f = r.Page
 	return err
 }
@@ -211,9 +226,9 @@ func (a *applier) Reopen(context.Context) (storage.Opening, error) {
 
 // Close implements storage.Applier.
 func (a *applier) Close(context.Context) (storage.State, error) {
-	a.driver.stores.Delete(a)
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.driver.stores.Delete(a)
 	state, err := a.shut()
 	a.own(nil)
 	return state, errors.Join(err, a.close())

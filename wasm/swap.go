@@ -48,6 +48,49 @@ func (d *storageDriver) restart(ctx context.Context, a *artefact.Artefact) error
 func (a *applier) swapProgram(fresh *program) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	old := a.program
+	err := a.handOver(func() { a.program = fresh }, func() { a.program = old })
+	if err == nil {
+		a.own(fresh)
+	}
+	return err
+}
+
+// Adopt moves an open, persistent store from another module to this one. After an error the other module continues.
+func (d *storageDriver) Adopt(ctx context.Context, open storage.Store) error {
+	s, ok := open.(*store)
+	if !ok {
+		return errors.New("another runtime needs a restart")
+	}
+	a := s.applier
+	a.mu.Lock()
+	old, settings := a.opened, a.config
+	a.mu.Unlock()
+	fresh, err := d.plugin.open(ctx, frame.Storage, settings, old.hostState.host) // while the store still serves
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	fresh.storeContext = old.storeContext
+	err = errors.New("another granted folder needs a restart")
+	if fresh.hostState.grants.files.folder == old.hostState.grants.files.folder {
+		err = a.handOver(func() { a.opened = fresh }, func() { a.opened = old })
+	}
+	if err != nil {
+		return errors.Join(err, fresh.close())
+	}
+	a.own(nil)
+	a.driver.stores.Delete(a)
+	a.driver = d
+	d.stores.Store(a, nil)
+	_ = old.close() // it has nothing left to write
+	return nil
+}
+
+// handOver closes the store, makes a change and reopens it. If it then has a different state, handOver undoes the
+// change and reopens it again. The caller holds mu.
+func (a *applier) handOver(change, undo func()) error {
 	if err := a.askLocked(&frame.Question{Call: frame.Sync}, new(frame.Reply), func() {}); err != nil {
 		return err
 	}
@@ -55,17 +98,16 @@ func (a *applier) swapProgram(fresh *program) error {
 	if err != nil {
 		return errors.Join(err, a.resume())
 	}
-	old := a.program
-	a.program = fresh
-	if err = a.resume(); err == nil {
+	change()
+	err = a.resume()
+	if err == nil {
 		err = checkContinuity(a.unreported, final)
 	}
 	if err != nil {
 		_, _ = a.shut() // err already describes the failure
-		a.program = old
+		undo()
 		return errors.Join(err, a.resume())
 	}
-	a.own(fresh)
 	return nil
 }
 

@@ -104,7 +104,7 @@ func (a *readAhead) forget(which func(pageKey) bool) {
 // Read implements storage.Store.
 func (s *store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	at, onward := pageKeyOf(q)
-	if !onward {
+	if !onward || storage.UncachedPass(ctx) != nil {
 		return s.read(ctx, q, f)
 	}
 	kept := s.readAhead.take(at)

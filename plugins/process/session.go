@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
+	"github.com/trellismq/trellis/sdk/storage"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
@@ -26,9 +27,11 @@ import (
 // opening holds the arguments with which a driver is opened, and reopened.
 type opening struct {
 	contract string
-	settings option.JSON
+	settings atomic.Pointer[option.JSON] // a reload can change the credentials of a store
 	host     host.Host
 	privacy  *privacy
+	space    storage.Space // for a store
+	existing atomic.Bool   // a store must not be created
 }
 
 // session is a driver that is open in a plugin.
@@ -62,12 +65,12 @@ func openSession(ctx context.Context, c *connection, o *opening) (*session, erro
 	s.cancel = cancel
 	defer context.AfterFunc(ctx, cancel)()
 	var err error
-	s.stream, err = pluginpb.NewPluginClient(c.conn).Open(lasting)
+	s.stream, err = pluginpb.NewPluginClient(c.conn).Open(o.withStoreContext(lasting))
 	if err != nil {
 		return nil, s.failed(ctx, err)
 	}
 	err = s.send(&pluginpb.FromBroker{Message: &pluginpb.FromBroker_Open{Open: &pluginpb.OpenRequest{
-		Contract: o.contract, Settings: string(o.settings.Text), Now: proto.EncodeTime(o.host.Now()),
+		Contract: o.contract, Settings: string(o.settings.Load().Text), Now: proto.EncodeTime(o.host.Now()),
 	}}})
 	for err == nil && s.opened == nil {
 		var m *pluginpb.ToBroker
@@ -111,7 +114,7 @@ func (o *opening) refused(opened *pluginpb.Opened) error {
 	if len(opened.GetComplaints()) > 0 {
 		var report option.Report
 		for _, c := range opened.GetComplaints() {
-			at := o.settings.Locate(option.Position{Line: int(c.GetLine())})
+			at := o.settings.Load().Locate(option.Position{Line: int(c.GetLine())})
 			report.Errorf(at, "%s", o.privacy.redact(c.GetText()))
 		}
 		return &RefusedError{report.Err()}

@@ -75,14 +75,22 @@ func (p *source) open(
 	ctx context.Context, contract string, settings *option.Settings, h host.Host,
 ) (*supervisor, error) {
 	where, private := forDriver(p.endpoint, settings.Redactor())
-	o := &opening{contract: contract, settings: option.WriteJSON(settings.Written()), host: h, privacy: private}
-	if !utf8.Valid(o.settings.Text) {
+	o := &opening{contract: contract, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
+	o.settings.Store(new(option.WriteJSON(settings.Written())))
+	o.existing.Store(storage.ExistingRequired(ctx))
+	if !utf8.Valid(o.settings.Load().Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")
 	}
 	s, err := supervise(ctx, where, o, p.timing, p.log)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
+	p.track(s)
+	return s, nil
+}
+
+// track lists a driver until it is closed.
+func (p *source) track(s *supervisor) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.drivers = append(p.drivers, s)
@@ -91,7 +99,6 @@ func (p *source) open(
 		defer p.mu.Unlock()
 		p.drivers = slices.DeleteFunc(p.drivers, func(other *supervisor) bool { return other == s })
 	}
-	return s, nil
 }
 
 // status returns the plugin's status, in which the most recently opened driver takes precedence.
@@ -118,7 +125,7 @@ func (p *source) restart(ctx context.Context) error {
 	drivers := slices.Clone(p.drivers)
 	p.mu.Unlock()
 	for _, s := range drivers {
-		if err := s.restart(ctx); err != nil {
+		if err := s.restart(ctx, nil); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -38,6 +39,12 @@ func (d *storageDriver) Open(
 		_, _ = s.close(ctx) // err is the more useful error
 		return nil, storage.Opening{}, err
 	}
+	s.opening.existing.Store(d.description.Capabilities&storage.Persistent != 0)
+	features := featuresOf(s.opened)
+	opening.BatchBytes = features.BatchBytes
+	if features.Gauge {
+		opening.Gauge = (&gauge{store: opened}).crowded
+	}
 	return opened, opening, nil
 }
 
@@ -61,6 +68,7 @@ func unchanged(closed *pluginpb.Closed, opened *pluginpb.Opened) error {
 type store struct {
 	*supervisor
 	readAhead readAhead
+	submitted atomic.Int64 // bytes of all batches so far
 
 	mu     sync.Mutex // guards all below
 	of     *session   // the session whose epoch is written
@@ -86,7 +94,7 @@ func (s *store) write(current *session, opening *storage.Opening) error {
 	if err != nil {
 		return err
 	}
-	fresh := newWriter(stream, opening, func(batch *storage.Batch) {
+	fresh := newWriter(stream, opening, s.opening.space.Limit, func(batch *storage.Batch) {
 		current.served.Store(true)
 		s.readAhead.changed(batch)
 	})
@@ -110,6 +118,7 @@ func (s *store) current() (*writer, *session) {
 // Submit implements storage.Store.
 func (s *store) Submit(batch *storage.Batch, done func(error)) error {
 	w, _ := s.current()
+	s.submitted.Add(int64(batch.Size() + batchOverhead))
 	return w.submit(batch, done)
 }
 
@@ -161,7 +170,7 @@ func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {
 // read reads a page in the plugin.
 func (s *store) read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	reply := frame.Reply{Page: *f}
-	err := s.ask(ctx, &frame.Question{Call: frame.Read, Query: q}, &reply)
+	err := s.ask(ctx, &frame.Question{Call: frame.Read, Query: q, Context: frame.ReadContext(ctx)}, &reply)
 	*f = reply.Page
 	return err
 }

@@ -24,20 +24,26 @@ var errClosed = errors.New("the driver is closed")
 
 // supervisor keeps a driver open, and reopens it when its plugin exits or stops responding.
 type supervisor struct {
-	endpoint endpoint
+	endpoint endpoint // used only by keep, once that runs
 	opening  *opening
 	opened   *pluginpb.Opened // the response to the first Open
 	timing   timing
 	log      *slog.Logger
 	cancel   context.CancelFunc
-	ended    chan struct{}   // closed when keep has returned
-	forget   func()          // called when the driver is closed
-	renew    chan chan error // restart requests, each with a channel for its result
+	ended    chan struct{} // closed when keep has returned
+	forget   func()        // called when the driver is closed
+	renew    chan *renewal
 
 	mu      sync.Mutex    // guards all below
 	current *session      // nil while none is open
 	changed chan struct{} // closed and replaced on every change of these fields
 	status  artefact.Status
+}
+
+// renewal is a request to replace the plugin.
+type renewal struct {
+	endpoint endpoint // of the new plugin; nil for the current one
+	result   chan error
 }
 
 // supervise opens the driver and keeps it open until close.
@@ -49,10 +55,10 @@ func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *s
 		log:      log,
 		ended:    make(chan struct{}),
 		changed:  make(chan struct{}),
-		renew:    make(chan chan error),
+		renew:    make(chan *renewal),
 	}
 	s.setState(artefact.Starting, nil, nil)
-	first, err := s.open(ctx)
+	first, err := s.open(ctx, where)
 	if err != nil {
 		return nil, err
 	}
@@ -64,10 +70,10 @@ func supervise(ctx context.Context, where endpoint, o *opening, p timing, log *s
 }
 
 // open starts the plugin and opens the driver in it.
-func (s *supervisor) open(ctx context.Context) (*session, error) {
+func (s *supervisor) open(ctx context.Context, where endpoint) (*session, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.timing.start, fmt.Errorf("not ready within %v", s.timing.start))
 	defer cancel()
-	c, err := s.endpoint.connect(ctx)
+	c, err := where.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +106,7 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 	defer close(s.ended)
 	failures := 0 // in a row
 	for {
-		result, reason := s.watch(ctx, current)
+		request, reason := s.watch(ctx, current)
 		if ctx.Err() != nil {
 			return
 		}
@@ -108,15 +114,15 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 			failures = 0
 		}
 		s.setState(artefact.Restarting, nil, reason)
-		if result == nil {
+		if request == nil {
 			current.abandon()
 			current = nil
 		} else {
-			current, reason = s.exchange(ctx, current)
+			current, reason = s.exchange(ctx, current, s.endpointFor(request))
 			if current != nil {
 				s.setState(artefact.Running, current, nil)
 			}
-			result <- reason
+			s.answer(request, reason)
 			if current != nil {
 				continue
 			}
@@ -128,19 +134,35 @@ func (s *supervisor) keep(ctx context.Context, current *session) {
 	}
 }
 
+// endpointFor returns where the next plugin is. The request may be nil.
+func (s *supervisor) endpointFor(request *renewal) endpoint {
+	if request == nil || request.endpoint == nil {
+		return s.endpoint
+	}
+	return request.endpoint
+}
+
+// answer ends a request. After a success, its endpoint is also used for later restarts.
+func (s *supervisor) answer(request *renewal, err error) {
+	if err == nil {
+		s.endpoint = s.endpointFor(request)
+	}
+	request.result <- err
+}
+
 // revive restarts a plugin until it opens, and counts the failures. It returns nil if ctx ends first.
 func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (current *session) {
 	for current == nil {
 		*failures++
-		var result chan error
+		var request *renewal
 		select {
 		case <-s.due(*failures, reason):
-		case result = <-s.renew:
+		case request = <-s.renew:
 			*failures = 0
 		case <-ctx.Done():
 			return nil
 		}
-		current, reason = s.open(ctx)
+		current, reason = s.open(ctx, s.endpointFor(request))
 		if reason != nil {
 			s.setState(artefact.Restarting, nil, reason)
 		} else {
@@ -150,8 +172,8 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 			s.setState(artefact.Running, current, nil)
 			s.log.Info("Plugin recovered", "pid", current.pid)
 		}
-		if result != nil {
-			result <- reason
+		if request != nil {
+			s.answer(request, reason)
 		}
 		if refused := new(RefusedError); errors.As(reason, &refused) {
 			*failures = min(*failures, s.timing.starts-1) // the plugin works, and may accept a later Open
@@ -172,9 +194,8 @@ func (s *supervisor) due(failures int, reason error) <-chan time.Time {
 	return time.After(wait)
 }
 
-// watch waits until the session or ctx ends, and returns the reason. For a restart request it also returns the channel
-// for the result.
-func (s *supervisor) watch(ctx context.Context, current *session) (result chan<- error, reason error) {
+// watch waits until the session or ctx ends, and returns the reason. It also returns for a restart request.
+func (s *supervisor) watch(ctx context.Context, current *session) (request *renewal, reason error) {
 	checks := time.NewTicker(s.timing.check)
 	defer checks.Stop()
 	for {
@@ -189,8 +210,8 @@ func (s *supervisor) watch(ctx context.Context, current *session) (result chan<-
 				current.kill()
 			}
 			return nil, errStuck
-		case result := <-s.renew:
-			return result, errRenewed
+		case request := <-s.renew:
+			return request, errRenewed
 		case <-checks.C:
 			if err := s.check(ctx, current); err != nil {
 				return nil, err
@@ -206,16 +227,16 @@ var errRenewed = errors.New("the plugin is being replaced")
 // exchange replaces a healthy plugin. The old one keeps running until the driver is open in the new one and, for a
 // store, has the same state. Otherwise the driver is reopened in the old plugin, whose session is returned with the
 // error.
-func (s *supervisor) exchange(ctx context.Context, old *session) (*session, error) {
+func (s *supervisor) exchange(ctx context.Context, old *session, where endpoint) (*session, error) {
 	closing, cancel := context.WithTimeout(ctx, s.timing.close)
 	defer cancel()
 	closed, err := s.finish(closing, old)
 	if err != nil {
 		s.log.Error("The plugin was not closed properly", "error", err)
 		old.connection.close()
-		return s.open(ctx)
+		return s.open(ctx, where)
 	}
-	next, err := s.open(ctx)
+	next, err := s.open(ctx, where)
 	if err == nil && s.opening.contract == proto.Storage {
 		if err = unchanged(closed, next.opened); err != nil {
 			_, _ = next.end(closing) // it is discarded in any case
@@ -249,10 +270,10 @@ func (s *supervisor) finish(ctx context.Context, current *session) (*pluginpb.Cl
 }
 
 // restart replaces the session, and waits until the new one is open. After an error the old plugin continues.
-func (s *supervisor) restart(ctx context.Context) error {
+func (s *supervisor) restart(ctx context.Context, where endpoint) error {
 	result := make(chan error, 1)
 	select {
-	case s.renew <- result:
+	case s.renew <- &renewal{where, result}:
 	case <-s.ended:
 		return errClosed
 	case <-ctx.Done():

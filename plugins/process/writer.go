@@ -18,6 +18,7 @@ type writer struct {
 	stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame]
 	epoch  uint64
 	budget int
+	limit  func() int64 // see storage.Space
 	// applied is called for each completed batch, before its callback.
 	applied func(*storage.Batch)
 
@@ -55,10 +56,11 @@ const (
 // newWriter starts the writer of an epoch. stopped, if not nil, is why it cannot write.
 func newWriter(
 	stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], opening *storage.Opening,
-	applied func(*storage.Batch),
+	limit func() int64, applied func(*storage.Batch),
 ) *writer {
 	w := &writer{
 		stream: stream, epoch: opening.Epoch, budget: budget, applied: applied, stopped: stoppedBy(opening.Unwritable),
+		limit: limit,
 	}
 	w.changed.L = &w.mu
 	go w.listen()
@@ -123,7 +125,9 @@ func (w *writer) send() {
 		}
 		w.encoding = true
 		w.mu.Unlock()
-		text = frame.AppendQuestion(text[:0], &frame.Question{Call: frame.Apply, Batches: batches})
+		text = frame.AppendQuestion(text[:0], &frame.Question{
+			Call: frame.Apply, Batches: batches, Context: frame.StoreContext{Limit: w.limit()},
+		})
 		clear(batches)
 		w.mu.Lock()
 		w.encoding = false
@@ -231,6 +235,13 @@ func (w *writer) pause(paused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.paused = paused
+}
+
+// pending returns the bytes of the batches that are not done.
+func (w *writer) pending() int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return int64(w.bytes)
 }
 
 // why returns why the writer has stopped, or nil.

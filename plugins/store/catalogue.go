@@ -110,13 +110,43 @@ func (c *Catalogue) load() (damage, err error) {
 			c.byLog[id] = catalogueEntry{store: p.store, label: p.label}
 		}
 	}
-	if err := c.rewrite(c.formerLines()); err != nil {
+	err = c.rewrite(c.formerLines())
+	usable := !c.created && damage == nil && c.file == nil
+	if err != nil && usable { // on a full disk, the server must start so that streams can be removed
+		err = c.keepFile(text)
+	}
+	if err != nil {
 		if c.file != nil {
 			err = errors.Join(err, c.file.Close())
 		}
 		return nil, fmt.Errorf("writing the catalogue of logs: %w", err)
 	}
 	return damage, nil
+}
+
+// keepFile continues the existing file, which holds text, after its last complete line.
+func (c *Catalogue) keepFile(text []byte) error {
+	complete := text[:bytes.LastIndexByte(text, '\n')+1]
+	clear(c.byLog)
+	clear(c.counts)
+	err := errors.Join(c.parse(complete), os.Truncate(c.path, int64(len(complete))))
+	if err == nil {
+		c.file, err = os.OpenFile(c.path, os.O_WRONLY|os.O_APPEND, 0)
+	}
+	return err
+}
+
+// appendLines writes to the file. It takes back a partial write, which would damage the next line.
+func (c *Catalogue) appendLines(text string) error {
+	written, err := c.file.WriteString(text)
+	if err == nil || written == 0 {
+		return err
+	}
+	info, undoErr := c.file.Stat()
+	if undoErr == nil {
+		undoErr = os.Truncate(c.path, info.Size()-int64(written))
+	}
+	return errors.Join(err, undoErr)
 }
 
 // formerLines returns the lines that preserve former while a log is unconfirmed, in case this start is interrupted too.
@@ -295,7 +325,7 @@ func (c *Catalogue) writeEntry(id storage.LogID, store, label string) (writes ui
 	p.store = store
 	p.label = label
 	if c.file != nil {
-		if _, err := c.file.WriteString(p.lines(id)); err != nil {
+		if err := c.appendLines(p.lines(id)); err != nil {
 			return 0, err
 		}
 		c.writes++
@@ -334,7 +364,7 @@ func (c *Catalogue) Forget(id storage.LogID) error {
 	if c.file == nil {
 		return nil
 	}
-	_, err := c.file.WriteString(formatLine('-', id, catalogueEntry{store: p.store}))
+	err := c.appendLines(formatLine('-', id, catalogueEntry{store: p.store}))
 	c.forgotten++
 	if err == nil && c.forgotten >= max(rewriteThreshold, len(c.byLog)) && c.syncMu.TryLock() {
 		defer c.syncMu.Unlock()
@@ -348,7 +378,7 @@ func (c *Catalogue) writeSynced(text string) error {
 	if c.file == nil {
 		return nil
 	}
-	_, err := c.file.WriteString(text)
+	err := c.appendLines(text)
 	if err == nil {
 		err = c.file.Sync()
 	}

@@ -132,3 +132,21 @@ func TestCatalogueDoesNotGrowWithDeletedLogs(t *testing.T) {
 		t.Errorf("it says %q, %v", says(c), err)
 	}
 }
+
+func TestCatalogueThatCannotBeRewrittenIsContinued(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	path := filepath.Join(dir, catalogueName)
+	text := formatLine('+', storage.LogID{1}, catalogueEntry{store: "main"}) + "0123 torn"
+	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Mkdir(path+".new", 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	c, err := openCatalogue(t, dir)
+	if err := errors.Join(err, c.Place(storage.LogID{2}, "other", ""), c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	c, err = openCatalogue(t, dir)
+	if err != nil || says(c) != "main;other;;" {
+		t.Errorf("the catalogue says %q (%v)", says(c), err)
+	}
+}

@@ -45,8 +45,7 @@ func (c *Catalogue) setState(store string, ids []storage.LogID, to logState, syn
 	if sync {
 		return c.writeSynced(text.String())
 	}
-	_, err := c.file.WriteString(text.String())
-	return err
+	return c.appendLines(text.String())
 }
 
 // confirm durably records that logs exist in a store.

@@ -2,7 +2,7 @@ package store
 
 import (
 	"context"
-	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -14,33 +14,46 @@ type credentialReloader interface {
 	ReloadCredentials(ctx context.Context, settings *option.Settings) (commit func(), err error)
 }
 
-// prepareOpen prepares the reload of a store that stays open. Only its credentials may change.
-func (c *change) prepareOpen(ctx context.Context, managed *managedStore, next *Planned) error {
-	old := &managed.planned
-	if old.origin != next.origin || old.Driver.Describe().Name != next.Driver.Describe().Name {
-		return fmt.Errorf("%w. %s", errStoreChanges, moveAdvice(old.Name))
-	}
-	reloader, reloads := managed.store.inner.(credentialReloader)
-	before, after := old.written, next.written
-	if reloads {
-		before = withoutCredentials(before, old.Driver.Describe().Options)
-		after = withoutCredentials(after, next.Driver.Describe().Options)
-	}
-	if !option.Same(before, after) {
-		return errStoreChanges
-	}
-	if !reloads {
+// reloader returns nil if the store cannot change its credentials.
+func (s *Store) reloader() credentialReloader {
+	if features, isPlugin := s.pluginFeatures(); isPlugin && !features.Reloads {
 		return nil
 	}
-	commit, err := reloader.ReloadCredentials(ctx, next.Settings)
-	if err == nil {
-		c.credentials = append(c.credentials, commit)
+	reloader, _ := s.inner.(credentialReloader)
+	return reloader
+}
+
+// sameSettings reports whether two plans of an open store differ in no more than a reload can change.
+func (s *Store) sameSettings(old, next *Planned) bool {
+	before, after := old.written, next.written
+	if old.origin != "" {
+		if !option.Same(hostSettings(before), hostSettings(after)) {
+			return false
+		}
+		before = old.Settings.Written()
+		after = next.Settings.Written()
 	}
-	return err
+	if s.reloader() != nil {
+		features, _ := s.pluginFeatures()
+		before = withoutCredentials(before, old.Driver.Describe().Options, "", features.Credentials)
+		after = withoutCredentials(after, next.Driver.Describe().Options, "", features.Credentials)
+	}
+	return option.Same(before, after)
+}
+
+// hostSettings returns the settings in a plugin's block that belong to neither its runtime nor its driver.
+func hostSettings(block *option.Value) *option.Value {
+	ours, _ := Split(block.Fields)
+	kept := *block
+	kept.Fields = slices.DeleteFunc(ours, func(f option.Field) bool {
+		return slices.Contains([]string{"process", "wasm", "address", "config"}, hostTable.Lookup(f.Key).Name)
+	})
+	return &kept
 }
 
 // withoutCredentials returns a copy of a block without the options that a reload can change, and without variables.
-func withoutCredentials(block *option.Value, table *option.Table) *option.Value {
+// A plugin announces the paths of such options; prefix is that of the block.
+func withoutCredentials(block *option.Value, table *option.Table, prefix string, announced []string) *option.Value {
 	if block == nil || table == nil {
 		return block
 	}
@@ -52,10 +65,10 @@ func withoutCredentials(block *option.Value, table *option.Table) *option.Value 
 		case described == nil && field.Referenced && hostTable.Lookup(field.Key) == nil:
 			continue
 		case described == nil:
-		case described.Reload.Always:
+		case described.Reload.Always, slices.Contains(announced, prefix+described.Name):
 			continue
 		default:
-			field.Value = withoutCredentials(field.Value, described.Table)
+			field.Value = withoutCredentials(field.Value, described.Table, prefix+described.Name+".", announced)
 		}
 		kept.Fields = append(kept.Fields, field)
 	}

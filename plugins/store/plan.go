@@ -79,6 +79,7 @@ type Planned struct {
 	Scrub    int64           // scrub rate in bytes per second; 0 disables scrubbing
 	shared   bool            // several servers of a cluster can open it, so it is opened only by Acquire
 	origin   string          // identifies the plugin; empty for a compiled-in driver
+	external bool            // the driver is a service, whose paths may be on another machine
 	written  *option.Value   // the store's configuration block; nil for a built-in store
 	rebuild  *rebuildOptions // may be nil
 }
@@ -102,6 +103,7 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 	})
 	if err == nil {
 		s.path = p.path()
+		s.watchDisk(p)
 	} else if !p.Pos.IsZero() {
 		err = fmt.Errorf("%v: %w", p.Pos, err)
 	}
@@ -305,7 +307,7 @@ func (p *planner) readStore(entry *option.Node) {
 		return
 	}
 	planned := Planned{
-		Name: entry.Key, Pos: entry.Pos, Driver: driver, origin: origin,
+		Name: entry.Key, Pos: entry.Pos, Driver: driver, origin: origin, external: place.Address != "",
 		Settings: driver.Describe().Options.Read(written),
 		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings), written: entry.Value,
 	}

@@ -32,8 +32,11 @@ type rebuildable struct {
 	envelope []storage.Document                  // of a sealed store; the database may lose it
 	obstacle atomic.Pointer[diagnosis.Condition] // why the last rebuild has failed, or nil
 
-	swapMu  sync.RWMutex  // held for reading during each call of current
-	current storage.Store // nil after it was closed, until its successor is open
+	gauge atomic.Pointer[storage.Gauge] // of current
+
+	swapMu  sync.RWMutex   // held for reading during each call of current
+	driver  storage.Driver // a reload can replace its plugin
+	current storage.Store  // nil after it was closed, until its successor is open
 
 	mu        sync.Mutex // guards the fields below
 	damage    error      // why the next Reopen rebuilds the database, or nil
@@ -163,7 +166,10 @@ func (r *rebuildable) writeSuccessor(ctx context.Context) error {
 	if err := errors.Join(p.report.Err(), removeDatabase(path)); err != nil {
 		return err
 	}
-	to, opening, err := r.planned.Driver.Open(ctx, p.plan.Stores[0].Settings, r.host())
+	r.swapMu.RLock()
+	driver := r.driver
+	r.swapMu.RUnlock()
+	to, opening, err := driver.Open(ctx, p.plan.Stores[0].Settings, r.host())
 	if err != nil {
 		return err
 	}
@@ -189,11 +195,12 @@ func (r *rebuildable) swap(ctx context.Context, damage error) (storage.Opening, 
 	if err := r.planned.installSuccessor(); err != nil {
 		return storage.Opening{}, err
 	}
-	next, opening, err := r.planned.Driver.Open(storage.RequireExisting(ctx), r.planned.Settings, r.host())
+	next, opening, err := r.driver.Open(storage.RequireExisting(ctx), r.planned.Settings, r.host())
 	if err != nil {
 		return storage.Opening{}, err
 	}
 	r.current = next
+	r.gauge.Store(new(opening.Gauge))
 	opening.Previous = storage.State{} // so every session loads its state again
 	return opening, nil
 }
@@ -225,9 +232,14 @@ func (s *Store) makeRebuildable(ctx context.Context, o *rebuildOptions) error {
 		return err
 	}
 	envelope, err := s.inner.Documents(ctx, envelopeKey, keyAfter(envelopeKey), 1)
-	s.inner = &rebuildable{
-		rebuildOptions: o, owner: s, envelope: envelope, current: s.inner,
+	r := &rebuildable{
+		rebuildOptions: o, owner: s, envelope: envelope, current: s.inner, driver: o.planned.Driver,
 		backoff: wait.Backoff{First: firstRebuildDelay, Limit: maxRebuildDelay},
+	}
+	s.inner = r
+	if s.opening.Gauge != nil {
+		r.gauge.Store(new(s.opening.Gauge))
+		s.opening.Gauge = func() bool { return r.gauge.Load().Crowded() }
 	}
 	return err
 }

@@ -59,7 +59,7 @@ var (
 )
 
 // Prepare implements config.Owner. It opens the new stores. A reload may add and remove stores and reassign roles, but
-// must not change a store's settings, except for its credentials.
+// must not change a store's settings, except for its credentials and its plugin.
 func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	plan, err := NewPlan(next, s.drivers)
 	if err != nil {
@@ -86,6 +86,9 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	if err == nil {
 		err = change.checkOldCopies(cmp.Or(change.catalogue, s.catalogue))
 	}
+	if err == nil {
+		err = change.updateKept(ctx)
+	}
 	if err != nil {
 		change.Abort()
 		return nil, err
@@ -100,6 +103,7 @@ type change struct {
 	opened      map[string]*managedStore // the stores that this change has opened
 	logs        map[string][]labeledLog  // the logs in those stores
 	catalogue   *Catalogue               // set only if this change has opened the catalogue
+	kept        []keptStore              // the stores that stay open
 	credentials []func()                 // each gives an open store its new credentials
 	committed   atomic.Bool
 }
@@ -138,7 +142,7 @@ func (c *change) openNew(ctx context.Context) error {
 				c.logs[planned.Name] = logs
 			}
 		default:
-			if err := c.prepareOpen(ctx, managed, &planned); err != nil {
+			if err := c.checkKept(managed, &planned); err != nil {
 				return fmt.Errorf("%v: store %q: %w", planned.Pos, planned.Name, err)
 			}
 		}
@@ -303,6 +307,7 @@ func (s *Stores) logOpened(managed *managedStore) {
 	status := managed.store.Status()
 	s.log.Info("Storage opened", "store", status.Name, "driver", status.Driver,
 		"survives", status.Class.String(), "sealed", status.Sealed)
+	managed.logLacks()
 	if current := managed.store.Successor(); current != "" {
 		s.log.Warn("The store holds an old copy from a migration, which is not served. Its first write deletes that; "+
 			"to keep it, take the store out of the configuration", "store", status.Name, "current", current)
@@ -311,6 +316,7 @@ func (s *Stores) logOpened(managed *managedStore) {
 
 // Abort implements config.Change.
 func (c *change) Abort() {
+	c.revertPlugins()
 	for _, managed := range c.opened {
 		c.stores.closeStore(context.Background(), managed)
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/internal/pluginstore"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -15,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
@@ -24,7 +26,7 @@ type instance struct {
 	host          *remoteHost
 	authenticator auth.Authenticator
 	transformer   transform.Transformer
-	store         storage.Store
+	store         *pluginstore.Store
 }
 
 func newInstance(
@@ -68,14 +70,25 @@ func (i *instance) open(
 	case request.GetContract() == proto.Storage && d.Storage != nil:
 		settings, err = readSettings(d.Storage.Describe().Options, request, opened)
 		if err == nil {
-			var found storage.Opening
-			i.store, found, err = d.Storage.Open(ctx, settings, i.host)
-			opened.Opening = frame.AppendReply(nil, frame.Open, &frame.Reply{Opening: found, Failure: err})
+			opened.Opening, err = i.openStore(ctx, d.Storage, settings)
 		}
 	default:
 		err = fmt.Errorf("%s: %w", request.GetContract(), errNotServed)
 	}
 	return opened, err
+}
+
+// openStore opens a store, and returns Opened.Opening.
+func (i *instance) openStore(ctx context.Context, d storage.Driver, settings *option.Settings) ([]byte, error) {
+	var q frame.Question
+	for _, header := range metadata.ValueFromIncomingContext(ctx, frame.StoreContextHeader) {
+		if err := frame.ReadQuestion([]byte(header), &q); err != nil {
+			return nil, fmt.Errorf("the header %s: %w", frame.StoreContextHeader, err)
+		}
+	}
+	var reply frame.Reply
+	i.store, reply.Failure = pluginstore.Open(ctx, d, settings, i.host, q.Context, &reply)
+	return frame.AppendReply(nil, frame.Open, &reply), reply.Failure
 }
 
 // sourceLister is a transformer whose settings say which subjects it may change.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 
+	"github.com/trellismq/trellis/sdk/internal/pluginstore"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -20,7 +21,7 @@ type storeServer struct {
 	server *server
 }
 
-func (s storeServer) lookup(ctx context.Context) (storage.Store, error) {
+func (s storeServer) lookup(ctx context.Context) (*pluginstore.Store, error) {
 	i, err := s.server.lookup(ctx)
 	if err != nil {
 		return nil, err
@@ -70,9 +71,10 @@ type acknowledger struct {
 }
 
 // submitFrame submits the batches of a frame. It drops those after a failed one; the broker infers their outcome.
-func (a *acknowledger) submitFrame(store storage.Store, text []byte) {
+func (a *acknowledger) submitFrame(store *pluginstore.Store, text []byte) {
 	var q frame.Question
 	err := frame.ReadQuestion(text, &q)
+	store.SetLimit(q.Context.Limit)
 	for i := 0; i < len(q.Batches) && err == nil; i++ {
 		err = a.submitBatch(store, &q.Batches[i])
 	}
@@ -187,7 +189,7 @@ func (s storeServer) Ask(ctx context.Context, m *pluginpb.Frame) (*pluginpb.Fram
 		if q.Query == nil {
 			q.Query = new(storage.Query)
 		}
-		reply.Failure = store.Read(ctx, q.Query, page)
+		reply.Failure = store.ReadPage(ctx, &q, page)
 		if reply.Failure == nil {
 			reply.Page = *page
 		}
@@ -200,6 +202,8 @@ func (s storeServer) Ask(ctx context.Context, m *pluginpb.Frame) (*pluginpb.Fram
 		reply.Documents, reply.Failure = store.Documents(ctx, q.From, q.To, int(q.Count))
 	case frame.Check:
 		reply.Slice, reply.Failure = store.Check(ctx, q.Cursor, q.Count)
+	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials:
+		reply.Failure = store.AnswerOptional(ctx, &q, reply)
 	case frame.Reopen:
 		reply.Opening, reply.Failure = store.Reopen(ctx)
 	default:

@@ -33,9 +33,7 @@ func (l *log) operate(op *storage.Op) (*log, error) {
 			after.last = r.Seq
 		}
 	case storage.Remove:
-		for _, r := range op.Ranges {
-			after.cut(after.index(r.First), after.above(r.Last))
-		}
+		after.remove(op.Ranges)
 	case storage.TruncateBefore:
 		after.cut(0, after.index(op.Seq))
 		after.last = max(after.last, max(op.Seq, 1)-1)
@@ -63,6 +61,21 @@ func (l *log) above(seq uint64) int {
 		return len(l.records)
 	}
 	return l.index(seq + 1)
+}
+
+// remove removes the records in some ranges. It copies the others once, however many ranges there are.
+func (l *log) remove(ranges []storage.Range) {
+	kept := make([]storage.Record, 0, len(l.records))
+	next := 0
+	for _, r := range ranges {
+		first := l.index(r.First)
+		kept = append(kept, l.records[next:first]...)
+		next = l.above(r.Last)
+		for _, removed := range l.records[first:next] {
+			l.bytes -= uint64(removed.Size())
+		}
+	}
+	l.records = append(kept, l.records[next:]...)
 }
 
 // cut removes the records in [i, j). It copies the others, because readers may hold the old slice.

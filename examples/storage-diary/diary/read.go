@@ -52,6 +52,9 @@ func (l *log) readListed(q *storage.Query, f *storage.Frame) {
 	}
 }
 
+// maxPageBytes limits a page, so that a read fits into the memory of a WASM module.
+const maxPageBytes = 1 << 20
+
 // full reports whether a page has no room for another record. The first record always fits.
 func full(q *storage.Query, f *storage.Frame, r *storage.Record) bool {
 	size := r.Size()
@@ -59,7 +62,8 @@ func full(q *storage.Query, f *storage.Frame, r *storage.Record) bool {
 		size += f.Records[i].Size()
 	}
 	n := len(f.Records)
-	return n > 0 && (n == q.MaxRecords || n == 1000 || q.MaxBytes > 0 && size > q.MaxBytes)
+	tooLarge := size > maxPageBytes || q.MaxBytes > 0 && size > q.MaxBytes
+	return n > 0 && (n == q.MaxRecords || n == 1000 || tooLarge)
 }
 
 // Logs implements [storage.Applier].

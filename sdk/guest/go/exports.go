@@ -12,9 +12,9 @@ import (
 
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/internal/pluginstore"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
-	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -26,7 +26,7 @@ var (
 	response       frame.Reply
 
 	authenticator auth.Authenticator
-	store         storage.Store
+	store         *pluginstore.Store
 	transformer   transform.Transformer
 	batch         transform.Batch
 	results       transform.Answer
@@ -140,7 +140,7 @@ func open(q *frame.Question, r *frame.Reply) error {
 		if err != nil {
 			return err
 		}
-		store, r.Opening, err = served.Storage.Open(context.Background(), settings, new(broker))
+		store, err = pluginstore.Open(context.Background(), served.Storage, settings, new(broker), q.Context, r)
 		return err
 	}
 	return fmt.Errorf("contract %d: %w", q.Contract, errors.ErrUnsupported)

@@ -16,6 +16,7 @@ func callStore(q *frame.Question, r *frame.Reply) (err error) {
 	ctx := context.Background()
 	switch q.Call {
 	case frame.Apply:
+		store.SetLimit(q.Context.Limit)
 		r.Applied, err = apply(q.Batches)
 	case frame.Sync:
 		err = store.Sync(ctx)
@@ -23,7 +24,7 @@ func callStore(q *frame.Question, r *frame.Reply) (err error) {
 		if q.Query == nil {
 			return errors.New("a read without a query")
 		}
-		err = store.Read(ctx, q.Query, &r.Page)
+		err = store.ReadPage(ctx, q, &r.Page)
 	case frame.Logs:
 		r.Logs, err = store.Logs(ctx, q.Log, int(q.Count))
 	case frame.Documents:
@@ -33,6 +34,8 @@ func callStore(q *frame.Question, r *frame.Reply) (err error) {
 		r.Documents, err = store.Documents(ctx, q.From, q.To, int(q.Count))
 	case frame.Check:
 		r.Slice, err = store.Check(ctx, q.Cursor, q.Count)
+	case frame.Gauge, frame.PrepareCredentials, frame.CommitCredentials:
+		err = store.AnswerOptional(ctx, q, r)
 	case frame.Reopen:
 		r.Opening, err = store.Reopen(ctx)
 	case frame.Close:

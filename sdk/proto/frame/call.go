@@ -42,6 +42,13 @@ const (
 	Reopen                     // -> Opening
 )
 
+// Optional calls of stores. The broker makes only those that the store's [StoreFeatures] announce.
+const (
+	Gauge              Call = 39 + iota // -> Crowded
+	PrepareCredentials                  // Settings
+	CommitCredentials                   //
+)
+
 // String names the call.
 func (c Call) String() string {
 	if name := callNames[c]; name != "" {
@@ -55,6 +62,7 @@ var callNames = map[Call]string{
 	Authenticate: "authenticate", Resolve: "resolve", Document: "document", Save: "save",
 	List: "list", Delete: "delete", Tick: "tick",
 	Apply: "apply", Sync: "sync", Read: "read", Logs: "logs", Documents: "documents", Check: "check", Reopen: "reopen",
+	Gauge: "gauge", PrepareCredentials: "prepare credentials", CommitCredentials: "commit credentials",
 	Announce: "announce", Server: "server", Ask: "ask", Sign: "sign", Seal: "seal", Unseal: "unseal",
 	Lookup: "lookup", Increment: "increment", SHA256: "sha256", HMAC: "hmac", VerifyPassword: "verify password",
 }
@@ -89,6 +97,7 @@ type Question struct {
 	From, To []byte
 	Bounded  bool // To is set, even if it is empty
 	Cursor   []byte
+	Context  StoreContext // with Open, Apply, Read and Gauge
 
 	codec fieldCodec // stored here so that encoding and decoding do not allocate it
 }
@@ -115,6 +124,8 @@ type Reply struct {
 	Logs      []storage.LogInfo
 	Documents []storage.Document
 	Slice     storage.CheckSlice
+	Features  StoreFeatures // with Open
+	Crowded   bool
 
 	codec fieldCodec // see Question.codec
 }
@@ -166,6 +177,8 @@ func question(r *fieldCodec, q *Question) {
 	case Open:
 		integer(r, 2, &q.Contract)
 		r.bytes(3, &q.Settings)
+	case PrepareCredentials:
+		r.bytes(3, &q.Settings)
 	case Authenticate:
 		optional(r, 4, &q.Attempt, attempt)
 	case Resolve, Document:
@@ -195,6 +208,8 @@ func question(r *fieldCodec, q *Question) {
 	case Check:
 		integer(r, 11, &q.Count)
 		r.bytes(15, &q.Cursor)
+	case Open, Apply, Read, Gauge:
+		nested(r, 16, &q.Context, storeContext)
 	}
 }
 
@@ -217,6 +232,7 @@ func reply(r *fieldCodec, call Call, a *Reply) {
 		nested(r, 8, &a.Deleted, deleted)
 	case Open, Reopen:
 		nested(r, 9, &a.Opening, opening)
+		nested(r, 16, &a.Features, storeFeatures)
 	case Close:
 		nested(r, 10, &a.State, state)
 	case Apply:
@@ -229,5 +245,7 @@ func reply(r *fieldCodec, call Call, a *Reply) {
 		list(r, 14, &a.Documents, document)
 	case Check:
 		nested(r, 15, &a.Slice, slice)
+	case Gauge:
+		r.flag(17, &a.Crowded)
 	}
 }

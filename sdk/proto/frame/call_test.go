@@ -96,7 +96,8 @@ var members = map[frame.Call]struct{ question, reply []string }{
 	frame.List: {nil, []string{"Kept"}}, frame.Delete: {[]string{"Document"}, []string{"Deleted"}}, frame.Tick: {},
 	frame.Apply: {[]string{"Batches"}, []string{"Applied"}}, frame.Sync: {}, frame.Read: {[]string{"Query"}, nil},
 	frame.Logs: {[]string{"Log", "Count"}, []string{"Logs"}}, frame.Documents: {[]string{"From", "To", "Bounded", "Count"}, []string{"Documents"}},
-	frame.Check: {[]string{"Cursor", "Count"}, []string{"Slice"}}, frame.Reopen: {nil, []string{"Opening"}},
+	frame.Check: {[]string{"Cursor", "Count"}, []string{"Slice"}}, frame.Reopen: {nil, []string{"Opening", "Features"}},
+	frame.Gauge: {[]string{"Context"}, []string{"Crowded"}}, frame.PrepareCredentials: {[]string{"Settings"}, nil},
 }
 
 func TestQuestionsComeBack(t *testing.T) {

@@ -20,6 +20,7 @@ var sentinels = []error{
 	storage.ErrNoLog, storage.ErrFull,
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
 	host.ErrNotReady, host.ErrLimit,
+	storage.ErrNoStore, storage.ErrRemote,
 }
 
 // wireError is an error in the form in which it is encoded.

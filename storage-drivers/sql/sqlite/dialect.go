@@ -40,7 +40,7 @@ func dialect(file string, always bool) *rowstore.Dialect {
 	case !always:
 		d.Sync = checkpoint
 	case prefillLog:
-		d.Committing = (&prefill{path: file + "-wal"}).keep
+		d.Committing = (&prefill{path: file + "-wal", limit: journalSizeFor(file)}).keep
 	}
 	return d
 }

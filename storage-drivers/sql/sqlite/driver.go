@@ -68,11 +68,17 @@ func (Driver) Open(
 	if !always {
 		config.SyncEvery = intervalOption.Get(settings)
 	}
-	store, opening, err := rowstore.Open(ctx, sql.OpenDB(connector), config)
+	db := sql.OpenDB(connector)
+	store, opening, err := rowstore.Open(ctx, db, config)
 	if err != nil {
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %s: %w", file, err)
 	}
-	return store, opening, nil
+	gauged := &gaugedStore{Store: store, db: db}
+	opening.Gauge = gauged.gauge(file, storage.SpaceFrom(ctx), h.Log())
+	if journal := journalSizeFor(file); journal < journalSize {
+		opening.BatchBytes = int(journal / amplification)
+	}
+	return gauged, opening, nil
 }
 
 // makePrivate creates a missing database file with access only for its owner; SQLite would make it world-readable. The
@@ -89,6 +95,7 @@ func uri(file string, always bool) string {
 	if always {
 		synchronous = "FULL"
 	}
+	journal := journalSizeFor(file)
 	pragmas := url.Values{"_pragma": {
 		"busy_timeout(" + strconv.FormatInt(busyTimeout.Milliseconds(), 10) + ")",
 		"journal_mode(WAL)",
@@ -97,7 +104,8 @@ func uri(file string, always bool) string {
 		"fullfsync(1)", "checkpoint_fullfsync(1)",
 		// Checkpoint every 64 MiB instead of every 4, so that pages that every transaction changes are copied less
 		// often.
-		"wal_autocheckpoint(16000)", "journal_size_limit(" + strconv.Itoa(journalSize) + ")",
+		fmt.Sprintf("wal_autocheckpoint(%d)", 16000*journal/journalSize),
+		fmt.Sprintf("journal_size_limit(%d)", journal),
 		"trusted_schema(OFF)",
 		"secure_delete(FAST)", // see erase.go
 	}}

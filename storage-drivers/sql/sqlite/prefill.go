@@ -11,8 +11,9 @@ const journalSize = 64 << 20
 // prefill preallocates the write-ahead log. A sync is slower when it extends the file, so the file is doubled in
 // advance with zeros, which SQLite treats as the end of the log.
 type prefill struct {
-	path string // of the write-ahead log
-	size int64  // as last preallocated; any other size means that the log has grown or is new
+	path  string // of the write-ahead log
+	limit int64  // see journalSizeFor
+	size  int64  // as last preallocated; any other size means that the log has grown or is new
 }
 
 // keep extends the log if it has no room left. It is called in a write transaction, which excludes other writers.
@@ -22,7 +23,7 @@ func (r *prefill) keep() {
 		return
 	}
 	end := info.Size()
-	r.size = max(end, min(2*end, journalSize)) // a single transaction may have exceeded journalSize
+	r.size = max(end, min(2*end, r.limit)) // a single transaction may have exceeded the limit
 	if end < r.size {
 		_ = fill(r.path, end, r.size) // the next commit reports a full disk
 	}

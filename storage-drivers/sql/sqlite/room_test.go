@@ -12,7 +12,7 @@ import (
 
 // The log is made longer when it has outgrown what it was given, up to the size at which it is written from its beginning.
 func TestRoom(t *testing.T) {
-	r := prefill{path: filepath.Join(t.TempDir(), "wal")}
+	r := prefill{path: filepath.Join(t.TempDir(), "wal"), limit: journalSize}
 	r.keep() // there is no log yet
 	written := bytes.Repeat([]byte{1}, 100)
 	for _, step := range []struct{ given, length, want int64 }{

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/sdk/plugin"
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/storage-drivers/file"
+	"github.com/trellismq/trellis/test/kit/runtimes/probe"
 	"github.com/trellismq/trellis/test/kit/runtimes/pulse"
 	"github.com/trellismq/trellis/test/kit/server"
 )
@@ -49,6 +50,8 @@ func serve(which string) {
 		plugin.Serve(plugin.Drivers{Storage: file.Driver{}})
 	case "file2":
 		plugin.Serve(plugin.Drivers{Version: "2", Storage: file.Driver{}})
+	case "probe":
+		plugin.Serve(plugin.Drivers{Storage: probe.Driver{}})
 	case "forgetful":
 		plugin.Serve(plugin.Drivers{Storage: forgetful{}})
 	}

@@ -141,15 +141,19 @@ func TestStoreIsNotExchanged(t *testing.T) {
 	}
 }
 
-// A reload of the configuration does not take another file of a store. That keeps nobody from exchanging it, and reloads work again then.
+// A reload refuses a plugin that finds other contents. That keeps nobody from exchanging it, and reloads work again.
 func TestStoreIsExchangedBetweenReloads(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := startScripted(t, dir)
 	before := children(t, s)
-	script(t, dir, "file again")
+	script(t, dir, "forgetful")
 	must(t, syscall.Kill(s.PID(), syscall.SIGHUP))
-	s.WaitFor("Failed to reload")
+	refusal := s.WaitFor("Failed to reload").Text
+	if !strings.Contains(refusal, "different store state") || !slices.Equal(before, children(t, s)) {
+		t.Fatalf("the old process should stay after: %s", refusal)
+	}
+	script(t, dir, "file again")
 	if output, ok := command(t, dir, "plugin", "reload", "--socket", "admin", "main"); !ok || slices.Equal(before, children(t, s)) {
 		t.Fatalf("the process has stayed; reload prints\n%s", output)
 	}

@@ -1,0 +1,14 @@
+//go:build linux || darwin || freebsd
+
+package diskspace
+
+import "syscall"
+
+// Of returns the capacity and the free space of a path's file system in bytes. Both are 0 if they are unknown.
+func Of(path string) (capacity, free int64) {
+	var fs syscall.Statfs_t
+	if syscall.Statfs(path, &fs) != nil {
+		return 0, 0
+	}
+	return max(0, int64(fs.Blocks)*int64(fs.Bsize)), max(0, int64(fs.Bavail)*int64(fs.Bsize))
+}

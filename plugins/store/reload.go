@@ -1,0 +1,116 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// storeAdopter is a plugin's driver that can take an open store over from another version of the plugin.
+type storeAdopter interface {
+	// Adopt leaves the store with its old plugin if the new one does not start, or finds other contents.
+	Adopt(ctx context.Context, open storage.Store) error
+}
+
+// keptStore is a store that stays open during a reload.
+type keptStore struct {
+	*managedStore
+	old, next Planned
+}
+
+// checkKept checks the reload of a store that stays open. Only its credentials and its plugin may change.
+func (c *change) checkKept(managed *managedStore, next *Planned) error {
+	old := &managed.planned
+	was, is := old.Driver.Describe(), next.Driver.Describe()
+	switch {
+	case was.Name != is.Name, (old.origin == "") != (next.origin == ""):
+		return fmt.Errorf("%w. %s", errStoreChanges, moveAdvice(old.Name))
+	case !managed.store.sameSettings(old, next):
+		return errStoreChanges
+	case old.origin == next.origin:
+	case !managed.store.persistent():
+		return fmt.Errorf("%w: the store is volatile, replacing its plugin would lose all data", errStoreChanges)
+	case was.Capabilities != is.Capabilities || was.Limits != is.Limits:
+		return fmt.Errorf("%w: the new plugin has other capabilities or limits, and needs a restart", errStoreChanges)
+	}
+	c.kept = append(c.kept, keptStore{managed, *old, *next})
+	return nil
+}
+
+// updateKept replaces the plugins that have changed, and prepares new credentials. A replacement can fail, so it
+// cannot wait for Commit.
+func (c *change) updateKept(ctx context.Context) error {
+	for i := range c.kept {
+		k := &c.kept[i]
+		err := c.stores.usePlugin(ctx, k.managedStore, &k.next)
+		if err == nil {
+			err = c.prepareCredentials(ctx, k)
+		}
+		if err != nil {
+			return fmt.Errorf("%v: store %q: %w", k.next.Pos, k.next.Name, err)
+		}
+	}
+	return nil
+}
+
+func (c *change) prepareCredentials(ctx context.Context, k *keptStore) error {
+	if !k.store.sameSettings(&k.old, &k.next) { // the new plugin reloads less than the old one
+		return errStoreChanges
+	}
+	reloader := k.store.reloader()
+	if reloader == nil {
+		return nil
+	}
+	commit, err := reloader.ReloadCredentials(ctx, k.next.Settings)
+	if err == nil {
+		c.credentials = append(c.credentials, commit)
+	}
+	return err
+}
+
+// revertPlugins undoes the replacements of a reload that was refused later.
+func (c *change) revertPlugins() {
+	for i := range c.kept {
+		k := &c.kept[i]
+		if err := c.stores.usePlugin(context.Background(), k.managedStore, &k.old); err != nil {
+			c.stores.log.Warn("The store keeps its new plugin although the reload has failed",
+				"store", k.old.Name, "error", err)
+		}
+	}
+}
+
+// usePlugin hands an open store to the plugin of a plan, unless that has it already.
+func (s *Stores) usePlugin(ctx context.Context, managed *managedStore, p *Planned) error {
+	if managed.planned.origin == p.origin {
+		return nil
+	}
+	if err := managed.store.handTo(ctx, p.Driver); err != nil {
+		return fmt.Errorf("replacing its plugin: %w", err)
+	}
+	s.mu.Lock()
+	managed.planned.Driver = p.Driver
+	managed.planned.origin = p.origin
+	s.mu.Unlock()
+	s.log.Info("Storage plugin replaced", "store", p.Name)
+	return nil
+}
+
+func (s *Store) handTo(ctx context.Context, driver storage.Driver) error {
+	adopter, ok := driver.(storeAdopter)
+	if !ok {
+		return errors.New("its runtime needs a restart for that")
+	}
+	r, ok := s.inner.(*rebuildable)
+	if !ok {
+		return adopter.Adopt(ctx, s.inner)
+	}
+	if err := r.do(func(current storage.Store) error { return adopter.Adopt(ctx, current) }); err != nil {
+		return err
+	}
+	r.swapMu.Lock()
+	defer r.swapMu.Unlock()
+	r.driver = driver
+	return nil
+}

@@ -1,0 +1,88 @@
+package store
+
+import (
+	"log/slog"
+	"strings"
+
+	"github.com/trellismq/trellis/internal/base/diskspace"
+	"github.com/trellismq/trellis/sdk/proto/frame"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// pluginStore is a driver's store in a process or a WASM module.
+type pluginStore interface {
+	Features() frame.StoreFeatures
+}
+
+func (s *Store) pluginFeatures() (features frame.StoreFeatures, isPlugin bool) {
+	if plugin, ok := s.inner.(pluginStore); ok {
+		return plugin.Features(), true
+	}
+	return features, false
+}
+
+// watchDisk gives a plugin that reports no free space a gauge, if the server knows where its files are.
+func (s *Store) watchDisk(p *Planned) {
+	if p.origin == "" || p.external || s.path == "" {
+		return
+	}
+	gauge := &diskspace.Gauge{Paths: []string{s.path}, Log: s.log.With("store", s.name), Pending: func() int64 {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return 2 * int64(s.pendingBytes) // a journal takes a second copy
+	}}
+	if s.description.Name == sqliteDriver {
+		gauge.MinReserve = 128 << 20 // such a plugin has a write-ahead log of 64 MiB on any disk
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.opening.Gauge == nil && gauge.Works() {
+		s.opening.Gauge = gauge.Crowded
+	}
+}
+
+// The safeguards that a store can lack.
+const (
+	lacksReserve  = "a reserve of free space (once it is full, removals can fail too)"
+	lacksErasure  = "secure deletes (erased messages are removed, not overwritten)"
+	lacksSetAside = "setting damaged files aside (the server does not know where they are)"
+	lacksRemote   = "the server's control of tiering (max_file counts uploaded messages, objects are not monitored, " +
+		"and an outage of the object store can hold up a start and other readers)"
+)
+
+// lacks lists the safeguards of the compiled-in file and tiered drivers that the store does not have.
+func (s *Store) lacks() (all []string) {
+	s.mu.Lock()
+	gauge := s.opening.Gauge
+	s.mu.Unlock()
+	if gauge == nil {
+		all = append(all, lacksReserve)
+	}
+	if s.persistent() && s.description.Capabilities&storage.Erases == 0 {
+		all = append(all, lacksErasure)
+	}
+	if s.persistent() && s.path == "" {
+		all = append(all, lacksSetAside)
+	}
+	features, _ := s.pluginFeatures()
+	usesObjects := features.Remote || s.description.Name == "tiered" // an older plugin announces nothing
+	if usesObjects && s.remote == nil {
+		all = append(all, lacksRemote)
+	}
+	return all
+}
+
+// logLacks says which safeguards a configured store lacks. For a plugin that is a warning, because the manual cannot
+// list them.
+func (m *managedStore) logLacks() {
+	lacks := m.store.lacks()
+	if len(lacks) == 0 || m.planned.written == nil {
+		return
+	}
+	level := slog.LevelInfo
+	if m.planned.origin != "" {
+		level = slog.LevelWarn
+	}
+	m.store.log.Log(m.store.ctx, level, "The store lacks safeguards",
+		"store", m.planned.Name, "lacks", strings.Join(lacks, "; "))
+}

@@ -1,0 +1,2 @@
+// Package probe is a storage driver that reports which optional parts of the contract have reached it.
+package probe
