@@ -37,6 +37,10 @@ func (Driver) Describe() storage.Description {
 // busyTimeout is how long a transaction waits for another program that writes to the file.
 const busyTimeout = 5 * time.Second
 
+// openingBytes is the space that the lock file holds while the store is closed. SQLite deletes the write-ahead log and
+// its index then, and cannot even read the database until it has created them again.
+const openingBytes = 64 << 10
+
 // Open opens or makes the database. It fails with storage.ErrLocked while another broker has it open.
 func (Driver) Open(
 	ctx context.Context, settings *option.Settings, h host.Host,
@@ -55,6 +59,7 @@ func (Driver) Open(
 	case !locked:
 		return nil, storage.Opening{}, fmt.Errorf("sqlite: %w: %s is locked", storage.ErrLocked, lock.Path())
 	}
+	_ = os.Truncate(lock.Path(), 0) // see openingBytes
 	makePrivate(file)
 	always := rowstore.Sync.Get(settings) == rowstore.SyncAlways
 	connector, err := sqlite.NewConnector(uri(file, always))
@@ -64,7 +69,10 @@ func (Driver) Open(
 	config := rowstore.Configure(settings, dialect(file, always))
 	config.Log = h.Log()
 	config.Limits = rowstore.Limits
-	config.Release = func() { _ = lock.Close() } // the exit releases it in any case
+	config.Release = func() {
+		_ = fill(lock.Path(), 0, openingBytes) // only a start on a full disk needs it
+		_ = lock.Close()                       // the exit releases it in any case
+	}
 	if !always {
 		config.SyncEvery = intervalOption.Get(settings)
 	}
