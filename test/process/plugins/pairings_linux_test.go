@@ -61,7 +61,7 @@ func newRig(t *testing.T, p pairing) *rig {
 		"file":   `dir: "disk/main"`,
 		"sqlite": `file: "disk/main.db"`,
 		"memory": `max_bytes: 24MB`,
-		"diary":  `file: "diary"`,
+		"moody":  `dir: "."`,
 		"tiered": `keep_local: 1GB, local { driver: file, dir: "disk/main" }, objects { driver: dir, dir: objects }`,
 	}[p.driver]
 	if p.database() {
@@ -94,9 +94,12 @@ func (r *rig) buildModule() string {
 		}
 		return filepath.Join(project, "template.wasm")
 	}
-	folder := map[string]string{"memory": "storage-drivers/memory", "diary": "examples/storage-diary/diary"}[r.driver]
+	folder := map[string]string{"memory": "storage-drivers/memory", "moody": "test/kit/runtimes/moody"}[r.driver]
 	guest := runtimes.Guest{
 		Package: "github.com/trellismq/trellis/" + folder, Contract: "Storage", Driver: "driver.Driver{}",
+	}
+	if r.driver == "moody" {
+		guest.Driver = "driver.Storage{}"
 	}
 	return guest.Build(r.t, r.dir)
 }

@@ -22,6 +22,7 @@ var driverLibraries = []string{
 	"internal/base/jsonindex", "internal/base/mistake", "internal/base/pattern", "internal/base/redact",
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
 	"internal/base/certnames",
+	"internal/base/diskspace",
 }
 
 // driverPrivileges are the internal packages through which the server and a built-in driver share something, and why
@@ -41,6 +42,7 @@ var driverPrivileges = map[string]string{
 var driverNameChecks = map[string]string{
 	"plugins/migration/changeover.go": "it reads the directory from the settings of the file and SQLite drivers",
 	"plugins/store/plan_streaming.go": "the options of NATS Streaming name SQL dialects",
+	"plugins/store/safeguards.go":     "plugins of earlier releases announce no features",
 	"plugins/transforms/marker.go":    "see internal/marker",
 	"plugins/transforms/stage.go":     "a rule edits single header fields",
 }

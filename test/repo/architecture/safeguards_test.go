@@ -39,6 +39,7 @@ var safeguards = map[string]safeguard{
 	"Space.Backlog":      crosses("Backlog"),
 	"Space.MaxWaste":     crosses("MaxWaste"),
 	"Batch.Lend":         {}, // it only saves a wake-up
+	"Query.TimesOnly":    {}, // it only saves reading checksums
 
 	// Values in contexts.
 	"sdk/storage.spaceKey":        crosses("StoreContext"),
