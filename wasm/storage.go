@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 const (
@@ -46,7 +47,9 @@ func (d *storageDriver) Open(
 		return nil, storage.Opening{}, err
 	}
 	a := &applier{opened: o, driver: d, space: storage.SpaceFrom(ctx), config: settings}
-	o.storeContext = frame.StoreContext{Existing: storage.ExistingRequired(ctx), MaxWaste: a.space.MaxWaste}
+	o.storeContext = frame.StoreContext{
+		Existing: storage.ExistingRequired(ctx), MaxWaste: a.space.MaxWaste, ReadOnly: readonly.Requested(ctx),
+	}
 	opening, err := a.begin()
 	if err != nil {
 		return nil, opening, errors.Join(err, o.close())

@@ -31,6 +31,7 @@ type opening struct {
 	host     host.Host
 	privacy  *privacy
 	space    storage.Space // for a store
+	readOnly bool          // a store must not be changed
 	existing atomic.Bool   // a store must not be created
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/sdk/proto"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -77,6 +78,7 @@ func (p *source) open(
 	where, private := forDriver(p.endpoint, settings.Redactor())
 	o := &opening{contract: contract, host: h, privacy: private, space: storage.SpaceFrom(ctx)}
 	o.settings.Store(new(option.WriteJSON(settings.Written())))
+	o.readOnly = readonly.Requested(ctx)
 	o.existing.Store(storage.ExistingRequired(ctx))
 	if !utf8.Valid(o.settings.Load().Text) {
 		return nil, errors.New("a setting is not valid UTF-8; save the configuration as UTF-8")

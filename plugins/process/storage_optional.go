@@ -20,7 +20,9 @@ func (o *opening) withStoreContext(ctx context.Context) context.Context {
 	if o.contract != proto.Storage {
 		return ctx
 	}
-	state := frame.StoreContext{Existing: o.existing.Load(), Limit: o.space.Limit(), MaxWaste: o.space.MaxWaste}
+	state := frame.StoreContext{
+		Existing: o.existing.Load(), Limit: o.space.Limit(), MaxWaste: o.space.MaxWaste, ReadOnly: o.readOnly,
+	}
 	header := frame.AppendQuestion(nil, &frame.Question{Call: frame.Open, Context: state})
 	return metadata.AppendToOutgoingContext(ctx, frame.StoreContextHeader, string(header))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // Store is a driver's store in a plugin. It is safe for concurrent use.
@@ -34,6 +35,9 @@ func Open(
 	ctx = storage.WithSpace(ctx, storage.Space{Limit: s.limit.Load, Backlog: s.backlog.Load, MaxWaste: c.MaxWaste})
 	if c.Existing {
 		ctx = storage.RequireExisting(ctx)
+	}
+	if c.ReadOnly {
+		ctx = readonly.Request(ctx)
 	}
 	var err error
 	s.Store, r.Opening, err = d.Open(ctx, settings, h)

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 )
 
 // sentinels are the errors that the contracts define. An error's wire code is its index plus 1, so add new ones at the
@@ -20,7 +21,7 @@ var sentinels = []error{
 	storage.ErrNoLog, storage.ErrFull,
 	storage.ErrLogExists, storage.ErrSequence, storage.ErrRevision, storage.ErrTooLarge, storage.ErrMalformed,
 	host.ErrNotReady, host.ErrLimit,
-	storage.ErrNoStore, storage.ErrRemote,
+	storage.ErrNoStore, storage.ErrRemote, readonly.ErrRequested,
 }
 
 // wireError is an error in the form in which it is encoded.

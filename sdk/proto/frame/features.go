@@ -17,6 +17,7 @@ type StoreContext struct {
 	Backlog  int64 // Gauge: bytes that the broker has accepted, and that are not done
 	Uncached bool  // Read: see storage.UncachedPass
 	NewPass  bool  // Read: it is the first of its uncached pass
+	ReadOnly bool  // Open: see readonly.Requested
 }
 
 // ReadContext returns the StoreContext for a Read.
@@ -44,6 +45,7 @@ func storeContext(r *fieldCodec, c *StoreContext) {
 	integer(r, 4, &c.Backlog)
 	r.flag(5, &c.Uncached)
 	r.flag(6, &c.NewPass)
+	r.flag(7, &c.ReadOnly)
 }
 
 func storeFeatures(r *fieldCodec, f *StoreFeatures) {

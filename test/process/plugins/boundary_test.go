@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/runtimes"
 	"github.com/trellismq/trellis/test/kit/runtimes/probe"
@@ -39,6 +40,10 @@ func checkOptionalParts(t *testing.T, driver storage.Driver) {
 	_, _, err := driver.Open(storage.RequireExisting(t.Context()), settings("ann"), new(conformance.Host))
 	if !errors.Is(err, storage.ErrNoStore) {
 		t.Fatalf("opening a store that should exist: %v", err)
+	}
+	_, _, err = driver.Open(readonly.Request(t.Context()), settings("ann"), new(conformance.Host))
+	if !errors.Is(err, readonly.ErrRequested) {
+		t.Fatalf("opening a store only for reading: %v", err)
 	}
 	var limit, backlog atomic.Int64
 	limit.Store(100)

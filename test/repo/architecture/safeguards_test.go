@@ -42,10 +42,11 @@ var safeguards = map[string]safeguard{
 	"Query.TimesOnly":    {}, // it only saves reading checksums
 
 	// Values in contexts.
-	"sdk/storage.spaceKey":        crosses("StoreContext"),
-	"sdk/storage.existingKey":     crosses("Existing"),
-	"sdk/storage.uncachedKey":     inRuntimes("frame.ReadContext"),
-	"sdk/storage.downloadHookKey": told("lacksRemote"),
+	"sdk/storage/readonly.contextKey": crosses("readonly.Request"),
+	"sdk/storage.spaceKey":            crosses("StoreContext"),
+	"sdk/storage.existingKey":         crosses("Existing"),
+	"sdk/storage.uncachedKey":         inRuntimes("frame.ReadContext"),
+	"sdk/storage.downloadHookKey":     told("lacksRemote"),
 
 	// Interfaces that are detected by assertion.
 	"plugins/store.credentialReloader":      crosses("frame.PrepareCredentials"),
@@ -79,7 +80,7 @@ func TestOptionalPartsOfStoresCrossThePluginBoundaryOrAreReported(t *testing.T) 
 	var found []string
 	for _, p := range packages(t) {
 		switch {
-		case p.path() == "sdk/storage":
+		case within(p.path(), "sdk/storage"):
 			found = append(found, unencodedParts(t, p)...)
 		case storeUsers.MatchString(p.path()):
 			found = append(found, assertedInterfaces(t, p)...)

@@ -29,11 +29,11 @@ const (
 var (
 	guestPackages = []string{
 		"artefact", "auth", "guest/go", "host", "internal/pluginstore", "option", "proto/frame",
-		"storage", "textfile", "transform",
+		"storage", "storage/readonly", "textfile", "transform",
 	}
 	processPackages = []string{
 		"artefact", "auth", "host", "internal/pluginstore", "option", "plugin", "proto", "proto/frame",
-		"proto/pluginpb", "storage", "textfile", "transform",
+		"proto/pluginpb", "storage", "storage/readonly", "textfile", "transform",
 	}
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
 	testPackages = []string{

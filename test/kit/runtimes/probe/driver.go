@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/storage-drivers/memory"
 )
 
@@ -33,6 +34,9 @@ func (d Driver) Open(
 ) (storage.Store, storage.Opening, error) {
 	if storage.ExistingRequired(ctx) {
 		return nil, storage.Opening{}, storage.ErrNoStore
+	}
+	if readonly.Requested(ctx) {
+		return nil, storage.Opening{}, readonly.ErrRequested
 	}
 	defaults := d.Driver.Describe().Options.Read(option.NewNode("", option.Position{}, nil, new(option.Report)))
 	inner, opening, err := d.Driver.Open(ctx, defaults, h)
