@@ -66,11 +66,21 @@ func (m *linearMemory) Free() { m.buffer = nil }
 type snapshot struct {
 	size     int    // of the memory
 	data     []byte // the memory after the stack
+	isZero   []bool // for each block of data
 	at, room uint32 // of the request buffer
 }
 
+// snapshotBlock is the unit in which memory is reset. It divides pageSize.
+const snapshotBlock = 4 << 10
+
+var zeroBlock [snapshotBlock]byte
+
 func (i *instance) snapshot() *snapshot {
-	return &snapshot{size: len(i.linear.buffer), data: bytes.Clone(i.linear.afterStack()), at: i.at, room: i.room}
+	s := &snapshot{size: len(i.linear.buffer), data: bytes.Clone(i.linear.afterStack()), at: i.at, room: i.room}
+	for at := 0; at < len(s.data); at += snapshotBlock {
+		s.isZero = append(s.isZero, bytes.Equal(s.data[at:at+snapshotBlock], zeroBlock[:]))
+	}
+	return s
 }
 
 // restore makes an instance in the state of the snapshot.
@@ -105,7 +115,18 @@ func (s *snapshot) reset(i *instance) bool {
 	if len(i.linear.buffer) != s.size {
 		return false
 	}
-	copy(i.linear.afterStack(), s.data)
+	// A plain copy takes three times as long once the memory and the snapshot no longer fit the processor's cache.
+	memory := i.linear.afterStack()
+	for n, isZero := range s.isZero {
+		at := n * snapshotBlock
+		from, to := s.data[at:at+snapshotBlock], memory[at:at+snapshotBlock]
+		if isZero {
+			from = zeroBlock[:]
+		}
+		if !bytes.Equal(from, to) {
+			copy(to, from)
+		}
+	}
 	i.at, i.room = s.at, s.room
 	return true
 }
