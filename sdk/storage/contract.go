@@ -148,14 +148,14 @@ type Opening struct {
 	// Damage lists what could not be read when the store was opened. Damaged records that are found later are reported
 	// by Read, Check and LogState.
 	Damage []Damage
-	// Gauge reports low disk space, and may be nil. The one from Open stays in use until the store is closed. It does
-	// not reach the host from a plugin process or a WASM module.
+	// Gauge reports low disk space, and may be nil. The one from Open stays in use until the store is closed. The host
+	// can be up to 1 MiB of batches ahead of the gauge of a plugin process.
 	Gauge Gauge
 	// BatchBytes, if not 0, asks the host to keep batches below this size where it can. The store still accepts larger
-	// ones. As with Gauge, the host takes it from Open, and only from a compiled-in driver.
+	// ones. As with Gauge, the host takes it from Open.
 	BatchBytes int `json:"-"`
 	// Remote is nil unless the store moves old records to an object store. As with Gauge, the host takes it from Open,
-	// and only from a compiled-in driver.
+	// but only from a compiled-in driver.
 	Remote Remote `json:"-"`
 }
 

@@ -16,6 +16,6 @@ func RequireExisting(ctx context.Context) context.Context {
 }
 
 // ExistingRequired reports whether the host expects a store that has been used before. Open should then fail with
-// [ErrNoStore] instead of creating one, for example on a volume that is not mounted. A driver may ignore this, and the
-// flag does not reach a driver in a plugin, so the host also checks the contents of the opened store.
+// [ErrNoStore] instead of creating one, for example on a volume that is not mounted. A driver may ignore this, so the
+// host also checks the contents of the opened store.
 func ExistingRequired(ctx context.Context) bool { return ctx.Value(existingKey{}) != nil }

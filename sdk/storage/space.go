@@ -5,8 +5,8 @@ import (
 	"context"
 )
 
-// Space is what the host knows about the disk space of a store. A driver may ignore it, and it does not reach a driver
-// in a plugin. Its functions are cheap and safe for concurrent use, for as long as the store is open.
+// Space is what the host knows about the disk space of a store. A driver may ignore it. Its functions are cheap and
+// safe for concurrent use, for as long as the store is open.
 type Space struct {
 	// Limit returns the server's limit for stored data (max_file) in bytes, or 0 if there is none. A reload may raise
 	// it. Streams enforce the limit; a driver uses it to bound what it keeps on disk besides the data.

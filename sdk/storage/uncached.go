@@ -15,7 +15,7 @@ func WithUncachedPass(ctx context.Context) context.Context {
 
 // UncachedPass returns nil for an ordinary read. Otherwise the host is looking for damage, and Read should use neither
 // earlier downloads nor files that the store holds open. All reads of a pass get the same Once, with which a driver can
-// drop its cache at the first of them. The flag does not reach a driver in a plugin.
+// drop its cache at the first of them.
 func UncachedPass(ctx context.Context) *sync.Once {
 	pass, _ := ctx.Value(uncachedKey{}).(*sync.Once)
 	return pass
