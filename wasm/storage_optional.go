@@ -16,14 +16,14 @@ import (
 type store struct {
 	storage.Store
 	applier *applier
-	pending atomic.Int64 // footprint of the batches that are not done
+	pending atomic.Int64 // addedMemory of the batches that are not done
 }
 
 // Submit implements storage.Store.
 func (s *store) Submit(batch *storage.Batch, done func(error)) error {
 	var size int64
 	for i := range batch.Ops {
-		size += footprint(&batch.Ops[i])
+		size += addedMemory(&batch.Ops[i])
 	}
 	s.pending.Add(size)
 	err := s.Store.Submit(batch, func(err error) {

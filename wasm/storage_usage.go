@@ -37,8 +37,8 @@ func newMemoryUsage(limit, initial int64) *memoryUsage {
 	return &memoryUsage{capacity: max((limit-initial)/4, initial-runtimeMemory), documents: make(map[string]int64)}
 }
 
-// footprint returns the memory that an operation adds at most.
-func footprint(op *storage.Op) int64 {
+// addedMemory returns the memory that an operation adds at most.
+func addedMemory(op *storage.Op) int64 {
 	size := int64(len(op.Label) + len(op.Document.Key) + len(op.Document.Value))
 	if op.Kind == storage.Create || op.Kind == storage.Put {
 		size += itemOverhead
@@ -58,9 +58,9 @@ func (u *memoryUsage) add(batches []storage.Batch) {
 		for k := range batches[i].Ops {
 			switch op := &batches[i].Ops[k]; op.Kind {
 			case storage.Create, storage.Append:
-				u.bytes.Add(footprint(op))
+				u.bytes.Add(addedMemory(op))
 			case storage.Put:
-				u.setDocument(string(op.Document.Key), footprint(op))
+				u.setDocument(string(op.Document.Key), addedMemory(op))
 			case storage.Delete:
 				u.setDocument(string(op.Document.Key), 0)
 			default:
