@@ -296,6 +296,7 @@ func (m *Migration) reportResult(pause time.Duration, unverified []string) {
 		consumers += c.state.Consumers
 		messages += c.state.Messages
 		bytes += c.state.Bytes
+		unverified = append(unverified, c.unverifiedFilters()...)
 	}
 	m.report("Verified counts and checksums. Streams: %d, consumers: %d, messages: %d (%s).",
 		streams, consumers, messages, bytesize.Format(bytes))

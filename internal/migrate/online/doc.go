@@ -64,6 +64,8 @@
 //     unreported-transforms if the two items above do not apply).
 //   - A last_per_subject consumer that has not finished its selection, after deletions, on a mirror, or in a cluster
 //     with updates within a second of its creation (let it read on; --ignore CONSUMER accepts superseded messages).
+//   - A consumer with more unacknowledged messages than match its filter, or with deliver_policy last on several
+//     subjects and its first message unacknowledged (let it finish them; --ignore CONSUMER goes by the present filter).
 //   - An interest stream whose message may have reached one consumer's max_deliver while another still holds it (let
 //     the slower consumers catch up, if need be with the publishers stopped).
 //   - Republishing in a circle, or by a copy of a stream that stays (remove republish for the move).

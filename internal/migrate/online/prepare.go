@@ -64,6 +64,9 @@ func (a *account) checkConsumers(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := c.checkFilters(ctx, consumers); err != nil { // too slow to repeat while writes pause
+			return err
+		}
 		return c.checkConsumers(ctx, consumers)
 	})
 }

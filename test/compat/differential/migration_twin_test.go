@@ -185,8 +185,8 @@ func (w *twins) connect(s *server.Server) tenant {
 }
 
 // refusal matches what the command rightly refuses in these histories.
-var refusal = regexp.MustCompile(
-	`stream "(\w+)": .*(maximum consumers limit|max_msg_size is|has given it up at max_deliver|been superseded)`)
+var refusal = regexp.MustCompile(`stream "(\w+)": .*` +
+	`(maximum consumers limit|max_msg_size is|has given it up at max_deliver|been superseded|earlier filter)`)
 
 // notes matches the lines that are no refusal.
 var notes = regexp.MustCompile(`(?m)^Note: .*`)
@@ -215,7 +215,7 @@ func (w *twins) migrate(command string) {
 func (w *twins) remedy(s *streamState, reason string) {
 	name := s.Config.Name
 	w.disconnect() // the advisories of the command's pauses concern only one server
-	if strings.Contains(reason, "max_deliver") || strings.Contains(reason, "superseded") {
+	if strings.Contains(reason, "max_deliver") || strings.Contains(reason, "superseded") || reason == "earlier filter" {
 		w.record("drain the consumers of %s", name)
 		for _, target := range w.targets {
 			a := w.connect(target.server)

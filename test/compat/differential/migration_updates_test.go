@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/test/kit/server"
 )
 
 func TestAWidenedFilterKeepsTheUnacknowledgedMessages(t *testing.T) {
@@ -69,5 +71,35 @@ func TestAUsersPauseEndsOnlyOnTheOpenSide(t *testing.T) {
 		migrate(t, "rollback", m.as("shop"), 0)
 		requireDeadline(shop)
 		shop.requireNext("J", "brief", 1)
+	})
+}
+
+func TestCutoverRefusesToDropMessagesOfAnEarlierFilter(t *testing.T) {
+	t.Parallel()
+	fromBoth(t, func(t *testing.T, oldProgram string) {
+		m := newMove(t, oldProgram, "")
+		shop, moved := m.tenants("shop")
+		shop.stream("K", "")
+		shop.send("k.1", "")
+		shop.sendAll("k.2", "2 3")
+		shop.consumer("K", "narrowed", `,"filter_subject":"k.*"`)
+		shop.consumer("K", "widened", `,"deliver_policy":"last","filter_subject":"k.1"`)
+		shop.consumer("K", "unchanged", `,"filter_subject":"k.1"`)
+		shop.send("k.1", "")
+		for _, name := range []string{"narrowed", "widened", "unchanged"} {
+			shop.fetch("K", name, leave, leave)
+		}
+		shop.consumer("K", "narrowed", `,"filter_subject":"k.1"`)
+		shop.consumer("K", "widened", `,"deliver_policy":"last","filter_subject":"k.*"`)
+		const reopened = "The old side is open again"
+		migrate(t, "cutover --yes --ignore widened", m.as("shop"), 1, `"narrowed" has unacknowledged`, reopened)
+		migrate(t, "cutover --yes --ignore narrowed", m.as("shop"), 1, `"widened" got its first message`, reopened)
+		for _, delivery := range []string{"narrowed.1.2.2", "widened.1.1.1"} {
+			_, err := shop.nc.Request("$JS.ACK.K."+delivery+".0.0", []byte(ack), server.Patience)
+			shop.must(err)
+		}
+		migrate(t, "cutover --yes", m.as("shop"), 0, "match their present filters")
+		moved.requireNext("K", "narrowed", 1, 4)
+		moved.requireNext("K", "unchanged", 1, 4)
 	})
 }
