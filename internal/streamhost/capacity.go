@@ -19,9 +19,21 @@ func Capacity(o *config.Options) (memory, file int64) {
 		memory = defaultLimit(available)
 	}
 	if file == config.Unset {
-		file = defaultLimit(machine.FreeSpace(store.Directory(o)))
+		file = defaultFileLimit(machine.FreeSpace(store.Directory(o)))
 	}
 	return memory, file
+}
+
+// fullDiskBytes is the free space below which a disk counts as full.
+const fullDiskBytes = 8 << 20
+
+// defaultFileLimit returns no limit on a full disk, where one would go on refusing messages after space has been freed.
+// The stores' reserves still apply.
+func defaultFileLimit(free int64) int64 {
+	if free < fullDiskBytes {
+		return config.Unset
+	}
+	return defaultLimit(free)
 }
 
 // defaultLimit returns three quarters of the available bytes, or no limit if they are unknown.

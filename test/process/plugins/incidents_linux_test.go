@@ -202,7 +202,14 @@ func (r *rig) startOnFullDisk() {
 	r.start()
 	must(r.t, os.Remove(filler.Name()))
 	r.checkNumbers()
-	r.Stop() // the default of max_file is taken from the free space at the start
+	_, err = r.js.CreateStream(r.t.Context(), jetstream.StreamConfig{Name: "FREED"})
+	must(r.t, err)
+	for range 4 {
+		_, err = r.js.Publish(r.t.Context(), "FREED", make([]byte, 100<<10))
+		must(r.t, err)
+	}
+	must(r.t, r.js.DeleteStream(r.t.Context(), "FREED"))
+	r.Stop() // the next incident needs the default of max_file
 	r.start()
 }
 
