@@ -93,6 +93,7 @@ func TestDoctorExplainsAndEndsTheWaitOfARunningServer(t *testing.T) {
 	s := startSingleServer(t, fileStore)
 	s.run("doctor", "--all").expect(t, succeeds, "$G/S", "All is well on 1 server")
 	s.run("doctor", "--accept-loss", "$G/S", "--yes").expect(t, fails, "a good copy")
+	s.run("doctor", "--accept-loss", "$G/T", "--accept-loss", "$G/S", "--yes").expect(t, misused, "accept-loss")
 	s.run("doctor", "--yes").expect(t, misused, "--accept-loss NAME")
 	s.Stop()
 	s.removeSegment()
@@ -263,4 +264,18 @@ func (s *singleServer) files() map[string]string {
 		return err
 	}))
 	return contents
+}
+
+func TestDoctorOffersACommandForTheServerThatItAsked(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	s.removeSegment()
+	s.options.Config += "\naccounts { $SYS { users: [{user: sys, password: secret}] } }"
+	s.Server = server.Start(t, s.options)
+	s.WaitFor("trellis doctor --accept-loss '$G/S'")
+	doctor := command{dir: s.options.Dir, args: []string{"doctor", "--socket", "admin"}}
+	doctor.run(t).expect(t, fails, "--accept-loss '$G/S' --socket admin\n")
+	doctor.args = []string{"doctor", "--server", s.URL("sys:secret")}
+	doctor.run(t).expect(t, fails, "--accept-loss '$G/S' --server "+s.URL("")+"\n")
 }

@@ -30,7 +30,7 @@ func Command(drivers host.Drivers) *cli.Command {
 		Flags: append(connect.ServerFlags(),
 			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
 			&cli.BoolFlag{Name: "all", Usage: "also list what serves"},
-			&cli.StringFlag{Name: "accept-loss", Usage: "print what is lost if `NAME` stops waiting"},
+			&cli.StringFlag{Name: "accept-loss", Usage: "print what is lost if `NAME` stops waiting", OnlyOnce: true},
 			&cli.BoolFlag{Name: "yes", Usage: "with --accept-loss: give that up"}),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := run(ctx, cmd, drivers)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"text/tabwriter"
 	"unicode"
@@ -22,8 +23,8 @@ func printResult(cmd *cli.Command, r doctor.Result) (err error) {
 	for i := range r.Findings {
 		f := &r.Findings[i]
 		f.Remedy = doctor.Remedy{} // only servers use it
-		if f.Accept != nil && cmd.IsSet("c") {
-			f.Accept = append(f.Accept, "-c", cmd.String("c"))
+		if f.Accept != nil {
+			f.Accept = append(f.Accept, targetFlags(cmd)...)
 		}
 	}
 	if cmd.Bool("json") {
@@ -35,6 +36,37 @@ func printResult(cmd *cli.Command, r doctor.Result) (err error) {
 		return cli.Exit("", 1)
 	}
 	return err
+}
+
+// targetFlags repeats the flags that choose the server, so that a printed command cannot act on another one.
+// It leaves credentials out.
+func targetFlags(cmd *cli.Command) (words []string) {
+	if cmd.IsSet("c") {
+		words = append(words, "-c", cmd.String("c"))
+	}
+	if socket := cmd.String("socket"); socket != "" && socket != os.Getenv("TRELLIS_ADMIN_SOCKET") {
+		words = append(words, "--socket", socket)
+	}
+	if urls := cmd.String("server"); cmd.IsSet("server") && urls != os.Getenv("NATS_URL") {
+		words = append(words, "--server", withoutCredentials(urls))
+	}
+	return words
+}
+
+// withoutCredentials removes the users, passwords and tokens from a comma-separated list of URLs.
+func withoutCredentials(list string) string {
+	urls := strings.Split(list, ",")
+	for i, url := range urls {
+		at := strings.LastIndex(url, "@")
+		if at < 0 {
+			continue
+		}
+		urls[i] = url[at+1:]
+		if scheme, _, found := strings.Cut(url[:at], "://"); found {
+			urls[i] = scheme + "://" + urls[i]
+		}
+	}
+	return strings.Join(urls, ",")
 }
 
 func printTable(out io.Writer, r doctor.Result) error {
