@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -396,6 +397,9 @@ func publicReason(err error) string {
 	var offline storeMissingError
 	if errors.As(err, &public) || errors.As(err, &offline) || errors.Is(err, engine.ErrOutOfRange) {
 		return err.Error()
+	}
+	if diagnosis.Of(err).Loss != "" {
+		return "it waits for missing data; run `trellis doctor`"
 	}
 	return "its server cannot store it; see that server's log"
 }

@@ -99,7 +99,7 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		case s != nil:
 			d.Info = s.info()
 			d.Leads = true
-		case l.Replica() == nil:
+		case l.Replica() == nil, l.isOnlyCopyOffline():
 			d.Offline = l.decline().Offline
 		case l.LeaderName() == "":
 			d.Info = l.followerInfo()
@@ -112,4 +112,9 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		}
 	}
 	return described
+}
+
+// isOnlyCopyOffline reports whether a stream with one replica cannot be served. An empty replica may stand in for it.
+func (l *localCopy) isOnlyCopyOffline() bool {
+	return !l.Assignment().Replicated() && l.decline().Offline != ""
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/configured"
@@ -12,6 +13,8 @@ import (
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/monitor"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // report describes this server.
@@ -23,7 +26,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	}
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/2)
 	defer cancel()
-	r.Findings = s.storeFindings()
+	r.Findings = s.storeFindings(ctx)
 	if replication := s.Replication(); replication != nil {
 		r.Cluster = describeCluster(replication)
 		r.Findings = append(r.Findings, s.membership(replication.Meta))
@@ -113,14 +116,19 @@ func (s *doctorService) addStreaming(r *doctor.Report) {
 	}
 }
 
-func (s *doctorService) storeFindings() (findings []doctor.Finding) {
-	for _, status := range s.Stores().Statuses() {
+func (s *doctorService) storeFindings(ctx context.Context) (findings []doctor.Finding) {
+	statuses := s.Stores().Statuses()
+	readErrors := s.probeStores(ctx, statuses)
+	for i, status := range statuses {
 		c := diagnosis.Of(status.Cause)
 		objects := cmp.Or(objectStats(status.Remote), new(monitor.StoreObjects))
 		switch problem := cmp.Or(objects.Reason, objects.Blocked); {
 		case status.Phase != "online" && c.Advice == "":
 			c = diagnosis.Wait("its disk or database", "is "+status.Phase+": "+c.Summary,
 				"Free space, or make its disk or database reachable. If it stays offline, restart the server.")
+		case status.Cause == nil && readErrors[i] != nil:
+			c = diagnosis.Wait("its disk or database", "cannot be read: "+readErrors[i].Error(),
+				"Make its disk or database reachable.")
 		case status.Cause == nil && problem != "":
 			c = diagnosis.Wait("its object store", "waits for its object store: "+problem,
 				"Check the object store, and the store's objects block.")
@@ -136,6 +144,21 @@ func (s *doctorService) storeFindings() (findings []doctor.Finding) {
 		findings = append(findings, s.finding(doctor.StoreName(name), c))
 	}
 	return findings
+}
+
+// probeStores reads from each store that is online, since an idle one does not notice that its database is down.
+func (s *doctorService) probeStores(ctx context.Context, statuses []store.Status) []error {
+	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/3)
+	defer cancel()
+	errs := make([]error, len(statuses))
+	var reads sync.WaitGroup
+	for i, status := range statuses {
+		if open := s.Stores().Store(status.Name); open != nil && status.Phase == "online" {
+			reads.Go(func() { _, errs[i] = open.Logs(ctx, storage.LogID{}, 1) })
+		}
+	}
+	reads.Wait()
+	return errs
 }
 
 // addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.

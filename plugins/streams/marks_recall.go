@@ -76,7 +76,12 @@ func (k *markKeeper) recall(ctx context.Context) error {
 func (k *markKeeper) setAsideIfLost(a *meta.Assignment, mark highwater.Mark) error {
 	catalogue := k.stores.Catalogue()
 	_, listed := catalogue.Where(store.StreamID(a.ID).MessageLog())
-	if listed || a.Replicated() || !assignsSequences(jetStreamKind, a.Config) {
+	if listed || a.Replicated() {
+		return nil
+	}
+	if refillsFromOrigin(a, k.exchange.cluster.Meta) {
+		k.log.Warn("The only copy of a mirror is missing, so it copies what its origin still has",
+			"account", a.Account, "stream", a.Name, "last", mark.Last)
 		return nil
 	}
 	in := k.stores.Store(cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)))

@@ -134,12 +134,17 @@ func (g *group) dependsOnSetAside() bool {
 	return len(g.longestLog.Voters) == 0 || g.longestLog.hasQuorum(lost)
 }
 
+// hasRescueSource reports whether an online replica has been a member, or has data.
+func (g *group) hasRescueSource() bool {
+	hasData := func(r Replica) bool { return r.SetAside || (r.Extent != nil && r.Extent.Stored > 0) }
+	neverJoined := len(g.bestLog.Voters) == 0 && g.bestLog.LastTerm == 0
+	return !neverJoined || g.has(hasData)
+}
+
 // forOperator restarts a group whose online replicas cannot elect a leader: too few can vote, none is whole, or they
 // have tried for too long.
 func (g *group) forOperator() Plan {
-	hasData := func(r Replica) bool { return r.SetAside || (r.Extent != nil && r.Extent.Stored > 0) }
-	neverJoined := len(g.bestLog.Voters) == 0 && g.bestLog.LastTerm == 0
-	if neverJoined && !g.has(hasData) {
+	if !g.hasRescueSource() {
 		return waitForReplica()
 	}
 	votes := func(voter string) bool {

@@ -86,13 +86,21 @@ func (g *group) waitForServers(absence Presence) Plan {
 	servers := g.with(absence)
 	on, list := nameServers(servers...), strings.Join(servers, ", ")
 	detail := ", which may hold " + g.loss()
+	p := g.wait(on, detail, "Start "+list+".")
 	switch absence {
 	case Silent:
-		return g.wait(on, detail, "The replica on "+list+" does not answer: resolve what is reported there.")
+		p = g.wait(on, detail, "The replica on "+list+" does not answer: resolve what is reported there.")
 	case Removed:
-		return g.wait("the removed "+on, detail, "")
+		p = g.wait("the removed "+on, detail, "")
 	}
-	return g.wait(on, detail, "Start "+list+".")
+	if g.hasRescueSource() {
+		return p
+	}
+	p.Condition.Loss = "" // a rescue would refuse
+	if absence == Offline {
+		p.Condition.Advice += " If the data is lost, use an empty directory."
+	}
+	return p
 }
 
 func (g *group) waitForSetAside() Plan {

@@ -1,12 +1,15 @@
 package jscluster
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/sdk/conformance/dbserver"
+	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -39,4 +42,42 @@ func TestDoctorGivesUpOnlyTheStreamWhoseOnlyCopyWasOnALostVolume(t *testing.T) {
 		app.expectMessages("S", 5)
 		app.publish("ONE", 4, 4)
 	})
+}
+
+func TestHealthCheckOffersNoRescueWhileAllOnlineReplicasAreEmpty(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, _, _ := waitForN3(t, "memory", "S")
+		s := c.Servers[0]
+		s.Stop()
+		s.Start()
+		c.awaitHealthText(s, "Start n3. If the data is lost, use an empty directory.")
+		d := doctorOf(t, s)
+		if text := d.healthz(s).Error; strings.Contains(text, "--accept-loss") {
+			t.Fatalf("the health check says: %s", text)
+		}
+		takeDirectory(t, c.Servers[2])
+		c.Servers[2].Start()
+		d.awaitWell()
+	})
+}
+
+func TestDoctorNoticesThatTheDatabaseOfAnIdleStoreIsDown(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("starting a database takes long")
+	}
+	db := testdb.Start(t, dbserver.Postgres)
+	c := reserveCluster(t, 3, fmt.Sprintf("storage { db { driver: postgres, dsn: %q } }", db.DSN))
+	c.UseMemoryNetwork()
+	connect(t, c.start().Servers[0], "app").create("S", 1, "")
+	d := doctorOf(t, c.Servers[0])
+	d.awaitWell()
+	db.Kill()
+	var r doctor.Result
+	check(t, d.ask(doctor.Verb, doctor.Request{}, &r))
+	if r.OK {
+		t.Fatal("doctor says that all is well")
+	}
+	check(t, db.Run())
+	d.awaitWell()
 }

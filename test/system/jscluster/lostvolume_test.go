@@ -3,9 +3,11 @@ package jscluster
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -160,5 +162,41 @@ func TestServerRecognizesTheStoreOfAnotherServer(t *testing.T) {
 		s := c.Servers[0]
 		putBackupBack(t, s, copyOfStore(t, c.Servers[1]))
 		s.Log.Await("not those that this server has used")
+	})
+}
+
+func TestOnlyCopyThatWaitsIsListedAsOffline(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, app, s := startWithOneReplica(t)
+		takeDirectory(t, s)
+		s.Start()
+		doctorOf(t, c.Servers[0]).await("APP/S", "mount it")
+		c.awaitHealthText(s, "mount it")
+		var list api.StreamListResponse
+		app.must("STREAM.LIST", "", &list)
+		if len(list.Streams) > 0 || !strings.Contains(list.Offline["S"], "trellis doctor") {
+			t.Fatalf("the list is %+v", list)
+		}
+	})
+}
+
+func TestMirrorWaitsForALostStoreDirOnlyIfItKeepsMoreThanItsOrigin(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app, s, d := connect(t, c.Servers[0], "app"), c.named("n3"), doctorOf(t, c.Servers[0])
+		app.create("S", 3, "")
+		app.must("STREAM.CREATE.ARCHIVE", `{"name":"ARCHIVE","mirror":{"name":"S"}`+on("n3")+`}`, nil)
+		app.must("STREAM.CREATE.CACHE", `{"name":"CACHE","mirror":{"name":"S"},"max_msgs":2`+on("n3")+`}`, nil)
+		app.publish("S", 1, 5)
+		app.awaitMessages("ARCHIVE", 5)
+		hasLastTwo := func(info *api.StreamInfo) bool { return info.State.Messages == 2 && info.State.LastSeq == 5 }
+		app.awaitInfo("CACHE", "the last two messages", hasLastTwo)
+		app.update("S", 3, `,"max_msgs":2`)
+		takeDirectory(t, s)
+		s.Start()
+		app.awaitInfo("CACHE", "the last two messages", hasLastTwo)
+		d.accept(d.await("APP/ARCHIVE", "mount it", "loses all messages").Name)
+		app.awaitInfo("ARCHIVE", "the last two messages", hasLastTwo)
+		d.awaitWell()
 	})
 }
