@@ -38,6 +38,9 @@ type backend struct {
 	lastLane        *list.List
 	calls           int // of renewals, in progress or reserved
 
+	pausedUsers    map[string]userPause
+	throttledUsers int // added to pausedUsers since it last answered a renewal
+
 	renewed time.Time // when it last answered a renewal
 	warned  time.Time
 }
@@ -55,6 +58,17 @@ func (b *backend) share() int {
 // isDown reports whether the backend has answered nobody for the grace period.
 func (b *backend) isDown(now time.Time) bool {
 	return b.failures >= minBackendFailures && now.Sub(b.failingSince) >= b.grace()
+}
+
+// probe gives an untried lease a turn right after a failure. A rate limiter would refuse that call too, so an answer
+// shows that the backend fails only for some users.
+func (b *backend) probe(now time.Time) {
+	if b.interval <= recoveryInterval || b.untried.Len() == 0 {
+		return
+	}
+	b.probed = now
+	b.started = now.Add(-b.interval)
+	b.lastLane = &b.failed
 }
 
 func (b *backend) enqueue(l *lease, lane *list.List, notBefore time.Time) {

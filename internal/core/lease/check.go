@@ -10,10 +10,11 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// A login that fails where renewals have used up a rate limit is repeated so often, after this pause.
+// A login that fails where renewals have used up a rate limit is repeated so often, after this pause. Other servers
+// may share the limit and do not yield, so the login needs several tries to find a gap.
 const (
-	loginRetries = 4
-	loginPause   = 300 * time.Millisecond
+	loginRetries = 10
+	loginPause   = 130 * time.Millisecond
 )
 
 // ErrQueued is the error of [Call] for a renewal that has to wait for its turn.
@@ -92,7 +93,9 @@ func (s *Scheduler) yield(name string, d time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, now := s.backendLocked(name), s.clock.Now()
-	competes := b.isPaced(now) && now.Sub(b.renewed) < maxInterval
+	silence := now.Sub(b.renewed)
+	mayShareLimit := b.failures < outageFailures && silence < outageFailures*maxInterval
+	competes := b.isPaced(now) && (silence < maxInterval || mayShareLimit)
 	if competes {
 		b.yieldsUntil = now.Add(d)
 	}
@@ -106,6 +109,10 @@ func (c *Check) admit(to Backend) (*backend, uint64) {
 	defer s.mu.Unlock()
 	b, now := s.backendLocked(to.Name), s.clock.Now()
 	b.Backend = to
+	if b.isUserPaused(c.lease.User, now) {
+		c.missLocked(b, ErrQueued)
+		return nil, 0
+	}
 	if c.turn == b {
 		c.turn = nil
 		return b, b.epoch
@@ -138,12 +145,21 @@ func (c *Check) recordRenewal(b *backend, epoch uint64, result Result) {
 	if !result.Outage {
 		b.renewed = now
 		b.noteAnswer()
+		b.noteAnswerFor(l.User, now)
 		b.speedUp()
 		return
 	}
+	pause := retryAfter(err)
+	if pause > 0 {
+		pause = b.pauseUser(l.User, now, pause)
+	}
 	inOwnQueue := errors.Is(err, wait.ErrQueueTimeout)
 	if inOwnQueue || !l.failsAlone(b) {
-		b.slowDown(now, epoch, retryAfter(err))
+		b.slowDown(now, epoch, pause)
+	}
+	failsAgain := l.failures > 0 && b.renewed.After(l.lastFailure)
+	if failsAgain && !inOwnQueue {
+		b.probe(now)
 	}
 	_, throttled := outage.RetryAfter(err)
 	throttlesAll := throttled && !b.renewed.After(l.lastFailure)

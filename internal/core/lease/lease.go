@@ -10,6 +10,8 @@ type Holder struct {
 	ID uint64
 	// Issuer names the backend that has accepted it.
 	Issuer string
+	// User is the same for all connections of one user.
+	User string
 	// Renew authenticates it again with the check in the context, and applies the verdict. It fails only for an outage.
 	Renew func(*Check) error
 	// Expire closes it at the end of the grace period.
@@ -31,7 +33,12 @@ type lease struct {
 	// unconfirmed is the start of its grace period. It is zero while the chain accepts it without the failed backend.
 	unconfirmed time.Time
 
-	failures                  int // of its own calls
+	streak // of its own calls
+}
+
+// streak counts failures in a row.
+type streak struct {
+	failures                  int
 	firstFailure, lastFailure time.Time
 }
 
@@ -45,12 +52,16 @@ func (l *lease) dequeue() {
 // failsAlone reports whether the lease keeps failing while b renews others. That is no sign of overload.
 func (l *lease) failsAlone(b *backend) bool { return l.failures >= 2 && b.renewed.After(l.lastFailure) }
 
-func (l *lease) noteFailure(now time.Time) {
-	if l.failures == 0 {
-		l.firstFailure = now
+func (s *streak) noteFailure(now time.Time) {
+	if s.failures == 0 {
+		s.firstFailure = now
 	}
-	l.failures++
-	l.lastFailure = now
+	s.failures++
+	s.lastFailure = now
+}
+
+func (s streak) outlasts(grace time.Duration, now time.Time) bool {
+	return s.failures >= minLeaseFailures && now.Sub(s.firstFailure) >= grace
 }
 
 // hasExpired reports whether the grace period of a lease in a queue is over.
@@ -59,6 +70,6 @@ func (l *lease) hasExpired(now time.Time) bool {
 	if l.unconfirmed.IsZero() || now.Sub(l.unconfirmed) < grace {
 		return false
 	}
-	keepsFailing := l.failures >= minLeaseFailures && now.Sub(l.firstFailure) >= grace
+	keepsFailing := l.outlasts(grace, now) || l.queue.pausedUsers[l.User].outlasts(grace, now)
 	return keepsFailing || l.queue.isDown(now)
 }

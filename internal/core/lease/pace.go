@@ -20,6 +20,7 @@ type pace struct {
 	window   int           // concurrent renewals while paced
 	epoch    uint64        // counts the slowdowns, so that concurrent failures cause only one
 	started  time.Time     // of the latest renewal from the queue
+	probed   time.Time     // see backend.probe
 
 	pausedUntil time.Time // as the backend has asked
 	yieldsUntil time.Time // to a login
@@ -52,6 +53,10 @@ func (p *pace) noteAnswer() {
 }
 
 func (p *pace) speedUp() {
+	answersProbe := p.started.Sub(p.probed).Abs() < minInterval
+	if answersProbe {
+		p.interval = min(p.interval, recoveryInterval)
+	}
 	p.window = min(p.window+1, maxRenewals)
 	p.interval -= p.interval / 10
 	if p.interval < minInterval {

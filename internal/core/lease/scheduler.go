@@ -92,7 +92,7 @@ func (s *Scheduler) Close() {
 func (s *Scheduler) backendLocked(name string) *backend {
 	b := s.backends[name]
 	if b == nil {
-		b = &backend{Backend: Backend{Name: name}}
+		b = &backend{Backend: Backend{Name: name}, pausedUsers: make(map[string]userPause)}
 		s.backends[name] = b
 	}
 	return b
@@ -211,6 +211,8 @@ func (s *Scheduler) settleLocked(c *Check, hasVerdict bool) {
 		s.forgetLocked(l)
 	case c.hasFailed():
 		b.enqueue(l, &b.failed, now.Add(retryAfter(c.err)+retryPause+rand.N(retryJitter)))
+	case l.queue != b && b.isUserPaused(l.User, now):
+		b.enqueue(l, &b.failed, b.pausedUsers[l.User].until)
 	case l.queue != b:
 		b.enqueue(l, &b.untried, time.Time{})
 	}
@@ -222,12 +224,13 @@ func (c *Check) hasFailed() bool { return c.missing != nil && !errors.Is(c.err, 
 // takeExpiredLocked removes the leases whose grace period ends with a check. Only a failed call ends one, never time
 // alone.
 func (s *Scheduler) takeExpiredLocked(c *Check) (expired []*lease) {
-	if !c.hasFailed() {
+	b, now := c.missing, s.clock.Now()
+	userKeepsFailing := b != nil && b.pausedUsers[c.lease.User].outlasts(b.grace(), now)
+	if !c.hasFailed() && !userKeepsFailing {
 		return nil
 	}
-	b, now := c.missing, s.clock.Now()
 	candidates := s.pending
-	if !b.isDown(now) {
+	if !b.isDown(now) && !userKeepsFailing {
 		candidates = map[uint64]*lease{c.lease.ID: c.lease}
 	}
 	for _, l := range candidates {

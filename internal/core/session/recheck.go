@@ -45,13 +45,15 @@ func holders(conns []*Conn, leafs []Leaf, selects func(*auth.Identity) bool) (se
 // holder describes c to the scheduler. An expired lease closes it without an error, so that the client reconnects.
 func (c *Conn) holder(id *auth.Identity) lease.Holder {
 	return lease.Holder{
-		ID: c.ID(), Issuer: id.Driver, Renew: c.login.recheck, Expire: func() { c.Close(AuthUnavailable) },
+		ID: c.ID(), Issuer: id.Driver, User: cmp.Or(id.Key, id.User),
+		Renew: c.login.recheck, Expire: func() { c.Close(AuthUnavailable) },
 	}
 }
 
 func leafHolder(l Leaf, id *auth.Identity) lease.Holder {
 	return lease.Holder{
-		ID: l.ID(), Issuer: id.Driver, Renew: l.Recheck, Expire: func() { l.Disconnect(AuthUnavailable) },
+		ID: l.ID(), Issuer: id.Driver, User: cmp.Or(id.Key, id.User),
+		Renew: l.Recheck, Expire: func() { l.Disconnect(AuthUnavailable) },
 	}
 }
 

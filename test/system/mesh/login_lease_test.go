@@ -159,6 +159,115 @@ func TestRechecksThatFailForSomeUsersCloseNoOthers(t *testing.T) {
 	})
 }
 
+func TestRechecksOfAThrottledUserDelayNoRevocation(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, calls := startWithUserService(t, ""), new(atomic.Int64)
+		carol, dave := s.login("carol"), s.login("dave")
+		var busy []*nats.Conn
+		for range 20 {
+			busy = append(busy, s.login("busy"))
+		}
+		s.service.intercept(func(_ context.Context, a *auth.Attempt) error {
+			if a.User != "busy" {
+				return nil
+			}
+			calls.Add(1)
+			return outage.Throttled(errStatus, time.Minute)
+		})
+		s.reloadWith(`cache: "1h"`, `recheck: "5s"`)
+		time.Sleep(time.Second)
+		calls.Store(0)
+		s.service.removed.Store("carol", true)
+		time.Sleep(10 * time.Second)
+		expectConnected(t, carol, false)
+		expectConnected(t, busy[0], true)
+		if n := calls.Load(); n > 0 {
+			t.Errorf("%d calls during the user's pause", n)
+		}
+		time.Sleep(10 * time.Minute)
+		expectConnected(t, dave, true)
+		for _, nc := range busy {
+			expectConnected(t, nc, false)
+		}
+	})
+}
+
+func TestRechecksOfEverybodyPauseWhenSeveralUsersAreThrottled(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s, calls := startWithUserService(t, ""), new(atomic.Int64)
+		s.loginMany(40)
+		s.service.intercept(func(context.Context, *auth.Attempt) error {
+			calls.Add(1)
+			return outage.Throttled(errStatus, time.Minute)
+		})
+		s.Reload()
+		time.Sleep(5 * time.Second)
+		calls.Store(0)
+		time.Sleep(50 * time.Second)
+		if n := calls.Load(); n > 0 {
+			t.Errorf("%d calls during the pause", n)
+		}
+	})
+}
+
+func TestRechecksKeepTheirPaceWhenAThirdOfTheUsersFail(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		removed := s.loginMany(120)
+		for i := range 60 {
+			s.login(fmt.Sprint("broken", i))
+		}
+		s.service.intercept(func(_ context.Context, a *auth.Attempt) error {
+			if strings.HasPrefix(a.User, "broken") {
+				return errStatus
+			}
+			s.service.removed.Store(a.User, true)
+			return nil
+		})
+		s.Reload()
+		time.Sleep(90 * time.Second)
+		for _, nc := range removed {
+			expectConnected(t, nc, false)
+		}
+	})
+}
+
+func TestRechecksOfThreeServersLeaveASharedRateLimitToLogins(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		first := startWithUserService(t, "")
+		servers := []*testcluster.Server{first.Server}
+		for range 2 {
+			s := first.cluster.Reserve()
+			s.Drivers = first.Drivers
+			s.Settings.Standalone = true
+			s.Settings.Config = `auth: [{driver: service, recheck: "5s"}]`
+			s.Start()
+			servers = append(servers, s)
+		}
+		for i := range 60 {
+			servers[i%3].Connect(nats.UserInfo(fmt.Sprint("u", i), "pw"))
+		}
+		first.service.limitRate(errStatus)
+		first.reloadWith(`cache: "1h"`, `recheck: "5s"`)
+		time.Sleep(20 * time.Second)
+		refused := 0
+		for i := range 100 {
+			time.Sleep(3 * time.Second)
+			s := servers[i%3]
+			nc, err := vnet.Connect(s.URL(), s.Dialer(), nats.UserInfo("new", "pw"))
+			if err != nil {
+				refused++
+				continue
+			}
+			nc.Close()
+		}
+		t.Logf("%d of 100 logins were refused", refused)
+		if refused > 25 { // about 10 is usual
+			t.Error("want at most 25")
+		}
+	})
+}
+
 func TestRechecksLeaveCallsToNewLogins(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const latency = 500 * time.Millisecond
