@@ -67,6 +67,7 @@ persistence:
   claimTemplateName: data
   # An existing claim of any name, for a single server.
   existingClaim: ""
+  # Raising this does not grow the volumes by itself; see "Growing a volume" in docs/guides/daemon/kubernetes.md.
   size: 10Gi
   # Empty selects the default storage class.
   storageClassName: ""

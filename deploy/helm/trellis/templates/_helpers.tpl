@@ -118,3 +118,15 @@ nats: 4222
 {{- end }}
 {{- end }}
 {{- end -}}
+
+{{/* The size in the claim template. Kubernetes refuses to change it, so an installed StatefulSet keeps its own. */}}
+{{- define "trellis.claimSize" -}}
+{{- $size := .Values.persistence.size }}
+{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "trellis.name" .) }}
+{{- range dig "spec" "volumeClaimTemplates" list $installed }}
+{{- if eq .metadata.name $.Values.persistence.claimTemplateName }}
+{{- $size = .spec.resources.requests.storage }}
+{{- end }}
+{{- end }}
+{{- $size }}
+{{- end -}}

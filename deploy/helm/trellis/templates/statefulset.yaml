@@ -170,7 +170,7 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ $persistence.size }}}
+          requests: {storage: {{ include "trellis.claimSize" . }}}
     {{- end }}
     {{- with .Values.extraVolumeClaimTemplates }}{{ toYaml . | nindent 4 }}{{ end }}
   {{- end }}
