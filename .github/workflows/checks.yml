@@ -1,0 +1,41 @@
+name: Checks
+
+on:
+  push:
+    branches: ["**"]
+  pull_request:
+  workflow_call: # the release workflow checks a tag
+
+permissions:
+  contents: read
+
+jobs:
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      # .ci/install.sh names the packages of Debian 12.
+      image: golang:1.26-bookworm
+      # Tests create namespaces, leave killed processes to init, and keep their temporary files in memory.
+      options: --privileged --init --shm-size 4g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases from the history
+          persist-credentials: false
+      - name: Trust the checkout, which belongs to another user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: bash .ci/run
+      - name: Keep the logs
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs
+          include-hidden-files: true
+          path: |
+            .ci/out/*.json
+            .ci/out/*.err
+            .ci/out/*.log
