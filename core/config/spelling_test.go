@@ -412,6 +412,7 @@ var spelled = []struct {
 		timeout = 50ms
 		cache = 30s
 		recheck = "5m"
+		grace = "10m"
 		max_calls = 32
 		config = { any: thing }`},
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, %s } ]", `
