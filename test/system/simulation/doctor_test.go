@@ -93,7 +93,11 @@ func (s *server) putBack(store string, intact image) {
 		snapshot := s.dir + "-snapshot"
 		must(os.MkdirAll(snapshot, 0o700))
 		intact.writeTo(snapshot)
-		s.offline(append(strings.Fields(strings.ReplaceAll(advice[1], "'", "")), snapshot)...)
-		s.acceptOffline(f.Name + " lacks") // logs that were created as the server was killed
+		command := append(strings.Fields(strings.ReplaceAll(advice[1], "'", "")), snapshot)
+		// The copy lacks the logs that were created as the server was killed, and there is no better one.
+		if strings.Contains(s.offline(command...), "the copy lacks") {
+			s.offline(append(command, "--yes")...)
+		}
+		s.acceptOffline(f.Name + " lacks")
 	}
 }
