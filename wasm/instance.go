@@ -188,7 +188,8 @@ func (i *instance) write(q *frame.Question) (size int, err error) {
 		return 0, err
 	}
 	question := frame.AppendQuestion(b, q)
-	if len(question) > cap(b) { // it did not fit, and was reallocated
+	// The length does not show a reallocation: the encoder appends an empty nested field before it drops it.
+	if cap(question) != cap(b) {
 		b, err = i.makeRoom(len(question))
 		if err != nil {
 			return 0, err
