@@ -122,16 +122,19 @@ func (s *doctorService) storeFindings(ctx context.Context) (findings []doctor.Fi
 	for i, status := range statuses {
 		c := diagnosis.Of(status.Cause)
 		objects := cmp.Or(objectStats(status.Remote), new(monitor.StoreObjects))
-		switch problem := cmp.Or(objects.Reason, objects.Blocked); {
+		switch {
 		case status.Phase != "online" && c.Advice == "":
 			c = diagnosis.Wait("its disk or database", "is "+status.Phase+": "+c.Summary,
 				"Free space, or make its disk or database reachable. If it stays offline, restart the server.")
 		case status.Cause == nil && readErrors[i] != nil:
 			c = diagnosis.Wait("its disk or database", "cannot be read: "+readErrors[i].Error(),
 				"Make its disk or database reachable.")
-		case status.Cause == nil && problem != "":
-			c = diagnosis.Wait("its object store", "waits for its object store: "+problem,
+		case status.Cause == nil && objects.Reason != "":
+			c = diagnosis.Wait("its object store", "waits for its object store: "+objects.Reason,
 				"Check the object store, and the store's objects block.")
+		case status.Cause == nil && objects.Blocked != "":
+			c = diagnosis.Wait("a repair", "waits for the repair of damaged records: "+objects.Blocked,
+				"A replicated stream heals by itself. For another, stop the server and run `trellis doctor -c FILE`.")
 		}
 		findings = append(findings, s.finding(doctor.StoreName(status.Name), c))
 	}
