@@ -9,14 +9,32 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/sdk/conformance"
+	filedriver "github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/test/kit/server"
 )
+
+func createEmptyFileStore(t *testing.T, dir string) {
+	t.Helper()
+	var driver filedriver.Driver
+	settings, err := conformance.Settings(t, driver.Describe().Options, fmt.Sprintf(`{"dir": %q}`, dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	opened, _, err := driver.Open(t.Context(), settings, new(conformance.Host))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := opened.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
 
 func TestPluginTestKillsAStoreAndSaysWhatItCouldNotTest(t *testing.T) {
 	t.Parallel()
 	// The shell is killed with the driver, and then leaves its marker behind.
-	const forgetful = `[ -e "$1/running" ] && rm -r "$1/data"; : > "$1/running"; ` +
-		`trap : TERM; "$0" plugin serve storage/file; rm "$1/running"`
+	const forgetful = `[ -e "$1/running" ] && rm -r "$1/data" && cp -R "$1/empty" "$1/data"; ` +
+		`: > "$1/running"; trap : TERM; "$0" plugin serve storage/file; rm "$1/running"`
 	for name, c := range map[string]struct {
 		script, want string
 		code         int
@@ -27,6 +45,7 @@ func TestPluginTestKillsAStoreAndSaysWhatItCouldNotTest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, program := t.TempDir(), server.Binary(t)
+			createEmptyFileStore(t, filepath.Join(dir, "empty"))
 			cases := filepath.Join(dir, "cases.json")
 			text := fmt.Appendf(nil, `{"class": "power", "settings": {"dir": %q}, "runtime": {"start_timeout": "1m",
 				"args": ["-c", %q, %q, %q]}}`, filepath.Join(dir, "data"), c.script, program, dir)

@@ -242,7 +242,7 @@ func TestTenantsCannotTakeAllSessions(t *testing.T) {
 	operator := s.login("admin")
 	second.awaitEnd()
 	s.browser().logIn(object{"user": "a1", "password": "pw"}).is(http.StatusServiceUnavailable, "max_sessions")
-	operator.get("servers").ok()
+	operator.get("cluster/servers").ok()
 }
 
 func TestGuessingIsSlowedDown(t *testing.T) {
