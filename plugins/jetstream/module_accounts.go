@@ -100,10 +100,14 @@ func (s *moduleService) loadJWTAccount(ctx context.Context, name string) {
 	}
 }
 
-// resolveAccount loads a JWT account. It is withdrawn if the resolver says so, and not if the resolver fails.
+// resolveAccount loads a JWT account. It is withdrawn if it has expired, or is unknown to a resolver that follows
+// deletions. In any other resolver it may be missing by accident.
 func (s *moduleService) resolveAccount(ctx context.Context, name string) error {
 	err := s.JWTAccounts().Load(ctx, name)
-	if errors.Is(err, auth.ErrUnknownAccount) || errors.Is(err, auth.ErrAccountExpired) {
+	resolver := s.Options().Operator.Resolver
+	followsDeletions := resolver != nil && (resolver.AllowDelete || resolver.Type == config.ResolverCache)
+	isDeleted := followsDeletions && errors.Is(err, auth.ErrUnknownAccount)
+	if isDeleted || errors.Is(err, auth.ErrAccountExpired) {
 		s.withdrawn.Store(name, true)
 	}
 	return err
