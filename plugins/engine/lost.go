@@ -15,7 +15,7 @@ import (
 )
 
 // Remedy tells a user of the stream's account what to do about an [ErrUnavailable] that names its messages.
-const Remedy = "if the messages are gone for good, run `trellis doctor`, or `trellis store declare-lost`"
+const Remedy = "if the messages are gone for good, run `trellis store declare-lost`"
 
 // Loss describes the messages that a stream has lost.
 type Loss struct {

@@ -43,7 +43,7 @@ func DescribeUnavailable(err error) string {
 	which, why := "messages", "the store does not return them"
 	remedy := "they are read again when the store works"
 	if diagnosis.Of(err).Loss != "" {
-		remedy = engine.Remedy
+		remedy = engine.Remedy + " or `trellis doctor`"
 	}
 	if damage, ok := errors.AsType[*storage.DamageError](err); ok {
 		which = fmt.Sprintf("messages %d to %d", damage.Range.First, damage.Range.Last)
