@@ -97,7 +97,11 @@ func newProject(t *testing.T, contract, language string) string {
 func conforms(t *testing.T, folder, pattern string) {
 	t.Helper()
 	out := trellis(t, folder, "plugin", "test", "--run", pattern)
-	if !strings.Contains(out, "conforms to its contract") {
+	want := "conforms to its contract"
+	if pattern != "" {
+		want = "fails no test that matches"
+	}
+	if !strings.Contains(out, want) {
 		t.Errorf("tested: %s", out)
 	}
 }
