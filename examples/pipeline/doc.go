@@ -3,5 +3,6 @@
 //
 //	go run ./examples/pipeline
 //
-// The configuration in main.go alone chooses the transform and the store; the client code knows of neither.
+// The configuration in main.go alone chooses the transform and the store; the client code knows of neither. The
+// server is built from the core and the modules and drivers that main.go lists.
 package main

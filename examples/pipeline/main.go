@@ -12,7 +12,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	_ "modernc.org/sqlite"
 
-	"github.com/trellismq/trellis/server"
+	"github.com/trellismq/trellis/cmd/program"
+	"github.com/trellismq/trellis/plugins/host"
+	jsmodule "github.com/trellismq/trellis/plugins/jetstream"
+	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/streams"
+	"github.com/trellismq/trellis/sdk/storage"
+	"github.com/trellismq/trellis/storage-drivers/memory"
+	"github.com/trellismq/trellis/storage-drivers/sql/sqlite"
+	"github.com/trellismq/trellis/wasm"
 )
 
 // configuration takes the paths of the WASM module and of the database.
@@ -33,8 +41,8 @@ func main() {
 	}
 }
 
-// run starts a server with the transform in module, stores one order, and prints what the store holds.
-func run(ctx context.Context, module string, out io.Writer) error {
+// run starts a server with a WASM transform, stores one order, and prints what the store holds.
+func run(ctx context.Context, transform string, out io.Writer) error {
 	dir, err := os.MkdirTemp("", "trellis-pipeline-")
 	if err != nil {
 		return err
@@ -42,7 +50,15 @@ func run(ctx context.Context, module string, out io.Writer) error {
 	defer os.RemoveAll(dir)
 	database := filepath.Join(dir, "orders.db")
 
-	srv, err := server.New(server.Options{Config: fmt.Sprintf(configuration, module, database)})
+	srv, err := program.New(program.Options{
+		Config: fmt.Sprintf(configuration, transform, database),
+		// The program links only the core and these parts.
+		Modules: []module.Module{streams.Module(), jsmodule.Module()},
+		Drivers: &host.Drivers{
+			Storage:  []storage.Driver{sqlite.Driver{}, memory.Driver{}},
+			Runtimes: []host.Runtime{wasm.Runtime{}},
+		},
+	})
 	if err != nil {
 		return err
 	}

@@ -43,6 +43,7 @@ var importRules = []importRule{
 	{folder: "internal/configured", ours: []string{"core", "sdk", "internal/core/session"}},
 	{folder: "internal/provided", standard: true},
 	{folder: "internal/machine"},
+	{folder: "internal/namedsignal"},
 	{folder: "internal/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
@@ -107,7 +108,9 @@ var importRules = []importRule{
 	{folder: "plugins", ours: []string{"core", "sdk", "internal"}},
 	{folder: "server", ours: []string{"core", "plugins", "sdk", "internal", "auth-drivers", "storage-drivers", "wasm"}},
 	{folder: "cmd", ours: []string{""}},
-	{folder: "examples", ours: []string{"cmd", "server", "core", "plugins", "sdk", "auth-drivers", "storage-drivers"}},
+	{folder: "examples", ours: []string{
+		"cmd", "server", "core", "plugins", "sdk", "auth-drivers", "storage-drivers", "wasm",
+	}},
 	{folder: "deploy", standard: true},
 	{folder: "test", ours: []string{""}},
 }

@@ -59,6 +59,26 @@ func TestCoreLinksNoModule(t *testing.T) {
 	}
 }
 
+// The README's first command waits for everything that this example links to compile.
+func TestPipelineExampleLinksOnlyWhatItUses(t *testing.T) {
+	t.Parallel()
+	const example = "examples/pipeline"
+	graph := graphOf(packages(t))
+	linked := graph.linkedModules(example, documentedModules(t))
+	if want := []string{"jetstream", "streams"}; !slices.Equal(linked, want) {
+		t.Errorf("it links the modules %q, want %q", linked, want)
+	}
+	unused := []string{
+		"server", "plugins/process", "wasm/script", "auth-drivers/ldap", "auth-drivers/oidc", "storage-drivers/tiered",
+		"storage-drivers/sql/mysql", "storage-drivers/sql/postgres",
+	}
+	for _, path := range graph.linkedBy(example) {
+		if slices.ContainsFunc(unused, func(folder string) bool { return within(path, folder) }) {
+			t.Errorf("it links %s", path)
+		}
+	}
+}
+
 func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 	t.Parallel()
 	graph, modules := graphOf(packages(t)), documentedModules(t)
