@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -114,21 +115,25 @@ func showOwnHelp(ctx context.Context, cmd *cli.Command, _ string) {
 	_ = cli.ShowCommandHelp(ctx, cmd.Lineage()[1], cmd.Name) // fails only for a name that the parent lacks
 }
 
-// printUsage prints how the program is used: the daemon's flags, as the daemon does,
-// and the commands.
+// printUsage prints how the program is used: the commands, and then the daemon's flags as the daemon prints them.
 func printUsage(w io.Writer, modules node.Modules) {
 	var builtIn []module.Module // without their commands, which the list below has
 	for _, m := range modules.All() {
 		builtIn = append(builtIn, module.Module{Name: m.Name, Features: m.Features})
 	}
-	program.Run(context.Background(), program.Process{Args: []string{"--help"}, Stdout: w, Stderr: w}, builtIn...)
+	var daemonHelp strings.Builder
+	process := program.Process{Args: []string{"--help"}, Stdout: &daemonHelp, Stderr: w}
+	program.Run(context.Background(), process, builtIn...)
+	synopsis, flags, _ := strings.Cut(daemonHelp.String(), "\n")
 	root := tree(modules)
+	fmt.Fprintf(w, "%s\n       %s COMMAND [arguments]\n", synopsis, root.Name)
 	fmt.Fprint(w, "\nCommands:\n")
 	for _, cmd := range root.Commands {
 		fmt.Fprintf(w, "    %-33s %s.\n", cmd.Name, cmd.Usage)
 	}
 	fmt.Fprintf(w, "    %-33s %s.\n", "completion", completionUsage)
-	fmt.Fprintf(w, "\nRun \"%s help COMMAND\" for details.\n", root.Name)
+	fmt.Fprintf(w, "\nRun \"%s help COMMAND\" for details. Without a command, it runs the server.\n", root.Name)
+	fmt.Fprint(w, flags)
 }
 
 // daemonFlags are the flags of the daemon, for completion only: with a flag as its

@@ -51,7 +51,8 @@ func (p Process) load(command *config.CommandLine) (*config.Options, *option.Rep
 // printUsage prints the flags of the program that this one was started as.
 func (p Process) printUsage(modules node.Modules) {
 	if p.streaming() {
-		printFlags(p.Stdout, streamingProgram, config.StreamingFlags(), modules)
+		fmt.Fprintf(p.Stdout, "Usage: %s [flags]\n", streamingProgram)
+		printFlags(p.Stdout, config.StreamingFlags(), modules)
 	} else {
 		printUsage(p.Stdout, modules)
 	}

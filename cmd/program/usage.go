@@ -16,21 +16,22 @@ const (
 	usageWidth  = 110
 )
 
-// printUsage prints the output of --help: every flag with its description, by group.
+// printUsage prints the output of --help: the commands, and then every flag with its description, by group.
 func printUsage(w io.Writer, modules node.Modules) {
-	printFlags(w, name, config.Flags(), modules)
+	fmt.Fprintf(w, "Usage: %s [flags]\n", name)
+	if len(modules.Commands()) > 0 {
+		fmt.Fprintf(w, "       %s COMMAND [arguments]\n", name)
+		printCommands(w, commandsOf(modules, w))
+	}
+	printFlags(w, config.Flags(), modules)
 	fmt.Fprint(w, `
 A flag overrides the configuration file. -flag and --flag mean the same; a value follows
 after a blank or "=". A flag without value takes true or false, too. The environment
 variable `+configVariable+` names the configuration file when no flag does.
 `)
-	if len(modules.Commands()) > 0 {
-		printCommands(w, commandsOf(modules, w))
-	}
 }
 
-func printFlags(w io.Writer, program string, flags []*config.Flag, modules node.Modules) {
-	fmt.Fprintf(w, "Usage: %s [flags]\n", program)
+func printFlags(w io.Writer, flags []*config.Flag, modules node.Modules) {
 	group := ""
 	for _, f := range flags {
 		if f.Group != group {

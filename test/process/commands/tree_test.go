@@ -24,6 +24,17 @@ func TestHelpFlagFollowsAnArgument(t *testing.T) {
 	}
 }
 
+func TestHelpListsCommandsBeforeFlags(t *testing.T) {
+	t.Parallel()
+	help := run(t, "--help").expect(t, succeeds, "Usage: trellis [flags]\n", "--port").stdout
+	beforeFlags, _, _ := strings.Cut(help, "Server Options:")
+	for _, want := range []string{"\nCommands:\n", "\n    plugin ", "\n    completion "} {
+		if !strings.Contains(beforeFlags, want) {
+			t.Errorf("%q is not before the flags:\n%s", want, help)
+		}
+	}
+}
+
 func TestHelp(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
