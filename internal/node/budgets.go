@@ -3,13 +3,11 @@ package node
 import (
 	"cmp"
 	"context"
-	"maps"
 	"runtime"
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -25,7 +23,6 @@ func budgetsComponent(n *Node) module.Component {
 		}
 		limitsOf := func(account string) budget.Limits { return budgetLimits(o, account, usual) }
 		n.budgets().SetLimits(limitsOf)
-		n.warnOfUnusedBudgets(o)
 	}
 	return module.Component{
 		Name: "budgets",
@@ -57,17 +54,5 @@ func budgetLimits(o *config.Options, account string, usualMemory int64) budget.L
 		Memory: max(cmp.Or(own.MaxMemory, common.MaxMemory, usualMemory), 0),
 		Shared: own.MaxMemory == 0 && common.MaxMemory == 0,
 		CPU:    max(cmp.Or(own.MaxCPU, tenantCPU, common.MaxCPU, halfOfAllCores), 0),
-	}
-}
-
-func (n *Node) warnOfUnusedBudgets(o *config.Options) {
-	if o.Budgets == nil {
-		return
-	}
-	for _, name := range slices.Sorted(maps.Keys(o.Budgets.Accounts)) {
-		err := transformcheck.Account(o, name)
-		if err != nil {
-			n.log.Warnf("%s: budgets: accounts: %v", o.Pos("budgets"), err)
-		}
 	}
 }

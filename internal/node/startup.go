@@ -93,6 +93,7 @@ func configurationComponent(n *Node) module.Component {
 				n.log.Noticef("Using configuration file: %s (%s)", n.config.File, o.Digest)
 			}
 			n.warnOfReplacedSecrets(o)
+			n.warnOfIneffectiveSettings(o)
 			if o.Limits.MaxPayload > largePayload {
 				n.log.Warnf("Maximum payloads over 8.00 MB are generally discouraged " +
 					"and could lead to poor performance")
@@ -104,6 +105,7 @@ func configurationComponent(n *Node) module.Component {
 		},
 		Prepare: func(_ context.Context, _, next *config.Options) (config.Change, error) {
 			n.warnOfReplacedSecrets(next)
+			n.warnOfIneffectiveSettings(next)
 			return nil, nil
 		},
 	}

@@ -79,7 +79,8 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 			return nil, err
 		}
 	}
-	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o), warnings)
+	unchecked = slices.Concat(
+		plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o), ineffectiveSettings(o), warnings)
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}

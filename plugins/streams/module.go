@@ -17,8 +17,9 @@ func Module() module.Module {
 		Name:     "streams",
 		Features: []string{config.FeatureStorageDrivers},
 		Validate: func(next, active *config.Options) error {
-			return cmp.Or(validateReplication(next), validateExtension(next, active))
+			return cmp.Or(validateReplication(next), validateExtension(next, active), checkStoreDir(next))
 		},
+		Preview: func(o *config.Options) ([]string, error) { return nil, checkStoreDir(o) },
 		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
 			_, err := store.NewPlan(o, plugins)
 			return nil, err

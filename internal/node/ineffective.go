@@ -1,0 +1,55 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/transformcheck"
+)
+
+// ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
+func ineffectiveSettings(o *config.Options) []string {
+	lines := unusedBudgets(o)
+	if d := o.Deployments; d != nil && d.MaxCPU != 0 && len(d.Accounts) == 0 {
+		lines = append(lines, fmt.Sprintf("%s: deployments: max_cpu has no effect, because accounts lists no tenant",
+			o.Pos("deployments")))
+	}
+	if o.WebSocket != nil {
+		lines = append(lines, unusedListenerLogin(o, "websocket", o.WebSocket.Authorization)...)
+	}
+	if o.MQTT != nil {
+		lines = append(lines, unusedListenerLogin(o, "mqtt", o.MQTT.Authorization)...)
+	}
+	return lines
+}
+
+func unusedBudgets(o *config.Options) (lines []string) {
+	if o.Budgets == nil {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(o.Budgets.Accounts)) {
+		if err := transformcheck.Account(o, name); err != nil {
+			lines = append(lines, fmt.Sprintf("%s: budgets: accounts: %v", o.Pos("budgets"), err))
+		}
+	}
+	return lines
+}
+
+func unusedListenerLogin(o *config.Options, block string, a *config.FrontAuthorization) []string {
+	hasCredentials := a != nil && (a.User != "" || a.Token != "")
+	if !hasCredentials || configured.ListenerLogin(o, a, "").Authenticate != nil {
+		return nil
+	}
+	return []string{fmt.Sprintf(
+		"%s: %s: authorization: its user or token has no effect in operator mode or with an auth callout",
+		o.Pos(block), block)}
+}
+
+func (n *Node) warnOfIneffectiveSettings(o *config.Options) {
+	for _, line := range ineffectiveSettings(o) {
+		n.log.Warnf("%s", line)
+	}
+}
