@@ -48,7 +48,8 @@ func Apply(limit int64) {
 	debug.SetMemoryLimit(limit)
 }
 
-// Container returns the lowest limit of the process's control group and of those above it.
+// Container returns the lowest limit of the process's control group and of those above it. That includes
+// memory.high, past which the kernel throttles the process.
 func Container() int64 { return containerIn(os.DirFS("/")) }
 
 func containerIn(root fs.FS) int64 {
@@ -60,6 +61,7 @@ func containerIn(root fs.FS) int64 {
 		switch {
 		case controllers == "":
 			limit = min(limit, lowestAbove(root, "sys/fs/cgroup", group, "memory.max"))
+			limit = min(limit, lowestAbove(root, "sys/fs/cgroup", group, "memory.high"))
 		case strings.Contains(","+controllers+",", ",memory,"):
 			limit = min(limit, lowestAbove(root, "sys/fs/cgroup/memory", group, "memory.limit_in_bytes"))
 		}

@@ -34,6 +34,20 @@ func TestTheLimitOfAContainerIsFound(t *testing.T) {
 	}
 }
 
+func TestTheLowerOfMemoryHighAndMemoryMaxCounts(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		high, max string
+		want      int64
+	}{{"1024", "max", 1024}, {"1024", "2048", 1024}, {"4096", "2048", 2048}, {"max", "max", None}} {
+		root := files("proc/self/cgroup", "0::/slice/unit\n",
+			"sys/fs/cgroup/slice/memory.high", c.high, "sys/fs/cgroup/slice/unit/memory.max", c.max)
+		if got := containerIn(root); got != c.want {
+			t.Errorf("memory.high %s, memory.max %s: got %d, want %d", c.high, c.max, got, c.want)
+		}
+	}
+}
+
 func TestTheLowestLimitAboveAGroupCounts(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(100) {
