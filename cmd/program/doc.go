@@ -16,8 +16,8 @@
 //   - Lame duck mode always waits its grace period if there were clients, since load balancers are timed to it. It
 //     ignores SIGTERM, which keeps nats-server's usual systemd unit working.
 //   - TRELLIS_CONFIG names the default configuration file, so that the container image needs no shell.
-//   - Windows service controls become signals, so reload and lame duck mode have one implementation. That handler has
-//     run only under Wine; CI just compiles it.
+//   - Windows service controls become signals, so reload and lame duck mode have one implementation. A console
+//     process gets the same signals through package internal/namedsignal.
 //
 // The daemon's flags come from the option table and not from a library, because they must behave as nats-server's do.
 package program

@@ -14,7 +14,7 @@ func signalErrorf(format string, args ...any) error {
 	return &signalError{fmt.Sprintf(format, args...)}
 }
 
-// sendSignal implements --signal WORD[=TARGET] (process, signals). The target is a process, or a service on Windows.
+// sendSignal implements --signal WORD[=TARGET] (process, signals). On Windows the target may be a service.
 func sendSignal(text string) error {
 	word, target, _ := strings.Cut(text, "=")
 	target, rest, more := strings.Cut(target, "=")

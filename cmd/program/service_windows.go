@@ -67,14 +67,14 @@ const defaultStartDelay = 10 * time.Second
 // supervise runs the program, as a service if the service manager started it.
 func supervise(p Process, modules []module.Module) int {
 	if p.variable(plainVariable) == "1" {
-		return Run(context.Background(), p, modules...)
+		return runInConsole(p, modules)
 	}
 	isService, err := svc.IsWindowsService()
 	if err != nil {
 		return p.fail(fmt.Errorf("cannot tell whether this is a service: %w", err))
 	}
 	if !isService {
-		return Run(context.Background(), p, modules...)
+		return runInConsole(p, modules)
 	}
 	// A service has no standard error.
 	if events, err := eventlog.Open(serviceName); err == nil {

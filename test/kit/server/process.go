@@ -113,7 +113,8 @@ func (s *Server) runChild(o Options) {
 	if err := cmd.Start(); err != nil {
 		s.tb.Fatal(err)
 	}
-	s.pid, s.signal = cmd.Process.Pid, cmd.Process.Signal
+	s.pid = cmd.Process.Pid
+	s.signal = func(sig os.Signal) error { return send(cmd.Process, sig) }
 	go func() {
 		s.stderr.read(pipe)
 		_ = cmd.Wait() // a failing exit is for the test to judge
