@@ -44,7 +44,7 @@ var _ runner.Runner = (*child)(nil)
 func newChild(start context.Context, p *program, environment []string, sockets string) (*child, error) {
 	read, write := io.Pipe()
 	c := &child{
-		command: exec.Command(p.path, p.args...), limits: p.limits, log: p.log, line: read, sockets: sockets,
+		command: command(p.path, p.args), limits: p.limits, log: p.log, line: read, sockets: sockets,
 		stderr: p.newOutput(), start: start, exited: make(chan struct{}),
 	}
 	c.stdout = &handshake{to: write, rest: p.newOutput()}

@@ -12,10 +12,12 @@ from pathlib import Path
 
 KIT = Path(__file__).parent
 VENV = Path(".venv")
-PYTHON = VENV / "bin" / "python"
+PYTHON = VENV / ("Scripts/python.exe" if sys.platform == "win32" else "bin/python")
+PIP = PYTHON.with_stem("pip")
 REQUIREMENTS = Path("requirements.txt")
 
 # A shell script, because the interpreter's path in a "#!" line could neither be relative nor contain spaces.
+# On Windows the broker starts that interpreter itself.
 LAUNCHER = '/bin/sh\nexec "${0%/*}/.venv/bin/python" "$0" "$@"'
 # The broker expects the handshake as the first line of standard output, so print() goes to standard error.
 ENTRY_POINT = "import sys\n\nsys.stdout = sys.stderr\n\nimport main\n\nmain.main()\n"
@@ -32,7 +34,7 @@ def install_requirements() -> None:
     wanted = REQUIREMENTS.read_bytes()
     if PYTHON.exists() and installed.exists() and installed.read_bytes() == wanted:
         return
-    if not PYTHON.exists() or not (VENV / "bin" / "pip").exists():
+    if not PYTHON.exists() or not PIP.exists():
         run(sys.executable, "-m", "venv", VENV)
     run(PYTHON, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "-r", REQUIREMENTS)
     installed.write_bytes(wanted)

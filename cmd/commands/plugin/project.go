@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/script/bundle"
@@ -48,7 +49,28 @@ func openProject(folder string) (*project, error) {
 	if p.Artefact == "" || len(p.Build) == 0 && !bundle.IsScript(p.Artefact) {
 		return nil, fmt.Errorf("%s: artefact and build must be set", path)
 	}
+	if runtime.GOOS == "windows" {
+		p.adaptToWindows()
+	}
 	return p, nil
+}
+
+// adaptToWindows lets one plugin.json serve all systems. Windows runs no program without an extension, and Python's
+// installer for it has no python3.
+func (p *project) adaptToWindows() {
+	if len(p.Build) > 0 && p.Build[0] == "python3" {
+		p.Build[0] = "python"
+	}
+	if filepath.Ext(p.Artefact) != "" {
+		return
+	}
+	program := p.Artefact + ".exe"
+	for i, argument := range p.Build {
+		if argument == p.Artefact {
+			p.Build[i] = program
+		}
+	}
+	p.Artefact = program
 }
 
 // artefact returns the path of the output file.

@@ -24,6 +24,16 @@ class JSONFormatter(logging.Formatter):
         return json.dumps({"level": level, "msg": super().format(record)})
 
 
+def listen(server: grpc.Server, credentials: grpc.ServerCredentials) -> tuple[str, str]:
+    """Returns the network and the address: a Unix socket, or on Windows a loopback port."""
+    if sys.platform == "win32":
+        port = server.add_secure_port("127.0.0.1:0", credentials)
+        return "tcp", f"127.0.0.1:{port}"
+    socket = os.path.join(os.environ["PLUGIN_UNIX_SOCKET_DIR"], "python")
+    server.add_secure_port("unix:" + socket, credentials)
+    return "unix", socket
+
+
 def serve(driver: type[Driver]) -> None:
     """Serves the broker that started this process, until it closes standard input.
 
@@ -47,9 +57,8 @@ def serve(driver: type[Driver]) -> None:
         os.environ[name].encode() for name in ("TRELLIS_PLUGIN_KEY", "TRELLIS_PLUGIN_CERT", "PLUGIN_CLIENT_CERT")
     )
     credentials = grpc.ssl_server_credentials([(key, certificate)], broker, require_client_auth=True)
-    socket = os.path.join(os.environ["PLUGIN_UNIX_SOCKET_DIR"], "python")
-    server.add_secure_port("unix:" + socket, credentials)
+    network, address = listen(server, credentials)
     server.start()
-    print(f"1|1|unix|{socket}|grpc", file=sys.__stdout__, flush=True)
+    print(f"1|1|{network}|{address}|grpc", file=sys.__stdout__, flush=True)
     sys.stdin.read()
     server.stop(grace=None).wait()

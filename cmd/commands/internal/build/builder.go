@@ -122,7 +122,11 @@ func (b *builder) compile(ctx context.Context, tool goTool, p *project, dir stri
 	if err != nil {
 		return err
 	}
-	staging, err := stagingDir(b.output)
+	output := outputName(b.output, runtime.GOOS, platform)
+	if err := checkOutput(output); err != nil {
+		return err
+	}
+	staging, err := stagingDir(output)
 	if err != nil {
 		return err
 	}
@@ -147,10 +151,10 @@ func (b *builder) compile(ctx context.Context, tool goTool, p *project, dir stri
 	if err != nil {
 		return err
 	}
-	if err := os.Rename(program, b.output); err != nil {
+	if err := os.Rename(program, output); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(b.out, "built %s, %.1f MB; %s\n", b.output, float64(info.Size())/1e6, verdict)
+	_, err = fmt.Fprintf(b.out, "built %s, %.1f MB; %s\n", output, float64(info.Size())/1e6, verdict)
 	return err
 }
 

@@ -9,10 +9,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // programMagic are the first bytes of ELF, PE and 64-bit Mach-O files.
 var programMagic = []string{"\x7fELF", "MZ", "\xcf\xfa\xed\xfe"}
+
+// outputName adds the extension without which Windows runs no program, if a build is both on Windows and for it.
+func outputName(path, hostOS, platform string) string {
+	native := hostOS == "windows" && strings.HasPrefix(platform, "windows/")
+	if native && filepath.Ext(path) == "" {
+		return path + ".exe"
+	}
+	return path
+}
 
 // checkOutput refuses to replace anything but a program or an empty file.
 func checkOutput(path string) error {

@@ -114,6 +114,8 @@ var dependencyNotes = map[string]string{
 	"go": offlineNote + `
 To use a library, import it and run "go get" or "go mod tidy". The next "trellis plugin build" updates the vendor
 folder; before a plain "go build" or "go test", run "go mod vendor" yourself. The folder kit is the Trellis SDK.`,
+	"c": offlineNote + `
+The build needs LLVM's clang and wasm-ld. The clang of macOS cannot write WASM, so put LLVM's first in PATH there.`,
 	"go-wasm": offlineNote + `
 To use a library, import it and run "go get" or "go mod tidy". The folder kit is the Trellis SDK.`,
 	"python": `The driver is src/main.py, and the folder kit is the Trellis SDK.

@@ -21,6 +21,7 @@ grpcio-tools
 
 const pythonTools = `# After the first build: .venv/bin/pip install ruff mypy types-grpcio types-protobuf
 # Then: .venv/bin/ruff check && .venv/bin/mypy
+# On Windows these programs are in .venv/Scripts.
 
 [tool.ruff]
 line-length = 120

@@ -51,6 +51,7 @@ const doorCases = `{
 const doorConfiguration = `# Accepts the tokens whose SHA-256 digests are keys of a bucket. To add one, as admin:
 #   nats kv add keys
 #   nats kv put keys "$(printf %s key-of-ann | sha256sum | cut -c 1-64)" '{"user": "ann"}'
+# On macOS, write "shasum -a 256" for sha256sum.
 jetstream { store_dir: state }
 accounts {
   AUTH { jetstream: enabled, users: [ { user: admin, password: "open sesame" } ] }
