@@ -33,6 +33,7 @@ func TestConsoleLoginsInChromium(t *testing.T) {
 	site.addBuckets()
 	site.addMarkup()
 	site.addTransform()
+	site.deployModule()
 	runConsoleScript(t, "console-login.mjs", chromium, site.urls, func(command, name string) {
 		switch command {
 		case "kill":
@@ -220,5 +221,14 @@ func (s *loginSite) addTransform() {
 	}
 	for _, payload := range []string{`{"total": 5}`, `{"total": -5}`, markup} {
 		natsgo.Publish(s.t, s.app, "refunds.new", payload)
+	}
+}
+
+func (s *loginSite) deployModule() {
+	out, err := server.Command(s.t, server.Binary(s.t), "plugin", "deploy", "--server", s.servers["n1"].URL("app:pw"),
+		"--on", "publish", "--subjects", "cards.>", "--config", `{"members":["card"]}`,
+		"redact", "../../../examples/guests/redact/redact.wasm").CombinedOutput()
+	if err != nil {
+		s.t.Fatalf("%v\n%s", err, out)
 	}
 }

@@ -1,7 +1,9 @@
 // Uses the console in headless Chromium, with logins. consolelogin_test.go describes the servers.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { check, focused, link, order, run, screenshot, see, seeRow, tabTo, urls } from "./console-browser.mjs";
+import {
+  check, focused, link, order, refreshed, run, screenshot, see, seeRow, tabTo, urls,
+} from "./console-browser.mjs";
 
 const markup = `<img&src=x&onerror=alert(1)>"'<b>`;
 const markupName = markup.replaceAll(">", "");
@@ -181,6 +183,7 @@ async function servesATenantOnAPhone(page) {
   await seeRow(page, "ORDERS");
   await see(page, "[role=status]", "Connected");
   assert.equal(await link(page, "Topology").count(), 0);
+  await link(page, "MQTT sessions").waitFor();
   await picture(page, "own-port");
   await page.setViewportSize({ width: 360, height: 640 });
   await link(page, "ORDERS").click();
@@ -240,6 +243,26 @@ const logsInWith = (server, file) => async (page) => {
   assert.equal(await page.evaluate(() => document.cookie + localStorage.length + sessionStorage.length), "00");
 };
 
+async function listsNoMQTTWithoutIt(page) {
+  await go(page, "jwt", "live", { subject: "x" });
+  await field(page, "Credentials file").setInputFiles(urls.creds);
+  const lookedForMQTT = page.waitForResponse(/MQTT_sess/);
+  await button(page, "Log in").click();
+  await lookedForMQTT;
+  await refreshed(page);
+  await link(page, "Key-value").waitFor();
+  assert.equal(await page.getByRole("link", { name: /MQTT/ }).count(), 0);
+}
+
+async function fitsDeployedPlugins(page, open) {
+  await open("plugins");
+  await seeRow(page, "redact", "wasm");
+  await picture(page, "plugins");
+  const hidden = await page.getByRole("region", { name: "Plugins" }).evaluate((e) => e.scrollWidth - e.clientWidth);
+  assert.equal(hidden, 0);
+  await seeRow(page, "redact", "wasm", "deployed");
+}
+
 /** Checks the page's parsers with seeded random input. */
 async function parsesAnyInput(page) {
   await go(page, "jwt", "overview");
@@ -287,6 +310,14 @@ async function showsTheCluster(page) {
   await link(page, "n2").click();
   await see(page, ".heading", /n2healthy/);
   await picture(page, "server");
+  await link(page, "Overview").click();
+  await see(page, ".tile", /^Messages in\d.*\/s/);
+  await see(page, ".tile", /^JetStream[1-9]/);
+  await picture(page, "totals");
+  await link(page, "Stores").click();
+  await see(page, "h2", "Servers that are online");
+  for (const server of ["n1", "n2", "n3"]) await seeRow(page, server, /[1-9].*iB/);
+  await picture(page, "all-stores");
   await link(page, "All connections").click();
   for (const texts of [["storefront", "n1"], ["checkout", "n2"], [markup, "n3"]]) await seeRow(page, ...texts);
   await picture(page, "connections");
@@ -328,6 +359,8 @@ await run(async () => {
   await check("confines a user until it is removed", "n1-own", desktop, withoutMonitoring(confinesARestrictedUser));
   await check("logs in with a creds file", "jwt", desktop, logsInWith("jwt", urls.creds));
   await check("logs in with a seed file", "n2", desktop, logsInWith("n2", urls.seed));
+  await check("lists no MQTT views without MQTT", "jwt", desktop, listsNoMQTTWithoutIt);
+  await check("fits deployed plugins on the screen", "n1", desktop, fitsDeployedPlugins);
   await check("parses any input", "jwt", desktop, parsesAnyInput);
   await check("shows the cluster and its failures", "n1-own", desktop, withoutMonitoring(showsTheCluster));
 });

@@ -5,6 +5,7 @@ import { printable, render } from "./dom.js";
 import { clusterCheck } from "./health.js";
 import { Loader } from "./loader.js";
 import { login } from "./login.js";
+import { mqttUse } from "./mqttuse.js";
 import { page, showToast } from "./page.js";
 import { currentRoute, linkTo } from "./route.js";
 import { messageOf, Session } from "./session.js";
@@ -54,6 +55,10 @@ async function loadView(varz) {
 
 function loadUserView() {
   if ("open" in view) void loader.load(view);
+}
+
+function lookForMQTT() {
+  if (login.identity && !login.identity.system) void mqttUse.refresh();
 }
 
 /** Leaves a view that reads the monitoring endpoints, if the port has none. */
@@ -110,6 +115,7 @@ addEventListener("hashchange", () => {
   if (next !== view) {
     [view, content, error] = [next, undefined, undefined];
     loader.clear();
+    lookForMQTT();
     const inNavigation = document.activeElement?.closest(".side nav");
     showToast(undefined); // which draws the page
     scrollTo(0, 0);
@@ -131,6 +137,8 @@ page.addEventListener("action", () => {
 page.addEventListener("login", () => {
   loader.clear();
   clusterCheck.clear();
+  mqttUse.clear();
+  lookForMQTT();
   if (login.identity?.system) void clusterCheck.refresh();
   closeDialogs();
   showToast(undefined);

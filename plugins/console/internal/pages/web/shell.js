@@ -102,7 +102,7 @@ function navigation(current) {
   const { identity } = login;
   const userLinks = identity && [
     h("div.group", {}, identity.system ? "Cluster" : "Account"),
-    links([...userViews].filter(([, view]) => view.offeredTo(identity))),
+    links([...userViews].filter(([, view]) => view.offeredTo(identity) && (view.listed?.() ?? true))),
   ];
   const serverLinks = !login.standalone && [identity && h("div.group", {}, "This server"), links([...views])];
   return h(

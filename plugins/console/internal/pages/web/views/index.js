@@ -15,7 +15,10 @@ import { plugins } from "./plugins.js";
 import { stores } from "./stores.js";
 import { stream, streams } from "./streams.js";
 import { topology } from "./topology.js";
+import { clusterOverview, clusterStores } from "./totals.js";
 import { transform, transforms } from "./transforms.js";
+import { login } from "../login.js";
+import { mqttUse } from "../mqttuse.js";
 import { empty } from "../widgets.js";
 
 /** @import {Identity} from "../../backend.js" */
@@ -55,6 +58,7 @@ export const views = new Map([
  * @property {string} title
  * @property {(context: UserContext) => Promise<Drawing>} open
  * @property {(identity: Identity) => boolean} offeredTo
+ * @property {() => boolean} [listed] whether the navigation shows it; by default it does
  * @property {string} [parent]
  * @property {number} [refreshSeconds] none for a view that is loaded only on request
  * @property {boolean} [continuous] it follows changes by itself, so an action does not load it again
@@ -68,12 +72,18 @@ const { system, account, deployer, anyone } = {
   anyone: { offeredTo: () => true },
 };
 
+/** The monitoring port has the server's own views of these names. */
+const onOwnPort = { ...system, listed: () => login.standalone };
+const withMQTT = { ...account, listed: () => mqttUse.found };
+
 /** @type {Map<string, UserView>} like views */
 export const userViews = new Map([
   ["login", { ...anyone, title: "Log in", open: afterLogin, parent: "none" }],
+  ["totals", { ...onOwnPort, title: "Overview", open: clusterOverview, refreshSeconds: 2 }],
   ["servers", { ...system, title: "Servers", open: servers, refreshSeconds: 2 }],
   ["all-streams", { ...system, title: "All streams", open: allStreams, refreshSeconds: 2 }],
   ["all-connections", { ...system, title: "All connections", open: allConnections, refreshSeconds: 2 }],
+  ["all-stores", { ...onOwnPort, title: "Stores", open: clusterStores, refreshSeconds: 5 }],
   ["server", { ...system, title: "Server", open: clusterServer, parent: "servers", refreshSeconds: 5 }],
   ["any-stream", { ...system, title: "Stream", open: clusterStream, parent: "all-streams", refreshSeconds: 2 }],
   ["client", { ...system, title: "Connection", open: clusterConnection, parent: "all-connections", refreshSeconds: 5 }],
@@ -87,8 +97,8 @@ export const userViews = new Map([
   ["key", { ...account, title: "Key history", open: keyHistory, parent: "buckets" }],
   ["objects", { ...account, title: "Objects", open: objectBuckets, refreshSeconds: 10 }],
   ["object-bucket", { ...account, title: "Objects", open: objectBucket, parent: "objects" }],
-  ["mqtt", { ...account, title: "MQTT sessions", open: mqttSessions }],
-  ["retained", { ...account, title: "MQTT retained", open: retained }],
+  ["mqtt", { ...withMQTT, title: "MQTT sessions", open: mqttSessions }],
+  ["retained", { ...withMQTT, title: "MQTT retained", open: retained }],
   ["transforms", { ...deployer, title: "Transforms", open: transforms, refreshSeconds: 5 }],
   ["transform", { ...deployer, title: "Transform", open: transform, parent: "transforms", refreshSeconds: 5 }],
 ]);

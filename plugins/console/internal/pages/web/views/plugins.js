@@ -36,9 +36,14 @@ function digest(p) {
   return p.sha256 ? h("code", { title: `SHA-256 ${p.sha256}` }, p.sha256.slice(0, 12)) : !p.version && unknown;
 }
 
-/** @param {Row} p */
-function fileName(p) {
-  return p.location.split(/[/\\]/).at(-1);
+/**
+ * The location of a deployed plugin is its digest, which the column of versions has.
+ * @param {Row} p
+ */
+function origin(p) {
+  const deployed = p.location === `sha256:${p.sha256}`;
+  const text = deployed ? "deployed" : p.location.split(/[/\\]/).at(-1);
+  return h("span.name", { title: p.location }, text);
 }
 
 /** @type {Column<Row>[]} */
@@ -46,7 +51,7 @@ const pluginColumns = [
   { title: "Plugin", cell: title },
   { title: "State", cell: state },
   { title: "Version", cell: (p) => stack(p.version && name(p.version), digest(p)) },
-  { title: "Runtime", cell: (p) => stack(p.runtime, h("span", { title: p.location }, fileName(p))) },
+  { title: "Runtime", cell: (p) => stack(p.runtime, origin(p)) },
   { title: "Latency", numeric: true, cell: (p) => latency(p.latency) },
   { title: "Errors", numeric: true, cell: (p) => (p.errors === undefined ? unknown : faults(p.errors)) },
   { title: "Restarts", numeric: true, cell: (p) => faults(p.restarts) },
