@@ -11,6 +11,5 @@
 //
 // The tests lint and render both, and validate the manifests strictly against the schemas of Kubernetes 1.25 and 1.37,
 // which do not cover the PodMonitor. They check the probes, TLS, encryption, plugins, gateways, reloads, restarts and
-// the import of nats-server's volumes. helm install, upgrade and uninstall are checked only for chart 0.1.0, outside
-// the tests, against a Kubernetes 1.34 control plane without nodes, under the restricted Pod Security Standard.
+// the import of nats-server's volumes. Package test/process/platforms checks helm install, upgrade and uninstall.
 package deploy

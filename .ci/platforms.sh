@@ -1,0 +1,120 @@
+# shellcheck shell=bash
+# The part "platforms": runs test/process/platforms on windows/amd64 under Wine and on linux/arm64 under qemu-user, and
+# installs the Helm chart on a Kubernetes control plane. It needs root on Debian for amd64, and micromamba. Sourced by
+# .ci/run.
+# shellcheck disable=SC2154
+
+readonly wine_root=$tools/wine windows_go=$tools/go-windows control_plane=$tools/kubernetes
+
+# Go programs need a later Wine than Debian 12 has. These are the packages of Debian 13 that console programs use.
+readonly wine_packages=(wine64 libwine libc6 libgcc-s1 libunwind8 liblzma5 libz-mingw-w64)
+
+# download_from_debian_13 FOLDER PACKAGE... uses the mirror that apt is set up with, and leaves apt's own state alone.
+download_from_debian_13() {
+  local folder=$1 mirror options
+  shift
+  # shellcheck disable=SC2016 # apt expands it
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+  [ -n "$mirror" ] || { echo "apt knows no mirror of Debian; run apt-get update"; return 1; }
+  mkdir -p "$folder/lists/partial" || return 1
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$folder/sources.list"
+  options=(-qq -o Dir::State="$folder" -o Dir::Cache="$folder" -o Dir::Etc::SourceList="$folder/sources.list"
+    -o Dir::Etc::SourceParts=- -o APT::Sandbox::User=root)
+  apt-get "${options[@]}" update && (cd "$folder" && apt-get "${options[@]}" download "$@")
+}
+
+# install_wine unpacks Wine into a folder that serves as its root.
+install_wine() {
+  local package downloads=$wine_root/downloads
+  [ ! -e "$wine_root/installed" ] || return 0
+  rm -rf "$wine_root"
+  download_from_debian_13 "$downloads" "${wine_packages[@]}" || return 1
+  for package in "$downloads"/*.deb; do
+    dpkg-deb --extract "$package" "$wine_root" || return 1
+  done
+  # The package's own script, which does not run here, would put zlib among Wine's libraries.
+  cp "$wine_root/usr/x86_64-w64-mingw32/lib/zlib1.dll" "$wine_root/usr/lib/x86_64-linux-gnu/wine/x86_64-windows/" &&
+    ln -s usr/lib usr/lib64 "$wine_root/" && mkdir "$wine_root"/{dev,proc,tmp,root,programs,source,go,cache} &&
+    rm -rf "$downloads" && touch "$wine_root/installed"
+}
+
+# install_windows_go makes a GOROOT for Windows from the sources of the installed Go, for "trellis plugin build".
+install_windows_go() {
+  local root
+  root=$(go env GOROOT) || return 1
+  ! cmp -s "$root/VERSION" "$windows_go/VERSION" || return 0
+  rm -rf "$windows_go" && mkdir -p "$windows_go/pkg" &&
+    cp -RL "$root/src" "$root/lib" "$root/go.env" "$windows_go/" && cp -RL "$root/pkg/include" "$windows_go/pkg/" &&
+    build_for windows/amd64 -o "$windows_go/bin/" cmd/go &&
+    build_for windows/amd64 -o "$windows_go/pkg/tool/windows_amd64/" cmd/asm cmd/compile cmd/link &&
+    cp "$root/VERSION" "$windows_go/"
+}
+
+install_control_plane() {
+  local packages=(kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd=3.4.16)
+  [ "$(cat "$control_plane/installed" 2>/dev/null)" != "${packages[*]}" ] || return 0
+  rm -rf "$control_plane"
+  micromamba create -q -y -p "$control_plane" -c conda-forge "${packages[@]}" &&
+    echo "${packages[*]}" >"$control_plane/installed"
+}
+
+# This also fetches the package lists in which download_from_debian_13 finds the mirror.
+install_emulation_packages() {
+  if present qemu-aarch64 && present ip && [ -e "$wine_root/installed" ]; then return 0; fi
+  { apt-get update -qq && apt-get install -y -qq --no-install-recommends qemu-user iproute2; } >"$out/apt.log" 2>&1 ||
+    { tail -n 5 "$out/apt.log"; return 1; }
+}
+
+# build_for PLATFORM ARGUMENT... is go build for another platform.
+build_for() {
+  local platform=$1
+  shift
+  GOGC=$compiler_gc GOOS=${platform%/*} GOARCH=${platform#*/} go build -pgo=off -ldflags=-w "$@"
+}
+
+# in_wine PACKAGE ARGUMENT... runs the tests of a package that have been compiled into $out/windows.
+in_wine() {
+  local package=$1
+  shift
+  timeout 30m unshare --mount --net --pid --fork --kill-child \
+    bash .ci/wine.sh "$wine_root" "$out/windows" "$windows_go" "$(go env GOCACHE)" "$package" "$@"
+}
+
+test_windows() {
+  local failed=0
+  install_wine && install_windows_go && build_for windows/amd64 -o "$out/windows/" ./cmd/trellis &&
+    GOGC=$compiler_gc GOOS=windows GOARCH=amd64 go test -c -vet=off -ldflags=-w -o "$out/windows/" \
+      ./internal/namedsignal ./cmd/program ./test/process/platforms || return 1
+  in_wine internal/namedsignal || failed=1
+  in_wine cmd/program -test.run '^TestService' || failed=1
+  in_wine test/process/platforms || failed=1
+  return $failed
+}
+
+# Only the program under test is for arm64. The tests, and the plugin that they build, are for this machine.
+test_arm64() {
+  local folder=$out/arm64
+  build_for linux/arm64 -o "$folder/" ./cmd/trellis || return 1
+  printf '#!/usr/bin/env bash\nexec qemu-aarch64 %q "$@"\n' "$folder/trellis" >"$folder/emulated" &&
+    chmod +x "$folder/emulated" &&
+    TRELLIS_TOOLCHAINS=1 TRELLIS_TEST_BINARY=$folder/emulated go_test arm64 ./test/process/platforms -skip Chart
+}
+
+# The chart of the last release is installed, and upgraded to this one.
+test_chart() {
+  local released=$out/released-chart
+  install_deployment_tools && install_control_plane && rm -rf "$released" && mkdir "$released" &&
+    git archive "$release:deploy/helm/trellis" | tar -x -C "$released" &&
+    PATH=$control_plane/bin:$PATH TRELLIS_TEST_RELEASED_CHART=$released \
+      go_test chart ./test/process/platforms -run Chart
+}
+
+part_platforms() {
+  local target failed=0
+  [ "$(id -u)" = 0 ] || { echo "this part needs root, for apt-get, mounts and chroot"; return 1; }
+  install_emulation_packages || return 1
+  for target in windows arm64 chart; do
+    if "test_$target"; then echo "passed: $target"; else echo "FAILED: $target"; failed=1; fi
+  done
+  return $failed
+}
