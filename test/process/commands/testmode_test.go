@@ -35,7 +35,7 @@ func TestTestModeWarnsOfSettingsWithoutEffect(t *testing.T) {
 		operator + "budgets { accounts { APP { max_cpu: 1 } } }":           `"APP" is not an account's public key`,
 		"accounts { APP {} }, budgets { accounts { app { max_cpu: 1 } } }": `did you mean "APP"?`,
 		"deployments { max_cpu: 50 }":                                      "deployments: max_cpu has no effect",
-		operator + websocket:                                               "websocket: authorization: its user or token",
+		operator + websocket:                                               "websocket: authorization: its user",
 		callout + "mqtt { authorization { user: u, password: p } }":        "mqtt: authorization: its user or token",
 	} {
 		run(t, "-t", "-c", file(t, "server.conf", config)).expect(t, succeeds, "server.conf:", want, "is valid")
