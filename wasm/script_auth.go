@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/certnames"
@@ -62,6 +64,10 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 	a.plugin.succeeded()
 	defer a.release(i)
 	a.announce(i, attempt)
+	if r.Failure == nil && hasUserPlaceholder(r.Verdict.Identity) {
+		const detail = "script error: {{user()}} is not replaced in a script's subjects: use ctx.subjectToken"
+		return auth.Verdict{Outcome: auth.Reject, Detail: detail}, nil
+	}
 	if r.Failure == nil {
 		r.Verdict.Detail = a.hostState.redact(r.Verdict.Detail)
 		return r.Verdict, nil
@@ -71,6 +77,17 @@ func (a *scriptAuthenticator) Authenticate(ctx context.Context, attempt *auth.At
 		return auth.Verdict{}, errors.New(text)
 	}
 	return auth.Verdict{Outcome: auth.Reject, Detail: "script error: " + text}, nil
+}
+
+// hasUserPlaceholder reports whether a subject of id, which may be nil, has the placeholder of the other drivers. Taken
+// literally, it would deny nothing, or be shared by all users.
+func hasUserPlaceholder(id *auth.Identity) bool {
+	if id == nil || id.Permissions == nil {
+		return false
+	}
+	p := id.Permissions
+	subjects := slices.Concat(p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny)
+	return slices.ContainsFunc(subjects, func(subject string) bool { return strings.Contains(subject, "{{user()}}") })
 }
 
 // loginDetails are the members of a script's attempt that most logins lack.

@@ -139,6 +139,8 @@ func TestUnclearResponsesAreErrorsAndMalformedRightsReject(t *testing.T) {
 		`{"user": "a", "\u0075ser": "root"}`:         "twice",
 		`{"publish": null}`:                          "publish must be a JSON list",
 		`{"subscribe": "a"}`:                         "subscribe must be a JSON list",
+		`{"publish": {"deny": ["a.{{name()}}"]}}`:    "unknown placeholder",
+		`{"subscribe": ["a.{{user}}"]}`:              "unknown placeholder",
 		`{"publish": [null]}`:                        "not a valid subject",
 		`{"publish": ["a b"]}`:                       "not a valid subject",
 		`{"account": null}`:                          "account is empty or null",

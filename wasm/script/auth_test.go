@@ -152,6 +152,7 @@ func TestOnlyAnObjectWithAUserAccepts(t *testing.T) {
 		`{user: "a", allow_responses: {max: 1.5}}`, `{user: "a", allow_responses: {expires: "1m-"}}`,
 		`{user: "a", allow_responses: {expires: ""}}`, `{user: ctx.subjectToken(undefined)}`,
 		`{user: "a", subscribe: [undefined]}`, `{user: "a", subscribe: new Array(1)}`, `{user: "a", subscribe: [""]}`,
+		`{user: "a", publish: {deny: "a.{{user()}}"}}`, `{user: "a", subscribe: ["_INBOX.{{user()}}.>"]}`,
 		`{user: "a", expires: 0}`, `{user: "a", expires: "1"}`, `{user: "a", expires: new Date("x")}`,
 		`{user: "a", get publish() { throw 1 }}`, `ctx.kv("AUTH/keys").get(undefined)`, `ctx.sha256(undefined)`,
 		`(Promise.reject(1), {user: "a"})`,

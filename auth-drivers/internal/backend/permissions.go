@@ -133,17 +133,27 @@ func (r *Record) permissionsOf(user string) (*auth.Permissions, error) {
 	for _, list := range [][]string{p.Publish.Allow, p.Publish.Deny, p.Subscribe.Allow, p.Subscribe.Deny} {
 		restricted = restricted || list != nil
 		for i, subject := range list {
-			if !strings.Contains(subject, userPlaceholder) {
-				continue
+			filled, err := fillIn(subject, user)
+			if err != nil {
+				return nil, err
 			}
-			if user == "" {
-				return nil, errors.New(userPlaceholder + " needs the user's name")
-			}
-			list[i] = strings.ReplaceAll(subject, userPlaceholder, auth.SubjectToken(user))
+			list[i] = filled
 		}
 	}
 	if !restricted {
 		return nil, nil
 	}
 	return &p, p.Validate()
+}
+
+// fillIn replaces the placeholder in a subject. It refuses any other, which would deny nothing or be shared by all.
+func fillIn(subject, user string) (string, error) {
+	if user == "" && strings.Contains(subject, userPlaceholder) {
+		return "", errors.New(userPlaceholder + " needs the user's name")
+	}
+	filled := strings.ReplaceAll(subject, userPlaceholder, auth.SubjectToken(user))
+	if _, rest, opened := strings.Cut(filled, "{{"); opened && strings.Contains(rest, "}}") {
+		return "", fmt.Errorf("the subject %q has an unknown placeholder, expected %s", subject, userPlaceholder)
+	}
+	return filled, nil
 }
