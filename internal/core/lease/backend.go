@@ -28,6 +28,7 @@ type Backend struct {
 type backend struct {
 	Backend
 	pace
+	load  load
 	timer clock.Timer
 
 	due      []*lease // issued by this backend, and yet to go through the chain
@@ -54,6 +55,9 @@ func (b *backend) share() int {
 	}
 	return min(max(b.MaxCalls/2, 1), maxRenewals)
 }
+
+// room returns the number of renewals that may be in progress.
+func (b *backend) room() int { return min(b.share(), b.load.limit) }
 
 // isDown reports whether the backend has answered nobody for the grace period.
 func (b *backend) isDown(now time.Time) bool {

@@ -92,7 +92,9 @@ func (s *Scheduler) Close() {
 func (s *Scheduler) backendLocked(name string) *backend {
 	b := s.backends[name]
 	if b == nil {
-		b = &backend{Backend: Backend{Name: name}, pausedUsers: make(map[string]userPause)}
+		b = &backend{
+			Backend: Backend{Name: name}, load: load{limit: firstRenewals}, pausedUsers: make(map[string]userPause),
+		}
 		s.backends[name] = b
 	}
 	return b
@@ -130,7 +132,7 @@ func (s *Scheduler) dispatchLocked(b *backend) {
 	if s.closed {
 		return
 	}
-	for b.calls < min(b.concurrency(), b.share()) {
+	for b.calls < min(b.concurrency(), b.room()) {
 		now := s.clock.Now()
 		l := b.next(now)
 		if l == nil {
@@ -146,7 +148,7 @@ func (s *Scheduler) dispatchLocked(b *backend) {
 		l.dequeue()
 		s.startLocked(&Check{scheduler: s, lease: l, turn: b}, b)
 	}
-	for len(b.due) > 0 && b.checking < b.share() {
+	for len(b.due) > 0 && b.checking < b.room() {
 		l := b.due[0]
 		b.due[0] = nil
 		b.due = b.due[1:]
@@ -168,6 +170,8 @@ func (s *Scheduler) startLocked(c *Check, from *backend) {
 	l, hadTurn := c.lease, c.turn != nil
 	l.isDue = false
 	l.latest = c
+	began, running := s.clock.Now(), max(from.checking, from.calls)
+	from.load.noteStart(running)
 	s.renewals.Go(func() {
 		err := l.Renew(c)
 		s.mu.Lock()
@@ -178,6 +182,9 @@ func (s *Scheduler) startLocked(c *Check, from *backend) {
 		}
 		if err != nil {
 			c.missLocked(from, err)
+		}
+		if c.missing == nil {
+			from.load.noteLatency(running, s.clock.Now().Sub(began))
 		}
 		s.settleLocked(c, err == nil)
 		expired := s.takeExpiredLocked(c)

@@ -291,6 +291,52 @@ func TestRechecksLeaveCallsToNewLogins(t *testing.T) {
 	})
 }
 
+// serveWith makes calls take turns at so many workers, each of which finishes a call even if its caller has left.
+func (u *userService) serveWith(workers int, latency time.Duration) {
+	busy := make(chan struct{}, workers)
+	u.intercept(func(context.Context, *auth.Attempt) error {
+		busy <- struct{}{}
+		time.Sleep(latency)
+		<-busy
+		return nil
+	})
+}
+
+func TestRechecksLeaveAServiceWithOneWorkerToNewLogins(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		clients, carol := s.loginMany(100), s.login("carol")
+		s.service.removed.Store("carol", true)
+		s.service.serveWith(1, 250*time.Millisecond)
+		s.Reload()
+		for i := range 20 {
+			time.Sleep(time.Second)
+			clients = append(clients, s.login(fmt.Sprint("new", i)))
+		}
+		time.Sleep(15 * time.Second)
+		expectConnected(t, carol, false)
+		for _, nc := range clients {
+			expectConnected(t, nc, true)
+		}
+	})
+}
+
+func TestRechecksUseTheWorkersOfASlowService(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		clients := s.loginMany(150)
+		for _, nc := range clients {
+			s.service.removed.Store(nc.Opts.User, true)
+		}
+		s.service.serveWith(100, time.Second)
+		s.Reload()
+		time.Sleep(20 * time.Second)
+		for _, nc := range clients {
+			expectConnected(t, nc, false)
+		}
+	})
+}
+
 func TestRechecksOfEveryProtocolDoNotUseATicketAgain(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const mqttAddr, webAddr = "127.0.0.1:1883", "127.0.0.1:8080"
