@@ -46,7 +46,7 @@ func (a *Authentication) NeedsNonce() bool {
 }
 
 // Authenticate calls the authenticators of the chain in order. If it returns an error, a driver has failed and the
-// verdict is Reject.
+// verdict is Reject. Only a re-check may be accepted beside an outage, to apply the expiry that its issuer has set.
 func (a *Authentication) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	c := a.hold()
 	if c == nil {
@@ -89,6 +89,7 @@ func (a *Authentication) Prepare(ctx context.Context, _, new *config.Options) (c
 				return nil, err
 			}
 			g.slots = current.callSlots(&p)
+			g.formerNames = current.formerNames(&p)
 		}
 		links = append(links, g)
 	}

@@ -92,9 +92,13 @@ func (c *chain) ask(ctx context.Context, attempt *auth.Attempt, answered func(at
 	if verdict.Outcome != auth.NotMine {
 		return verdict, nil
 	}
+	return unrecognized(), nil
+}
+
+func unrecognized() auth.Verdict {
 	return auth.Verdict{
 		Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no authenticator recognizes the credentials",
-	}, nil
+	}
 }
 
 // reusable returns the open link that matches p, or nil.

@@ -27,6 +27,7 @@ type generation struct {
 	authenticator auth.Authenticator
 	stopTicks     func()
 	slots         chan struct{} // one element per call in progress; nil without max_calls
+	formerNames   formerNames
 }
 
 // openGeneration opens a driver. The caller owns one reference to the result.

@@ -18,8 +18,7 @@ import (
 const issuerTimeout = 2 * time.Second
 
 // failure returns the result of an attempt on which a link has failed. The error is an outage unless there is a reason
-// to refuse the attempt. account is notified of a refusal. Rights that a live connection's own link has changed apply
-// all the same.
+// to refuse the attempt. account is notified of a refusal. What a live connection's own link says applies all the same.
 func (c *chain) failure(
 	ctx context.Context, attempt *auth.Attempt, failed *generation, account string, err error,
 ) (auth.Verdict, error) {
@@ -31,16 +30,23 @@ func (c *chain) failure(
 	if before == nil {
 		return refusal, outage.Mark(err)
 	}
-	switch id := c.issuedIdentity(ctx, attempt, failed, err); {
-	case id == nil:
-		return refusal, err
-	case sameRights(id, before):
+	own := c.issuerVerdict(ctx, attempt, failed, err)
+	id := own.Identity
+	isReviewed := slices.ContainsFunc(c.links, (*generation).reviews) // new rights must not bypass a review
+	isUnchanged := id != nil && sameRights(id, before)
+	switch {
+	case isUnchanged && (isReviewed || id.Expires.Equal(before.Expires)):
 		return refusal, outage.Mark(err)
-	case slices.ContainsFunc(c.links, (*generation).reviews): // new rights must not bypass a review
-		return refusal, err
-	default:
-		return auth.Verdict{Outcome: auth.Accept, Identity: id}, nil
+	case isUnchanged: // the new expiry applies, but the grace period goes on
+		return own, outage.Mark(err)
+	case id != nil && !isReviewed:
+		return own, nil
+	case lease.SkipQueue(ctx): // the user may have moved to the link that has not been asked
+		return c.ask(ctx, attempt, func(int, result) {})
+	case own.Outcome == auth.NotMine:
+		return unrecognized(), nil
 	}
+	return refusal, err
 }
 
 func sameRights(a, b *auth.Identity) bool {
@@ -62,29 +68,29 @@ func (g *generation) refusesOnFailure() bool {
 	return g.grant.subject != "" || g.description.Capabilities&auth.KeepsDocuments != 0
 }
 
-// issuedIdentity returns what the link that accepted a live connection grants it now, or nil. The failure of another
-// link must not delay that. If the issuer cannot answer, the identity stays.
-func (c *chain) issuedIdentity(
+// issuerVerdict returns what the link that accepted a live connection says of it now. The failure of another link must
+// not delay that. If the issuer cannot answer, the identity stays.
+func (c *chain) issuerVerdict(
 	ctx context.Context, attempt *auth.Attempt, failed *generation, failure error,
-) *auth.Identity {
+) auth.Verdict {
 	before := attempt.Before
-	i := slices.IndexFunc(c.links, func(g *generation) bool { return g.name == before.Driver })
-	if i < 0 || !c.links[i].users.has(attempt.User) || !c.links[i].scope.allows(before.Account) {
-		return nil
+	issuer := c.issuer(before)
+	if issuer == nil || !issuer.users.has(attempt.User) || !issuer.scope.allows(before.Account) {
+		return auth.Verdict{Outcome: auth.NotMine}
 	}
-	if issuer := c.links[i]; issuer != failed {
+	if issuer != failed {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), issuerTimeout) // the failure may have used it up
 		defer cancel()
 		verdict, err := issuer.authenticate(ctx, attempt, new(auth.Verdict))
 		if err == nil {
-			return verdict.Identity
+			return verdict
 		}
 		failure = err
 	}
 	if endsIdentities(failure) {
-		return nil
+		return auth.Verdict{Outcome: auth.Reject}
 	}
-	return before
+	return auth.Verdict{Outcome: auth.Accept, Identity: before}
 }
 
 // endsIdentities reports whether a link's error leaves its connections no grace period. A bucket that was deleted has

@@ -27,6 +27,8 @@ type Check struct {
 	turn      *backend // where a call is reserved for it, or nil
 	missing   *backend // the first that has not answered, or nil
 	err       error    // of missing
+
+	skipsQueue bool // see SkipQueue
 }
 
 type checkKey struct{}
@@ -64,6 +66,30 @@ func Call(ctx context.Context, to Backend, call func() Result) error {
 		c.recordRenewal(b, epoch, call())
 	}
 	return nil
+}
+
+// SkipQueue is for a renewal that has got [ErrQueued], and would end its lease without the missing answer. It reports
+// whether the renewal may go through the chain once more, out of turn. That is so unless the backend is failing or has
+// asked for a pause.
+func SkipQueue(ctx context.Context) bool {
+	c, found := ctx.Value(checkKey{}).(*Check)
+	if !found {
+		return false
+	}
+	s := c.scheduler
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b, now := c.missing, s.clock.Now()
+	if c.skipsQueue || !errors.Is(c.err, ErrQueued) {
+		return false
+	}
+	if b.failures > 0 || now.Before(b.pausedUntil) || b.isUserPaused(c.lease.User, now) {
+		return false
+	}
+	c.skipsQueue = true
+	c.missing = nil
+	c.err = nil
+	return true
 }
 
 func (c *Check) callForLogin(ctx context.Context, to Backend, call func() Result) {
@@ -119,7 +145,8 @@ func (c *Check) admit(to Backend) (*backend, uint64) {
 	}
 	isFull := b.MaxCalls > 0 && b.calls >= b.share()
 	mustWait := isFull || b.isPaced(now)
-	if c.turn != nil { // on the way to its turn; two queues would otherwise pass it back and forth
+	onItsWay := c.turn != nil || c.skipsQueue // two queues would otherwise pass it back and forth
+	if onItsWay {
 		mustWait = now.Before(b.pausedUntil)
 	}
 	if mustWait {

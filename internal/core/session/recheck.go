@@ -78,6 +78,8 @@ func (l *login) recheckOnce(check *lease.Check) (superseded bool, err error) {
 	verdict, err := c.manager.authenticate(check, &attempt, c.EffectiveLogin())
 	switch id := verdict.Identity; {
 	case c.manager.ctx.Err() != nil: // shutting down
+	case outage.Is(err) && verdict.Outcome == auth.Accept:
+		return l.regrant(g, id), err
 	case outage.Is(err):
 		return false, err
 	case err != nil:

@@ -186,18 +186,19 @@ func (l *link) identify(check *lease.Check, a *auth.Attempt, proxySignature stri
 	if o.ProxyRequired && a.Proxy == "" && verdict.Outcome == auth.Accept {
 		verdict = auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}
 	}
-	if err == nil && verdict.Outcome == auth.Accept && verdict.Identity != nil {
+	survivesOutage := outage.Is(err) && a.Before != nil
+	if (err == nil || survivesOutage) && verdict.Outcome == auth.Accept && verdict.Identity != nil {
 		id := *verdict.Identity
 		if o.Authenticate == nil && (!sessions.AuthRequired() || a.Default && id.Account == "") {
 			id.Account = o.Account
 		}
 		id.Account = cmp.Or(id.Account, account.Default)
-		return &id, nil
+		return &id, err
 	}
 	if l.conn.Closed() {
 		return nil, nil
 	}
-	if outage.Is(err) && a.Before != nil {
+	if survivesOutage {
 		return nil, err
 	}
 	if err != nil {

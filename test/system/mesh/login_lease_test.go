@@ -337,6 +337,81 @@ func TestRechecksUseTheWorkersOfASlowService(t *testing.T) {
 	})
 }
 
+// expectUndisturbed checks that clients still have their first connection.
+func expectUndisturbed(t *testing.T, clients ...*nats.Conn) {
+	t.Helper()
+	for _, nc := range clients {
+		if reconnects := nc.Stats().Reconnects; !nc.IsConnected() || reconnects > 0 {
+			t.Fatalf("%s is %v after %d reconnects: %v", nc.Opts.User, nc.Status(), reconnects, nc.LastError())
+		}
+	}
+}
+
+func TestUsersWhoMoveToABusyBackendStayConnected(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		var users []string
+		for i := range 30 {
+			users = append(users, fmt.Sprintf("{user: u%d, password: pw}", i))
+			s.service.removed.Store(fmt.Sprint("u", i), true)
+		}
+		const last = "{user: local2, password: pw}"
+		s.reloadWith(last, strings.Join(users, ", "))
+		clients := s.loginMany(len(users))
+		s.service.removed.Clear()
+		s.service.serveWith(100, 20*time.Millisecond)
+		s.Settings.Config = strings.Replace(s.Settings.Config, `cache: "1h"`, "max_calls: 2", 1)
+		s.reloadWith(strings.Join(users, ", "), last)
+		time.Sleep(10 * time.Second)
+		expectUndisturbed(t, clients...)
+	})
+}
+
+func TestARemovedUserIsClosedWithoutAnErrorDuringAnotherEntrysOutage(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		local2, reported := s.login("local2"), make(chan error, 1)
+		local2.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { reported <- err })
+		s.service.down.Store(true)
+		s.reloadWith("local2", "local3")
+		time.Sleep(time.Second)
+		expectConnected(t, local2, false)
+		if len(reported) > 0 {
+			t.Errorf("the client has got %v, which may end its reconnects", <-reported)
+		}
+	})
+}
+
+func TestAnEntryThatAReloadRenumbersKeepsItsUsersInTheQueue(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		clients, carol := s.loginMany(30), s.login("carol")
+		s.service.removed.Store("carol", true)
+		s.service.limitRate(errStatus)
+		s.reloadWith("auth: [", `auth: [{driver: service, users: "door-*"}, `)
+		time.Sleep(time.Second)
+		s.Reload()
+		time.Sleep(time.Minute)
+		expectUndisturbed(t, clients...)
+		expectConnected(t, carol, false)
+	})
+}
+
+func TestAnExtendedExpiryAppliesDuringAnotherEntrysGracePeriod(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithUserService(t, "")
+		s.service.ttl.Store(int64(20 * time.Second))
+		s.reloadWith(`cache: "1h"`, `recheck: "5s"`)
+		carol := s.login("carol")
+		const unreachable = `{driver: http, config: {url: "http://127.0.0.1:1"}, grace: "1m"}`
+		s.reloadWith("auth: [", "auth: ["+unreachable+", ")
+		time.Sleep(50 * time.Second)
+		expectUndisturbed(t, carol)
+		time.Sleep(20 * time.Second)
+		expectConnected(t, carol, false)
+	})
+}
+
 func TestRechecksOfEveryProtocolDoNotUseATicketAgain(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const mqttAddr, webAddr = "127.0.0.1:1883", "127.0.0.1:8080"

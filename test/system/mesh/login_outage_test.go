@@ -28,6 +28,7 @@ type userService struct {
 	auth.NoTick
 	down    atomic.Bool
 	removed sync.Map
+	ttl     atomic.Int64                                               // the time.Duration for which it accepts a user; 0 means no limit
 	before  atomic.Pointer[func(context.Context, *auth.Attempt) error] // see intercept
 }
 
@@ -57,7 +58,11 @@ func (u *userService) Authenticate(ctx context.Context, a *auth.Attempt) (auth.V
 	if _, removed := u.removed.Load(a.User); removed || strings.HasPrefix(a.User, "local") {
 		return auth.Verdict{}, nil
 	}
-	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{User: a.User, Key: a.User}}, nil
+	id := &auth.Identity{User: a.User, Key: a.User}
+	if ttl := time.Duration(u.ttl.Load()); ttl > 0 {
+		id.Expires = time.Now().Add(ttl)
+	}
+	return auth.Verdict{Outcome: auth.Accept, Identity: id}, nil
 }
 
 // serviceServer is a server that asks a userService first, and then its configured users.
