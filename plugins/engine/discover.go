@@ -96,7 +96,8 @@ func (inv *inventory) scan(ctx context.Context, stores Stores, store string) err
 	}
 	streams, streamsErr := storeio.Documents(ctx, session, []byte(layout.StreamPrefix))
 	markers, markersErr := storeio.Documents(ctx, session, []byte(layout.MovePrefix))
-	if err := errors.Join(streamsErr, markersErr, storeio.Close(ctx, session)); err != nil {
+	_ = storeio.Close(ctx, session) // nothing was written, and a read-only store cannot sync
+	if err := errors.Join(streamsErr, markersErr); err != nil {
 		return err
 	}
 	for i := range streams {
@@ -175,7 +176,8 @@ func (e *Engine) findReplicas(ctx context.Context, store string, elsewhere map[l
 			elsewhere[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
 		}
 	})
-	return errors.Join(err, storeio.Close(ctx, session))
+	_ = storeio.Close(ctx, session) // as in scan
+	return err
 }
 
 // OfflineStream is a stream whose store is not configured.
