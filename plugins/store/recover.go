@@ -143,6 +143,7 @@ func (s *Store) reopen(ctx context.Context) bool {
 		s.goOffline(err)
 		return errors.Is(err, storage.ErrFenced) || ctx.Err() != nil
 	}
+	s.followPluginGauge()
 	s.goOnline(ctx, opening)
 	return true
 }

@@ -3,6 +3,7 @@ package store
 import (
 	"log/slog"
 	"strings"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/diskspace"
 	"github.com/trellismq/trellis/sdk/proto/frame"
@@ -15,17 +16,51 @@ type pluginStore interface {
 }
 
 func (s *Store) pluginFeatures() (features frame.StoreFeatures, isPlugin bool) {
-	if plugin, ok := s.inner.(pluginStore); ok {
-		return plugin.Features(), true
+	read := func(inner storage.Store) error {
+		if plugin, ok := inner.(pluginStore); ok {
+			features = plugin.Features()
+			isPlugin = true
+		}
+		return nil
 	}
-	return features, false
+	if r, ok := s.inner.(*rebuildable); ok {
+		_ = r.do(read) // during a rebuild there is no plugin
+	} else {
+		_ = read(s.inner)
+	}
+	return features, isPlugin
+}
+
+// gaugeFallback stands in for the gauge of a plugin that reports no free space. That can change while the store is
+// open, because an older build can replace the plugin.
+type gaugeFallback struct {
+	disk   storage.Gauge // nil if the server cannot watch the plugin's files
+	needed atomic.Bool
 }
 
 // watchDisk gives a plugin that reports no free space a gauge, if the server knows where its files are.
 func (s *Store) watchDisk(p *Planned) {
-	if p.origin == "" || p.external || s.path == "" {
+	if p.origin == "" {
 		return
 	}
+	fallback := new(gaugeFallback)
+	if !p.external && s.path != "" {
+		fallback.disk = s.diskGauge()
+	}
+	features, _ := s.pluginFeatures()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch own := s.opening.Gauge; {
+	case own == nil:
+		s.opening.Gauge = fallback.disk
+	case features.Gauge:
+		s.fallback = fallback
+		s.opening.Gauge = func() bool { return own() || fallback.needed.Load() && fallback.disk.Crowded() }
+	}
+}
+
+// diskGauge watches the disk of the store's files. It returns nil if the free space is unknown.
+func (s *Store) diskGauge() storage.Gauge {
 	gauge := &diskspace.Gauge{Paths: []string{s.path}, Log: s.log.With("store", s.name), Pending: func() int64 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -34,12 +69,28 @@ func (s *Store) watchDisk(p *Planned) {
 	if s.description.Name == sqliteDriver {
 		gauge.MinReserve = 128 << 20 // such a plugin has a write-ahead log of 64 MiB on any disk
 	}
+	if !gauge.Works() {
+		return nil
+	}
+	return gauge.Crowded
+}
+
+// followPluginGauge checks whether the plugin of a reopened store still reports its free space.
+func (s *Store) followPluginGauge() {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.opening.Gauge == nil && gauge.Works() {
-		s.opening.Gauge = gauge.Crowded
+	fallback := s.fallback
+	s.mu.Unlock()
+	if fallback == nil {
+		return
+	}
+	features, _ := s.pluginFeatures()
+	wasNeeded := fallback.needed.Swap(!features.Gauge)
+	if !features.Gauge && !wasNeeded && fallback.disk == nil {
+		s.log.Warn(lacksMessage, "store", s.name, "lacks", lacksReserve)
 	}
 }
+
+const lacksMessage = "The store lacks safeguards"
 
 // The safeguards that a store can lack.
 const (
@@ -83,6 +134,5 @@ func (m *managedStore) logLacks() {
 	if m.planned.origin != "" {
 		level = slog.LevelWarn
 	}
-	m.store.log.Log(m.store.ctx, level, "The store lacks safeguards",
-		"store", m.planned.Name, "lacks", strings.Join(lacks, "; "))
+	m.store.log.Log(m.store.ctx, level, lacksMessage, "store", m.planned.Name, "lacks", strings.Join(lacks, "; "))
 }

@@ -79,6 +79,7 @@ type Store struct {
 	cause          error           // why the store is not online
 	since          time.Time       // when the phase began
 	opening        storage.Opening // the result of the driver's latest Open or Reopen
+	fallback       *gaugeFallback  // nil unless a plugin had a gauge when it opened the store
 	epoch          uint64          // the driver's epoch
 	number         uint64          // number of the last batch submitted to the driver; guarded by submitMu
 	sessions       map[*Session]struct{}
