@@ -22,6 +22,8 @@ const (
 	storeFuel = 100_000_000
 	// storeBudget limits a store's queued batches, in bytes.
 	storeBudget = 16 << 20
+	// documentPage is the number of documents that one call lists. Each has up to 1 MiB.
+	documentPage = 16
 	// applyBytes is the approximate size of the batches in one call.
 	applyBytes = 1 << 20
 )
@@ -146,11 +148,15 @@ func (a *applier) end() {
 // Apply implements storage.Applier. The guest gets as many batches at a time as its memory has room for.
 func (a *applier) Apply(_ context.Context, batches []*storage.Batch) (int, error) {
 	for applied := 0; applied < len(batches); {
+		overfull := a.overfull()
+		if overfull && addsDefinition(batches[applied]) {
+			return applied, batches[applied].Refuse(0, errOverfull)
+		}
 		var q frame.Question
 		for size := 0; applied+len(q.Batches) < len(batches); {
 			next := batches[applied+len(q.Batches)]
 			size += next.Size()
-			if size > applyBytes && len(q.Batches) > 0 {
+			if (overfull || size > applyBytes) && len(q.Batches) > 0 {
 				break
 			}
 			q.Batches = append(q.Batches, *next)
@@ -189,17 +195,27 @@ func (a *applier) Logs(_ context.Context, from storage.LogID, n int) ([]storage.
 	return r.Logs, err
 }
 
-// Documents implements storage.Applier.
+// Documents implements storage.Applier. It asks for a few at a time, because the guest copies them into its reply.
 func (a *applier) Documents(_ context.Context, from, to []byte, n int) ([]storage.Document, error) {
-	var r frame.Reply
-	q := frame.Question{Call: frame.Documents, From: from, To: to, Bounded: to != nil, Count: int64(n)}
-	err := a.ask(&q, &r, func() {
-		for i := range r.Documents {
-			d := &r.Documents[i]
-			d.Key, d.Value = bytes.Clone(d.Key), bytes.Clone(d.Value)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var all []storage.Document
+	q := frame.Question{Call: frame.Documents, From: from, To: to, Bounded: to != nil}
+	for {
+		q.Count = int64(min(n-len(all), documentPage))
+		var r frame.Reply
+		err := a.askLocked(&q, &r, func() {
+			for _, d := range r.Documents {
+				d.Key = bytes.Clone(d.Key)
+				d.Value = bytes.Clone(d.Value)
+				all = append(all, d)
+			}
+		})
+		if err != nil || len(all) >= n || len(r.Documents) < documentPage {
+			return all, err
 		}
-	})
-	return r.Documents, err
+		q.From = append(bytes.Clone(all[len(all)-1].Key), 0)
+	}
 }
 
 // Check implements storage.Applier.

@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -15,7 +16,11 @@ const (
 	runtimeMemory = 8 << 20
 	// recountPage is the number of logs that one call lists.
 	recountPage = 256
+	// bookkeepingBytes is the size up to which a document is taken for a marker, which a removal may need.
+	bookkeepingBytes = 128
 )
+
+var errOverfull = fmt.Errorf("%w: remove streams or consumers, or raise the module's limits.memory", storage.ErrFull)
 
 // memoryUsage estimates how much of a guest's memory a volatile store takes. A guest that runs out of memory traps and
 // loses everything. The size of its memory is no measure, because it never shrinks.
@@ -101,6 +106,38 @@ func (s *store) memoryCrowded() bool {
 			"capacity", u.capacity)
 	}
 	return true
+}
+
+// overfull reports whether a volatile store is a quarter above its capacity. The gauge stops only messages, so
+// consumers and streams can take it there.
+func (a *applier) overfull() bool {
+	u := a.usage
+	exceeds := func() bool { return u.bytes.Load() > u.capacity+u.capacity/4 }
+	if u == nil || !exceeds() {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if u.stale {
+		a.recount()
+	}
+	return exceeds()
+}
+
+// addsDefinition reports whether a batch may define a stream or consumer, and removes nothing.
+func addsDefinition(batch *storage.Batch) (adds bool) {
+	for i := range batch.Ops {
+		switch op := &batch.Ops[i]; op.Kind {
+		case storage.Append:
+		case storage.Create:
+			adds = true
+		case storage.Put:
+			adds = adds || len(op.Document.Value) > bookkeepingBytes
+		default:
+			return false
+		}
+	}
+	return adds
 }
 
 // recount asks the guest what its logs hold. If that fails, the upper bound stays. The caller holds mu.
