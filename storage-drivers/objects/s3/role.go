@@ -12,8 +12,8 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// profileProvider has the credentials of the selected profile. The library's provider knows keys, SSO and
-// credential_process, but ignores roles.
+// profileProvider has the credentials of the selected profile. The library's provider serves only for SSO: it ignores
+// roles, and reads the files more strictly than AWS's tools do.
 type profileProvider struct {
 	region  string               // of the bucket; may be empty
 	current credentials.Provider // of the last retrieval
@@ -27,8 +27,11 @@ func (f *profileProvider) RetrieveWithCredContext(cc *credentials.CredContext) (
 	}
 	name := selectedProfile()
 	p := all.get(name)
-	if len(p) == 0 && os.Getenv("AWS_PROFILE") == "" {
+	if p == nil && namedProfile() == "" {
 		return credentials.Value{}, nil
+	}
+	if p == nil {
+		return credentials.Value{}, missingProfile(name)
 	}
 	region := cmp.Or(f.region, p["region"], "us-east-1")
 	r := roleResolver{profiles: all, cc: cc, region: region, endpoint: all.stsEndpoint(p, region)}
@@ -49,6 +52,8 @@ func (f *profileProvider) Retrieve() (credentials.Value, error) {
 
 // IsExpired implements [credentials.Provider].
 func (f *profileProvider) IsExpired() bool { return f.current == nil || f.current.IsExpired() }
+
+func missingProfile(name string) error { return fmt.Errorf("section %q does not exist", name) }
 
 // requireKeys retrieves the credentials of a source that must have some.
 func requireKeys(s source, cc *credentials.CredContext) (credentials.Value, error) {
@@ -78,16 +83,18 @@ func (r *roleResolver) provider(name string) (credentials.Provider, error) {
 	p := r.get(name)
 	sources := slices.DeleteFunc(slices.Clone(roleSources), func(key string) bool { return p[key] == "" })
 	hasRole := p["role_arn"] != ""
-	usesKeys := p["aws_access_key_id"] != "" && (!hasRole || len(r.visited) > 0) // keys end a chain
+	usesKeys := p[accessKey] != "" && (!hasRole || len(r.visited) > 0) // keys end a chain
 	switch {
+	case p == nil:
+		return nil, missingProfile(name)
 	case usesKeys:
-		return &credentials.FileAWSCredentials{Profile: name}, nil
+		return ownProvider(name, p)
 	case !hasRole && p["login_session"] != "":
 		return nil, errors.New("login_session is not supported: use credential_process")
 	case !hasRole && len(sources) > 0:
 		return nil, fmt.Errorf("%s needs role_arn", sources[0])
 	case !hasRole:
-		return &credentials.FileAWSCredentials{Profile: name}, nil
+		return ownProvider(name, p)
 	case p["mfa_serial"] != "":
 		return nil, errors.New("mfa_serial is not supported: a server cannot ask for a code")
 	case len(sources) != 1:

@@ -1,0 +1,73 @@
+package s3
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+)
+
+// ownProvider returns the provider of a profile's own credentials: its keys, else SSO, else its credential_process.
+func ownProvider(name string, p profile) (credentials.Provider, error) {
+	sso := cmp.Or(p["sso_role_name"], p["sso_session"], p["sso_start_url"], p["sso_account_id"], p["sso_region"])
+	switch {
+	case (p[accessKey] == "") != (p[secretKey] == ""):
+		return nil, fmt.Errorf("%s and %s must both be set", accessKey, secretKey)
+	case p[accessKey] == "" && sso != "":
+		return &credentials.FileAWSCredentials{Profile: name}, nil
+	case p[accessKey] == "" && p[processKey] != "":
+		return runCredentialProcess(splitWords(p[processKey]))
+	}
+	return newFixedProvider(p[accessKey], p[secretKey], p[tokenKey], time.Time{}), nil
+}
+
+// runCredentialProcess returns the credentials that a command prints.
+func runCredentialProcess(command []string) (credentials.Provider, error) {
+	if len(command) == 0 {
+		return nil, fmt.Errorf("%s names no program", processKey)
+	}
+	output, err := exec.Command(command[0], command[1:]...).Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", processKey, err)
+	}
+	var printed struct {
+		AccessKeyID, SecretAccessKey, SessionToken string
+		Expiration                                 time.Time
+	}
+	if err := json.Unmarshal(output, &printed); err != nil {
+		return nil, fmt.Errorf("the output of %s: %w", processKey, err)
+	}
+	if printed.AccessKeyID == "" || printed.SecretAccessKey == "" {
+		return nil, fmt.Errorf("%s has printed no AccessKeyId or no SecretAccessKey", processKey)
+	}
+	return newFixedProvider(printed.AccessKeyID, printed.SecretAccessKey, printed.SessionToken, printed.Expiration), nil
+}
+
+// fixedProvider has credentials that have been read already. Without an expiration they count as expired, so that each
+// request reads their source again and rotated keys apply at once.
+type fixedProvider struct {
+	credentials.Expiry
+	value credentials.Value
+}
+
+func newFixedProvider(key, secret, token string, expiration time.Time) *fixedProvider {
+	f := &fixedProvider{value: credentials.Value{
+		AccessKeyID: key, SecretAccessKey: secret, SessionToken: token,
+		Expiration: expiration, SignerType: credentials.SignatureV4,
+	}}
+	if !expiration.IsZero() {
+		f.SetExpiration(expiration, credentials.DefaultExpiryWindow)
+	}
+	return f
+}
+
+// RetrieveWithCredContext implements [credentials.Provider].
+func (f *fixedProvider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return f.value, nil
+}
+
+// Retrieve implements [credentials.Provider].
+func (f *fixedProvider) Retrieve() (credentials.Value, error) { return f.value, nil }
