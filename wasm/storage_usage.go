@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// itemOverhead is the memory that a record, document or log is assumed to take besides its bytes.
-	itemOverhead = 256
+	// itemOverhead is the memory that a record, document or log is assumed to take besides its bytes. It allows for a
+	// guest that copies its list of records for each removal, faster than its garbage collector frees the copies.
+	itemOverhead = 512
 	// runtimeMemory is the part of a guest's initial memory that is assumed to hold no data.
 	runtimeMemory = 8 << 20
 	// recountPage is the number of logs that one call lists.
