@@ -79,13 +79,7 @@ func (b *Broker) Accepting() bool {
 
 // InProcessConn returns a client connection that does not use the network.
 func (b *Broker) InProcessConn() (net.Conn, error) {
-	client, server := net.Pipe()
-	conn, err := b.network.Adopt(server)
-	if err != nil {
-		return nil, ErrClosed
-	}
-	b.sessions.Serve(new(b.nats.Protocol(auth.InProcess)), conn)
-	return client, nil
+	return b.sessions.ServePipe(new(b.nats.PipeProtocol(auth.InProcess)), session.Origin{})
 }
 
 // LameDuck sets the pace of lame duck mode.

@@ -14,6 +14,7 @@ import (
 type codec struct {
 	server *Server
 	conn   *session.Conn
+	piped  bool // the connection is in memory, and its TLS state is that of a module's caller
 
 	// These belong to the goroutine that serves the connection.
 	parser    protocol.Parser

@@ -67,7 +67,7 @@ func (c *codec) info() Info {
 	if remote := c.conn.Remote(); remote.IsValid() {
 		info.ClientIP = remote.Addr().Unmap().String()
 	}
-	if t := c.server.settings.Load().TLS; t != nil && c.conn.Type() == auth.Standard {
+	if t := c.server.settings.Load().TLS; t != nil && c.conn.Type() == auth.Standard && !c.piped {
 		info.TLSRequired, info.TLSAvailable = !t.AllowPlain, t.AllowPlain
 		info.TLSVerify = t.Config.ClientAuth == tls.RequireAndVerifyClientCert
 	}
@@ -78,7 +78,9 @@ func (c *codec) info() Info {
 func (c *codec) Greet() {
 	info, settings := c.info(), c.server.settings.Load()
 	info.Nonce = string(c.conn.Nonce())
-	info.TLSRequired = info.TLSRequired || c.conn.TLSState() != nil
+	if c.conn.TLSState() != nil && !c.piped {
+		info.TLSRequired = true
+	}
 	info.AuthRequired = info.AuthRequired && !settings.HideAuth
 	if settings.HideClientIP {
 		info.ClientIP = ""

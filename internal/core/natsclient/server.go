@@ -71,6 +71,15 @@ func (s *Server) Protocol(t auth.ConnectionType) session.Protocol {
 	return session.Protocol{Type: t, NewCodec: s.newCodec}
 }
 
+// PipeProtocol is Protocol for connections in memory. Their INFO never asks for TLS.
+func (s *Server) PipeProtocol(t auth.ConnectionType) session.Protocol {
+	return session.Protocol{Type: t, NewCodec: func(conn *session.Conn) session.Codec {
+		c := s.newCodec(conn).(*codec)
+		c.piped = true
+		return c
+	}}
+}
+
 // Settings returns the current settings, which the caller must not change.
 func (s *Server) Settings() *Settings { return s.settings.Load() }
 

@@ -239,7 +239,7 @@ func (l *listener) handshake(c *Conn, nc *netio.Conn, config *TLS, first bool) b
 
 // tlsInfo is a connection's completed handshake.
 type tlsInfo struct {
-	conn    *tls.Conn
+	conn    handshake
 	first   bool // it preceded the greeting
 	mapUser bool // the client certificate names the user
 }
