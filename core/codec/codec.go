@@ -50,7 +50,8 @@ type Login struct {
 	Name string
 }
 
-// Publish publishes a message. The connection's own subscriptions receive it too.
+// Publish publishes a message. The connection's own subscriptions receive it too. If it has a Reply that
+// the connection subscribes to, and no receiver, the response is an empty message with the header "NATS/1.0 503".
 type Publish Message
 
 // Subscribe adds a subscription, unless the connection has an equal one.

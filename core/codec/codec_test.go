@@ -53,6 +53,13 @@ func TestEachOperationIsAnsweredInOrder(t *testing.T) {
 		exchange("unsub a.* q\npub a.b two\nping\nquit\n", "ok", "ok", "pong").expectClosed()
 }
 
+func TestRequestWithoutRespondersGetsStatus503(t *testing.T) {
+	t.Parallel()
+	f := start(t, broker.Options{})
+	f.dial(t).exchange("sub inbox.*\nrequest absent inbox.1\nping\n", "ok", "ok", "msg inbox.1 ", "pong").
+		exchange("request absent unheard\nping\n", "ok", "pong")
+}
+
 func TestProtocolErrorClosesTheConnection(t *testing.T) {
 	t.Parallel()
 	f := start(t, broker.Options{})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/bits"
+	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -15,6 +16,9 @@ import (
 
 // largestPayload stands in for max_payload where that is unlimited, in bytes.
 const largestPayload = 64 << 20
+
+// noResponders is the header of the response to a request that had no receiver.
+const noResponders = "NATS/1.0 503\r\n\r\n"
 
 var errSecondLogin = errors.New("the client is logged in already")
 
@@ -60,6 +64,19 @@ func (c *connection) Start() {
 
 // Accepted implements session.Codec.
 func (c *connection) Accepted() { c.reply(c.ok()) }
+
+// NoResponders implements session.Codec. Like a NATS client, the requester gets an empty message with the status 503.
+func (c *connection) NoResponders(name, reply []byte) {
+	sub := c.conn.Publisher().FindReplySubscription(reply)
+	if sub == nil {
+		return
+	}
+	response := Message{Subject: slices.Clip(reply), Payload: c.conn.FallbackResponse(name)}
+	if response.Payload == nil {
+		response.Header = []byte(noResponders)
+	}
+	c.reply(string(c.appendMessage(nil, sub.Key(), response)))
+}
 
 func (c *connection) reply(text string) {
 	if text != "" {

@@ -115,12 +115,16 @@ func (g *guardedCodec) EncodeError(err *session.Error) (text string) {
 	return text
 }
 
-// AppendFrame implements delivery.Framer. The codec sees only the free part of dst, so it cannot damage earlier frames.
+// AppendFrame implements delivery.Framer.
 func (g *guardedCodec) AppendFrame(dst, key []byte, m *delivery.Message) []byte {
-	message := Message{
+	return g.appendMessage(dst, key, Message{
 		Subject: slices.Clip(m.Subject), Reply: slices.Clip(m.Reply),
 		Header: slices.Clip(m.Header()), Payload: slices.Clip(m.Body()),
-	}
+	})
+}
+
+// appendMessage shows the codec only the free part of dst, so that it cannot damage earlier frames.
+func (g *guardedCodec) appendMessage(dst, key []byte, message Message) []byte {
 	var frame []byte
 	g.call(func(c Codec) { frame = c.AppendMessage(dst[len(dst):], subscriptionOf(key), message) })
 	return append(dst, frame...)
