@@ -36,6 +36,7 @@ func (c clients) listen(o *config.Options) error {
 	if err := c.broker.Start(); err != nil {
 		return err
 	}
+	c.listening.Store(true)
 	addr, listening := c.broker.Addr().(*net.TCPAddr)
 	if !listening {
 		return nil

@@ -16,6 +16,8 @@ type component struct {
 	module  string      // empty for the core
 	started bool        // Start was called, and Stop was not; guarded by Node.control
 	running atomic.Bool // it has started and listens
+	// startFailure is why the latest start by a reload has failed, or nil.
+	startFailure atomic.Pointer[error]
 }
 
 // newComponents returns the components in start order. The constructors acquire nothing.

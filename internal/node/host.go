@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"slices"
 
@@ -18,6 +19,7 @@ import (
 
 // newHost returns a module's access to the server.
 func (n *Node) newHost(m module.Module) *module.Host {
+	noteResource := func() { n.resourceUsers.Store(m.Name, nil) }
 	return &module.Host{
 		Context: n.ctx, Log: host.NewLog(n.log), Clock: n.clock,
 		Broker:  func() *broker.Broker { return n.broker },
@@ -25,11 +27,27 @@ func (n *Node) newHost(m module.Module) *module.Host {
 		Settings: func(o *config.Options) *option.Settings {
 			return settingsOf(m, o, new(option.Report)) // validate has reported its problems
 		},
-		Listen: n.network.Listen, Dial: n.network.DialContext,
+		ForCaller: func(c module.Caller) module.Connector {
+			return func() (net.Conn, error) { return n.connectCaller(c) }
+		},
+		ForAccount: func(account string) module.Connector {
+			noteResource()
+			return func() (net.Conn, error) { return n.connectAccount(m.Name, account) }
+		},
+		TLS: n.clientTLS,
+		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
+			noteResource()
+			return n.network.Listen(ctx, network, address)
+		},
+		Dial: n.network.DialContext,
 		HandleHTTP: func(path string, handler http.Handler) {
 			n.pages = append(n.pages, page{module: m.Name, path: path, handler: handler})
 		},
-		Go: n.background.Go, Fail: n.fail,
+		Go: func(run func()) {
+			noteResource()
+			n.background.Go(run)
+		},
+		Fail:     n.fail,
 		Provided: &n.provided,
 	}
 }

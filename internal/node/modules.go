@@ -104,6 +104,9 @@ func (ms Modules) String() string {
 // and their drivers, because scripts expect one line from that program.
 func (ms Modules) VersionLine() string {
 	builtIn := len(Modules{}.Missing())
+	if ms.Has("httpapi") { // the core treats it like a module from elsewhere, and never misses it
+		builtIn++
+	}
 	if len(ms.Missing()) == 0 && ms.Has("drivers") && len(ms.list) == builtIn+1 {
 		return ""
 	}

@@ -30,6 +30,7 @@ func monitorComponent(n *Node) module.Component {
 			n.raftGroups = source.RaftGroups
 			n.monitor = monitor.New(source)
 			n.monitor.AddCollector(&moduleMetrics{Node: n})
+			n.monitor.AddHealthCheck(n.moduleHealth)
 			if err := m.serveHTTP(o); err != nil {
 				return fmt.Errorf("Can't start monitoring: %w", err)
 			}

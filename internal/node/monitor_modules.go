@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/monitor"
 )
 
 // page is a path that a module serves on the monitoring port.
@@ -59,6 +60,25 @@ func hides(standard http.Handler, pagePath string) bool {
 	}
 	_, pattern := mux.Handler(&http.Request{Method: http.MethodGet, URL: &url.URL{Path: pagePath}})
 	return pattern != ""
+}
+
+// moduleHealth returns the failures that modules report, and those of their components that a reload could not start.
+func (n *Node) moduleHealth() (failures []monitor.HealthError) {
+	for _, c := range n.components {
+		var err error
+		running, failure := c.running.Load(), c.startFailure.Load()
+		switch {
+		case running && c.Health != nil:
+			err = c.Health()
+		case !running && failure != nil && c.module != "" && c.enabled(n.Options()):
+			err = *failure
+		}
+		if err != nil {
+			text := fmt.Sprintf("module %s: %v", c.module, err)
+			failures = append(failures, monitor.HealthError{Type: monitor.HealthModule, Error: text})
+		}
+	}
+	return failures
 }
 
 // moduleMetrics is the prometheus.Collector of the modules' metrics.

@@ -94,6 +94,7 @@ type Node struct {
 	cancel     context.CancelFunc
 	background sync.WaitGroup // goroutines that Shutdown waits for
 	shutdown   sync.Once
+	listening  atomic.Bool // the broker has started
 	serving    atomic.Bool // Start has succeeded
 	progress   startProgress
 	failure    atomic.Pointer[error] // why the node has asked for its shutdown, if it has
@@ -101,6 +102,8 @@ type Node struct {
 	unmet [wiring.NeedsTransforms + 1]atomic.Bool // by need: the components that have it wait
 
 	pluginLines observe.Logs
+	// resourceUsers has, as keys, the names of the modules that got a goroutine, port or connection from the host.
+	resourceUsers sync.Map
 
 	// control is a lock whose waiters can give up. It serializes Start, reloads and Shutdown, and guards the fields of
 	// this group.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
@@ -69,18 +70,22 @@ func (n *Node) apply(next *config.Options) error {
 	if err := n.config.Modules.validate(next, old); err != nil {
 		return err
 	}
+	restarts, err := n.restarts(old, next)
+	if err != nil {
+		return err
+	}
 	owners := []config.Owner{committing(func() {
 		// The differences are logged first, so that they reach the old log destination.
 		for _, line := range config.ReloadLines(config.Diff(old, next)) {
 			n.log.Noticef("%s", line)
 		}
-		n.stopComponents(func(c *component) bool { return !c.enabled(next) })
+		n.stopComponents(func(c *component) bool { return !c.enabled(next) || slices.Contains(restarts, c) })
 	})}
 	var startErr error
 	for _, c := range n.components {
 		switch {
 		case !c.enabled(next), n.postponed(c):
-		case !c.started:
+		case !c.started, slices.Contains(restarts, c):
 			owners = append(owners, committing(func() {
 				if startErr == nil { // later components may need the one that has failed
 					startErr = n.startEnabled(c, next)
@@ -101,9 +106,11 @@ func (n *Node) apply(next *config.Options) error {
 func (n *Node) startEnabled(c *component, o *config.Options) error {
 	err := n.startComponents([]*component{c}, o)
 	if err == nil {
+		c.startFailure.Store(nil)
 		return nil
 	}
 	n.log.Errorf("%v", err)
+	c.startFailure.Store(&err)
 	n.stopComponents(func(other *component) bool { return other == c })
 	return fmt.Errorf("%w: %w", errIncomplete, err)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/core/natsclient"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/console/internal/backend"
 	"github.com/trellismq/trellis/plugins/module"
@@ -25,9 +24,8 @@ import (
 type consoleHost struct {
 	wiring.Host
 	backend atomic.Pointer[backend.Backend] // nil while the console has no logins
-	// These are set by the first start, and kept while reloads turn logins off and on.
-	clients *natsclient.Server
-	events  *broker.Service
+	// events is set by the first start, and kept while reloads turn logins off and on.
+	events *broker.Service
 }
 
 func consoleLoginEnabled(o *config.Options) bool { return o.Console != nil && o.Console.Login }
@@ -47,11 +45,6 @@ func (h *consoleHost) start(_ context.Context, o *config.Options) error {
 			return fmt.Errorf("cannot start the console's logins: %w", err)
 		}
 		h.events = events
-		h.clients = h.Broker().ClientProtocol().Derive(func(s *natsclient.Settings) {
-			s.TLS = nil
-			s.Info.TLSRequired = false
-			s.Info.TLSAvailable = false
-		})
 	}
 	h.backend.Store(backend.New(h, h.Clock))
 	return nil
@@ -75,28 +68,13 @@ func (h *consoleHost) serveConsoleAPI(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// addressedConn is a pipe that has the address of a browser.
-type addressedConn struct {
-	net.Conn
-	remote netip.AddrPort
-}
-
-func (c addressedConn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
-
-// Connect implements [backend.Host]. Like the client port, it refuses logins until deployed transforms run, and in
-// lame duck mode.
+// Connect implements [backend.Host]. The backend demands a secret where a client would need a certificate.
 func (h *consoleHost) Connect(remote netip.AddrPort) (net.Conn, error) {
-	deployments, hasDeployments := module.Find[wiring.Deployments](h.Contract())
-	if !h.Serving() || hasDeployments && deployments.HoldsClients() || !h.Broker().Accepting() {
-		return nil, broker.ErrClosed
+	if !h.Serving() {
+		return nil, module.ErrNotAccepting
 	}
-	client, server := net.Pipe()
-	conn, err := h.Broker().Sessions().Network().Adopt(addressedConn{server, remote})
-	if err != nil {
-		return nil, err
-	}
-	h.Broker().Sessions().Serve(new(h.clients.Protocol(auth.Standard)), conn)
-	return client, nil
+	caller := module.Caller{Remote: remote, Type: auth.Standard, WithoutCertificate: true}
+	return h.Contract().ForCaller(caller).InProcessConn()
 }
 
 // Identify implements [backend.Host].

@@ -17,6 +17,9 @@ import (
 //  2. A reload calls Prepare in order. If all succeed, it stops the components that the new options disable, in reverse
 //     order, and then commits the changes and starts the newly enabled components in order. If one fails, it is
 //     stopped, the reload returns its error, and the next reload starts it and those after it.
+//     If a module's settings have changed and none of its running components has Prepare, the reload stops them and
+//     starts them again. It is refused if one precedes the stage Services, if a module depends on them, or if one
+//     lacks Stop although it has Listen or the module has used Host.Go, Host.Listen or Host.ForAccount.
 //  3. Stop runs in reverse order for each component whose Start was called, even if Start failed.
 type Component struct {
 	// Name identifies the component in diagnostics.
@@ -48,6 +51,9 @@ type Component struct {
 
 	// Metrics returns the component's series on /metrics. It is called while the component runs, from any goroutine.
 	Metrics func() []Metric
+	// Health returns why the component cannot do its work, or nil. An error fails /healthz, but not the checks that
+	// liveness probes use. It is called while the component runs, from any goroutine, and must not block.
+	Health func() error
 	// ListenersDown returns the /healthz names of the component's listeners that do not accept connections. It is
 	// called while the component is enabled, from any goroutine, and possibly before Start.
 	ListenersDown func() []string

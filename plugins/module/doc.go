@@ -7,6 +7,7 @@
 //
 // A [Module] describes options, drivers and commands, and makes [Component] values for each server. The server starts,
 // reloads and stops those together with its own. A [Host] is a module's access to that server. Modules reach each
-// other through [Provide] and [Find]. Package core/codec serves a client protocol, and
-// package moduletest checks the life cycle. See docs/plugins/modules.md.
+// other through [Provide] and [Find]. A [Connector] gives them NATS connections, for a remote caller or an account.
+// Package core/codec serves a client protocol, and package moduletest checks the life cycle. See
+// docs/plugins/modules.md.
 package module

@@ -2,6 +2,7 @@ package module
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 	"net"
 	"net/http"
@@ -31,8 +32,18 @@ type Host struct {
 	// Settings returns the module's block of the given options, with defaults. It is nil without Module.Options.
 	Settings func(*config.Options) *option.Settings
 
-	// Listen and Dial use the server's network, which tests may replace. They are for connections that carry no
-	// messages of clients: package codec serves those, with logins, permissions and transforms.
+	// ForCaller returns connections that log a remote caller in, with the credentials that the module gives to its NATS
+	// client. The server applies permissions, limits, transforms and re-checks as for any client.
+	ForCaller func(Caller) Connector
+	// ForAccount returns connections to an account that need no credentials, and have all its rights. Take the name
+	// from the module's settings, never from a caller. They have the type MODULE and the user "module:NAME".
+	ForAccount func(account string) Connector
+	// TLS returns the configuration of the server's tls block, or nil without one. Reloads replace it, so call it for
+	// each connection, from the stage BeforeClients on. The result must not be modified.
+	TLS func() *tls.Config
+
+	// Listen and Dial use the server's network, which tests may replace. They apply no logins, permissions or
+	// transforms: use ForCaller or package codec for those.
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	// HandleHTTP serves a path on the monitoring port, below http_base_path, which the handler does not see. A path

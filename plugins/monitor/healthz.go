@@ -70,6 +70,7 @@ const (
 	HealthAccount    HealthErrorType = "ACCOUNT"
 	HealthStream     HealthErrorType = "STREAM"
 	HealthConsumer   HealthErrorType = "CONSUMER"
+	HealthModule     HealthErrorType = "MODULE"
 )
 
 func answerHealthz(m *Monitor, q *query) (any, error) {
@@ -95,6 +96,9 @@ func (h *webHealth) MarshalJSON() ([]byte, error) {
 	shown.StatusCode = 0
 	return encode(shown, "")
 }
+
+// AddHealthCheck adds to the check of the whole server. It must be called before the monitor serves.
+func (m *Monitor) AddHealthCheck(check func() []HealthError) { m.checks = append(m.checks, check) }
 
 // Healthz runs the requested checks, and stops at the first failure.
 func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
@@ -129,6 +133,11 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 	// A liveness probe must not wait for the recovery of NATS Streaming.
 	if m.source.StreamingWarnings != nil && !o.JSEnabled && !o.JSEnabledOnly {
 		complaints = append(complaints, m.source.StreamingWarnings()...)
+	}
+	if !o.JSEnabled && !o.JSEnabledOnly && o.Account == "" {
+		for _, check := range m.checks {
+			complaints = append(complaints, check()...)
+		}
 	}
 	for _, s := range m.source.stores() {
 		complaints = append(complaints, s.objectWarnings()...)

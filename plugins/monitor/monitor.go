@@ -81,6 +81,7 @@ type Monitor struct {
 	process  process
 	streams  streamCache
 	extra    []prometheus.Collector
+	checks   []func() []HealthError
 }
 
 // New makes a monitor.

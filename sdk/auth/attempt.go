@@ -18,7 +18,7 @@ const (
 	MQTT         ConnectionType = "MQTT"
 	MQTTWS       ConnectionType = "MQTT_WS"
 	InProcess    ConnectionType = "IN_PROCESS"
-	Module       ConnectionType = "MODULE" // any protocol that a module serves with package core/codec
+	Module       ConnectionType = "MODULE" // any client that a module serves, and a module that acts for an account
 	UnknownCType ConnectionType = ""
 )
 

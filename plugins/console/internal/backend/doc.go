@@ -7,8 +7,8 @@
 //
 // # Design
 //
-//   - The connection has the type STANDARD and the browser's address. As IN_PROCESS it would admit users who are
-//     confined to the embedding program, and escape transforms whose kinds name network clients.
+//   - The connection has the type STANDARD and the browser's address. As MODULE it would lock out users who are
+//     limited to STANDARD, and escape masks whose kinds name only that.
 //   - A login with a key takes two requests: the first returns the connection's nonce, and the second brings the
 //     browser's signature of it.
 //   - The session's ID is an HttpOnly cookie, so that a download is a plain link. Cookies ignore ports, and SameSite

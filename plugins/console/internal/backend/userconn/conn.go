@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/jsclient/refusal"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 const (
@@ -58,7 +59,7 @@ func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	alive, end := context.WithCancelCause(context.Background())
 	c := &Conn{pipe: pipe, alive: alive, waiting: make(map[string]chan *nats.Msg), domain: credentials.Domain}
 	o := nats.GetDefaultOptions()
-	o.InProcessServer = &loginPipe{Conn: pipe}
+	o.InProcessServer = module.Connector(func() (net.Conn, error) { return pipe, nil })
 	o.Name = Name
 	o.AllowReconnect = false
 	o.Timeout = timeout
