@@ -4,6 +4,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/plugins/console"
 	"github.com/trellismq/trellis/plugins/deployments"
+	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/migration"
 	"github.com/trellismq/trellis/plugins/module"
@@ -23,6 +24,7 @@ func main() {
 		streaming.Module(),
 		mqtt.Module(),
 		console.Module(),
+		httpapi.Module(),
 		module.Module{Name: "drivers", Drivers: server.BuiltinDrivers()},
 	)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/trellismq/trellis/plugins/console"
 	"github.com/trellismq/trellis/plugins/deployments"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/migration"
 	"github.com/trellismq/trellis/plugins/module"
@@ -19,7 +20,7 @@ import (
 func list() []module.Module {
 	return []module.Module{
 		streams.Module(), jetstream.Module(), deployments.Module(), migration.Module(),
-		streaming.Module(), mqtt.Module(), console.Module(),
+		streaming.Module(), mqtt.Module(), console.Module(), httpapi.Module(),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/plugins/console"
 	"github.com/trellismq/trellis/plugins/deployments"
 	"github.com/trellismq/trellis/plugins/host"
+	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/migration"
 	"github.com/trellismq/trellis/plugins/module"
@@ -156,6 +157,21 @@ func TestConsole(t *testing.T) {
 		return Setup{
 			Enabled: fmt.Sprintf("console { listen: %q }", address),
 			Observe: func(*program.Server) State { return stateOf(listens(address), false) },
+		}
+	}})
+}
+
+func TestHTTPAPI(t *testing.T) {
+	t.Parallel()
+	Run(t, Suite{Modules: []module.Module{httpapi.Module()}, Setup: func(t *testing.T) Setup {
+		first, second := freeport.Addr(t), freeport.Addr(t)
+		const block = "modules { httpapi { listen: %q } }"
+		return Setup{
+			Enabled: fmt.Sprintf(block, first), Changed: fmt.Sprintf(block, second), Disabled: "modules { httpapi {} }",
+			Observe: func(*program.Server) State {
+				onFirst, onSecond := listens(first), listens(second)
+				return stateOf(onFirst || onSecond, onSecond && !onFirst)
+			},
 		}
 	}})
 }

@@ -91,6 +91,20 @@ func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 	}
 }
 
+// The module proves that the public contract is enough for a real feature.
+func TestHTTPAPIImportsNoInternalPackage(t *testing.T) {
+	t.Parallel()
+	imports := graphOf(packages(t))["plugins/httpapi"]
+	if !slices.Contains(imports, "plugins/module") {
+		t.Fatalf("plugins/httpapi imports %q", imports)
+	}
+	for _, imported := range imports {
+		if slices.Contains(strings.Split(imported, "/"), "internal") {
+			t.Errorf("plugins/httpapi imports %s", imported)
+		}
+	}
+}
+
 func TestFullProgramListsTheDocumentedModules(t *testing.T) {
 	t.Parallel()
 	graph, want := graphOf(packages(t)), slices.Sorted(maps.Keys(documentedModules(t)))

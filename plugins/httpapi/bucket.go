@@ -1,0 +1,141 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	operationHeader = "KV-Operation"
+	markerHeader    = "Nats-Marker-Reason"
+	errCodeNoEntry  = 10037 // no message found
+)
+
+// bucket says how the keys of a key-value bucket are read and written. It is immutable.
+type bucket struct {
+	client                  *client
+	name, stream            string
+	readPrefix, writePrefix string // of a key's subject; they differ in a mirror
+	direct                  bool   // the stream answers direct gets
+}
+
+// entry is the latest message of a key.
+type entry struct {
+	revision uint64 // 0 if the key has no message
+	exists   bool   // the message is a value, not a deletion
+	value    []byte
+}
+
+// bucket looks a bucket up, once for each connection.
+func (c *client) bucket(ctx context.Context, name string) (*bucket, error) {
+	if known, ok := c.buckets.Load(name); ok {
+		return known.(*bucket), nil
+	}
+	b := &bucket{client: c, name: name, stream: "KV_" + name, readPrefix: "$KV." + name + "."}
+	b.writePrefix = b.readPrefix
+	var info nats.StreamInfo
+	err := c.callAPI(ctx, "STREAM.INFO."+b.stream, nil, &info)
+	if hasStatus(err, http.StatusNotFound) {
+		return nil, failure(http.StatusNotFound, "there is no bucket %q", name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	b.direct = info.Config.AllowDirect
+	if mirror := info.Config.Mirror; mirror != nil {
+		b.followMirror(mirror)
+	}
+	c.buckets.Store(name, b)
+	return b, nil
+}
+
+// followMirror directs writes to the bucket that is mirrored. Its keys keep their subjects, unless they are renamed.
+func (b *bucket) followMirror(mirror *nats.StreamSource) {
+	b.writePrefix = "$KV." + strings.TrimPrefix(mirror.Name, "KV_") + "."
+	if len(mirror.SubjectTransforms) == 0 || mirror.SubjectTransforms[0].Destination == "" {
+		b.readPrefix = b.writePrefix
+	}
+	if mirror.External != nil && mirror.External.APIPrefix != "" {
+		b.writePrefix = mirror.External.APIPrefix + "." + b.writePrefix
+	}
+}
+
+// forget makes the next request look the bucket up again.
+func (b *bucket) forget() { b.client.buckets.Delete(b.name) }
+
+func (b *bucket) get(ctx context.Context, key string) (entry, error) {
+	if b.direct {
+		return b.getDirect(ctx, key)
+	}
+	return b.getFromLeader(ctx, key)
+}
+
+func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {
+	m, err := b.client.request(ctx, &nats.Msg{Subject: "$JS.API.DIRECT.GET." + b.stream + "." + b.readPrefix + key})
+	if errors.Is(err, errNoResponders) {
+		return entry{}, failure(http.StatusServiceUnavailable, "the bucket %q is not available", b.name)
+	}
+	if err != nil {
+		return entry{}, err
+	}
+	if isStored(m) {
+		revision, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64)
+		if err != nil {
+			return entry{}, errNotJetStream
+		}
+		return newEntry(revision, m.Header, m.Data), nil
+	}
+	switch code, text := statusOf(m); code {
+	case "404":
+		return entry{}, nil
+	case "403":
+		return entry{}, failure(http.StatusForbidden, "%s", text)
+	default:
+		return entry{}, failure(http.StatusBadGateway, "the bucket has answered %s %s", code, text)
+	}
+}
+
+func (b *bucket) getFromLeader(ctx context.Context, key string) (entry, error) {
+	var response struct {
+		Message struct {
+			Sequence uint64 `json:"seq"`
+			Header   []byte `json:"hdrs"`
+			Data     []byte `json:"data"`
+		} `json:"message"`
+	}
+	query := map[string]string{"last_by_subj": b.readPrefix + key}
+	err := b.client.callAPI(ctx, "STREAM.MSG.GET."+b.stream, query, &response)
+	if err != nil && problemOf(err).ErrCode == errCodeNoEntry {
+		return entry{}, nil
+	}
+	if err != nil {
+		return entry{}, err
+	}
+	m := response.Message
+	var header nats.Header
+	if len(m.Header) > 0 {
+		header, err = nats.DecodeHeadersMsg(m.Header)
+	}
+	return newEntry(m.Sequence, header, m.Data), err
+}
+
+func newEntry(revision uint64, header nats.Header, value []byte) entry {
+	operation := header.Get(operationHeader)
+	deleted := operation == "DEL" || operation == "PURGE" || header.Get(markerHeader) != ""
+	return entry{revision: revision, exists: !deleted, value: value}
+}
+
+// write stores a message for a key, and returns its revision. If expected is not nil, the key must have that revision.
+func (b *bucket) write(ctx context.Context, key string, m *nats.Msg, expected *uint64) (uint64, error) {
+	m.Subject = b.writePrefix + key
+	if expected != nil {
+		m.Header.Set(nats.ExpectedLastSubjSeqHdr, strconv.FormatUint(*expected, 10))
+	}
+	a, err := b.client.store(ctx, m)
+	return a.Sequence, err
+}

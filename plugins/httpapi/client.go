@@ -1,0 +1,157 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+const (
+	// clientName is the name of the API's connections in monitoring.
+	clientName = "Trellis HTTP API"
+	// serverTimeout bounds the wait for a login or a pong. The server's own timeouts are usually shorter.
+	serverTimeout = time.Minute
+)
+
+var errClosed = failure(http.StatusServiceUnavailable,
+	"the server has closed the caller's connection; a message may have been received")
+
+// client is a NATS connection of a caller. It never reconnects. It is safe for concurrent use.
+type client struct {
+	host        *module.Host
+	nc          *nats.Conn
+	pipe        *throttledConn
+	id          uint64
+	inboxPrefix string // as the caller has chosen it, or empty
+
+	alive context.Context // ends with the connection; its cause is a problem
+	end   context.CancelCauseFunc
+	turn  chan struct{} // is held while an operation awaits its confirmation
+
+	subscriptions sync.Map // the *subscription values that have not ended, as keys
+	buckets       sync.Map // *bucket, by name
+	inbox         inbox
+}
+
+func connect(h *module.Host, who identity) (*client, error) {
+	conn, err := h.ForCaller(who.caller).InProcessConn()
+	if err != nil {
+		return nil, err
+	}
+	c := &client{host: h, pipe: &throttledConn{Conn: conn}, inboxPrefix: who.inboxPrefix, turn: make(chan struct{}, 1)}
+	c.alive, c.end = context.WithCancelCause(context.Background())
+	o := nats.GetDefaultOptions()
+	o.InProcessServer = module.Connector(func() (net.Conn, error) { return c.pipe, nil })
+	o.Name = clientName
+	o.AllowReconnect = false
+	o.Timeout = serverTimeout
+	o.ClosedCB = func(*nats.Conn) { c.end(errClosed) }
+	o.AsyncErrorCB = c.handleError
+	who.apply(&o)
+	c.nc, err = o.Connect()
+	if err == nil {
+		err = c.ping() // after this, nats.go knows the user's max_payload
+	}
+	if err == nil {
+		c.id, err = c.nc.GetClientID()
+	}
+	if err != nil {
+		c.close()
+		return nil, err
+	}
+	return c, nil
+}
+
+// handleError gets the server's errors in order, and before the close that follows a revocation.
+func (c *client) handleError(_ *nats.Conn, overflowed *nats.Subscription, err error) {
+	if hasStatus(err, http.StatusUnauthorized) {
+		c.end(problemOf(err))
+	}
+	c.endRefusedSubscriptions(overflowed, err)
+}
+
+// fail closes the connection, and returns the reason that the server has given, if any.
+func (c *client) fail() error {
+	c.pipe.Close()
+	c.nc.Close()
+	<-c.alive.Done()
+	return context.Cause(c.alive)
+}
+
+func (c *client) close() {
+	c.end(errClosed)
+	c.pipe.Close() // first, so that nats.go cannot block in a write
+	if c.nc != nil {
+		c.nc.Close()
+	}
+}
+
+// awaitRemoval waits briefly until the server no longer counts a closed connection.
+func (c *client) awaitRemoval() {
+	for range 1000 {
+		if _, counted := c.host.Broker().Client(c.id); !counted {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// ping returns when the server has handled all earlier operations. Otherwise it closes the connection, whose later
+// errors could be taken for those of another operation.
+func (c *client) ping() error {
+	if err := c.nc.FlushTimeout(serverTimeout); err != nil {
+		return c.fail()
+	}
+	return nil
+}
+
+// confirm sends one operation, and returns when the server has accepted or refused it. A refusal contains the phrase.
+func (c *client) confirm(ctx context.Context, phrase string, send func() error) error {
+	select {
+	case c.turn <- struct{}{}:
+		defer func() { <-c.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	earlier := c.nc.LastError()
+	err := send()
+	if errors.Is(err, nats.ErrConnectionClosed) {
+		return c.fail()
+	}
+	if err == nil {
+		err = c.ping()
+	}
+	if err != nil {
+		return err
+	}
+	switch latest := c.nc.LastError(); {
+	case latest == earlier:
+		return nil
+	case strings.Contains(latest.Error(), phrase):
+		return latest
+	default: // it may have replaced a refusal
+		return failure(http.StatusServiceUnavailable, "the outcome is unknown: %s", problemOf(latest).Detail)
+	}
+}
+
+// publish returns when permissions and transforms have accepted a message.
+func (c *client) publish(ctx context.Context, m *nats.Msg) error {
+	err := c.confirm(ctx, "Violation for Publish", func() error { return c.nc.PublishMsg(m) })
+	if errors.Is(err, nats.ErrMaxPayload) {
+		return c.tooLarge()
+	}
+	return err
+}
+
+func (c *client) tooLarge() error {
+	return failure(http.StatusRequestEntityTooLarge, "the message with its headers exceeds max_payload, %d bytes",
+		c.nc.MaxPayload())
+}

@@ -1,0 +1,15 @@
+// Package httpapi is the module that serves publishing, requests, streams and key-value buckets over HTTP. See
+// docs/reference/http-api.md.
+//
+// It uses only the public contract of modules, and so is also an example of one. Every request becomes NATS operations
+// on a connection that has logged in with the caller's credentials and address. The module has no rights of its own.
+//
+// # Design
+//
+//   - Requests with the same credentials, address and certificate share a connection. A connection for each would cost
+//     a password hash, and use up one-time credentials.
+//   - NATS does not say which operation an error belongs to. So a connection sends one operation at a time, followed by
+//     a ping. Only the wait for a response is concurrent. The JetStream package of nats.go cannot send that way.
+//   - An event stream has a connection of its own, which stops reading while the caller does. The server's limits for
+//     slow consumers then apply, and one slow reader delays no other request.
+package httpapi

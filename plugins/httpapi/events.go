@@ -1,0 +1,171 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/nats-io/nats.go"
+)
+
+// keepAliveInterval is the time between the comments that keep proxies from closing a quiet event stream.
+const keepAliveInterval = 15 * time.Second
+
+var (
+	errDraining = errors.New("the server is shutting down")
+	errSilent   = errors.New("no message has arrived in time")
+)
+
+// event is the data of a server-sent event.
+type event struct {
+	Subject  string      `json:"subject"`
+	Reply    string      `json:"reply,omitempty"`
+	Sequence uint64      `json:"sequence,omitempty"`
+	Time     time.Time   `json:"time,omitzero"`
+	Headers  nats.Header `json:"headers,omitempty"`
+	Data     string      `json:"data"`
+	// Encoding is "base64" for a payload that is not UTF-8.
+	Encoding string `json:"encoding,omitempty"`
+}
+
+func eventOf(m *nats.Msg) event {
+	e := event{Subject: m.Subject, Headers: m.Header}
+	if utf8.Valid(m.Data) {
+		e.Data = string(m.Data)
+	} else {
+		e.Data = base64.StdEncoding.EncodeToString(m.Data)
+		e.Encoding = "base64"
+	}
+	return e
+}
+
+// eventStream is a response of server-sent events.
+type eventStream struct {
+	call      *call
+	ctx       context.Context // ends when the caller leaves or cannot be written to, or the server drains
+	cancel    context.CancelCauseFunc
+	release   func() bool // detaches ctx from the drain
+	keepAlive *time.Ticker
+}
+
+// beginEvents sends the head of the response. The caller must call end.
+func (c *call) beginEvents() *eventStream {
+	s := &eventStream{call: c, keepAlive: time.NewTicker(keepAliveInterval)}
+	s.ctx, s.cancel = context.WithCancelCause(c.r.Context())
+	s.release = context.AfterFunc(c.draining, func() { s.cancel(errDraining) })
+	c.w.Header().Set("Content-Type", "text/event-stream")
+	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
+	s.write([]byte(": subscribed\n\n"))
+	return s
+}
+
+// end tells a caller who is still there why the stream ends, unless the server drains.
+func (s *eventStream) end(cause error) {
+	if s.ctx.Err() == nil {
+		s.write(fmt.Appendf(nil, "event: problem\ndata: %s\n", encode(problemOf(cause))))
+	}
+	s.keepAlive.Stop()
+	s.release()
+	s.cancel(nil)
+}
+
+func (s *eventStream) write(text []byte) {
+	s.call.extendWriteDeadline(0)
+	const chunk = 64 << 10 // each has the whole deadline, so that a large message needs no faster reader
+	for len(text) > 0 {
+		n, err := s.call.w.Write(text[:min(len(text), chunk)])
+		if err != nil {
+			s.cancel(err)
+			return
+		}
+		text = text[n:]
+		if len(text) > 0 {
+			s.call.extendWriteDeadline(0)
+		}
+	}
+}
+
+func (s *eventStream) flush() {
+	s.call.extendWriteDeadline(0)
+	if err := http.NewResponseController(s.call.w).Flush(); err != nil {
+		s.cancel(err)
+	}
+}
+
+// send writes an event. An id of 0 is left out.
+func (s *eventStream) send(id uint64, e event) {
+	var text []byte
+	if id != 0 {
+		text = fmt.Appendf(text, "id: %d\n", id)
+	}
+	s.write(fmt.Appendf(text, "data: %s\n", encode(e)))
+}
+
+// next returns the next message of a feed. It waits for at most timeout, unless that is 0.
+func (s *eventStream) next(f *feed, timeout time.Duration) (*nats.Msg, error) {
+	if queued, _ := f.backlog(); queued == 0 {
+		s.flush()
+	}
+	var silence <-chan time.Time
+	if timeout > 0 {
+		silence = time.After(timeout)
+	}
+	for s.ctx.Err() == nil {
+		select {
+		case m := <-f.messages:
+			return m, nil
+		case <-s.keepAlive.C:
+			s.sendKeepAlive()
+		case <-silence:
+			return nil, errSilent
+		case <-f.alive.Done():
+			return nil, context.Cause(f.alive)
+		case <-s.ctx.Done():
+		}
+	}
+	return nil, context.Cause(s.ctx)
+}
+
+func (s *eventStream) sendKeepAlive() {
+	s.write([]byte(":\n\n"))
+	s.flush()
+}
+
+func subscribe(c *call, user *client) error {
+	if err := c.checkPattern(c.name); err != nil {
+		return err
+	}
+	f, err := user.openFeed(c.r.Context(), c.name)
+	if err != nil {
+		return err
+	}
+	user.pipe.feed.Store(f)
+	events := c.beginEvents()
+	for {
+		m, err := events.next(f, 0)
+		if err != nil {
+			events.end(err)
+			return nil
+		}
+		e := eventOf(m)
+		e.Reply = m.Reply
+		events.send(0, e)
+	}
+}
+
+// retryableForEventSource returns err, unless that is an outage and the caller is an EventSource. That gives up for
+// good after any status but 200, and tries again after a closed connection, so the request is aborted.
+func retryableForEventSource(r *http.Request, err error) error {
+	outage := hasStatus(err, http.StatusServiceUnavailable) || hasStatus(err, http.StatusGatewayTimeout)
+	wantsEvents := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
+	reconnects := r.Header.Get("Last-Event-ID") != "" || r.Header.Get("Cache-Control") == "no-cache"
+	if outage && wantsEvents && reconnects {
+		panic(http.ErrAbortHandler)
+	}
+	return err
+}

@@ -1,0 +1,104 @@
+package httpapi
+
+import (
+	"net/http"
+	"net/netip"
+	"strings"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+const inboxPrefixParameter = "inbox_prefix"
+
+// identity is who a request says that it comes from.
+type identity struct {
+	loginKey
+	caller module.Caller
+}
+
+// loginKey has everything that an authenticator may judge, apart from the caller's port.
+type loginKey struct {
+	credentials
+	address     netip.Addr
+	secure      bool
+	certificate string // in DER, or empty
+	inboxPrefix string
+}
+
+// credentials are empty for an anonymous caller.
+type credentials struct{ user, password, token string }
+
+func (c *call) identity() (identity, error) {
+	var who identity
+	var err error
+	who.credentials, err = credentialsOf(c.r)
+	if err != nil {
+		return who, err
+	}
+	remote, err := netip.ParseAddrPort(c.r.RemoteAddr)
+	if err != nil {
+		return who, failure(http.StatusInternalServerError, "the caller's address is unknown: %v", err)
+	}
+	who.caller = module.Caller{Remote: remote, TLS: c.r.TLS}
+	who.address = remote.Addr()
+	who.secure = c.r.TLS != nil
+	if who.secure && len(c.r.TLS.PeerCertificates) > 0 {
+		who.certificate = string(c.r.TLS.PeerCertificates[0].Raw)
+	}
+	who.inboxPrefix = c.query.Get(inboxPrefixParameter)
+	if who.inboxPrefix != "" {
+		err = c.checkLiteral(who.inboxPrefix)
+	}
+	return who, err
+}
+
+func credentialsOf(r *http.Request) (credentials, error) {
+	header := r.Header.Get("Authorization")
+	if header == "" {
+		return credentials{}, nil
+	}
+	if user, password, basic := r.BasicAuth(); basic {
+		return credentials{user: user, password: password}, nil
+	}
+	scheme, token, _ := strings.Cut(header, " ")
+	token = strings.TrimSpace(token)
+	if !strings.EqualFold(scheme, "Bearer") || token == "" {
+		return credentials{}, failure(http.StatusUnauthorized, "Authorization must have Basic or Bearer credentials")
+	}
+	return credentials{token: token}, nil
+}
+
+// apply sets what a NATS client would send. A user JWT is a bearer token without a signature.
+func (c credentials) apply(o *nats.Options) {
+	if _, err := jwt.DecodeUserClaims(c.token); err == nil {
+		o.UserJWT = func() (string, error) { return c.token, nil }
+		o.SignatureCB = func([]byte) ([]byte, error) { return nil, nil }
+		return
+	}
+	o.User = c.user
+	o.Password = c.password
+	o.Token = c.token
+}
+
+// permittedInbox returns the inbox prefix that a list of allowed subscriptions provides for, such as "_INBOX.ann".
+func permittedInbox(allowed []string) string {
+	const standard = "_INBOX"
+	var own []string
+	for _, pattern := range allowed {
+		if subject.SubsetOf(standard+".*.*", pattern) {
+			return standard
+		}
+		prefix, open := strings.CutSuffix(pattern, ".>")
+		if open && strings.HasPrefix(prefix, standard) && !subject.HasWildcard(prefix) {
+			own = append(own, prefix)
+		}
+	}
+	if len(own) == 0 {
+		return standard
+	}
+	return own[0]
+}

@@ -1,0 +1,22 @@
+//go:build unix
+
+package httpapi_test
+
+import (
+	"syscall"
+	"testing"
+)
+
+func TestLameDuckModeEndsEventStreamsCleanly(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	s.withData().Conn().Close()
+	s.do("app", publishLine, "").expect(202, "")
+	live, stored := s.events("app", "/v1/subscribe/a"), s.events("app", ordersPath)
+	s.Signal(syscall.SIGUSR2)
+	live.expectEnd(0)
+	stored.expectEnd(0)
+	if r, err := s.http.Do(s.newRequest("app", publishLine, "")); err == nil {
+		s.read(r).expect(503, "shutting down")
+	}
+}

@@ -1,0 +1,188 @@
+package httpapi
+
+import (
+	"context"
+	_ "embed"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/trellismq/trellis/core/subject"
+)
+
+const (
+	defaultTimeout = 5 * time.Second
+	maxTimeout     = 10 * time.Minute
+	// lineReserve is the room in a protocol line for the operation, the reply subject and the sizes.
+	lineReserve = 128
+)
+
+//go:embed openapi.json
+var description []byte
+
+// call is one HTTP request.
+type call struct {
+	*service
+	w     http.ResponseWriter
+	r     *http.Request
+	query url.Values
+	// name is the part of the path after the route's prefix.
+	name string
+}
+
+// handler serves a call. It returns an error only before it has written the response.
+type handler func(*call) error
+
+// routes has the handlers by prefix and method. It is no http.ServeMux, which would redirect a subject that contains
+// "//" to another subject.
+var routes = map[string]map[string]handler{
+	"/v1/publish/":     {http.MethodPost: withLogin(publish)},
+	"/v1/request/":     {http.MethodPost: withLogin(request)},
+	"/v1/store/":       {http.MethodPost: withLogin(store)},
+	"/v1/subscribe/":   {http.MethodGet: withConnection(subscribe)},
+	"/v1/streams/":     {http.MethodGet: withConnection(streamEvents)},
+	"/v1/openapi.json": {http.MethodGet: describe},
+	"/v1/kv/": {
+		http.MethodGet: withLogin(getKey), http.MethodPut: withLogin(putKey), http.MethodDelete: withLogin(deleteKey),
+	},
+}
+
+var errNoRoute = failure(http.StatusNotFound, "there is no such route; see /v1/openapi.json")
+
+// ServeHTTP implements http.Handler.
+func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// Bodies are users' data, which a browser must neither run nor keep for another user.
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'")
+	w.Header().Set("Cache-Control", "no-store")
+	c := &call{service: s, w: w, r: r}
+	if err := c.route(); err != nil {
+		c.writeProblem(err)
+	}
+}
+
+func (c *call) route() error {
+	if err := c.admitOrigin(); err != nil {
+		return err
+	}
+	prefix := routePrefix(c.r.URL.Path)
+	methods := routes[prefix]
+	if methods == nil {
+		return errNoRoute
+	}
+	serve := methods[c.r.Method]
+	if serve == nil {
+		return c.serveOtherMethod(strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
+	}
+	c.name = strings.TrimPrefix(c.r.URL.Path, prefix)
+	var err error
+	c.query, err = url.ParseQuery(c.r.URL.RawQuery)
+	if err != nil {
+		return failure(http.StatusBadRequest, "the query is invalid: %v", err)
+	}
+	return serve(c)
+}
+
+// routePrefix returns the first two segments of a path, with the slash that follows them.
+func routePrefix(path string) string {
+	const version = "/v1/"
+	rest, versioned := strings.CutPrefix(path, version)
+	if end := strings.IndexByte(rest, '/'); versioned && end >= 0 {
+		return path[:len(version)+end+1]
+	}
+	return path
+}
+
+func (c *call) serveOtherMethod(allowed string) error {
+	c.w.Header().Set("Allow", allowed)
+	if c.r.Method != http.MethodOptions {
+		return failure(http.StatusMethodNotAllowed, "this route takes %s", allowed)
+	}
+	c.answerPreflight(allowed)
+	return nil
+}
+
+func describe(c *call) error {
+	c.respond(http.StatusOK, "application/json", description)
+	return nil
+}
+
+// withLogin serves a call on the connection that the caller's requests share.
+func withLogin(serve func(*call, *client) error) handler {
+	return func(c *call) error {
+		who, err := c.identity()
+		if err != nil {
+			return err
+		}
+		l, err := c.logins.acquire(who)
+		if err != nil {
+			return err
+		}
+		defer c.logins.release(l)
+		return serve(c, l.client)
+	}
+}
+
+// withConnection serves a call on a connection of its own.
+func withConnection(serve func(*call, *client) error) handler {
+	return func(c *call) error {
+		who, err := c.identity()
+		if err != nil {
+			return err
+		}
+		own, err := c.logins.connect(who)
+		if err != nil {
+			return retryableForEventSource(c.r, err)
+		}
+		defer own.close()
+		return retryableForEventSource(c.r, serve(c, own))
+	}
+}
+
+// withTimeout returns the context of the call's NATS requests.
+func (c *call) withTimeout() (context.Context, context.CancelFunc, error) {
+	timeout := defaultTimeout
+	if text := c.query.Get("timeout"); text != "" {
+		var err error
+		timeout, err = time.ParseDuration(text)
+		if err != nil || timeout <= 0 || timeout > maxTimeout {
+			return nil, nil, failure(http.StatusBadRequest,
+				"timeout must be a duration such as 500ms or 2s, and at most %v; got %q", maxTimeout, text)
+		}
+	}
+	ctx, cancel := context.WithTimeoutCause(c.r.Context(), timeout, errTimeout)
+	return ctx, cancel, nil
+}
+
+// checkLiteral refuses a subject that cannot be published to.
+func (c *call) checkLiteral(name string) error {
+	if err := c.checkPattern(name); err != nil {
+		return err
+	}
+	if subject.HasWildcard(name) {
+		return failure(http.StatusBadRequest, "the subject %q has a wildcard", name)
+	}
+	return nil
+}
+
+// checkPattern refuses a subject that is invalid, or that would end the connection by its length.
+func (c *call) checkPattern(name string) error {
+	limit := int(c.host.Options().Limits.MaxControlLine) - lineReserve - len(c.query.Get(inboxPrefixParameter))
+	if len(name) > limit {
+		return failure(http.StatusRequestURITooLong, "the subject has %d bytes; max_control_line leaves room for %d",
+			len(name), limit)
+	}
+	if !validPattern(name) {
+		return failure(http.StatusBadRequest,
+			"the subject %q is invalid: it needs tokens that are separated by dots, and have no white space", name)
+	}
+	return nil
+}
+
+func validPattern(name string) bool {
+	hasControl := strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == 0x7f })
+	return !hasControl && subject.ValidSubscription(name)
+}
