@@ -11,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/jsclient/refusal"
-	"github.com/trellismq/trellis/plugins/module"
 )
 
 const (
@@ -54,12 +53,18 @@ type Conn struct {
 	lastRequest uint64                    // guarded by mu
 }
 
+// openPipe gives nats.go a connection that exists already.
+type openPipe struct{ conn net.Conn }
+
+// InProcessConn implements nats.InProcessConnProvider.
+func (p openPipe) InProcessConn() (net.Conn, error) { return p.conn, nil }
+
 // Open logs in on a connection to the server, which it closes on failure.
 func Open(pipe net.Conn, credentials Credentials) (*Conn, error) {
 	alive, end := context.WithCancelCause(context.Background())
 	c := &Conn{pipe: pipe, alive: alive, waiting: make(map[string]chan *nats.Msg), domain: credentials.Domain}
 	o := nats.GetDefaultOptions()
-	o.InProcessServer = module.Connector(func() (net.Conn, error) { return pipe, nil })
+	o.InProcessServer = openPipe{pipe}
 	o.Name = Name
 	o.AllowReconnect = false
 	o.Timeout = timeout
