@@ -14,7 +14,10 @@ func TestThePageQuotesThisExample(t *testing.T) {
 		t.Skip("not in the repository of Trellis")
 	}
 	var sources strings.Builder
-	for _, name := range []string{"module.go", "codec.go", "module_test.go", "cmd/broker/main.go", "line.conf"} {
+	for _, name := range []string{
+		"module.go", "codec.go", "module_test.go", "caller_test.go", "cmd/broker/main.go", "line.conf",
+		"../../cmd/commands/internal/newmodule/templates/module.go.txt",
+	} {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -15,24 +15,36 @@ import (
 func newCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "new",
-		Usage:     "create a plugin project",
-		ArgsUsage: "auth|storage|transform FOLDER",
+		Usage:     "create a plugin or module project",
+		ArgsUsage: "auth|storage|transform|module FOLDER",
 		Description: `Creates the folder, whose name becomes the plugin's name.
 It contains the source, a configuration, test cases and the SDK.
 It builds offline once the language's toolchain is installed; only Python fetches gRPC at its first build.
 
    trellis plugin new transform --lang c geo
-   cd geo && trellis plugin build && trellis plugin test && trellis -c geo.conf`,
+   cd geo && trellis plugin build && trellis plugin test && trellis -c geo.conf
+
+A module is Go code that "trellis build" compiles into a server. It needs a checkout of Trellis.
+Its name may have underscores, but no dashes.
+
+   trellis plugin new module --source ../trellis greeter`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name: "lang", Value: "go", Usage: "`LANGUAGE`: " + strings.Join(scaffold.Languages(), ", "),
 			},
+			&cli.StringFlag{Name: "source", TakesFile: true, Usage: "for a module: the checkout of Trellis in `DIR`"},
 		},
-		Action: func(_ context.Context, cmd *cli.Command) error {
+		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.Args().Len() != 2 {
 				return usage.Errorf("a contract and a folder are required")
 			}
 			folder := cmd.Args().Get(1)
+			if cmd.Args().First() == moduleContract {
+				return createModule(ctx, cmd, folder)
+			}
+			if cmd.IsSet("source") {
+				return usage.Errorf("--source is only for a module: a plugin's project contains its SDK")
+			}
 			absolute, err := filepath.Abs(folder)
 			if err != nil {
 				return err

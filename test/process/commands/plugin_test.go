@@ -30,6 +30,9 @@ func TestPluginCommands(t *testing.T) {
 		{[]string{"verify", "--sum", strings.Repeat("1", 64), tenant}, fails, "checksum mismatch"},
 		{[]string{"build", t.TempDir()}, misused, "it has no plugin.json"},
 		{[]string{"new", "transform"}, misused, "a contract and a folder are required"},
+		{[]string{"new", "module", "greeter"}, misused, "name a checkout with --source DIR"},
+		{[]string{"new", "module", "--lang", "c", "greeter"}, misused, `a module is written in Go, not in "c"`},
+		{[]string{"new", "auth", "--source", ".", "door"}, misused, "--source is only for a module"},
 		{[]string{"explain"}, misused, "exactly one subject is required"},
 	} {
 		r := run(t, append([]string{"plugin"}, test.args...)...)
