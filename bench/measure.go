@@ -70,6 +70,13 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 		}
 		sc.start = func(l *load, _ generator) error { return backend.start(ctx, l) }
 	}
+	var front httpFront
+	if sc.http {
+		front, err = prepareHTTPFront(ctx, &p, dir)
+		if err != nil {
+			return noSample(), err
+		}
+	}
 	if sc.postgres != "" {
 		db := &database{programs: sc.postgres}
 		defer func() { err = errors.Join(err, db.stop()) }()
@@ -88,6 +95,9 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	}
 	defer d.stop()
 	d.withPlugins = sc.plugins
+	if sc.http {
+		sc.start = func(l *load, g generator) error { return front.start(ctx, d, l, g) }
+	}
 	if sc.joins > 0 {
 		return measureJoin(ctx, d, sc.joins)
 	}

@@ -27,6 +27,7 @@ type scenario struct {
 	joins    int           // if positive, measure the start of the last server beside this many subscriptions
 	instead  experiment    // measures in place of a load; nil for none
 	users    userSource    // if set, the load is logins of these users, and there is no start
+	http     bool          // the load publishes over HTTP, and there is no start
 	postgres string        // if set, streams are in a PostgreSQL whose programs are in this directory
 	start    func(*load, generator) error
 	intrude  func(*load) error // adds to the load as the measurement begins; nil for nothing
@@ -53,7 +54,7 @@ const herdSize = 5_000
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
-		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios())
+		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios(), httpScenarios())
 }
 
 // deliveryScenarios are those without streams.

@@ -227,6 +227,21 @@ func startServer(ctx context.Context, b program, dir string, wrap ...string) (*s
 
 // launch starts the server's process and waits until it is ready.
 func (s *server) launch(ctx context.Context) error {
+	if err := s.spawn(ctx); err != nil {
+		return err
+	}
+	if s.needsCluster {
+		return nil // deployment.start waits for it
+	}
+	if err := s.awaitReady(ctx); err != nil {
+		s.stop()
+		return fmt.Errorf("%s: %w\n%s", s.name, err, s.logTail())
+	}
+	return nil
+}
+
+// spawn starts the server's process.
+func (s *server) spawn(ctx context.Context) error {
 	out, err := os.Create(s.log)
 	if err != nil {
 		return err
@@ -246,13 +261,6 @@ func (s *server) launch(ctx context.Context) error {
 		defer close(exited)
 		_ = cmd.Wait() // the server is always ended by a signal, so its exit code says nothing
 	}()
-	if s.needsCluster {
-		return nil // deployment.start waits for it
-	}
-	if err := s.awaitReady(ctx); err != nil {
-		s.stop()
-		return fmt.Errorf("%s: %w\n%s", s.name, err, s.logTail())
-	}
 	return nil
 }
 
