@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"reflect"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -20,12 +21,12 @@ import (
 
 const nonceLength = 15
 
-// login is the result of authenticating an accepted connection. It is immutable.
+// login is the result of authenticating an accepted connection. Only a re-check changes it.
 type login struct {
 	attempt        auth.Attempt
 	proxySignature string
-	identity       *auth.Identity
-	rules          *auth.Permissions // of the identity, or the account's default
+	identity       atomic.Pointer[auth.Identity] // the latest, whose issuer may differ from that of the login
+	rules          *auth.Permissions             // of the identity, or the account's default
 }
 
 // stillGrants reports whether an identity has the permissions with which the connection was established.
@@ -145,7 +146,7 @@ func (l *link) Connect(document []byte) {
 		}
 		l.conn.Send(info.Line())
 	})
-	l.armExpiry(g.identity)
+	l.armExpiry(g.identity.Load())
 	established()
 }
 
@@ -171,10 +172,11 @@ func (l *link) authenticate(check *lease.Check, c *peerproto.LeafConnect) *login
 			w.login.ApplyDefaultUser(&g.attempt)
 		}
 	}
-	g.identity, _ = l.identify(check, &g.attempt, g.proxySignature) // only a recheck gets an error
-	if g.identity == nil {
+	id, _ := l.identify(check, &g.attempt, g.proxySignature) // only a recheck gets an error
+	if id == nil {
 		return nil
 	}
+	g.identity.Store(id)
 	return g
 }
 
@@ -247,18 +249,18 @@ func (l *link) checkConnect(c *peerproto.LeafConnect) bool {
 
 // bind finds the user's account and permissions. If that fails, it closes the connection and returns nil.
 func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
-	m := l.manager
-	err := m.config.LoadAccount(m.ctx, g.identity.Account)
+	m, id := l.manager, g.identity.Load()
+	err := m.config.LoadAccount(m.ctx, id.Account)
 	var a *delivery.Account
 	if err == nil {
-		a, err = m.sessions.Dispatcher().Account(g.identity.Account)
+		a, err = m.sessions.Dispatcher().Account(id.Account)
 	}
 	if err != nil {
 		l.conn.Errorf("account of the user: %v", err)
 		l.conn.Refuse(peer.MissingAccount, session.ErrRegistration.Text)
 		return nil
 	}
-	g.rules = a.Permits(g.identity.Permissions)
+	g.rules = a.Permits(id.Permissions)
 	extended := m.grantsExtension(c, a.Account)
 	gate, err := l.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted, extended: extended})
 	if err != nil {
@@ -315,25 +317,29 @@ func (l *link) LeasedIdentity() *auth.Identity {
 	if b == nil || b.login == nil || l.conn.Closed() || l.manager.options.Load().Listener.Authenticate != nil {
 		return nil
 	}
-	return b.login.identity
+	return b.login.identity.Load()
 }
 
 // Recheck implements [session.Leaf].
 func (l *link) Recheck(check *lease.Check) error {
-	if l.LeasedIdentity() == nil {
+	before := l.LeasedIdentity()
+	if before == nil {
 		return nil
 	}
 	b := l.state.Load()
 	attempt := b.login.attempt
-	attempt.Before = b.login.identity
+	attempt.Before = before
 	attempt.Recheck = true
 	id, err := l.identify(check, &attempt, b.login.proxySignature)
 	switch {
 	case id == nil:
-	case id.Account != b.Account.Name() || id.Limits != b.login.identity.Limits ||
-		!b.login.stillGrants(id, b.Account.Account):
+	case id.Account != b.Account.Name() || id.Limits != before.Limits || !b.login.stillGrants(id, b.Account.Account):
 		l.reconnectForPermissions()
 	default:
+		replaced := b.login.identity.CompareAndSwap(before, id)
+		if !replaced { // by another re-check, which may have followed older rules
+			return l.Recheck(check)
+		}
 		l.armExpiry(id)
 	}
 	return err

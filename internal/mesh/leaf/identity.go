@@ -16,7 +16,7 @@ func (l *link) Identity() *transform.Identity {
 	}
 	var id *auth.Identity
 	if b.login != nil {
-		id = b.login.identity
+		id = b.login.identity.Load()
 	}
 	p = session.NewPublisher(id, b.Account.Name(), l.conn.Addr(), l.ID())
 	l.publisher.Store(p)

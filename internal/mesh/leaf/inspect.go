@@ -103,7 +103,7 @@ func (l *link) Inspect() session.LeafStats {
 		st.Name = b.remote.Name
 		st.Version = b.version
 		if b.login != nil {
-			st.DescribeLogin(&b.login.attempt, b.login.identity)
+			st.DescribeLogin(&b.login.attempt, b.login.identity.Load())
 		}
 	}
 	return st

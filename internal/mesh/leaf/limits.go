@@ -21,7 +21,7 @@ func (l *link) applyLimits(b *binding) {
 	defer l.limitsMu.Unlock()
 	id := new(auth.Identity)
 	if b.login != nil {
-		id = b.login.identity
+		id = b.login.identity.Load()
 	}
 	limits := l.manager.options.Load().Limits
 	payload, subs := l.manager.sessions.Limits(b.Account.Account, id)

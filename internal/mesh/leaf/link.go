@@ -191,7 +191,7 @@ func (l *link) Review() {
 	case b == nil:
 	case l.manager.sessions.Dispatcher().ActiveAccount(b.Account.Name()) != b.Account:
 		l.conn.Close(peer.MissingAccount)
-	case b.login != nil && !b.login.stillGrants(b.login.identity, b.Account.Account):
+	case b.login != nil && !b.login.stillGrants(b.login.identity.Load(), b.Account.Account):
 		l.reconnectForPermissions()
 	default:
 		l.applyLimits(b)

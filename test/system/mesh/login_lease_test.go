@@ -412,6 +412,37 @@ func TestAnExtendedExpiryAppliesDuringAnotherEntrysGracePeriod(t *testing.T) {
 	})
 }
 
+func TestALeafNodeIsRecheckedByTheEntryThatLastAcceptedIt(t *testing.T) {
+	for name, change := range map[string]struct{ user, old, new string }{
+		"moved from the configuration": {"edge", "user: edge", "user: local2"},
+		"entry renumbered":             {"other", "auth: [", `auth: [{driver: service, users: "door-*"}, `},
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startWithUserService(t, "")
+				s.service.removed.Store("edge", true)
+				s.reloadWith("user: local2", "user: edge")
+				s.reloadWith(`cache: "1h"`, `recheck: "5s"`)
+				remote := fmt.Sprintf(`leafnodes { remotes: [{url: "nats://%s:pw@%s"}] }`, change.user, s.leafAddr)
+				s.cluster.Add(testcluster.Settings{Standalone: true, Config: remote})
+				expectLeafs := func(want int) {
+					t.Helper()
+					time.Sleep(11 * time.Second)
+					if got := s.Node().Broker().Sessions().LeafCount("$G"); got != want {
+						t.Fatalf("got %d leaf nodes, want %d", got, want)
+					}
+				}
+				expectLeafs(1)
+				s.service.removed.Clear()
+				s.reloadWith(change.old, change.new)
+				expectLeafs(1)
+				s.service.removed.Store(change.user, true)
+				expectLeafs(0)
+			})
+		})
+	}
+}
+
 func TestRechecksOfEveryProtocolDoNotUseATicketAgain(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const mqttAddr, webAddr = "127.0.0.1:1883", "127.0.0.1:8080"
