@@ -127,12 +127,9 @@ func (c *chain) inheritNotes(ctx context.Context, p *planned) context.Context {
 	return ctx
 }
 
-// needsRecheck reports whether an identity from an earlier chain must be re-authenticated by this one.
+// needsRecheck reports whether an identity from an earlier chain must be re-authenticated by this one. That of a
+// renamed link must get the new name, by which periodic re-checks and announcements select it.
 func (c *chain) needsRecheck(id *auth.Identity) bool {
-	for _, g := range c.links {
-		if g.name == id.Driver {
-			return g.rechecksAtReload()
-		}
-	}
-	return true
+	issuer := c.issuer(id)
+	return issuer == nil || issuer.name != id.Driver || issuer.rechecksAtReload()
 }

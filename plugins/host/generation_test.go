@@ -324,3 +324,14 @@ func TestReloadRechecks(t *testing.T) {
 		t.Errorf("selected %q", seen.selected)
 	}
 }
+
+func TestAReloadRechecksTheUsersOfAnEntryThatItRenumbers(t *testing.T) {
+	t.Parallel()
+	var seen rechecks
+	const entry = `{ driver: other, recheck: "1m" }`
+	a := serving(t, Environment{Recheck: seen.recheck}, "auth: ["+entry+"]", &fake{name: "other", answer: notMine})
+	reload(t, a, options(t, `auth: [{ driver: other, users: "door-*" }, `+entry+"]"))
+	if len(seen.selected) != 1 || !slices.Contains(seen.selected[0], "3") {
+		t.Errorf("selected %q", seen.selected)
+	}
+}
