@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -14,6 +15,9 @@ import (
 
 // userPlaceholder stands in a subject for the user's name as one token, as in the rules of ldap and oidc.
 const userPlaceholder = "{{user()}}"
+
+// encodedTwice matches the start of a JSON list or object, but not that of a placeholder.
+var encodedTwice = regexp.MustCompile(`^(\[|\{\s*["}])`)
 
 // SetPermission sets the field "publish", "subscribe" or "allow_responses" from its JSON.
 func (r *Record) SetPermission(field string, text []byte) (err error) {
@@ -30,13 +34,13 @@ func (r *Record) SetPermission(field string, text []byte) (err error) {
 
 // parseSubjects refuses {}, which would permit everything, and is how PostgreSQL and Lua write an empty list.
 func parseSubjects(field string, text []byte) (auth.Subjects, error) {
-	if list := parseList(text); list != nil {
+	if list := parseOneOrMany(text); list != nil {
 		return auth.Subjects{Allow: list}, nil
 	}
 	var subjects auth.Subjects
 	members, err := Members(text)
 	if err != nil || len(members) == 0 {
-		return subjects, fmt.Errorf("%s must be a JSON list of subjects, or an object with allow or deny: "+
+		return subjects, fmt.Errorf("%s must be a JSON list or string, or an object with allow or deny: "+
 			`[] permits none, and [">"] all`, field)
 	}
 	if err := CheckMembers(members, "allow", "deny"); err != nil {
@@ -65,13 +69,13 @@ func parseList(text []byte) []string {
 	return list
 }
 
-// parseOneOrMany also reads a single subject, but no list that was encoded twice: that would deny nothing.
+// parseOneOrMany also reads a single subject, but no list or object that was encoded twice: that would deny nothing.
 func parseOneOrMany(text []byte) []string {
 	var subject string
 	if json.Unmarshal(text, &subject) != nil {
 		return parseList(text)
 	}
-	if subject == "" || subject[0] == '[' {
+	if subject == "" || encodedTwice.MatchString(subject) {
 		return nil
 	}
 	return []string{subject}

@@ -121,8 +121,8 @@ declare module "trellis" {
     recheck: boolean;
   }
 
-  /** A plain list is an allow list. Deny wins over allow. */
-  export type Permission = string[] | { allow?: string | string[]; deny?: string | string[] };
+  /** A plain subject or list is an allow list. Deny wins over allow. */
+  export type Permission = string | string[] | { allow?: string | string[]; deny?: string | string[] };
 
   /** A member may be left out, but not be undefined, null or "". */
   export interface Identity {

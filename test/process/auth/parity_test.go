@@ -128,6 +128,7 @@ var userStores = map[string]func(*testing.T) userStore{
 var rightsTable = []struct{ permissions, want string }{
 	{`{}`, "pub:a.x pub:a.y pub:b sub:a.x sub:a.y sub:b queue:b replies:3"},
 	{`{"publish": ["a.>"], "subscribe": ["b"]}`, "pub:a.x pub:a.y sub:b queue:b replies:0"},
+	{`{"publish": "a.>", "subscribe": "b workers"}`, "pub:a.x pub:a.y queue:b replies:0"},
 	{`{"publish": {"allow": ["a.*"], "deny": ["a.y"]}, "subscribe": {"deny": ["a.x"]}}`,
 		"pub:a.x sub:a.y sub:b queue:b replies:0"},
 	{`{"publish": {"deny": "a.>"}, "subscribe": {"allow": "b workers"}}`, "pub:b queue:b replies:3"},

@@ -81,14 +81,15 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
     }
   }
 
-  /** A list that is still JSON is no subject: it would deny nothing. @param {string} what @param {unknown} value */
+  /** Text that is still JSON is no subject: it would deny nothing. @param {string} what @param {unknown} value */
   function oneOrMany(what, value) {
-    return subjects(what, typeof value === "string" && value[0] !== "[" ? [value] : value);
+    const isSubject = typeof value === "string" && !/^(\[|\{\s*["}])/.test(value);
+    return subjects(what, isSubject ? [value] : value);
   }
 
   /** Returns the allow list and the deny list. @param {string} what @param {unknown} value */
   function permission(what, value) {
-    if (Array.isArray(value) || !isPlain(value)) return [subjects(what, value), undefined];
+    if (Array.isArray(value) || !isPlain(value)) return [oneOrMany(what, value), undefined];
     checkMembers(what, value, ["allow", "deny"]);
     const allow = optional(value, "allow", oneOrMany);
     const deny = optional(value, "deny", oneOrMany);
