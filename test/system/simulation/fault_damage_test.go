@@ -95,7 +95,7 @@ func damageStore(w *world, d dice) {
 	victims, store := w.servers, cmp.Or(pick(d, w.streams...).config.Load().Metadata[storeKey], mainStore)
 	w.atMoment(d, func(s *server) {
 		w.repairing.Store(true)
-		addsReplicas = w.inProgress("scale") || w.inProgress("create, delete")
+		addsReplicas = slices.ContainsFunc([]string{"scale", "replace peer", "create, delete"}, w.inProgress)
 		if d.chance(0.7) {
 			victims = []*server{s}
 		}
