@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"net"
 	"time"
@@ -50,25 +51,43 @@ func (n *Node) connectCaller(c module.Caller) (net.Conn, error) {
 		return nil, err
 	}
 	listener := &n.Options().Client
-	if !c.WithoutCertificate && !admitsCertificate(listener, c.TLS) {
-		return nil, module.ErrCertificate
+	if !c.IgnoreTLS && !n.admitsHandshake(listener, c.TLS) {
+		return nil, module.ErrTLS
 	}
 	from := session.Origin{Remote: c.Remote, TLS: c.TLS, MapUser: listener.TLS != nil && listener.TLS.VerifyAndMap}
 	return n.servePipe(n.broker.ClientProtocol().PipeProtocol(kind), from)
 }
 
-// admitsCertificate reports whether the client port would admit a client with a handshake, which is nil without TLS.
-func admitsCertificate(l *config.Listener, state *tls.ConnectionState) bool {
-	t := l.TLS
-	switch {
-	case t == nil, state == nil && l.AllowNonTLS:
+// admitsHandshake reports whether the client port would admit a handshake now. It may be older than the latest reload,
+// and is nil without TLS.
+func (n *Node) admitsHandshake(l *config.Listener, state *tls.ConnectionState) bool {
+	switch t := l.TLS; {
+	case t == nil:
 		return true
+	case state == nil:
+		return l.AllowNonTLS
 	case len(t.PinnedCerts) > 0 && !certs.Pinned(state, t.PinnedCerts):
 		return false
 	case t.Verify || t.VerifyAndMap:
-		return state != nil && len(state.VerifiedChains) > 0
+		return isTrusted(state, n.clientTLS())
 	}
 	return true
+}
+
+// isTrusted reports whether a handshake has verified a client certificate that the current authorities trust too.
+func isTrusted(state *tls.ConnectionState, current *tls.Config) bool {
+	if current == nil || len(state.VerifiedChains) == 0 {
+		return false
+	}
+	o := x509.VerifyOptions{
+		Roots: current.ClientCAs, Intermediates: x509.NewCertPool(),
+		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	for _, intermediate := range state.PeerCertificates[1:] {
+		o.Intermediates.AddCert(intermediate)
+	}
+	_, err := state.PeerCertificates[0].Verify(o)
+	return err == nil
 }
 
 // connectAccount opens a connection that is logged in to an account whatever credentials it sends.

@@ -73,7 +73,7 @@ func (h *consoleHost) Connect(remote netip.AddrPort) (net.Conn, error) {
 	if !h.Serving() {
 		return nil, module.ErrNotAccepting
 	}
-	caller := module.Caller{Remote: remote, Type: auth.Standard, WithoutCertificate: true}
+	caller := module.Caller{Remote: remote, Type: auth.Standard, IgnoreTLS: true}
 	return h.Contract().ForCaller(caller).InProcessConn()
 }
 

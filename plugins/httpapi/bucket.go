@@ -50,6 +50,9 @@ func (c *client) bucket(ctx context.Context, name string) (*bucket, error) {
 	if mirror := info.Config.Mirror; mirror != nil {
 		b.followMirror(mirror)
 	}
+	if c.domain != "" && strings.HasPrefix(b.writePrefix, "$KV.") {
+		b.writePrefix = c.apiSubject(b.writePrefix)
+	}
 	c.buckets.Store(name, b)
 	return b, nil
 }
@@ -76,7 +79,8 @@ func (b *bucket) get(ctx context.Context, key string) (entry, error) {
 }
 
 func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {
-	m, err := b.client.request(ctx, &nats.Msg{Subject: "$JS.API.DIRECT.GET." + b.stream + "." + b.readPrefix + key})
+	name := b.client.apiSubject("DIRECT.GET." + b.stream + "." + b.readPrefix + key)
+	m, err := b.client.request(ctx, &nats.Msg{Subject: name})
 	if errors.Is(err, errNoResponders) {
 		return entry{}, failure(http.StatusServiceUnavailable, "the bucket %q is not available", b.name)
 	}

@@ -21,8 +21,7 @@ const (
 	serverTimeout = time.Minute
 )
 
-var errClosed = failure(http.StatusServiceUnavailable,
-	"the server has closed the caller's connection; a message may have been received")
+var errClosed = failure(http.StatusServiceUnavailable, "the server has closed the caller's connection")
 
 // client is a NATS connection of a caller. It never reconnects. It is safe for concurrent use.
 type client struct {
@@ -31,6 +30,7 @@ type client struct {
 	pipe        *throttledConn
 	id          uint64
 	inboxPrefix string // as the caller has chosen it, or empty
+	domain      string // of JetStream, or empty for the server's own
 
 	alive context.Context // ends with the connection; its cause is a problem
 	end   context.CancelCauseFunc
@@ -46,7 +46,10 @@ func connect(h *module.Host, who identity) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{host: h, pipe: &throttledConn{Conn: conn}, inboxPrefix: who.inboxPrefix, turn: make(chan struct{}, 1)}
+	c := &client{
+		host: h, pipe: &throttledConn{Conn: conn}, inboxPrefix: who.inboxPrefix, domain: who.domain,
+		turn: make(chan struct{}, 1),
+	}
 	c.alive, c.end = context.WithCancelCause(context.Background())
 	o := nats.GetDefaultOptions()
 	o.InProcessServer = module.Connector(func() (net.Conn, error) { return c.pipe, nil })

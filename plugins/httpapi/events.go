@@ -17,7 +17,7 @@ import (
 const keepAliveInterval = 15 * time.Second
 
 var (
-	errDraining = errors.New("the server is shutting down")
+	errDraining = failure(http.StatusServiceUnavailable, "the server is shutting down")
 	errSilent   = errors.New("no message has arrived in time")
 )
 
@@ -66,6 +66,7 @@ func (c *call) beginEvents() *eventStream {
 
 // end tells a caller who is still there why the stream ends, unless the server drains.
 func (s *eventStream) end(cause error) {
+	s.call.extendWriteDeadline(0) // for the last chunk, after a quiet time
 	if s.ctx.Err() == nil {
 		s.write(fmt.Appendf(nil, "event: problem\ndata: %s\n", encode(problemOf(cause))))
 	}
@@ -140,7 +141,11 @@ func subscribe(c *call, user *client) error {
 	if err := c.checkPattern(c.name); err != nil {
 		return err
 	}
-	f, err := user.openFeed(c.r.Context(), c.name)
+	queue := c.query.Get("queue")
+	if queue != "" && !validPattern(queue) {
+		return failure(http.StatusBadRequest, "the queue group %q is invalid", queue)
+	}
+	f, err := user.openFeed(c.r.Context(), c.name, queue)
 	if err != nil {
 		return err
 	}

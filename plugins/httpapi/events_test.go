@@ -7,10 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 )
@@ -140,4 +142,66 @@ func TestReaderThatStopsIsEndedAlone(t *testing.T) {
 		t.Errorf("the response has not ended: %v", err)
 	}
 	s.awaitConnections(1)
+}
+
+func TestPositionInAnEarlierStreamOfTheSameNameIsRefused(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	js := s.withData()
+	s.store(js, "orders.a", "old")
+	s.do("app", "GET "+ordersPath, "", "Last-Event-ID", "2").expect(409, "from the beginning")
+	reader := s.events("app", ordersPath)
+	reader.expect("1", "old")
+	s.check(js.DeleteStream(context.Background(), "ORDERS"))
+	s.store(s.withData(), "orders.a", "one", "two")
+	e := reader.next()
+	missedTheNewStream := e.Status == 404 // on a busy machine
+	if e.name != "problem" || (!missedTheNewStream && (e.Status != 409 || e.id != "0")) {
+		t.Errorf("got %+v", e)
+	}
+}
+
+func TestStreamWithAShortLimitOfInactivityIsRead(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	js := s.jetStream()
+	_, err := js.CreateStream(context.Background(), jetstream.StreamConfig{
+		Name: "S", ConsumerLimits: jetstream.StreamConsumerLimits{InactiveThreshold: 30 * time.Second},
+	})
+	s.check(err)
+	s.store(js, "S", "one")
+	s.events("app", "/v1/streams/S/events").expect("1", "one")
+}
+
+func TestMessageThatAMaskFailsOnEndsTheEventsWithAProblem(t *testing.T) {
+	t.Parallel()
+	s := start(t, app("")+`transforms: [{ name: mask, driver: rule, on: deliver, subjects: "orders.>",
+		config: { rules: [{ payload: 'json.without("card")' }] } }]`)
+	s.store(s.withData(), "orders.a", "{}", "no JSON", "{}")
+	reader := s.events("app", ordersPath)
+	reader.expect("1", "{}")
+	reader.expectEnd(502)
+}
+
+func TestSubscriberJoinsAQueueGroup(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(`{ user: worker, password: secret, permissions: { subscribe: "a workers" } }`))
+	s.do("worker", "GET /v1/subscribe/a?queue=other", "").expect(403, "queue")
+	worker := s.events("worker", "/v1/subscribe/a?queue=workers")
+	s.do("app", publishLine, "job").expect(202, "")
+	worker.expect("", "job")
+}
+
+func TestLeafNodeReachesTheDomainOfItsHub(t *testing.T) {
+	t.Parallel()
+	address := freeport.Addr(t)
+	hub := start(t, strings.Replace(app(""), "store_dir: store", "store_dir: store, domain: hub", 1)+
+		fmt.Sprintf("leafnodes { listen: %q, authorization { timeout: 30 } }", address))
+	hub.withData()
+	leaf := start(t, fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://app:secret@%s" }] }`, address))
+	poll.Until(t, func() error { return expectStatus(leaf.do("", "PUT /v1/kv/b/k?domain=hub", "v").Response, 200) })
+	leaf.do("", "GET /v1/kv/b/k?domain=hub", "").expect(200, "v")
+	if e := leaf.events("", "/v1/streams/KV_b/events?domain=hub").next(); e.Data != "v" {
+		t.Errorf("got %+v", e)
+	}
 }

@@ -12,7 +12,11 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-const inboxPrefixParameter = "inbox_prefix"
+// These parameters belong to a login, as they would to a NATS client.
+const (
+	inboxPrefixParameter = "inbox_prefix"
+	domainParameter      = "domain"
+)
 
 // identity is who a request says that it comes from.
 type identity struct {
@@ -20,13 +24,14 @@ type identity struct {
 	caller module.Caller
 }
 
-// loginKey has everything that an authenticator may judge, apart from the caller's port.
+// loginKey has everything that an authenticator may judge, apart from the caller's port, and the client's settings.
 type loginKey struct {
 	credentials
 	address     netip.Addr
 	secure      bool
 	certificate string // in DER, or empty
 	inboxPrefix string
+	domain      string
 }
 
 // credentials are empty for an anonymous caller.
@@ -48,6 +53,10 @@ func (c *call) identity() (identity, error) {
 	who.secure = c.r.TLS != nil
 	if who.secure && len(c.r.TLS.PeerCertificates) > 0 {
 		who.certificate = string(c.r.TLS.PeerCertificates[0].Raw)
+	}
+	who.domain = c.query.Get(domainParameter)
+	if who.domain != "" && !validName(who.domain) {
+		return who, failure(http.StatusBadRequest, "the domain %q is invalid", who.domain)
 	}
 	who.inboxPrefix = c.query.Get(inboxPrefixParameter)
 	if who.inboxPrefix != "" {

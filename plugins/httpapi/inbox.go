@@ -62,7 +62,7 @@ func (c *client) openInbox(ctx context.Context) (*subscription, error) {
 		return in.subscription, nil
 	}
 	var err error
-	in.subscription, err = c.subscribe(ctx, c.newInboxPattern(), in.dispatch)
+	in.subscription, err = c.subscribe(ctx, c.newInboxPattern(), "", in.dispatch)
 	return in.subscription, err
 }
 

@@ -59,15 +59,23 @@ func decodeResponse(m *nats.Msg, to any) error {
 
 var errNotJetStream = failure(http.StatusBadGateway, "a subscriber that is not JetStream has responded")
 
+// apiSubject returns the subject of an operation of the JetStream API, in the caller's domain.
+func (c *client) apiSubject(operation string) string {
+	if c.domain == "" {
+		return "$JS.API." + operation
+	}
+	return "$JS." + c.domain + ".API." + operation
+}
+
 // callAPI sends a request to the JetStream API. body may be nil.
 func (c *client) callAPI(ctx context.Context, operation string, body, response any) error {
-	m := &nats.Msg{Subject: "$JS.API." + operation}
+	m := &nats.Msg{Subject: c.apiSubject(operation)}
 	if body != nil {
 		m.Data = encode(body)
 	}
 	received, err := c.request(ctx, m)
 	if errors.Is(err, errNoResponders) {
-		return failure(http.StatusServiceUnavailable, "JetStream is not available to this account")
+		return failure(http.StatusServiceUnavailable, "JetStream is not available to this account, in this domain")
 	}
 	if err != nil {
 		return err

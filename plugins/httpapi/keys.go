@@ -2,14 +2,19 @@ package httpapi
 
 import (
 	"context"
+	"math/rand/v2"
 	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 )
+
+// conflictDelay is the longest pause before a conditional write is tried again.
+const conflictDelay = 10 * time.Millisecond
 
 // These are the names that NATS clients accept.
 var (
@@ -113,17 +118,26 @@ func writeIf(ctx context.Context, b *bucket, key string, m *nats.Msg, wanted pre
 			return revision, err
 		}
 	}
-	e, err := b.get(ctx, key)
-	mayNotRead := hasStatus(err, http.StatusForbidden)
-	switch {
-	case mayNotRead && wanted.match == nil: // the write above has shown that the key has a message
-		return 0, changed(key)
-	case err != nil:
-		return 0, err
-	case !wanted.matches(e), !wanted.matchesNone(e):
-		return 0, changed(key)
+	for {
+		e, err := b.get(ctx, key)
+		mayNotRead := hasStatus(err, http.StatusForbidden)
+		switch {
+		case mayNotRead && wanted.match == nil: // the write above has shown that the key has a message
+			return 0, changed(key)
+		case err != nil:
+			return 0, err
+		case !wanted.matches(e), !wanted.matchesNone(e):
+			return 0, changed(key)
+		}
+		revision, err := b.write(ctx, key, m, &e.revision)
+		if !hasStatus(err, http.StatusPreconditionFailed) {
+			return revision, err
+		}
+		// Another write has come between, after which the key may still meet the preconditions.
+		if !sleep(ctx, rand.N(conflictDelay)) {
+			return 0, context.Cause(ctx)
+		}
 	}
-	return b.write(ctx, key, m, &e.revision)
 }
 
 func changed(key string) error {

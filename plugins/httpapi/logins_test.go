@@ -142,10 +142,11 @@ func TestClientCertificateNamesTheUser(t *testing.T) {
 		pairs[name] = authority.Issue(t, certstest.Named("CN="+name))
 	}
 	block := authority.Issue(t, certstest.Localhost()).Fields()
+	trusted := authority.Pair().CertFile
 	config := func(more string) string {
 		return fmt.Sprintf(`tls { %s, ca_file: %q, verify_and_map: true, %s }
 			authorization { timeout: 30, users: [{ user: "CN=ann" }, { user: "CN=bob", permissions: { publish: b } }] }`,
-			block, authority.Pair().CertFile, more)
+			block, trusted, more)
 	}
 	s := start(t, config("timeout: 30"))
 	as := func(pair *certstest.Pair) *site {
@@ -166,4 +167,17 @@ func TestClientCertificateNamesTheUser(t *testing.T) {
 	s.reload(config(fmt.Sprintf("timeout: 30, pinned_certs: [%q]", pairs["bob"].Pin())))
 	poll.Until(t, func() error { return expectStatus(ann.do("", publishLine, "").Response, 403) })
 	bob.do("", "POST /v1/publish/b", "").expect(202, "")
+
+	trusted = certstest.NewAuthority(t, "Other").Pair().CertFile
+	s.reload(config("timeout: 30"))
+	bob.do("", "GET /v1/subscribe/b", "").expect(403, "certificate") // a new login, on the open connection
+}
+
+func TestPlainConnectionLogsNobodyInOnceTheServerHasTLS(t *testing.T) {
+	t.Parallel()
+	s := start(t, "")
+	s.do("", publishLine, "").expect(202, "")
+	pair := certstest.NewAuthority(t, "Root").Issue(t, certstest.Localhost())
+	s.reload("tls { " + pair.Fields() + " }")
+	s.do("", "GET /v1/subscribe/a", "").expect(403, "needs TLS")
 }

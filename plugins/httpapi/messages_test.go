@@ -234,3 +234,54 @@ func TestOtherOriginsAreRefusedUnlessListed(t *testing.T) {
 		t.Errorf("a wildcard: %s", line)
 	}
 }
+
+func TestConcurrentWritesOfAnExistingKeyAllMatch(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	s.withData()
+	s.do("app", "PUT /v1/kv/b/k", "").expect(200, "")
+	var all sync.WaitGroup
+	for range 4 {
+		all.Go(func() {
+			for range 10 {
+				if r := s.do("app", "PUT /v1/kv/b/k", "", "If-Match", "*"); r.StatusCode != 200 {
+					t.Error(r.body)
+				}
+			}
+		})
+	}
+	all.Wait()
+}
+
+func TestReloadChangesTheHostOfTheSamePort(t *testing.T) {
+	t.Parallel()
+	s := start(t, "")
+	for host, want := range map[string]string{"localhost": "Reloaded", "192.0.2.1": "cannot listen"} {
+		config := strings.Replace(s.config("", ""), s.address, strings.Replace(s.address, "127.0.0.1", host, 1), 1)
+		if line := fmt.Sprint(s.Reload(config)); !strings.Contains(line, want) {
+			t.Errorf("%s: %s", host, line)
+		}
+		s.http.CloseIdleConnections()
+		s.do("", publishLine, "").expect(202, "")
+	}
+}
+
+func TestShutdownAnswersAWaitingRequest(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	nc := s.nats("app")
+	silent := natsgo.Subscribe(t, nc, "silent")
+	natsgo.Flush(t, nc)
+	answer := make(chan *http.Response, 1)
+	go func() {
+		r, _ := s.http.Do(s.newRequest("app", "POST /v1/request/silent", ""))
+		answer <- r
+	}()
+	natsgo.Expect(t, silent, "silent", "")
+	s.Stop()
+	r := natsgo.Await(t, "the response", answer)
+	if r == nil {
+		t.Fatal("the connection was closed without a response")
+	}
+	s.read(r).expect(503, "shutting down")
+}

@@ -55,7 +55,7 @@ func problemOf(err error) *problem {
 	if p, ok := errors.AsType[*problem](err); ok {
 		return p
 	}
-	if errors.Is(err, module.ErrCertificate) {
+	if errors.Is(err, module.ErrTLS) {
 		return failure(http.StatusForbidden, "%v", err)
 	}
 	text := strings.TrimPrefix(err.Error(), nats.ErrPermissionViolation.Error()+": ")
@@ -72,6 +72,9 @@ func hasStatus(err error, status int) bool { return err != nil && problemOf(err)
 
 func (c *call) writeProblem(err error) {
 	p := problemOf(err)
+	if errors.Is(err, module.ErrTLS) {
+		c.w.Header().Set("Connection", "close") // its handshake is older than a reload
+	}
 	switch p.Status {
 	case http.StatusUnauthorized:
 		c.w.Header()["Www-Authenticate"] = []string{`Basic realm="Trellis", charset="UTF-8"`, `Bearer realm="Trellis"`}

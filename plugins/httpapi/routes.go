@@ -170,7 +170,8 @@ func (c *call) checkLiteral(name string) error {
 
 // checkPattern refuses a subject that is invalid, or that would end the connection by its length.
 func (c *call) checkPattern(name string) error {
-	limit := int(c.host.Options().Limits.MaxControlLine) - lineReserve - len(c.query.Get(inboxPrefixParameter))
+	affixes := len(c.query.Get(inboxPrefixParameter)) + len(c.query.Get(domainParameter)) + len(c.query.Get("queue"))
+	limit := int(c.host.Options().Limits.MaxControlLine) - lineReserve - affixes
 	if len(name) > limit {
 		return failure(http.StatusRequestURITooLong, "the subject has %d bytes; max_control_line leaves room for %d",
 			len(name), limit)
@@ -181,6 +182,9 @@ func (c *call) checkPattern(name string) error {
 	}
 	return nil
 }
+
+// validName reports whether a stream or a domain may have a name.
+func validName(name string) bool { return validPattern(name) && !strings.ContainsAny(name, `.*>/\`) }
 
 func validPattern(name string) bool {
 	hasControl := strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == 0x7f })

@@ -22,10 +22,16 @@ const (
 	// consumerInactivity removes a consumer that its reader could not delete.
 	consumerInactivity = time.Minute
 	reopenDelay        = time.Second
+	// maxGaps is how many consumers in a row may miss the same message.
+	maxGaps = 3
 )
 
-// errConsumerLost means that a new consumer must go on after the latest message.
-var errConsumerLost = errors.New("the consumer has missed a message, or is gone")
+var (
+	// errConsumerLost means that a new consumer must go on after the latest message.
+	errConsumerLost = errors.New("the consumer has missed a message, or is gone")
+	errReplaced     = failure(http.StatusConflict,
+		"the stream was created anew, or ends before that sequence; read it from the beginning")
+)
 
 func streamEvents(c *call, user *client) error {
 	name, isEvents := strings.CutSuffix(c.name, "/events")
@@ -41,7 +47,11 @@ func streamEvents(c *call, user *client) error {
 		return err
 	}
 	events := c.beginEvents()
-	events.end(r.copyTo(events))
+	err = r.copyTo(events)
+	if errors.Is(err, errReplaced) {
+		events.write([]byte("id: 0\n")) // so that an EventSource begins again
+	}
+	events.end(err)
 	return nil
 }
 
@@ -50,7 +60,9 @@ func streamEvents(c *call, user *client) error {
 type streamReader struct {
 	client         *client
 	stream, filter string
-	after          uint64 // the stream sequence of the latest complete message
+	after          uint64    // the stream sequence of the latest complete message
+	gaps           int       // that consumers have met since that message
+	created        time.Time // of the stream; zero if it is unknown
 
 	// These belong to the current consumer.
 	consumer  string // empty if there is none
@@ -64,7 +76,7 @@ type streamReader struct {
 
 func newStreamReader(c *call, user *client, stream string) (*streamReader, error) {
 	r := &streamReader{client: user, stream: stream, filter: c.query.Get("subject")}
-	if !validPattern(stream) || strings.ContainsAny(stream, `.*>/\`) {
+	if !validName(stream) {
 		return nil, failure(http.StatusBadRequest, "the stream name %q is invalid", stream)
 	}
 	if err := c.checkPattern(strings.TrimSuffix(stream+"."+r.filter, ".")); err != nil {
@@ -84,11 +96,15 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 func (r *streamReader) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, defaultTimeout, errTimeout)
 	defer cancel()
+	inactivity, err := r.checkStream(ctx)
+	if err != nil {
+		return err
+	}
 	name := nuid.Next()
 	config := nats.ConsumerConfig{
 		Name: name, FilterSubject: r.filter, DeliverPolicy: nats.DeliverByStartSequencePolicy, OptStartSeq: r.after + 1,
 		AckPolicy: nats.AckNonePolicy, MaxDeliver: 1, Replicas: 1, MemoryStorage: true,
-		InactiveThreshold: consumerInactivity,
+		InactiveThreshold: inactivity,
 	}
 	operation := strings.TrimSuffix("CONSUMER.CREATE."+r.stream+"."+name+"."+r.filter, ".")
 	body := map[string]any{"stream_name": r.stream, "config": config}
@@ -98,12 +114,35 @@ func (r *streamReader) open(ctx context.Context) error {
 	r.consumer = name
 	r.delivered = 0
 	r.split = 0
-	f, err := r.client.openFeed(ctx, r.client.newInboxPattern())
+	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
 	if err != nil {
 		return err
 	}
 	r.feed = f
 	return r.pull(ctx, pullMessages, pullBytes)
+}
+
+// checkStream fails if the reader's position is that of another stream of the same name. It returns the inactivity to
+// ask for, which is 0 for the server's default if the user may not read the stream's info.
+func (r *streamReader) checkStream(ctx context.Context) (inactivity time.Duration, _ error) {
+	var info nats.StreamInfo
+	err := r.client.callAPI(ctx, "STREAM.INFO."+r.stream, nil, &info)
+	if hasStatus(err, http.StatusForbidden) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	recreated := !r.created.IsZero() && !r.created.Equal(info.Created)
+	hasLeader := info.Cluster == nil || info.Cluster.Leader != "" // otherwise the state may be old
+	switch {
+	case !hasLeader:
+		return 0, failure(http.StatusServiceUnavailable, "the stream %q has no leader", r.stream)
+	case recreated, r.after > info.State.LastSeq:
+		return 0, errReplaced
+	}
+	r.created = info.Created
+	return min(cmp.Or(info.Config.ConsumerLimits.InactiveThreshold, consumerInactivity), consumerInactivity), nil
 }
 
 // close deletes the consumer, if it can. Otherwise its inactivity does.
@@ -127,7 +166,7 @@ func (r *streamReader) pull(ctx context.Context, messages, bytes int) error {
 	r.received = 0
 	body := map[string]any{"batch": messages, "max_bytes": bytes, "expires": pullExpiry, "idle_heartbeat": heartbeat}
 	return r.client.publish(ctx, &nats.Msg{
-		Subject: "$JS.API.CONSUMER.MSG.NEXT." + r.stream + "." + r.consumer,
+		Subject: r.client.apiSubject("CONSUMER.MSG.NEXT." + r.stream + "." + r.consumer),
 		Reply:   replySubject(r.feed.subject, r.pulls), Data: encode(body),
 	})
 }
@@ -170,7 +209,7 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 		return r.handleStatus(events.ctx, m)
 	}
 	if !r.isNext(meta.Sequence) {
-		return errConsumerLost
+		return r.noteGap()
 	}
 	r.delivered = meta.Sequence.Consumer
 	e := eventOf(m)
@@ -183,12 +222,23 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	}
 	events.send(e.Sequence, e)
 	r.after = e.Sequence
+	r.gaps = 0
 	r.split = 0
 	r.received++
 	if r.received < r.requested {
 		return nil
 	}
 	return r.pull(events.ctx, pullMessages, pullBytes)
+}
+
+// noteGap returns errConsumerLost, unless new consumers do not help.
+func (r *streamReader) noteGap() error {
+	r.gaps++
+	if r.gaps < maxGaps {
+		return errConsumerLost
+	}
+	return failure(http.StatusBadGateway,
+		"the message after sequence %d cannot be delivered, probably because a transform fails on it", r.after)
 }
 
 // isNext reports whether a delivery follows the latest one. The parts of a message may share a consumer sequence.

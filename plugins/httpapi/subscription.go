@@ -25,15 +25,16 @@ type subscription struct {
 	end     context.CancelCauseFunc
 }
 
-// subscribe returns when the server has accepted a subscription. handle gets the subscription's context.
-func (c *client) subscribe(ctx context.Context, name string, handle func(context.Context, *nats.Msg)) (
+// subscribe returns when the server has accepted a subscription. queue may be empty. handle gets the subscription's
+// context.
+func (c *client) subscribe(ctx context.Context, name, queue string, handle func(context.Context, *nats.Msg)) (
 	*subscription, error,
 ) {
 	s := &subscription{subject: name}
 	s.alive, s.end = context.WithCancelCause(c.alive)
 	c.subscriptions.Store(s, nil)
 	err := c.confirm(ctx, subscriptionTo(name), func() (err error) {
-		s.sub, err = c.nc.Subscribe(name, func(m *nats.Msg) { handle(s.alive, m) })
+		s.sub, err = c.nc.QueueSubscribe(name, queue, func(m *nats.Msg) { handle(s.alive, m) })
 		return err
 	})
 	if latest := c.nc.LastError(); errors.Is(latest, nats.ErrMaxSubscriptionsExceeded) {
@@ -78,10 +79,10 @@ type feed struct {
 	taken    chan struct{} // signals that the queue has become shorter
 }
 
-func (c *client) openFeed(ctx context.Context, name string) (*feed, error) {
+func (c *client) openFeed(ctx context.Context, name, queue string) (*feed, error) {
 	f := &feed{messages: make(chan *nats.Msg), taken: make(chan struct{}, 1)}
 	var err error
-	f.subscription, err = c.subscribe(ctx, name, func(alive context.Context, m *nats.Msg) {
+	f.subscription, err = c.subscribe(ctx, name, queue, func(alive context.Context, m *nats.Msg) {
 		select {
 		case f.messages <- m:
 		case <-alive.Done():

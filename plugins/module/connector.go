@@ -13,8 +13,8 @@ import (
 var (
 	// ErrNotAccepting means that the server is starting, is in lame duck mode, or has shut down.
 	ErrNotAccepting = errors.New("the server does not accept connections")
-	// ErrCertificate means that the server's tls block does not admit the caller's client certificate, or its absence.
-	ErrCertificate = errors.New("the server needs a client certificate that it trusts")
+	// ErrTLS means that the server's tls block does not admit the caller: it has no TLS, or no trusted certificate.
+	ErrTLS = errors.New("the server needs TLS, or a client certificate that it trusts")
 )
 
 // Connector opens connections in memory that speak the NATS client protocol, without TLS. Pass it to nats.go:
@@ -35,7 +35,7 @@ type Caller struct {
 	TLS *tls.ConnectionState
 	// Type is MODULE if empty. It may be STANDARD, for a tool that acts like the user's own NATS client.
 	Type auth.ConnectionType
-	// WithoutCertificate admits the caller even if the server needs client certificates. The module must then demand a
-	// secret: a user whom a certificate identifies has no password, and would be admitted by name alone.
-	WithoutCertificate bool
+	// IgnoreTLS admits the caller whatever the server's tls block demands. The module must then demand a secret: a
+	// user whom a certificate identifies has no password, and would be admitted by name alone.
+	IgnoreTLS bool
 }

@@ -117,7 +117,7 @@ func TestCallerWithoutACertificateCannotUseItsUsersName(t *testing.T) {
 		accounts { A { users: [{ user: "CN=ann" }] } }`,
 		authority.Issue(t, certstest.Localhost()).Fields(), authority.Pair().CertFile), idle)
 	_, err := connectThrough(t, h.ForCaller(module.Caller{}), nats.UserInfo("CN=ann", ""))
-	if !errors.Is(err, module.ErrCertificate) || h.TLS() == nil {
+	if !errors.Is(err, module.ErrTLS) || h.TLS() == nil {
 		t.Errorf("error %v, TLS configuration %v", err, h.TLS() != nil)
 	}
 	if _, err := connectThrough(t, h.ForAccount("A")); err != nil {
