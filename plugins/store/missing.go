@@ -131,11 +131,9 @@ func (s *Store) persistent() bool { return s.description.Capabilities&storage.Pe
 func (p *Planned) missing(c *Catalogue, lost []storage.LogID, held []labeledLog) *MissingError {
 	e := &MissingError{Logs: lost, held: held, store: p.Name, location: p.location(), catalogue: absolute(c.path)}
 	entries := c.entries()
-	labels := make([]string, len(lost))
-	for i, id := range lost {
-		labels[i] = entries[id].label
+	for _, id := range lost {
+		e.example = max(e.example, entries[id].label)
 	}
-	e.example = slices.Max(labels)
 	e.setAside = len(c.SetAside(p.Name)) > 0
 	return e
 }

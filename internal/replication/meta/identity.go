@@ -49,12 +49,30 @@ func (c *Cluster) loadIdentity(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the server's cluster ID: %w", err)
 	}
-	if stored := c.identity.Server; stored != "" && stored != c.name {
-		return fmt.Errorf("the store directory belongs to server %q of a JetStream cluster, but server_name is %q: "+
-			"restore that name, or give this server an empty directory", stored, c.name)
+	if err := c.identity.checkName(c.name); err != nil {
+		return err
 	}
 	c.classifyPeersLocked() // nothing else runs yet
 	return c.finishRejoin(ctx)
+}
+
+func (id *identity) checkName(server string) error {
+	if id.Server == "" || id.Server == server {
+		return nil
+	}
+	return fmt.Errorf("the store directory belongs to server %q of a JetStream cluster, but server_name is %q: "+
+		"restore that name, or give this server an empty directory", id.Server, server)
+}
+
+// CheckName returns the error of [Open] for a store that belongs to a server with another name. It passes a store whose
+// identity cannot be read.
+func CheckName(ctx context.Context, s storage.Store, server string) error {
+	var id identity
+	documents, _ := readDocuments(ctx, s, identityKey)
+	if len(documents) > 0 {
+		_ = json.Unmarshal(documents[0].Value, &id) // the name then stays empty
+	}
+	return id.checkName(server)
 }
 
 // saveIdentity stores the identity durably, and then uses it. The caller holds bootstrap.mu.

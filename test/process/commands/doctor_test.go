@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -252,6 +253,29 @@ func TestDoctorLeavesTheFilesOfAStoppedServerUnchanged(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDoctorReportsAnEmptyMountPointAndWritesNothingThere(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, `driver: file, dir: data/main`)
+	s.Stop()
+	s.check(os.RemoveAll(s.Path("data")))
+	s.check(os.MkdirAll(s.Path("data/lost+found"), 0o750))
+	before := s.files()
+	s.run("doctor").expect(t, fails, "is empty", "Mount its volume")
+	if !maps.Equal(before, s.files()) {
+		t.Error("doctor has changed the files")
+	}
+}
+
+func TestDoctorPassesAStoreThatDoesNotExistYet(t *testing.T) {
+	t.Parallel()
+	s := startSingleServer(t, fileStore)
+	s.Stop()
+	const added = "storage { default: main, added { driver: file, dir: added }\n"
+	config := strings.Replace(s.options.Config, "storage {", added, 1)
+	s.check(os.WriteFile(s.Path("own.conf"), []byte(config), 0o600))
+	s.run("doctor").expect(t, succeeds, "does not exist yet")
 }
 
 // files returns the contents of all files of the server.

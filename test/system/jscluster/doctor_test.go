@@ -302,3 +302,17 @@ func TestDoctorExaminesTheMetadataOfAStoppedServerAndCanDiscardIt(t *testing.T) 
 		connect(t, s, "app").expectMessages("S", 5)
 	})
 }
+
+func TestDoctorReportsThatAStoppedServerHasTheVolumeOfAnother(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := stopWithStream(t)
+		s, file := c.Servers[0], filepath.Join(t.TempDir(), "server.conf")
+		check(t, os.WriteFile(file, []byte(s.ConfigText()), 0o600))
+		check(t, os.RemoveAll(directoryOf(s)))
+		check(t, os.Rename(directoryOf(c.Servers[1]), directoryOf(s)))
+		out, err := exec.Command(server.Binary(t), "doctor", "-c", file).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), `belongs to server "n2"`) {
+			t.Fatalf("%v: %s", err, out)
+		}
+	})
+}

@@ -12,7 +12,9 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -67,8 +69,22 @@ func (s *stoppedServer) openMetadata(ctx context.Context) error {
 	if errors.Is(err, store.ErrSealed) { // the driver has opened it
 		return nil
 	}
-	if err == nil {
-		_, err = opened.Close(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	foreign := s.checkName(ctx, opened)
+	_, err = opened.Close(ctx)
+	return errors.Join(foreign, err)
+}
+
+// checkName fails if a store has the metadata of another server, since this one would then refuse to start.
+func (s *stoppedServer) checkName(ctx context.Context, opened *store.Store) error {
+	if s.options.Identity.Name == "" || !configured.Replicated(s.options) { // a flag may give the name
+		return nil
+	}
+	session, _ := opened.Session()
+	if err := meta.CheckName(ctx, session, s.options.Identity.Name); err != nil {
+		return new(diagnosis.Wait("its own volume", err.Error(), "If volumes were mixed up, mount this server's own."))
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	storecommand "github.com/trellismq/trellis/cmd/commands/store"
@@ -39,12 +40,12 @@ func (s *stoppedServer) diagnose(ctx context.Context, q doctor.Request) (result 
 	if err := s.load(); err != nil {
 		return result, err
 	}
-	unlock, err := stopped.Lock(s.plan.Dir())
-	if errors.Is(err, fs.ErrNotExist) {
-		c := diagnosis.Wait("its volume", s.plan.Dir()+" does not exist",
+	if problem := missingVolume(s.plan.Dir()); problem != "" {
+		c := diagnosis.Wait("its volume", s.plan.Dir()+" "+problem,
 			"Mount its volume, or correct store_dir. A server that starts without it is a new one.")
 		return doctor.NewResult([]doctor.Finding{{Name: "store_dir", Condition: c}}), nil
 	}
+	unlock, err := stopped.Lock(s.plan.Dir())
 	if err != nil {
 		return result, err
 	}
@@ -60,6 +61,22 @@ func (s *stoppedServer) diagnose(ctx context.Context, q doctor.Request) (result 
 		result = result.Brief()
 	}
 	return result, ctx.Err()
+}
+
+// missingVolume says why a state directory cannot be one that a server has used, or returns "".
+func missingVolume(dir string) string {
+	if dir == "" {
+		return ""
+	}
+	entries, err := os.ReadDir(dir)
+	isData := func(entry fs.DirEntry) bool { return entry.Name() != "lost+found" }
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return "does not exist"
+	case err == nil && !slices.ContainsFunc(entries, isData):
+		return "is empty"
+	}
+	return "" // locking it reports any other error
 }
 
 func (s *stoppedServer) load() (err error) {

@@ -55,6 +55,11 @@ func (k storeCheck) examine(ctx context.Context) (diagnosis.Condition, remedy) {
 	if err := opened.Finished(ctx); err != nil {
 		return diagnosis.Of(err), nil
 	}
+	if k.Name == k.server.plan.Of(store.Replicated) {
+		if err := k.server.checkName(ctx, opened); err != nil {
+			return diagnosis.Of(err), nil
+		}
+	}
 	isSuccessor := func(p store.Planned) bool { return p.Name == opened.Successor() }
 	if opened.Successor() != "" && !slices.ContainsFunc(k.server.plan.Stores, isSuccessor) {
 		on := fmt.Sprintf("store %q", opened.Successor())
