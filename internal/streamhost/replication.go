@@ -28,9 +28,13 @@ type Replication struct {
 	storeNames atomic.Pointer[[]string]
 }
 
-// MarkRecall fetches the high-water marks of this server's streams with one replica from the other servers, and makes
-// those wait whose data is missing. It runs once the assignments are current, before any stream is served.
+// MarkRecall fetches from the other servers the high-water marks that this one may have lost with its data, and makes
+// the streams wait whose only copy is missing. It runs once the assignments are current, before any stream is served.
 type MarkRecall func(context.Context) error
+
+// MarkCheck is called for an empty replica in a store, if all other replicas are empty too. It reports whether the
+// stream must wait for its data, and then records the replica as set aside.
+type MarkCheck func(a *meta.Assignment, store string) bool
 
 // Incarnation returns that of an open store, or 0 if the store takes no replicas.
 func (r *Replication) Incarnation(name string) uint64 { return Incarnation(r.Stores, name) }

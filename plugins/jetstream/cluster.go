@@ -37,7 +37,8 @@ type Cluster struct {
 	// LoadTransforms, if set, installs the transforms that Meta records. No stream is served until it succeeds.
 	LoadTransforms func(context.Context) error
 
-	recallMarks func(context.Context) error // a streamhost.MarkRecall, or nil
+	recallMarks func(context.Context) error         // a streamhost.MarkRecall, or nil
+	checkMark   func(*meta.Assignment, string) bool // a streamhost.MarkCheck, or nil
 }
 
 const (
@@ -90,7 +91,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c := &cluster{Cluster: parts, js: js, name: parts.Meta.Name(), public: endpoints, internal: internalEndpoints}
 	c.controller = controller.New(js.ctx, controller.Options{
 		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Moves: parts.Meta, Log: js.Log,
-		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy,
+		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy, AwaitsData: parts.checkMark,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	c.feed.Prepare = c.prepare

@@ -25,8 +25,8 @@ const (
 	pruneInterval = time.Minute
 )
 
-// markExchange sends each mark to the servers that may serve its stream next: the other replicas, or all servers for a
-// stream in a shared store. All servers also get the mark of a stream with one replica; see marks_recall.go.
+// markExchange sends the marks of the streams that this server may serve to all other servers. Those may serve such a
+// stream next, or be the only ones that still know its mark; see marks_recall.go.
 type markExchange struct {
 	cluster  *streamhost.Replication
 	tracker  *highwater.Tracker
@@ -80,7 +80,7 @@ func (x *markExchange) receive(_ string, body []byte) {
 // assigned shares the mark of an idle stream that was adopted, moved or scaled down.
 func (x *markExchange) assigned(a *meta.Assignment) {
 	mark := x.tracker.Get(a.ID)
-	if !hasOneCopy(a) || mark.Last == 0 {
+	if !isOnOwnDisks(a) || mark.Last == 0 {
 		return
 	}
 	x.mu.Lock()
@@ -146,7 +146,7 @@ func (x *markExchange) encodeFor(server string, marks highwater.Marks) (bodies [
 	return bodies
 }
 
-func keepsMark(server string, a *meta.Assignment) bool { return hasOneCopy(a) || mayServe(server, a) }
+func keepsMark(server string, a *meta.Assignment) bool { return isOnOwnDisks(a) || mayServe(server, a) }
 
 func mayServe(server string, a *meta.Assignment) bool {
 	if a == nil || a.Deleted {

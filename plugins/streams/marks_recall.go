@@ -17,8 +17,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// The marks of a stream with one replica may be lost together with its data. So all other servers keep them too, and
-// its server asks for them before it serves any stream.
+// A stream's marks may be lost together with all its copies. So the other servers keep them too, and a server that has
+// an only copy or lacks a replica asks for them before it serves any stream.
 
 const (
 	marksFetchMethod  = "marks.fetch" // a call that returns all marks
@@ -33,9 +33,15 @@ func savedMarksHandler(dir string) transport.Handler {
 	}
 }
 
-// hasOneCopy reports whether a stream is meant to be on the disk of one server alone.
-func hasOneCopy(a *meta.Assignment) bool {
-	return a != nil && len(a.Members) == 1 && !a.Memory && a.SharedStore == ""
+// isOnOwnDisks reports whether a stream is meant to be on the disks of its servers, and nowhere else.
+func isOnOwnDisks(a *meta.Assignment) bool {
+	return a != nil && !a.Deleted && !a.Memory && a.SharedStore == ""
+}
+
+// isListed reports whether this server's catalogue has a copy of a stream.
+func (k *markKeeper) isListed(a *meta.Assignment) bool {
+	_, listed := k.stores.Catalogue().Where(store.StreamID(a.ID).MessageLog())
+	return listed
 }
 
 // recall implements streamhost.MarkRecall.
@@ -46,7 +52,10 @@ func (k *markKeeper) recall(ctx context.Context) error {
 	group := k.exchange.cluster.Meta
 	var own []*meta.Assignment
 	for _, a := range group.All() {
-		if hasOneCopy(a) && mayServe(group.Name(), a) {
+		if !isOnOwnDisks(a) || !mayServe(group.Name(), a) {
+			continue
+		}
+		if len(a.Members) == 1 || !k.isListed(a) {
 			own = append(own, a)
 		}
 	}
@@ -69,29 +78,47 @@ func (k *markKeeper) recall(ctx context.Context) error {
 		}
 		k.tracker.Raise(a.ID, mark)
 	}
+	k.signal()
 	return nil
 }
 
 // setAsideIfLost keeps a stream from starting empty if this server has no trace of its only copy.
 func (k *markKeeper) setAsideIfLost(a *meta.Assignment, mark highwater.Mark) error {
-	catalogue := k.stores.Catalogue()
-	_, listed := catalogue.Where(store.StreamID(a.ID).MessageLog())
-	if listed || a.Replicated() {
+	if k.isListed(a) || a.Replicated() {
 		return nil
 	}
+	_, err := k.setAside(a, cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)), mark)
+	return err
+}
+
+// awaitsData implements streamhost.MarkCheck.
+func (k *markKeeper) awaitsData(a *meta.Assignment, storeName string) bool {
+	mark := k.tracker.Get(a.ID)
+	if k.exchange == nil || !isOnOwnDisks(a) || mark.Last == 0 {
+		return false
+	}
+	waits, err := k.setAside(a, storeName, mark)
+	if err != nil { // the replica's own state still makes the stream wait
+		k.log.Error("Failed to record a missing stream", "account", a.Account, "stream", a.Name, "error", err)
+	}
+	return waits
+}
+
+// setAside records that a stream without any copy waits for the data of a store, and reports whether it has to wait.
+func (k *markKeeper) setAside(a *meta.Assignment, storeName string, mark highwater.Mark) (waits bool, err error) {
 	if refillsFromOrigin(a, k.exchange.cluster.Meta) {
-		k.log.Warn("The only copy of a mirror is missing, so it copies what its origin still has",
+		k.log.Warn("No copy of a mirror is left, so it copies what its origin still has",
 			"account", a.Account, "stream", a.Name, "last", mark.Last)
-		return nil
+		return false, nil
 	}
-	in := k.stores.Store(cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)))
+	in := k.stores.Store(storeName)
 	if in == nil || in.Description().Capabilities&storage.Persistent == 0 {
-		return nil
+		return false, nil
 	}
-	k.log.Error("The only copy of a stream is missing, so it stays offline. If its volume is not mounted, mount it "+
+	k.log.Error("No copy of a stream is left, so it stays offline. If its volume is not mounted, mount it "+
 		"and restart the server", "account", a.Account, "stream", a.Name, "store", in.Name(), "last", mark.Last)
 	note := storage.LogID(append(a.ID[:], setaside.LogNumber))
-	return catalogue.Place(note, setaside.StorePrefix+in.Name(), "")
+	return true, k.stores.Catalogue().Place(note, setaside.StorePrefix+in.Name(), "")
 }
 
 // fetch returns the highest marks of the connected servers. It fails if some may have marks, and none answers.

@@ -142,6 +142,9 @@ type GroupOptions struct {
 	// caught up, the group is not rescued automatically if that could lose a committed step. A replica that has a state
 	// was put back, perhaps from a backup: see recovery.PutBack.
 	SetAside bool
+	// AwaitsData, if set, is asked before an automatic rescue starts the group from an empty replica. If it reports
+	// that the group has had data, the replica counts as set aside instead, so the group waits.
+	AwaitsData func() bool
 	// Lineage tells apart groups that use the same ID one after the other, as when a stream is scaled to one replica
 	// and up again. It must rise each time. Stored Raft state of a lower lineage is discarded.
 	Lineage uint64

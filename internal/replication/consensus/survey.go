@@ -148,6 +148,11 @@ func (s *supervisor) endSurvey(self Member, plan recovery.Plan) {
 		s.publishPlan(plan)
 		return
 	}
+	if s.awaitsData() {
+		s.survey.verdicts = 0
+		s.record(recovery.FoundSetAside)
+		return
+	}
 	s.survey.verdicts++
 	unverified := s.requireScrub()
 	if unverified != nil && !errors.Is(unverified, ErrScrubbing) {
@@ -165,6 +170,14 @@ func (s *supervisor) endSurvey(self Member, plan recovery.Plan) {
 		s.logger.Error("Failed to restart a group that has lost most of its members", "error", err)
 		s.survey.verdicts = 0
 	}
+}
+
+// awaitsData reports whether this replica has never had any data, although its group has.
+func (s *supervisor) awaitsData() bool {
+	at := s.currentPosition()
+	_, lastTerm := s.disk.Load().log.lastEntry(&at)
+	empty := lastTerm == 0 && !at.partial()
+	return empty && s.options.AwaitsData != nil && s.options.AwaitsData()
 }
 
 // publishPlan keeps a plan for Group.Obstacle. It logs a wait that lasts longer than servers take to start together.

@@ -72,6 +72,8 @@ type Options struct {
 	AlwaysReplicated bool
 	// Incarnation returns the incarnation of a store, or 0 if it takes no replicas.
 	Incarnation func(store string) uint64
+	// AwaitsData, if set, implements the option of that name for a stream's empty replica in a store.
+	AwaitsData func(a *meta.Assignment, store string) bool
 	// NewService returns the service of a new copy. It must not block, or call the controller.
 	NewService func(*Copy) Service
 

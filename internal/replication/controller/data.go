@@ -137,11 +137,13 @@ func (c *Copy) replicaOptions(a *meta.Assignment, settings engine.Settings) repl
 	if limited, ok := c.service.(Limited); ok {
 		quota = limited.Quota
 	}
+	awaitsData := func() bool { return o.AwaitsData != nil && o.AwaitsData(c.Assignment(), settings.Store) }
 	return replica.Options{
 		Engine: o.Engine, Node: o.Node, Logger: o.Log, ID: consensus.GroupID(a.ID), Name: c.name, Created: a.Created,
 		Settings: settings, Config: a.Config, Incarnation: o.Incarnation(settings.Store), Lineage: a.Lineage,
 		LogBytes: o.LogBytes, CheckInterval: o.CheckInterval, Frontend: c.service, Quota: quota, Latest: c.latest,
 		OnLead: setLeading(true), OnResign: setLeading(false), OnChange: func(*replica.Replica) { c.Wake() },
+		AwaitsData: awaitsData,
 	}
 }
 

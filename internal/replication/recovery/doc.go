@@ -33,6 +33,7 @@
 // takes its place. The catalogue of logs then has an entry for each replica; see package setaside. The files may hold
 // the only copy of a committed entry, so the empty stand-in does not count as a replica that has lost its data. One
 // that has data while the entry exists was put back by an operator. The entry goes once the replica is neither.
+// An empty replica also becomes a stand-in if a survey would restart its group from it, and the stream had messages.
 //
 // # Decisions
 //

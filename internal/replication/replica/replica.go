@@ -38,6 +38,7 @@ type Options struct {
 	LogBytes    int64
 	Quota       func() consensus.Quota
 	Transfer    func(ctx context.Context, server string) error
+	AwaitsData  func() bool
 
 	// CheckInterval is the longest time between a change and the next comparison of the replicas; default: 10 s.
 	CheckInterval time.Duration
@@ -93,6 +94,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 		LogBytes: o.LogBytes, Quota: withDiskReserve(o.Quota, r.session.Opening.Gauge),
 		Machine: &r.machine, Repairer: &r.machine, OnChange: func(consensus.Status) { r.role.noteChange() },
 		OnRejoin: r.role.noteRejoin, SetAside: o.Engine.IsSetAside(o.ID), Transfer: o.Transfer,
+		AwaitsData: o.AwaitsData,
 	})
 	if err != nil {
 		return nil, errors.Join(err, r.closeSession(ctx))

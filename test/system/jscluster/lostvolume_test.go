@@ -200,3 +200,61 @@ func TestMirrorWaitsForALostStoreDirOnlyIfItKeepsMoreThanItsOrigin(t *testing.T)
 		d.awaitWell()
 	})
 }
+
+// startWithoutAnyReplica gives the stream S two replicas with three messages, and restarts both their servers on empty
+// directories. It returns the third server, and where the directories of the two have gone.
+func startWithoutAnyReplica(t *testing.T) (c *cluster, third *testcluster.Server, gone map[*testcluster.Server]string) {
+	c = startCluster(t, 3)
+	app := connect(t, c.Servers[0], "app")
+	app.create("S", 2, "")
+	app.putDurable("worker", "")
+	app.publish("S", 1, 3)
+	var info api.StreamInfo
+	app.must("STREAM.INFO.S", "", &info)
+	time.Sleep(70 * time.Second) // marks are shared and pruned meanwhile
+	gone = make(map[*testcluster.Server]string)
+	for _, s := range c.Servers {
+		if s == c.named(info.Cluster.Leader) || s == c.named(info.Cluster.Replicas[0].Name) {
+			gone[s] = takeDirectory(t, s)
+		} else {
+			third = s
+		}
+	}
+	for s := range gone {
+		s.Start()
+	}
+	return c, third, gone
+}
+
+func TestReplicatedStreamWaitsWhileAllItsVolumesAreUnmounted(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, third, gone := startWithoutAnyReplica(t)
+		d := doctorOf(t, third)
+		d.await("APP/S", "mount it")
+		for s := range gone {
+			s.Stop()
+			s.Start()
+			time.Sleep(15 * time.Second)
+			d.await("APP/S", "mount it")
+		}
+		for s, volume := range gone {
+			takeDirectory(t, s)
+			check(t, os.Rename(volume, directoryOf(s)))
+			s.Start()
+			d.awaitWell()
+		}
+		c.restartTogether(third).acknowledge("S", "worker", 0, 3)
+	})
+}
+
+func TestReplicatedStreamContinuesAfterItsMarkWhenAllItsVolumesAreGivenUp(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, third, _ := startWithoutAnyReplica(t)
+		d := doctorOf(t, third)
+		d.accept(d.await("APP/S", "mount it", "loses all messages").Name)
+		d.awaitWell()
+		app := c.restartTogether(c.Servers...)
+		app.expectLostRange("S", 1, 3)
+		app.acknowledge("S", "worker", 3, 4)
+	})
+}
