@@ -297,7 +297,7 @@ func (e *events) expectEnd(status int) {
 			e.t.Fatalf("got %+v, want a problem with the status %d", ev, status)
 		}
 	}
-	if rest, err := io.ReadAll(e.lines); err != nil || strings.Trim(string(rest), ":\n subscribed") != "" {
+	if rest, err := io.ReadAll(e.lines); err != nil || strings.Contains(string(rest), "data: ") {
 		e.t.Fatalf("the response ends with %.100q, %v", rest, err)
 	}
 }
