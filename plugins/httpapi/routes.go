@@ -170,11 +170,14 @@ func (c *call) checkLiteral(name string) error {
 
 // checkPattern refuses a subject that is invalid, or that would end the connection by its length.
 func (c *call) checkPattern(name string) error {
-	affixes := len(c.query.Get(inboxPrefixParameter)) + len(c.query.Get(domainParameter)) + len(c.query.Get("queue"))
-	limit := int(c.host.Options().Limits.MaxControlLine) - lineReserve - affixes
-	if len(name) > limit {
-		return failure(http.StatusRequestURITooLong, "the subject has %d bytes; max_control_line leaves room for %d",
-			len(name), limit)
+	size := len(name)
+	for _, parameter := range []string{inboxPrefixParameter, domainParameter, "queue"} {
+		size += len(c.query.Get(parameter))
+	}
+	if limit := int(c.host.Options().Limits.MaxControlLine) - lineReserve; size > limit {
+		return failure(http.StatusRequestURITooLong,
+			"the subject, queue, domain and inbox_prefix have %d bytes; max_control_line leaves room for %d",
+			size, limit)
 	}
 	if !validPattern(name) {
 		return failure(http.StatusBadRequest,
