@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -34,12 +35,26 @@ func Check(t *testing.T, name string, copies int, create func(*budget.Account) (
 		objects = append(objects, object)
 	}
 	add("first") // it also builds what all copies share
-	before := liveHeap()
-	for range copies {
-		add("measured")
+	// A goroutine of the objects may hold a buffer during one reading, which distorts the rounds before and after it in
+	// opposite directions. The median round is not affected.
+	rounds := 3
+	if copies < rounds {
+		rounds = 1
 	}
-	used := (liveHeap() - before) / int64(copies)
-	charged := budgets.Usage()["measured"].Memory / int64(copies)
+	perRound := copies / rounds
+	growth := make([]int64, 0, rounds)
+	before := liveHeap()
+	for range rounds {
+		for range perRound {
+			add("measured")
+		}
+		after := liveHeap()
+		growth = append(growth, after-before)
+		before = after
+	}
+	slices.Sort(growth)
+	used := growth[rounds/2] / int64(perRound)
+	charged := budgets.Usage()["measured"].Memory / int64(rounds*perRound)
 	runtime.KeepAlive(objects)
 	t.Logf("%.60s: %d bytes are used, and %d charged", name, used, charged)
 	if charged > 2*used || used > 2*charged {
