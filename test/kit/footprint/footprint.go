@@ -1,6 +1,7 @@
 package footprint
 
 import (
+	"math"
 	"os"
 	"os/exec"
 	"runtime"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -84,10 +86,16 @@ func runAlone(t *testing.T) {
 	}
 }
 
+// liveHeap returns the lowest of several readings, because work in the background can only add to one.
 func liveHeap() int64 {
-	runtime.GC()
 	runtime.GC() // a sync.Pool keeps its objects through one collection
-	var stats runtime.MemStats
-	runtime.ReadMemStats(&stats)
-	return int64(stats.HeapAlloc)
+	lowest := int64(math.MaxInt64)
+	for range 5 {
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		lowest = min(lowest, int64(stats.HeapAlloc))
+		time.Sleep(5 * time.Millisecond)
+	}
+	return lowest
 }
