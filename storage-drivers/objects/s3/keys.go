@@ -2,13 +2,18 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os/exec"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
+
+// processTimeout bounds a credential_process. All requests of the store wait for it.
+const processTimeout = 30 * time.Second
 
 // ownProvider returns the provider of a profile's own credentials: its keys, else SSO, else its credential_process.
 func ownProvider(name string, p profile) (credentials.Provider, error) {
@@ -19,17 +24,27 @@ func ownProvider(name string, p profile) (credentials.Provider, error) {
 	case p[accessKey] == "" && sso != "":
 		return &credentials.FileAWSCredentials{Profile: name}, nil
 	case p[accessKey] == "" && p[processKey] != "":
-		return runCredentialProcess(splitWords(p[processKey]))
+		return runCredentialProcess(splitWords(p[processKey]), processTimeout)
 	}
 	return newFixedProvider(p[accessKey], p[secretKey], p[tokenKey], time.Time{}), nil
 }
 
 // runCredentialProcess returns the credentials that a command prints.
-func runCredentialProcess(command []string) (credentials.Provider, error) {
+func runCredentialProcess(command []string, timeout time.Duration) (credentials.Provider, error) {
 	if len(command) == 0 {
 		return nil, fmt.Errorf("%s names no program", processKey)
 	}
-	output, err := exec.Command(command[0], command[1:]...).Output()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	process := exec.CommandContext(ctx, command[0], command[1:]...)
+	process.WaitDelay = time.Second // a child of the command may keep its output open
+	output, err := process.Output()
+	if errors.Is(err, exec.ErrWaitDelay) { // the command itself has succeeded
+		err = nil
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("%s has not finished within %v", processKey, timeout)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", processKey, err)
 	}
