@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -11,6 +12,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
@@ -180,4 +182,21 @@ func TestPlainConnectionLogsNobodyInOnceTheServerHasTLS(t *testing.T) {
 	pair := certstest.NewAuthority(t, "Root").Issue(t, certstest.Localhost())
 	s.reload("tls { " + pair.Fields() + " }")
 	s.do("", "GET /v1/subscribe/a", "").expect(403, "needs TLS")
+}
+
+func TestWrongPasswordIsRefusedOnceInACluster(t *testing.T) {
+	t.Parallel()
+	const config = `authorization { timeout: 30, user: app, password: secret }
+		cluster { name: c, listen: %q, routes: ["nats://%s"], authorization { timeout: 30 } }`
+	first, second := freeport.Addr(t), freeport.Addr(t)
+	s := start(t, fmt.Sprintf(config, first, first))
+	start(t, fmt.Sprintf(config, second, first))
+	nc := s.nats("app")
+	poll.Until(t, func() error {
+		if len(nc.DiscoveredServers()) == 0 {
+			return errors.New("the other server is not announced")
+		}
+		return nil
+	})
+	s.do("app:wrong", publishLine, "").expect(401, "Authorization Violation")
 }

@@ -67,6 +67,9 @@ func (c *codec) info() Info {
 	if remote := c.conn.Remote(); remote.IsValid() {
 		info.ClientIP = remote.Addr().Unmap().String()
 	}
+	if c.piped && c.conn.Type() != auth.InProcess { // a client would repeat a refused login for each URL
+		info.ConnectURLs = nil
+	}
 	if t := c.server.settings.Load().TLS; t != nil && c.conn.Type() == auth.Standard && !c.piped {
 		info.TLSRequired, info.TLSAvailable = !t.AllowPlain, t.AllowPlain
 		info.TLSVerify = t.Config.ClientAuth == tls.RequireAndVerifyClientCert
