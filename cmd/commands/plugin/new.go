@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -45,6 +46,9 @@ Its name may have underscores, but no dashes.
 			if cmd.IsSet("source") {
 				return usage.Errorf("--source is only for a module: a plugin's project contains its SDK")
 			}
+			if err := checkContract(cmd.Args().First()); err != nil {
+				return err
+			}
 			absolute, err := filepath.Abs(folder)
 			if err != nil {
 				return err
@@ -61,4 +65,13 @@ Its name may have underscores, but no dashes.
 			return err
 		},
 	}
+}
+
+// checkContract returns an error that lists all that the command can create, unless the contract is among them.
+func checkContract(contract string) error {
+	known := append(scaffold.Contracts(), moduleContract)
+	if !slices.Contains(known, contract) {
+		return fmt.Errorf("unknown contract %q, want one of: %s", contract, strings.Join(known, ", "))
+	}
+	return nil
 }

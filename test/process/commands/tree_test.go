@@ -141,6 +141,12 @@ func TestWrongUse(t *testing.T) {
 	}
 }
 
+func TestPluginNewListsEveryContractForAnUnknownOne(t *testing.T) {
+	t.Parallel()
+	run(t, "plugin", "new", "modul", t.TempDir()).
+		expect(t, fails, `unknown contract "modul", want one of: auth, storage, transform, module`)
+}
+
 // Only a link of that name, flags, or nothing at all are the daemon.
 func TestDaemon(t *testing.T) {
 	t.Parallel()
