@@ -51,9 +51,10 @@ func (ms Modules) validate(o, active *config.Options) error {
 	return addAnonymousUser(o, active)
 }
 
-// CheckDrivers checks the settings of drivers and modules in o without running any external plugin. It returns a line
-// for each thing that it could not check, each transform that covers protocol subjects, and each replaced secret. An
-// error in the configuration is an *option.InvalidError.
+// CheckDrivers checks the settings of drivers and modules in o without running any external plugin. It returns the
+// warnings that "trellis -t" and "trellis config check" print without failing: a line for each thing that it could not
+// check, each transform that covers protocol subjects, each setting without effect, and each replaced secret. An error
+// in the configuration is an *option.InvalidError.
 func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
 	plugins := host.Inspect(registry)
 	_, authErr := plugins.Plan(o)

@@ -28,6 +28,8 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 		ArgsUsage: "FILE",
 		Description: `Prints errors and warnings to standard output with file, line and column, and exits with 0 ` +
 			`only if there are none. It runs the checks of "trellis -t -c FILE" and those of a server start.
+Like -t, it also warns on standard error of what is valid but probably not meant, such as a setting that can have no
+effect. Those warnings do not change the exit code.
 
    trellis config check server.conf`,
 		Flags: []cli.Flag{fileFlag()},
@@ -40,7 +42,7 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return check(cmd.Root().Writer, file, standard.ModulesFrom(ctx), registry)
+			return check(cmd.Root().Writer, cmd.Root().ErrWriter, file, standard.ModulesFrom(ctx), registry)
 		},
 	}
 }
@@ -48,13 +50,17 @@ func checkCommand(drivers daemon.Drivers) *cli.Command {
 // errInvalid is returned after the problems have been printed.
 var errInvalid = errors.New("the configuration is not valid")
 
-func check(out io.Writer, file string, modules node.Modules, registry *host.Registry) error {
+func check(out, errOut io.Writer, file string, modules node.Modules, registry *host.Registry) error {
 	o, report, err := config.Load(file, os.LookupEnv)
 	if err != nil {
 		return err
 	}
 	if len(report.Errors) == 0 {
-		report.Errors = append(report.Errors, startupErrors(o, modules, registry)...)
+		failures, warnings := checkStartup(o, modules, registry)
+		report.Errors = failures
+		for _, line := range warnings {
+			fmt.Fprintln(errOut, line)
+		}
 	}
 	for _, group := range []struct {
 		kind       string
@@ -72,8 +78,9 @@ func check(out io.Writer, file string, modules node.Modules, registry *host.Regi
 	return err
 }
 
-// startupErrors returns the reasons why a server would not start with options that parse without errors.
-func startupErrors(o *config.Options, modules node.Modules, registry *host.Registry) []option.Complaint {
+// checkStartup returns the reasons why a server would not start with options that parse without errors, and the
+// warnings that "trellis -t" prints without failing.
+func checkStartup(o *config.Options, modules node.Modules, registry *host.Registry) ([]option.Complaint, []string) {
 	var all []option.Complaint
 	if err := o.Validate(); err != nil {
 		all = append(all, option.Complaint{Text: err.Error()})
@@ -86,7 +93,7 @@ func startupErrors(o *config.Options, modules node.Modules, registry *host.Regis
 			all = append(all, option.Complaint{Pos: f.Pos, Text: text})
 		}
 	}
-	_, err := modules.CheckDrivers(o, registry)
+	warnings, err := modules.CheckDrivers(o, registry)
 	var invalid *option.InvalidError
 	switch {
 	case errors.As(err, &invalid):
@@ -94,7 +101,7 @@ func startupErrors(o *config.Options, modules node.Modules, registry *host.Regis
 	case err != nil:
 		all = append(all, option.Complaint{Text: err.Error()})
 	}
-	return all
+	return all, warnings
 }
 
 func inFileOrder(complaints []option.Complaint) []option.Complaint {

@@ -24,7 +24,7 @@ func publicKey(t *testing.T, create func() (nkeys.KeyPair, error)) string {
 	return key
 }
 
-func TestTestModeWarnsOfSettingsWithoutEffect(t *testing.T) {
+func TestTestModeAndConfigCheckWarnOfSettingsWithoutEffect(t *testing.T) {
 	t.Parallel()
 	operator := fmt.Sprintf("trusted_keys: %q\n", publicKey(t, nkeys.CreateOperator))
 	account := publicKey(t, nkeys.CreateAccount)
@@ -38,13 +38,33 @@ func TestTestModeWarnsOfSettingsWithoutEffect(t *testing.T) {
 		operator + websocket:                                               "websocket: authorization: its user",
 		callout + "mqtt { authorization { user: u, password: p } }":        "mqtt: authorization: its user or token",
 	} {
-		run(t, "-t", "-c", file(t, "server.conf", config)).expect(t, succeeds, "server.conf:", want, "is valid")
+		path := file(t, "server.conf", config)
+		tested := run(t, "-t", "-c", path).expect(t, succeeds, "server.conf:", want, "is valid")
+		warnings, _, _ := strings.Cut(tested.stderr, "trellis: configuration file")
+		if checked := run(t, "config", "check", path); checked.stderr != warnings {
+			t.Errorf("config check warns of %q, -t of %q", checked.stderr, warnings)
+		}
 	}
 	for _, config := range []string{websocket, operator + "budgets { accounts { " + account + " { max_cpu: 1 } } }"} {
 		r := run(t, "-t", "-c", file(t, "server.conf", config)).expect(t, succeeds, "is valid")
 		if strings.Count(r.stderr, "\n") != 1 {
 			t.Errorf("%s\nis warned of: %s", config, r.stderr)
 		}
+	}
+}
+
+func TestSettingWithoutEffectDoesNotFailConfigCheck(t *testing.T) {
+	t.Parallel()
+	const unused, warning = "deployments { max_cpu: 50 }\n", "deployments: max_cpu has no effect"
+	r := run(t, "config", "check", file(t, "server.conf", unused)).expect(t, succeeds, warning, "is valid")
+	if strings.Count(r.stdout, "\n") != 1 {
+		t.Errorf("standard output has more than the result:\n%s", r.stdout)
+	}
+	run(t, "config", "check", file(t, "server.conf", unused+"auth: [{driver: palmist}]")).
+		expect(t, fails, warning, "palmist", "1 error, 0 warnings")
+	r = run(t, "config", "check", file(t, "server.conf", "deployments {}")).expect(t, succeeds, "is valid")
+	if r.stderr != "" {
+		t.Errorf("a file without such a setting is warned of: %s", r.stderr)
 	}
 }
 
