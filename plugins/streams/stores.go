@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -38,6 +39,9 @@ func storesComponent(h streamhost.Host) module.Component {
 		Prepare: m.Prepare,
 		Stop:    m.stop,
 		Monitor: func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{system.About("STOREZ", m.answerStorez)}
+		},
 	}
 }
 
@@ -111,6 +115,11 @@ func (m *storeManager) indexCacheStats() *monitor.IndexCache {
 	}
 	stats := monitor.IndexCache(m.stores.IndexCache().Stats())
 	return &stats
+}
+
+// answerStorez returns the stores as /storez lists them.
+func (m *storeManager) answerStorez(struct{}) (any, error) {
+	return map[string]any{"stores": append([]monitor.Store{}, m.stats()...)}, nil
 }
 
 func (m *storeManager) stats() []monitor.Store {

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/realm"
+	"github.com/trellismq/trellis/test/kit/s3test"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/system/mqtt"
 )
@@ -34,6 +35,7 @@ func TestConsoleLoginsInChromium(t *testing.T) {
 	site.addMarkup()
 	site.addTransform()
 	site.deployModule()
+	site.addStoreInTrouble()
 	runConsoleScript(t, "console-login.mjs", chromium, site.urls, func(command, name string) {
 		switch command {
 		case "kill":
@@ -221,6 +223,30 @@ func (s *loginSite) addTransform() {
 	}
 	for _, payload := range []string{`{"total": 5}`, `{"total": -5}`, markup} {
 		natsgo.Publish(s.t, s.app, "refunds.new", payload)
+	}
+}
+
+// addStoreInTrouble starts the server "tiered", whose store cannot upload its objects.
+func (s *loginSite) addStoreInTrouble() {
+	bucket := s3test.NewFake(s.t)
+	s.addServer("tiered", "", `
+		jetstream { store_dir: store }
+		system_account: SYS
+		accounts {
+			SYS { users: [{user: admin, password: pw}] }
+			SHOP { jetstream: enabled, users: [{user: app, password: pw}] }
+		}
+		storage { main {
+			driver: tiered, keep_local: 1KB, object_size: 1KB
+			local { driver: file, dir: main }
+			objects { driver: s3, `+s3test.Settings(bucket.URL)+` }
+		} }`)
+	nc := s.connectAs("tiered", "archiver")
+	s.call(nc, "STREAM.CREATE.OLD", `{"name": "OLD"}`)
+	bucket.Fail(s3test.Disconnect)
+	for range 100 {
+		_, err := nc.Request("OLD", make([]byte, 2000), server.Patience)
+		s.must(err)
 	}
 }
 

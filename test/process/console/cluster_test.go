@@ -77,6 +77,7 @@ func TestCluster(t *testing.T) {
 	admin.eventually("cluster/health", `"status":"unhealthy"`, "Offline servers: n3", "R1", "R3")
 	admin.eventually("cluster/server?server=n3", `{"server":{"name":"n3"},"warnings":["Server n3: offline"]}`)
 	admin.eventually("cluster/servers", `"total":3`, `"online":2`, `{"server":{"name":"n3"}}`)
+	admin.eventually("cluster/servers?stores=true", `"stores":[{"name":`, `{"server":{"name":"n3"}}`)
 	admin.eventually("cluster/streams?search=R1", `"offline_servers":["n3"]`)
 	admin.eventually("cluster/streams?search=R3", `"offline_servers":["n3"]`, `"leader":"n`, `"offline":true`)
 	admin.eventually("cluster/connections", "Server n3: offline", `"server":"n1"`)

@@ -41,7 +41,7 @@ func TestOwnPortServesOnlyWhatTheUserMaySee(t *testing.T) {
 	equal(t, "session", string(guest.get("session").ok().body), `{"login":true,"standalone":true}`+"\n")
 	for _, path := range []string{
 		"cluster/streams", "cluster/connections", "cluster/servers", "cluster/health",
-		"cluster/stream?account=OTHER&stream=THEIRS",
+		"cluster/stream?account=OTHER&stream=THEIRS", "cluster/servers?stores=true",
 	} {
 		guest.get("%s", path).is(http.StatusUnauthorized)
 		app.get("%s", path).is(http.StatusForbidden)

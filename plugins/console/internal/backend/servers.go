@@ -149,9 +149,15 @@ func addOffline(servers []serverRow) []serverRow {
 	return servers
 }
 
+// listedServer is a row of a serverList. It has the stores only if the parameter "stores" asks for them.
+type listedServer struct {
+	serverRow
+	serverStores
+}
+
 // serverList is a page of servers, with totals over all of them, and the meta leader of the session's domain.
 type serverList struct {
-	list[serverRow]
+	list[listedServer]
 	Online      int    `json:"online"`
 	Connections int    `json:"connections"`
 	MetaLeader  string `json:"meta_leader,omitempty"`
@@ -164,7 +170,16 @@ func listServers(r *request) (any, error) {
 		return nil, r.problem
 	}
 	servers, err := r.servers(0)
-	page := serverList{list: list[serverRow]{Total: len(servers), Rows: cut(servers, offset, rowsPerPage)}}
+	shown := cut(servers, offset, rowsPerPage)
+	withStores := r.text("stores") == "true"
+	rows := inParallel(len(shown), func(i int) listedServer {
+		row := listedServer{serverRow: shown[i]}
+		if withStores {
+			row.serverStores = askStores(r, shown[i])
+		}
+		return row
+	})
+	page := serverList{list: list[listedServer]{Total: len(servers), Rows: rows}}
 	domain := r.domain(servers)
 	for _, s := range servers {
 		if s.Stats == nil {

@@ -1,11 +1,16 @@
 // The documents of the console's own API, which package backend defines. Bytes are base64.
 
-import type { Peer } from "./documents.js";
+import type { Peer, Store } from "./documents.js";
 
 /** The document of each path. */
 export interface Paths {
   session: SessionDocument;
-  "cluster/servers": List<Server> & { online: number; connections: number; meta_leader?: string; has_meta: boolean };
+  "cluster/servers": List<ListedServer> & {
+    online: number;
+    connections: number;
+    meta_leader?: string;
+    has_meta: boolean;
+  };
   "cluster/health": ClusterHealth;
   "cluster/server": Server & { health?: { status: string; error?: string }; warnings?: string[] };
   "cluster/stream": DirectoryEntry;
@@ -137,6 +142,13 @@ export interface Server {
     received: { msgs: number };
     jetstream: { stats?: { memory: number; storage: number }; meta: { leader?: string } };
   };
+}
+
+/** It has the stores only if the parameter "stores" is "true". */
+export interface ListedServer extends Server {
+  stores?: Store[];
+  store_problems?: { store: string; summary: string; advice?: string }[];
+  store_warning?: string;
 }
 
 export interface ClusterConnection {

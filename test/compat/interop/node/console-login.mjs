@@ -300,6 +300,23 @@ async function parsesAnyInput(page) {
   assert.deepEqual(faults, []);
 }
 
+const storesOf = (page, server) => page.getByRole("region", { name: `Stores of ${server}` });
+
+async function assertStoresFit(page, server) {
+  assert.equal(await storesOf(page, server).evaluate((table) => table.scrollWidth - table.clientWidth), 0);
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), desktop.viewport.width);
+}
+
+async function advisesOnAStoreInTrouble(page) {
+  await go(page, "tiered-own", "login");
+  await logIn(page, "admin");
+  await link(page, "Stores").click();
+  await see(page, ".card .notice", /^Store main waits for its object store: .*[^.]\. Check the object store/);
+  await seeRow(page, "main", "tiered");
+  await assertStoresFit(page, "tiered");
+  await picture(page, "store-in-trouble");
+}
+
 async function showsTheCluster(page) {
   await go(page, "n1-own", "login");
   await logIn(page, "admin");
@@ -315,8 +332,12 @@ async function showsTheCluster(page) {
   await see(page, ".tile", /^JetStream[1-9]/);
   await picture(page, "totals");
   await link(page, "Stores").click();
-  await see(page, "h2", "Servers that are online");
-  for (const server of ["n1", "n2", "n3"]) await seeRow(page, server, /[1-9].*iB/);
+  for (const server of ["n1", "n2", "n3"]) {
+    await see(page, ".card > header", new RegExp(`^${server}[1-9].*iB in files`));
+    await see(storesOf(page, server), "tbody tr", /^defaultfileonline.*[1-9].*iB/);
+    await see(storesOf(page, server), "tbody tr", /^memorymemoryonline/);
+  }
+  await assertStoresFit(page, "n1");
   await picture(page, "all-stores");
   await link(page, "All connections").click();
   for (const texts of [["storefront", "n1"], ["checkout", "n2"], [markup, "n3"]]) await seeRow(page, ...texts);
@@ -344,6 +365,10 @@ async function showsTheCluster(page) {
   await link(page, "ORDERS").click();
   await see(page, ".facts", "n3 offline");
   await picture(page, "any-stream");
+  await link(page, "Stores").click();
+  await see(page, ".card > header", /^n3offline$/);
+  await see(storesOf(page, "n2"), "tbody tr", /^defaultfileonline/);
+  await picture(page, "all-stores-offline");
   await link(page, "Servers").click();
   await seeRow(page, "n3", "offline");
   await order("kill n1");
@@ -362,5 +387,6 @@ await run(async () => {
   await check("lists no MQTT views without MQTT", "jwt", desktop, listsNoMQTTWithoutIt);
   await check("fits deployed plugins on the screen", "n1", desktop, fitsDeployedPlugins);
   await check("parses any input", "jwt", desktop, parsesAnyInput);
+  await check("advises on a store in trouble", "tiered-own", desktop, withoutMonitoring(advisesOnAStoreInTrouble));
   await check("shows the cluster and its failures", "n1-own", desktop, withoutMonitoring(showsTheCluster));
 });

@@ -83,7 +83,7 @@ export const userViews = new Map([
   ["servers", { ...system, title: "Servers", open: servers, refreshSeconds: 2 }],
   ["all-streams", { ...system, title: "All streams", open: allStreams, refreshSeconds: 2 }],
   ["all-connections", { ...system, title: "All connections", open: allConnections, refreshSeconds: 2 }],
-  ["all-stores", { ...onOwnPort, title: "Stores", open: clusterStores, refreshSeconds: 5 }],
+  ["all-stores", { ...onOwnPort, title: "Stores", open: clusterStores, refreshSeconds: 10 }],
   ["server", { ...system, title: "Server", open: clusterServer, parent: "servers", refreshSeconds: 5 }],
   ["any-stream", { ...system, title: "Stream", open: clusterStream, parent: "all-streams", refreshSeconds: 2 }],
   ["client", { ...system, title: "Connection", open: clusterConnection, parent: "all-connections", refreshSeconds: 5 }],

@@ -26,17 +26,19 @@ function state(s) {
   return stack(badge(s.state, tone), h("span.wrap", {}, s.reason));
 }
 
-/** @param {Context} context */
-export async function stores({ varz, history, rates }) {
-  const { stores: rows, now } = await get("storez");
-  const { stats, config } = varz.jetstream;
-  if (!stats && rows.length === 0) return noJetStream();
+/**
+ * Lists the stores of one server.
+ * @param {string} label
+ * @param {Store[]} rows
+ * @param {(counter: string, total: number) => number | undefined} rateOf
+ */
+export function storeTable(label, rows, rateOf) {
   /** @param {Store} s */
   const driver = (s) => `${s.driver ?? "not configured"}${s.sealed ? ", encrypted" : ""}`;
   /** @param {Store} s */
-  const records = (s) => stack(compact(s.records), rate(rates.of(`${s.name} records`, s.records, now)));
+  const records = (s) => stack(compact(s.records), rate(rateOf(`${s.name} records`, s.records)));
   /** @param {Store} s */
-  const written = (s) => stack(bytes(s.bytes), byteRate(rates.of(`${s.name} bytes`, s.bytes, now)));
+  const written = (s) => stack(bytes(s.bytes), byteRate(rateOf(`${s.name} bytes`, s.bytes)));
   /** @type {Column<Store>[]} */
   const columns = [
     { title: "Store", cell: (s) => stack(name(s.name), name(driver(s))) },
@@ -50,7 +52,15 @@ export async function stores({ varz, history, rates }) {
     { title: "Reopened", numeric: true, cell: (s) => faults(s.reopened) },
     { title: "Damaged", numeric: true, cell: (s) => faults(s.damaged) },
   ];
-  const list = table({ label: "Stores", columns, rows, key: (s) => s.name, otherwise: empty("No store is open") });
+  return table({ label, columns, rows, key: (s) => s.name, otherwise: empty("No store is open") });
+}
+
+/** @param {Context} context */
+export async function stores({ varz, history, rates }) {
+  const { stores: rows, now } = await get("storez");
+  const { stats, config } = varz.jetstream;
+  if (!stats && rows.length === 0) return noJetStream();
+  const list = storeTable("Stores", rows, (counter, total) => rates.of(counter, total, now));
   const all = card("Stores", h("span.second", {}, "Counts since the start"), list);
   if (!stats || !config) return all;
   return [

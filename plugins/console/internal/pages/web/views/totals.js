@@ -1,31 +1,36 @@
-// The system account's sums over all servers, for the port that has no monitoring endpoints.
+// The system account's Overview and Stores, which cover all servers, for the port that has no monitoring endpoints.
 
 import { read } from "../backend.js";
 import { h } from "../dom.js";
 import { bytes, compact, count, percent, rate } from "../format.js";
 import { linkTo } from "../route.js";
-import { paged, table } from "../table.js";
-import { card, noJetStream, tiles } from "../widgets.js";
+import { paged } from "../table.js";
+import { badge, noJetStream, tiles } from "../widgets.js";
 import { serverLink } from "./cluster.js";
+import { storeTable } from "./stores.js";
 
-/** @import {Server} from "../../backend.js" */
-/** @import {Column} from "../table.js" */
+/** @import {ListedServer, Server} from "../../backend.js" */
+/** @import {Query} from "../api.js" */
+/** @import {Rates} from "../rates.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
 
 /** @typedef {Required<Server>} OnlineServer */
-/** @typedef {{name: string, storage: number, memory: number}} Usage */
+/** @typedef {{storage: number, memory: number}} Usage */
 
-/** @param {AbortSignal} signal */
-async function readServers(signal) {
-  /** @type {Server[]} */
+/**
+ * @param {AbortSignal} signal
+ * @param {Query} query
+ */
+async function readServers(signal, query = {}) {
+  /** @type {ListedServer[]} */
   const all = [];
   for (;;) {
-    const { rows, total } = await read("cluster/servers", { offset: all.length }, signal);
+    const { rows, total } = await read("cluster/servers", { ...query, offset: all.length }, signal);
     all.push(...rows);
     if (rows.length === 0 || all.length >= total) break;
   }
   const online = all.flatMap(({ server, statsz }) => (statsz ? [{ server, statsz }] : []));
-  return { online, total: all.length };
+  return { all, online, total: all.length };
 }
 
 /**
@@ -42,10 +47,7 @@ function sum(rows, value) {
  * @returns {Usage[]} of those with JetStream
  */
 function usages(servers) {
-  return servers.flatMap(({ server, statsz }) => {
-    const { stats } = statsz.jetstream;
-    return stats ? [{ name: server.name, storage: stats.storage, memory: stats.memory }] : [];
-  });
+  return servers.flatMap(({ statsz }) => statsz.jetstream.stats ?? []);
 }
 
 /**
@@ -93,32 +95,63 @@ export async function clusterOverview({ signal, rates }) {
   return () => content;
 }
 
-/** @type {Column<Usage>[]} */
-const usageColumns = [
-  { title: "Server", cell: (u) => serverLink(u.name) },
-  { title: "File storage", numeric: true, cell: (u) => bytes(u.storage) },
-  { title: "Memory storage", numeric: true, cell: (u) => bytes(u.memory) },
-];
+/** @param {ListedServer} s */
+function mayHaveStores({ statsz, stores }) {
+  const offlineMember = !statsz; // only JetStream knows of a server that is offline
+  return Boolean(offlineMember || statsz.jetstream.stats || stores);
+}
+
+/** @param {Server} s */
+function serverUsage({ statsz }) {
+  if (!statsz) return badge("offline", "bad");
+  const { stats } = statsz.jetstream;
+  const text = stats ? `${bytes(stats.storage)} in files · ${bytes(stats.memory)} in memory` : "JetStream is off";
+  return h("span.second", {}, text);
+}
+
+/**
+ * @param {ListedServer} s
+ * @param {Rates} rates
+ */
+function serverStores(s, rates) {
+  const { server, stores, store_problems: problems = [], store_warning: warning } = s;
+  const notices = problems.map(({ store, summary, advice = "" }) => {
+    const cause = summary.replace(/\.$/, ""); // a driver's error may end in a full stop
+    return `Store ${store} ${cause}. ${advice}`;
+  });
+  if (warning) notices.push(warning);
+  /** @type {(counter: string, total: number) => number | undefined} */
+  const rateOf = (counter, total) => rates.of(`${server.id} ${counter}`, total, server.time ?? "");
+  return h(
+    "section.card",
+    { key: server.id ?? server.name },
+    h("header", {}, h("h2", {}, serverLink(server.name)), serverUsage(s)),
+    notices.map((text) => h("p.notice.warn.inset", {}, text)),
+    stores && storeTable(`Stores of ${server.name}`, stores, rateOf),
+  );
+}
 
 /**
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
  */
-export async function clusterStores({ signal }) {
-  const { online } = await readServers(signal);
-  const all = usages(online);
-  if (all.length === 0) return noJetStream;
+export async function clusterStores({ signal, rates }) {
+  const { all, online } = await readServers(signal, { stores: "true" });
+  const listed = all.filter(mayHaveStores);
+  if (listed.length === 0) return noJetStream;
   const { rows, pager } = await paged(({ offset, limit }) => ({
-    total: all.length,
-    rows: all.slice(offset, offset + limit),
+    total: listed.length,
+    rows: listed.slice(offset, offset + limit),
   }));
+  const stored = usages(online);
   const content = [
     tiles([
-      { label: "File storage", value: bytes(sum(all, (u) => u.storage)) },
-      { label: "Memory storage", value: bytes(sum(all, (u) => u.memory)) },
+      { label: "File storage", value: bytes(sum(stored, (u) => u.storage)) },
+      { label: "Memory storage", value: bytes(sum(stored, (u) => u.memory)) },
     ]),
-    card("Servers that are online", pager, table({ label: "Stores", columns: usageColumns, rows, key: (u) => u.name })),
-    h("p.second", {}, "The console on a server's monitoring port shows the driver and state of each of its stores."),
+    pager,
+    rows.map((s) => serverStores(s, rates)),
+    h("p.second", {}, "Counts are since each server's start."),
   ];
   return () => content;
 }
