@@ -22,7 +22,8 @@ func creationTrials() (trials []trial) {
 	return trials
 }
 
-// createDurables measures the time to create consumers on a new stream, in turn and at once.
+// createDurables measures the time to create consumers, in turn and at once. They are spread over as many streams as
+// there are servers, because a stream on the meta leader has a shorter way than the others.
 func createDurables(c *clusterSite, config string) ([]float64, error) {
 	if err := c.awaitHealth(); err != nil {
 		return nil, err
@@ -30,10 +31,13 @@ func createDurables(c *clusterSite, config string) ([]float64, error) {
 	if err := c.connectTo(0); err != nil {
 		return nil, err
 	}
-	if err := c.retry(func() error { return c.createStream(streamName, config) }); err != nil {
-		return nil, err
+	stream := func(i int) string { return fmt.Sprint(streamName, i%replicas) }
+	for i := range replicas {
+		if err := c.retry(func() error { return c.createStream(stream(i), config) }); err != nil {
+			return nil, err
+		}
 	}
-	create := func(i int) error { return c.createConsumer(streamName, fmt.Sprint("c", i), "") }
+	create := func(i int) error { return c.createConsumer(stream(i), fmt.Sprint("c", i), "") }
 	inTurn, errInTurn := timed(func() (err error) {
 		for i := 0; i < c.size && err == nil; i++ {
 			err = create(c.size + i)
