@@ -16,6 +16,12 @@ const (
 	readingEntries = 256
 )
 
+// ExpectEntries tells a follower that someone will wait for entries that it does not have yet. That counts as a read.
+func (g *Group) ExpectEntries() {
+	_, last, _ := g.disk.Load().log.extent()
+	g.noteRead(last)
+}
+
 // noteRead records a read that needs the entries up to last.
 func (g *Group) noteRead(last uint64) { g.readingUntil.Store(last + readingEntries) }
 

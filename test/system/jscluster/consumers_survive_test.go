@@ -111,6 +111,26 @@ func TestTheFirstPublishAfterARestartFindsTheConsumers(t *testing.T) {
 	})
 }
 
+func TestRecordingAConsumerWaitsForNoTimerOnAnyServer(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		for _, holder := range c.Servers {
+			app := connect(t, holder, "app")
+			app.create("S", 1, interestInMemory+on(holder.Name))
+			app.putDurable("first", "") // tells the meta leader that this server waits for commits
+			start := time.Now()
+			for i := range 20 {
+				app.putDurable(fmt.Sprint("c", i), "")
+			}
+			// Three are needed: from the client, to the meta leader, and to its followers.
+			if roundTrips := time.Since(start) / (20 * 2 * vnet.Latency); roundTrips > 3 {
+				t.Errorf("a consumer on %s takes %d round trips", holder.Name, roundTrips)
+			}
+			app.must("STREAM.DELETE.S", "", nil)
+		}
+	})
+}
+
 func TestConsumersThatChangeWithoutAMetaLeaderAreRecordedLater(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
