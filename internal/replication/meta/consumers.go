@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -71,6 +72,13 @@ func consumerVersionKey(id ID) string { return consumerPrefix + id.String() }
 func consumerKey(id ID, name string) string {
 	hash := sha256.Sum256([]byte(name))
 	return fmt.Sprintf("%s/%x", consumerVersionKey(id), hash[:16])
+}
+
+// changesOnlyConsumers reports whether a step writes consumers and nothing else. Its first operation is the cluster
+// record, which every step writes.
+func changesOnlyConsumers(ops []storage.Op) bool {
+	isOther := func(op storage.Op) bool { return !bytes.HasPrefix(op.Document.Key, []byte(consumerPrefix)) }
+	return len(ops) > 1 && !slices.ContainsFunc(ops[1:], isOther)
 }
 
 // applyConsumer executes a Put or Delete below consumerPrefix.

@@ -18,7 +18,11 @@ func (m *machine) Follow(ops []storage.Op) error {
 	c := (*Cluster)(m)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.changedLocked()
+	if changesOnlyConsumers(ops) {
+		defer c.wakeWaitersLocked() // the status of servers does not depend on consumers
+	} else {
+		defer c.changedLocked()
+	}
 	for i := range ops {
 		changed, err := c.state.apply(&ops[i])
 		if err != nil {

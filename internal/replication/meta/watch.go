@@ -98,9 +98,14 @@ func (c *Cluster) notifyObserversLocked() {
 
 // changedLocked wakes everything that depends on the state.
 func (c *Cluster) changedLocked() {
+	c.wakeWaitersLocked()
+	signal(c.wake)
+}
+
+// wakeWaitersLocked makes the calls of await check their conditions.
+func (c *Cluster) wakeWaitersLocked() {
 	close(c.changed)
 	c.changed = make(chan struct{})
-	signal(c.wake)
 }
 
 // await waits for a condition, which is checked with mu held.
