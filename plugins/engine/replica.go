@@ -63,8 +63,8 @@ type ReplicaOptions struct {
 }
 
 // Replica controls the role of a replicated stream on this server. It starts as a follower. AnnounceLimits, Answer,
-// Incomplete, Repair, RequestCheck, Scrub and Start are safe for concurrent use; the other methods must be called one
-// at a time. Internal use: only the server's replication needs it.
+// Incomplete, Repair, Repairs, RequestCheck, Scrub and Start are safe for concurrent use; the other methods must be
+// called one at a time. Internal use: only the server's replication needs it.
 type Replica struct {
 	stream     *Stream
 	replicator Replicator
@@ -75,6 +75,7 @@ type Replica struct {
 	leased     func() bool            // see ReplicaOptions.Leased
 	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
+	repairs    atomic.Uint64                // see Repairs
 	onlyCopy   atomic.Bool                  // Attach is loading a stream that was not replicated so far
 	source     atomic.Pointer[catchup.Call] // of the running CatchUp
 	move       atomic.Pointer[ReplicaMove]  // the one that is copying the messages, if any

@@ -100,6 +100,9 @@ func (r *Replica) repair(ctx context.Context, d catchup.Damage) (received int, e
 	if err == nil {
 		r.damage.remove(d)
 	}
+	if err == nil && received > 0 {
+		r.repairs.Add(1)
+	}
 	if err == nil && d.Log == layout.Messages {
 		s.store.Losses.Forget(d.Range)
 	}
@@ -139,6 +142,9 @@ func (r *Replica) Repair(ctx context.Context) error {
 	}
 	return failures
 }
+
+// Repairs returns how many damaged ranges have been replaced in full since the replica was attached.
+func (r *Replica) Repairs() uint64 { return r.repairs.Load() }
 
 // readAll reads a range of messages, which repairs them, and returns the first error other than a loss.
 func (r *Replica) readAll(ctx context.Context, rest storage.Range) (failure error) {

@@ -170,3 +170,24 @@ func TestDamagedMetadataOnAllReplicasIsRepaired(t *testing.T) {
 		c.expectContents(want)
 	})
 }
+
+// A store's uploads and compaction find damage in this way.
+func TestDamageThatIsFoundOnlyAfterARepairIsRepairedSoon(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *cluster) {
+		c.settleMarks()
+		s := c.follower()
+		for i := range 3 {
+			c.damage(s.name, mark(i))
+			slice, err := s.store.Check(t.Context(), nil, 1<<30)
+			for err == nil && slice.Cursor != nil {
+				slice, err = s.store.Check(t.Context(), slice.Cursor, 1<<30)
+			}
+			c.check(err)
+			found := time.Now()
+			c.await("the repair", func() bool { return c.Count("Replaced damaged messages") > i })
+			if waited := time.Since(found); i > 0 && waited > 5*time.Second {
+				t.Errorf("repair %d came after %v", i+1, waited)
+			}
+		}
+	})
+}

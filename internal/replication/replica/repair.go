@@ -1,32 +1,46 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 )
 
-// repairInterval is the mean time between two looks at the damage that the store has found.
-const repairInterval = time.Minute
+const (
+	// repairInterval is the mean time between two looks at the damage that the store has found.
+	repairInterval = time.Minute
+	// followUpInterval takes its place after a repair, and doubles with each look that repairs nothing. Uploads and
+	// compaction stop at the first damaged record, so they find the next one only once that is repaired.
+	followUpInterval = time.Second
+)
 
 // repairer repairs damaged messages that no client reads, such as those that the store's scrubbing finds.
 type repairer struct {
 	replica *Replica
 
-	mu      sync.Mutex
-	timer   *time.Timer
-	cancel  context.CancelFunc // of the repair in progress
-	stopped bool
-	running sync.WaitGroup
+	mu       sync.Mutex
+	interval time.Duration // mean time until the next look
+	repairs  uint64        // the engine's count at the last look
+	timer    *time.Timer
+	cancel   context.CancelFunc // of the repair in progress
+	stopped  bool
+	running  sync.WaitGroup
 }
 
 func (m *repairer) schedule() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.stopped && m.timer == nil {
-		jitter := time.Duration(m.replica.options.Node.Random().Int64N(int64(repairInterval)))
-		m.timer = time.AfterFunc(repairInterval/2+jitter, m.repair)
+	if m.stopped || m.timer != nil {
+		return
 	}
+	m.interval = min(2*cmp.Or(m.interval, repairInterval), repairInterval)
+	if repairs := m.replica.engine.Repairs(); repairs != m.repairs {
+		m.repairs = repairs
+		m.interval = followUpInterval
+	}
+	jitter := time.Duration(m.replica.options.Node.Random().Int64N(int64(m.interval)))
+	m.timer = time.AfterFunc(m.interval/2+jitter, m.repair)
 }
 
 func (m *repairer) repair() {
