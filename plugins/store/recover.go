@@ -34,6 +34,25 @@ func (s *Store) stopLocked(cause error) {
 	s.wakeRecovery()
 }
 
+// backgroundWriter is a driver's store that needs writes of its own, which may fail while no session writes.
+type backgroundWriter interface {
+	// OnStop makes the store call stopped, and again from time to time, while its work waits for Reopen.
+	OnStop(stopped func(cause error))
+}
+
+// watchBackgroundWrites has the driver's store reopened when its own writes find it stopped.
+func (s *Store) watchBackgroundWrites() {
+	writer, ok := s.remote.(backgroundWriter)
+	if !ok {
+		return
+	}
+	writer.OnStop(func(cause error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.stopLocked(cause)
+	})
+}
+
 func (s *Store) wakeRecovery() {
 	select {
 	case s.recoverySignal <- struct{}{}:

@@ -168,6 +168,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	if opening.Unwritable != nil && !readonly.Requested(ctx) {
 		s.recoverySignal <- struct{}{}
 	}
+	s.watchBackgroundWrites()
 	go s.recoveryLoop(running)
 	return s, nil
 }

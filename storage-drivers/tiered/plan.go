@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -147,8 +146,7 @@ func (w *worker) byAge(ctx context.Context, candidates []candidate) ([]candidate
 // skips reports whether an error of reading the local store concerns only this log, which is then left for later.
 func (w *worker) skips(log storage.LogID, err error) bool {
 	if _, damaged := errors.AsType[*storage.DamageError](err); damaged {
-		w.skipUntil[log] = time.Now().Add(blockedTicks * w.tick)
-		w.block(fmt.Errorf("a log is not uploaded beyond its damage: %w", err))
+		w.blockLog(log, err)
 		return true
 	}
 	return errors.Is(err, storage.ErrNoLog)

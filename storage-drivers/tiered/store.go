@@ -45,6 +45,8 @@ type store struct {
 	stopWorker func()       // nil while no worker runs
 	allowance  atomic.Int64 // bytes that may be written before the worker looks for records to upload
 
+	onStop atomic.Pointer[func(error)] // see OnStop; may be nil
+
 	submitMu sync.Mutex // held while a batch is submitted to the local store, and guards writer
 	writer   writer
 
@@ -163,6 +165,10 @@ func (s *store) Sync(ctx context.Context) error { return s.local.Sync(ctx) }
 func (s *store) Documents(ctx context.Context, from, to []byte, n int) ([]storage.Document, error) {
 	return s.local.Documents(ctx, from, to, n)
 }
+
+// OnStop makes the worker call stopped whenever it finds that the store needs Reopen. A host that is not writing would
+// not notice that. No call is in progress while Reopen reopens the local store, or after Close.
+func (s *store) OnStop(stopped func(cause error)) { s.onStop.Store(&stopped) }
 
 // Reopen implements [storage.Store].
 func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {

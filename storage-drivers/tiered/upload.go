@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -157,7 +156,7 @@ func (r *round) rewrite(ctx context.Context, old *extent) error {
 		mustGo := old.object.Erase
 		r.mu.Unlock()
 		if mustGo {
-			r.block(fmt.Errorf("an object with erased messages cannot be rewritten: %w", err))
+			r.blockErasure(old.object, err)
 		}
 		return nil
 	}

@@ -24,15 +24,15 @@ type worker struct {
 	claim
 	lessee
 	planner
+	obstacles
 	settled time.Time // when removals were last counted
-	problem error     // the latest reason for store.blocked
-	blocks  time.Time // when that was found
 	logged  string    // the last error of a pass
 }
 
 func newWorker(s *store) *worker {
 	return &worker{
 		store: s, lessee: lessee{leased: set[string]{}}, planner: planner{skipUntil: make(map[storage.LogID]time.Time)},
+		obstacles: newObstacles(),
 	}
 }
 
@@ -51,7 +51,7 @@ func (w *worker) run(ctx context.Context) {
 		switch {
 		case ctx.Err() != nil:
 		case err != nil:
-			w.logFailure(err)
+			w.reportFailure(err)
 			if busy || wait.Sleep(ctx, backoff.Next()) {
 				w.wakeWorker()
 			}
@@ -65,9 +65,14 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// logFailure logs a new error, unless the bucket or the host reports it.
-func (w *worker) logFailure(err error) {
-	if !errors.Is(err, storage.ErrRemote) && !errors.Is(err, storage.ErrStopped) && err.Error() != w.logged {
+// reportFailure tells the host if the local store has stopped. It logs another new error, unless the bucket reports it.
+func (w *worker) reportFailure(err error) {
+	switch {
+	case errors.Is(err, storage.ErrStopped):
+		if stopped := w.onStop.Load(); stopped != nil {
+			(*stopped)(err)
+		}
+	case !errors.Is(err, storage.ErrRemote) && err.Error() != w.logged:
 		w.logged = err.Error()
 		w.log.Warn("Objects could not be maintained, will retry", "error", err)
 	}
@@ -77,6 +82,7 @@ func (w *worker) logFailure(err error) {
 // One kind that fails does not hold up the others.
 func (w *worker) pass(ctx context.Context) (busy bool, err error) {
 	w.cache.expire()
+	w.reviewObstacles(ctx)
 	if err := w.settle(ctx); err != nil {
 		return false, err
 	}
@@ -85,7 +91,6 @@ func (w *worker) pass(ctx context.Context) (busy bool, err error) {
 		return false, err
 	}
 	garbage, rewrites := w.reviewObjects()
-	w.reportBlocked()
 	if len(sources)+len(garbage)+len(rewrites) == 0 {
 		return false, w.probe(ctx)
 	}
@@ -96,23 +101,4 @@ func (w *worker) pass(ctx context.Context) (busy bool, err error) {
 	rewritten, rewriteErr := w.upload(ctx, rewrites, maxUploads*w.objectSize)
 	collected, collectErr := w.collect(ctx, garbage)
 	return offloaded || rewritten || collected, cmp.Or(offloadErr, rewriteErr, collectErr)
-}
-
-// block reports records that cannot be copied.
-func (w *worker) block(err error) {
-	if w.problem == nil {
-		w.log.Error("Damaged messages hold up the maintenance of objects", "error", err)
-	}
-	w.problem = err
-	w.blocks = time.Now()
-}
-
-// reportBlocked updates the status. A problem that persists is found again before its report ends.
-func (w *worker) reportBlocked() {
-	if time.Since(w.blocks) > (blockedTicks+5)*w.tick {
-		w.problem = nil
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.blocked = w.problem
 }

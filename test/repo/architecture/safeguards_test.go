@@ -50,6 +50,7 @@ var safeguards = map[string]safeguard{
 
 	// Interfaces that are detected by assertion.
 	"plugins/store.credentialReloader":      crosses("frame.PrepareCredentials"),
+	"plugins/store.backgroundWriter":        told("lacksRemote"), // it is a part of Opening.Remote
 	"plugins/store.storeAdopter":            inRuntimes(") Adopt("),
 	"plugins/store.pluginStore":             inRuntimes(") Features("),
 	"plugins/store.wrapped":                 told("lacksSetAside"),
