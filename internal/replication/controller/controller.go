@@ -118,6 +118,8 @@ type Controller struct {
 	mu     sync.Mutex
 	copies map[meta.ID]*Copy
 	strays map[meta.ID]*Stray
+	// unusedLogs has the stores that may hold a stream's Raft log without a replica; see unused.go.
+	unusedLogs map[meta.ID][]string
 }
 
 // New returns a controller for the streams that the engine has now. They are strays until they are assigned. The
@@ -125,10 +127,11 @@ type Controller struct {
 func New(ctx context.Context, o Options) *Controller {
 	c := &Controller{
 		options: o, server: o.Node.Server(), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
-		copies: make(map[meta.ID]*Copy), strays: make(map[meta.ID]*Stray),
+		copies: make(map[meta.ID]*Copy), strays: make(map[meta.ID]*Stray), unusedLogs: make(map[meta.ID][]string),
 	}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	c.findStrays()
+	c.findUnusedLogs()
 	c.spawn(c.retry)
 	return c
 }

@@ -112,6 +112,7 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	c.leading.Store(false)
 	r, err := replica.Open(ctx, options)
 	if err != nil {
+		c.noteUnusedLog(settings.Store)
 		c.findData()
 		return err
 	}

@@ -116,6 +116,7 @@ func (f *Feed) advance(uptime time.Duration) {
 	confirmed := f.meta.Current() && f.confirm()
 	if confirmed {
 		f.settleStrays()
+		f.settleUnusedLogs()
 	} else if uptime >= hubWait {
 		f.serveWithoutHub()
 	}
@@ -213,6 +214,18 @@ func (f *Feed) settle(s *Stray) error {
 	}
 	_, err = f.meta.AdoptShared(ctx, spec, s.ID, s.Stream.Created(), s.SharedStore)
 	return err
+}
+
+// settleUnusedLogs deletes the unused Raft logs of the streams that the cluster has disowned.
+func (f *Feed) settleUnusedLogs() {
+	c := f.controller
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range c.withUnusedLogs() {
+		if c.Copy(id) == nil && f.meta.Disowns(id) {
+			c.Discard(id, f.meta.Get(id))
+		}
+	}
 }
 
 func (f *Feed) discardIfDisowned(s *Stray) bool {

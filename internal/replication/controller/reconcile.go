@@ -114,8 +114,7 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 	case Delete:
 		return false, c.deleteData(ctx, a, have)
 	case Release:
-		c.release(a)
-		return true, nil
+		return true, c.release(ctx, a)
 	case Close:
 		c.close(ctx)
 		return c.controller.removed.Load(), nil
@@ -129,11 +128,11 @@ func (c *Copy) act(ctx context.Context, action Action, a *meta.Assignment, have 
 		c.controller.options.Engine.ForgetSetAside(c.id)
 		c.leading.Store(true)
 		c.active.Store(true)
-		return true, c.service.Maintain(ctx)
+		return true, cmp.Or(c.service.Maintain(ctx), c.discardUnusedLogs(ctx))
 	case Found, Offer, Join, Open:
 		return false, c.openReplica(ctx, action, a, have)
 	case Replicate:
-		return true, c.replicate(ctx, a)
+		return true, cmp.Or(c.replicate(ctx, a), c.discardUnusedLogs(ctx))
 	case Shrink:
 		return true, c.shrink(ctx, have)
 	case Rescue:
@@ -150,7 +149,10 @@ func (c *Copy) suspend() {
 }
 
 // release reports that the obsolete data is gone.
-func (c *Copy) release(a *meta.Assignment) {
+func (c *Copy) release(ctx context.Context, a *meta.Assignment) error {
+	if err := c.discardUnusedLogs(ctx); err != nil {
+		return err
+	}
 	owner := c.controller
 	owner.options.Engine.ForgetSetAside(c.id)
 	if revision := a.Obsolete[owner.server]; c.released != revision {
@@ -160,6 +162,7 @@ func (c *Copy) release(a *meta.Assignment) {
 	if !slices.Contains(a.Members, owner.server) {
 		owner.forget(c, a, nil)
 	}
+	return nil
 }
 
 // replicate steers the group to the assigned members, and reports when it has them.

@@ -108,7 +108,7 @@ func (c *Controller) discardLocked(id meta.ID, last *meta.Assignment) *Copy {
 		tombstone.SharedStore = s.SharedStore
 	case local != nil:
 		tombstone.Spec = local.Assignment().Spec
-	default:
+	case c.unusedLogs[id] == nil:
 		return nil
 	}
 	if last != nil {

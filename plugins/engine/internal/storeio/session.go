@@ -82,13 +82,25 @@ func (s *Session) Discard(ctx context.Context, id layout.StreamID) error {
 
 // DiscardAll is Discard, but first deletes the Raft state, which belongs to the stream's group.
 func (s *Session) DiscardAll(ctx context.Context, id layout.StreamID) error {
-	documents, err := Documents(ctx, s, id.GroupPrefix())
+	ops, err := s.DiscardRaftOps(ctx, id)
 	if err != nil {
 		return err
 	}
+	if err := s.Write(ctx, storage.Deferred, ops...); err != nil {
+		return err
+	}
+	return s.Discard(ctx, id)
+}
+
+// DiscardRaftOps returns the operations that delete what the store has of a stream's Raft state.
+func (s *Session) DiscardRaftOps(ctx context.Context, id layout.StreamID) ([]storage.Op, error) {
+	documents, err := Documents(ctx, s, id.GroupPrefix())
+	if err != nil {
+		return nil, err
+	}
 	raft, err := LogState(ctx, s, id.Log(layout.Raft))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var ops []storage.Op
 	for i := range documents {
@@ -97,10 +109,7 @@ func (s *Session) DiscardAll(ctx context.Context, id layout.StreamID) error {
 	if raft != nil {
 		ops = append(ops, storage.Op{Kind: storage.Drop, Log: id.Log(layout.Raft)})
 	}
-	if err := s.Write(ctx, storage.Deferred, ops...); err != nil {
-		return err
-	}
-	return s.Discard(ctx, id)
+	return ops, nil
 }
 
 // Close ends a session of a store.
