@@ -12,13 +12,35 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// consumerData is what a store has of a stream's consumers.
+type consumerData struct {
+	documents []storage.Document
+	listErr   error
+	records   []storage.Record // of the consumer log, as far as it could be read
+	readErr   error
+}
+
+// read fetches the input of loadLocked, without the stream's lock. The stream must not write meanwhile.
+func (cs *consumerSet) read(ctx context.Context) *consumerData {
+	s, data := cs.stream, new(consumerData)
+	data.documents, data.listErr = storeio.Documents(ctx, &s.store, s.id.ConsumerKey(""))
+	if data.listErr != nil {
+		return data
+	}
+	data.readErr = s.eachRecord(ctx, layout.Consumers, 1, func(r *storage.Record) error {
+		data.records = append(data.records, storage.Record{Seq: r.Seq, Payload: bytes.Clone(r.Payload)})
+		return nil
+	})
+	return data
+}
+
 // loadLocked replaces the state of the stored consumers with what the store has. Existing Consumer values stay valid,
-// and volatile consumers keep their state. The index must be loaded already.
-func (cs *consumerSet) loadLocked(ctx context.Context) error {
-	s := cs.stream
-	documents, err := storeio.Documents(ctx, &s.store, s.id.ConsumerKey(""))
-	if err != nil {
-		return fmt.Errorf("listing consumers: %w", err)
+// and volatile consumers keep their state. The index must be loaded already. If the data is incomplete, it loads what
+// there is, and fails.
+func (cs *consumerSet) loadLocked(data *consumerData) error {
+	s, documents := cs.stream, data.documents
+	if data.listErr != nil {
+		return fmt.Errorf("listing consumers: %w", data.listErr)
 	}
 	previous := maps.Clone(cs.byName)
 	for _, c := range previous {
@@ -41,7 +63,7 @@ func (cs *consumerSet) loadLocked(ctx context.Context) error {
 			c.closeLocked() // its creation was not committed
 		}
 	}
-	if err := cs.log.replayLocked(ctx, byID); err != nil {
+	if err := cs.log.replayLocked(data, byID); err != nil {
 		return err
 	}
 	if s.replica == nil { // a replica changes nothing until it leads
@@ -91,9 +113,13 @@ func (cs *consumerSet) loadDocumentLocked(d *storage.Document, previous map[stri
 }
 
 // replayLocked applies the log to the consumers, which are given by ID.
-func (l *consumerLog) replayLocked(ctx context.Context, byID map[uint64]*Consumer) error {
-	replay := func(r *storage.Record) error { return l.replayRecordLocked(r, byID, (*Consumer).replayLocked) }
-	return l.stream.eachRecord(ctx, layout.Consumers, 1, replay)
+func (l *consumerLog) replayLocked(data *consumerData, byID map[uint64]*Consumer) error {
+	for i := range data.records {
+		if err := l.replayRecordLocked(&data.records[i], byID, (*Consumer).replayLocked); err != nil {
+			return err
+		}
+	}
+	return data.readErr
 }
 
 // replayRecordLocked applies one record. The changes of a consumer count from its first snapshot on: the log may have

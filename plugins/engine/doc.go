@@ -50,7 +50,8 @@
 // # Locks
 //
 // The lock order is Engine.mu, Consumer.fetchMu, Stream.mu, the commit queue's lock. A method whose name ends in
-// Locked requires Stream.mu. Some methods of a [Frontend] are called with Stream.mu held.
+// Locked requires Stream.mu. Some methods of a [Frontend] are called with Stream.mu held. Only the end of a move
+// and the page loads listed below wait for a store with it held.
 //
 // # Design
 //

@@ -31,16 +31,17 @@ func (s *Stream) reload(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	consumers := s.consumers.read(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.installLocked(ctx, &l); err != nil {
+	if err := s.installLocked(&l, consumers); err != nil {
 		return err
 	}
 	return s.index.Err()
 }
 
 // installLocked replaces the stream's contents with those of a loader, and loads its consumers.
-func (s *Stream) installLocked(ctx context.Context, l *loader) error {
+func (s *Stream) installLocked(l *loader, consumers *consumerData) error {
 	s.writer.submitLocked() // changes made since the stream stopped are rejected
 	s.index.Evict()
 	s.contents, s.writer.submitted, s.expirer.agedTo = l.contents, l.state, 0
@@ -48,7 +49,7 @@ func (s *Stream) installLocked(ctx context.Context, l *loader) error {
 	s.reader.tail.Clear()
 	s.reader.dropValuesLocked()
 	s.setUploadGateLocked()
-	return s.consumers.loadLocked(ctx)
+	return s.consumers.loadLocked(consumers)
 }
 
 // loader builds a stream's contents from its store. It runs without the stream's lock and only reads the store.

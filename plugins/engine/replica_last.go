@@ -189,6 +189,16 @@ func (r *Replica) markRescued(ctx context.Context) error {
 
 // saveConsumers writes a snapshot of each loaded consumer. Without one in the log, its later changes would not count.
 func (r *Replica) saveConsumers(ctx context.Context) error {
+	for _, ops := range r.snapshotConsumers() {
+		if err := r.local.Write(ctx, storage.Deferred, ops...); err != nil {
+			return err
+		}
+	}
+	return r.local.Apply(ctx, r.stream.noOp())
+}
+
+// snapshotConsumers returns one batch for each loaded consumer, with its snapshot and its document.
+func (r *Replica) snapshotConsumers() (batches [][]storage.Op) {
 	s := r.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -197,9 +207,7 @@ func (r *Replica) saveConsumers(ctx context.Context) error {
 		s.consumers.log.saveLocked(&wb, c)
 		records := []storage.Record{s.consumers.log.nextRecordLocked(wb.consumerRecord)}
 		snapshot := storage.Op{Kind: storage.Append, Log: s.id.Log(layout.Consumers), Records: records}
-		if err := r.local.Write(ctx, storage.Deferred, append(wb.extraOps, snapshot)...); err != nil {
-			return err
-		}
+		batches = append(batches, append(wb.extraOps, snapshot))
 	}
-	return r.local.Apply(ctx, s.noOp())
+	return batches
 }

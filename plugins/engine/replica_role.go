@@ -155,7 +155,13 @@ func (r *Replica) Resign(ctx context.Context) error {
 	if err := r.quiesce(ctx); err != nil {
 		return err
 	}
+	var consumers *consumerData
 	s.mu.Lock()
+	if r.divergence == consumersAhead {
+		s.mu.Unlock()
+		consumers = s.consumers.read(ctx)
+		s.mu.Lock()
+	}
 	if r.divergence == contentsAhead {
 		s.mu.Unlock()
 		return r.reload(ctx)
@@ -165,7 +171,7 @@ func (r *Replica) Resign(ctx context.Context) error {
 	case incomplete:
 		return r.cause
 	case consumersAhead:
-		if err := s.consumers.loadLocked(ctx); err != nil {
+		if err := s.consumers.loadLocked(consumers); err != nil {
 			return r.failLocked(err)
 		}
 	}

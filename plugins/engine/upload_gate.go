@@ -122,8 +122,9 @@ func (s *Stream) loadStopped(ctx context.Context, cause error) error {
 	l.state.Last = messages.Last
 	l.state.Messages = messages.Count
 	l.state.Bytes = messages.Bytes + messages.Count*uint64(l.settings.Overhead)
+	consumers := s.consumers.read(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopped = fmt.Errorf("%w: %w", ErrStopped, cause)
-	return s.installLocked(ctx, &l)
+	return s.installLocked(&l, consumers)
 }
