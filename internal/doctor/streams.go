@@ -42,7 +42,7 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 	case !e.hasMetaLeader():
 		return copies
 	case len(e.absent(holders)) == len(holders):
-		return []Finding{withoutServers(name, a)}
+		return []Finding{e.withoutServers(name, a)}
 	case plan.From != "" && !slices.ContainsFunc(copies, restartsByItself):
 		return []Finding{needingRescue(name, a, copies, plan)}
 	}
@@ -63,16 +63,36 @@ func (e *Evidence) assigned(name string, a *meta.Assignment, copies []Finding, p
 // restartsByItself reports whether a copy's group has lost its majority, and needs no operator.
 func restartsByItself(f Finding) bool { return f.State == diagnosis.Healing && f.Loss != "" }
 
-func withoutServers(name string, a *meta.Assignment) Finding {
+func (e *Evidence) withoutServers(name string, a *meta.Assignment) Finding {
 	if a.SharedStore != "" {
 		on := fmt.Sprintf("store %q", a.SharedStore)
 		return Finding{Name: name, Condition: diagnosis.Wait(on, "waits for a server to take over "+on,
 			"Start a server that has this store, and make its database reachable.")}
 	}
-	on := servers(a.Holders())
-	c := diagnosis.Wait(on, "waits for "+on+"; no other has a copy", "Start "+list(a.Holders())+".")
+	on, advice := servers(a.Holders()), "Start "+list(e.members(a.Holders()))+"."
+	if len(e.members(a.Holders())) == 0 {
+		on = "the removed " + on
+		advice = adviceAfterRemoval(a)
+	}
+	c := diagnosis.Wait(on, "waits for "+on+"; no other has a copy", advice)
 	c.Loss = "the whole stream with its consumers, which is deleted"
 	return Finding{Name: name, Condition: c, Remedy: Remedy{Action: DeleteStream, ID: a.ID}}
+}
+
+// members returns those of some servers that were not removed from the cluster. It requires hasMetaLeader.
+func (e *Evidence) members(servers []string) []string {
+	removed := func(name string) bool { return !slices.Contains(e.Reports[0].Cluster.Members, name) }
+	return slices.DeleteFunc(slices.Clone(servers), removed)
+}
+
+// adviceAfterRemoval says how to keep a stream whose servers were all removed. A start alone leaves them outside.
+func adviceAfterRemoval(a *meta.Assignment) string {
+	names := list(a.Holders())
+	if a.Memory {
+		return "Its messages were in memory, and are lost. To keep the stream and its consumers, add " + names +
+			" to the cluster again, with an empty directory."
+	}
+	return "To keep the stream, start " + names + " with its data, and run `trellis doctor` again to let it rejoin."
 }
 
 // needingRescue uses the words of a replica that knows what it waits for, since the log and /healthz have those.

@@ -136,6 +136,7 @@ func TestDoctorLetsARemovedServerJoinAgain(t *testing.T) {
 		app.publish("ONE", 1, 2)
 		removed.Stop()
 		d.accept(d.await("server:n3", "its place").Name)
+		d.await("APP/ONE waits for the removed server n3", "start n3 with its data", "rejoin")
 		removed.Start()
 		d.accept(d.await("server:n3 was removed").Name)
 		d.await("Restart n3")
@@ -144,6 +145,22 @@ func TestDoctorLetsARemovedServerJoinAgain(t *testing.T) {
 		d.awaitWell()
 		c.awaitVoters()
 		app.expectMessages("ONE", 2)
+	})
+}
+
+func TestDoctorSaysHowToKeepTheMemoryStreamOfARemovedServer(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app, d, removed := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0]), c.Servers[2]
+		app.create("S", 1, `,"storage":"memory"`+on("n3"))
+		app.putDurable("worker", "")
+		takeDirectory(t, removed)
+		d.accept(d.await("server:n3", "its place").Name)
+		d.await("APP/S waits for the removed server n3", "in memory", "an empty directory", "loses the whole stream")
+		removed.Start()
+		d.awaitWell()
+		app.publish("S", 1, 2)
+		app.acknowledge("S", "worker", 0, 2)
 	})
 }
 
