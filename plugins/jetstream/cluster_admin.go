@@ -173,6 +173,9 @@ func (c *cluster) revertAssignment(ctx context.Context, owner *account, name str
 	if a.Change == nil && a.StoreMove == nil {
 		return nil, api.ErrStreamReconfigureNotInProgress
 	}
+	if err := c.refuseWhileAwaitingStores(ctx, a); err != nil {
+		return nil, err
+	}
 	config := *current
 	if a.NamedStore == "" {
 		config.Metadata = withStore(current.Metadata, a.FormerStore())
@@ -205,6 +208,9 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 		})
 	if body.Server != "" && !known {
 		return api.ErrClusterServerNotMember
+	}
+	if err := c.refuseWhileAwaitingStores(r, a); err != nil {
+		return err
 	}
 	a, err = c.Meta.Move(r, a.ID, body.Server, body.Tags...)
 	if err != nil {

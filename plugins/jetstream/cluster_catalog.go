@@ -24,6 +24,9 @@ import (
 // stopTimeout bounds how long a deletion waits for the servers of the stream to stop serving it.
 const stopTimeout = 2 * time.Second
 
+// offlineCheckTimeout bounds how long a change waits for the servers of the stream to say whether it is offline.
+const offlineCheckTimeout = 500 * time.Millisecond
+
 // internalEndpoints are the requests that the meta leader sends to the leader of a stream.
 var internalEndpoints = []endpoint{
 	{pattern: "READY.*", access: readsStream, handle: typed("stream_info", (*request).streamReady)},
@@ -229,6 +232,9 @@ func (r *request) assignUpdate() (*meta.Assignment, *api.StreamConfig, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := c.refuseWhileAwaitingStores(r, a); err != nil {
+		return nil, nil, err
+	}
 	leader, err := c.askForConsent(r, a, old, config)
 	if err != nil {
 		return nil, nil, err
@@ -267,6 +273,17 @@ func (c *cluster) validateUpdate(
 		return nil, nil, api.ErrStreamOffline
 	}
 	return a, old, nil
+}
+
+// refuseWhileAwaitingStores fails for a stream that waits for its data, since no leader would carry out a change. A
+// server that does not answer is no reason to refuse: the change may be what takes the stream off it.
+func (c *cluster) refuseWhileAwaitingStores(ctx context.Context, a *meta.Assignment) error {
+	ctx, cancel := context.WithTimeout(ctx, offlineCheckTimeout)
+	defer cancel()
+	if found := c.gatherStreams(ctx, []*meta.Assignment{a})[a.ID]; found.AwaitsStores {
+		return api.ErrStreamOfflineReason.With(found.Offline)
+	}
+	return nil
 }
 
 // askForConsent has the stream's leader check an update that depends on its state. It also finds the leader of a stream
@@ -391,6 +408,8 @@ func metaError(err error, fallback *api.Error) error {
 	return wire.ClientError(err, fallback)
 }
 
+const missingDataReason = "it waits for missing data; run `trellis doctor`"
+
 // publicReason says why a copy does not run. The text of a storage driver stays in the log.
 func publicReason(err error) string {
 	var public *api.Error
@@ -399,7 +418,7 @@ func publicReason(err error) string {
 		return err.Error()
 	}
 	if diagnosis.Of(err).Loss != "" {
-		return "it waits for missing data; run `trellis doctor`"
+		return missingDataReason
 	}
 	return "its server cannot store it; see that server's log"
 }

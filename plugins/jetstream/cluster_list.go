@@ -54,6 +54,8 @@ type describedStream struct {
 	Info    *api.StreamInfo `json:"info,omitempty"`
 	Leads   bool            `json:"leads,omitempty"`
 	Offline string          `json:"offline,omitempty"`
+	// AwaitsStores is as in forwardedResponse.
+	AwaitsStores bool `json:"awaits_stores,omitempty"`
 }
 
 // gatherStreams asks all online servers of some streams, and prefers the answers of leaders.
@@ -99,9 +101,12 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		case s != nil:
 			d.Info = s.info()
 			d.Leads = true
+		case l.AwaitsStores():
+			d.Offline = missingDataReason
+			d.AwaitsStores = true
 		case l.Replica() == nil, l.isOnlyCopyOffline():
 			d.Offline = l.decline().Offline
-		case l.LeaderName() == "":
+		case l.LeaderName() == "" && l.hasOwnState():
 			d.Info = l.followerInfo()
 		}
 		if d.Info != nil {
@@ -117,4 +122,15 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 // isOnlyCopyOffline reports whether a stream with one replica cannot be served. An empty replica may stand in for it.
 func (l *localCopy) isOnlyCopyOffline() bool {
 	return !l.Assignment().Replicated() && l.decline().Offline != ""
+}
+
+// hasOwnState reports whether a replica shows a state that its stream has had. One that is new or is being copied does
+// not.
+func (l *localCopy) hasOwnState() bool {
+	r := l.Replica()
+	if r == nil {
+		return false
+	}
+	data := r.Group().Status().Recovery.Data
+	return !data.MayDiffer() && !data.IsPartial()
 }

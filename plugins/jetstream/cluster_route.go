@@ -55,6 +55,8 @@ type forwardedResponse struct {
 	Declined bool   `json:"declined,omitempty"`
 	Leader   string `json:"leader,omitempty"`  // if declined: whom the server takes for the leader
 	Offline  string `json:"offline,omitempty"` // if declined: why its copy does not run
+	// AwaitsStores is set with Offline if no other copy can run either; see controller.Copy.AwaitsStores.
+	AwaitsStores bool `json:"awaits_stores,omitempty"`
 }
 
 // subscriptionRef names a subscription that a client may use as soon as it has a response.
@@ -181,7 +183,7 @@ func (c *cluster) toStreamLeader(
 		if err != nil || !response.Declined {
 			return response.outcome, err
 		}
-		if response.Offline != "" && !a.Replicated() {
+		if response.AwaitsStores || response.Offline != "" && !a.Replicated() {
 			return outcome{}, api.ErrStreamOfflineReason.With(response.Offline)
 		}
 		if c.allDown(a.Holders()) || !retry.wait(ctx, c.leaderWait(a.Holders())) {
@@ -190,17 +192,20 @@ func (c *cluster) toStreamLeader(
 	}
 }
 
-// tryHolders asks the online servers of a stream in turn, starting with the likely leader.
+// tryHolders asks the online servers of a stream in turn, starting with the likely leader. The response has
+// AwaitsStores only if all agree, since one may not have noticed that the wait has ended.
 func (c *cluster) tryHolders(
 	ctx context.Context, a *meta.Assignment, f *forwardedRequest, e *endpoint,
 ) (response forwardedResponse, err error) {
 	response.Declined = true
-	next := c.knownLeader(a)
+	next, allAwaitStores := c.knownLeader(a), true
 	for untried := c.onlineOf(a.Holders()); len(untried) > 0; next = response.Leader {
 		i := max(slices.Index(untried, next), 0)
 		server := untried[i]
 		untried = slices.Delete(untried, i, i+1)
 		response, err = c.send(ctx, server, f, e)
+		allAwaitStores = allAwaitStores && response.AwaitsStores
+		response.AwaitsStores = allAwaitStores
 		if err != nil || !response.Declined {
 			if server != c.name && a.Replicated() {
 				c.leaders.Store(a.ID, server)
@@ -318,6 +323,10 @@ func (l *localCopy) decline() forwardedResponse {
 		l.Wake()
 	} else if err != nil && l.leader() == nil {
 		response.Offline = publicReason(err)
+	}
+	if l.AwaitsStores() {
+		response.Offline = missingDataReason
+		response.AwaitsStores = true
 	}
 	return response
 }

@@ -108,3 +108,9 @@ func (g *Group) hasLeader(up func(server string) bool) bool {
 	leader := g.Status().Leader
 	return leader != "" && up(leader)
 }
+
+// AwaitsStores reports whether the group can have no leader until a missing or set-aside store returns or is given up.
+func (g *Group) AwaitsStores() bool {
+	plan := g.plan.Load()
+	return plan != nil && len(plan.AwaitedStores) > 0
+}

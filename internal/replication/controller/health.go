@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/internal/replication/recovery"
 	"github.com/trellismq/trellis/internal/replication/replica"
 )
 
@@ -58,6 +59,18 @@ func (c *Copy) Health() error {
 		return healing(status.Leader, "it is not yet a voter of its group")
 	}
 	return nil
+}
+
+// AwaitsStores reports whether the whole stream is offline, because its data may be only in stores that are missing or
+// were set aside.
+func (c *Copy) AwaitsStores() bool {
+	r := c.Replica()
+	if r == nil {
+		return false
+	}
+	status := r.Group().Status()
+	replacesOnlyCopy := !c.controller.replicated(c.Assignment()) && status.Recovery.History == recovery.SetAside
+	return status.Leader == "" && (replacesOnlyCopy || r.Group().AwaitsStores())
 }
 
 func healing(from, summary string) *diagnosis.Condition {

@@ -27,6 +27,8 @@ type Plan struct {
 	Offline []string
 	// Warnings name what a restart loses besides the changes that only those had.
 	Warnings []string
+	// AwaitedStores are the servers whose missing or set-aside stores are all that the group waits for.
+	AwaitedStores []string
 	// Doubtful is set if an older membership might still elect a leader, so the plan must hold for longer.
 	Doubtful bool
 	// Condition has the reason, the advice, and what a restart loses. It is empty if Action is None.
@@ -106,7 +108,9 @@ func (g *group) waitForServers(absence Presence) Plan {
 func (g *group) waitForSetAside() Plan {
 	servers := g.servers(func(r Replica) bool { return r.SetAside })
 	on := "the store that is missing or was set aside on " + nameServers(servers...)
-	return g.wait(on, ", which may hold "+g.loss(), setAsideAdvice)
+	p := g.wait(on, ", which may hold "+g.loss(), setAsideAdvice)
+	p.AwaitedStores = servers
+	return p
 }
 
 func (g *group) waitForRepair() Plan {

@@ -258,3 +258,60 @@ func TestReplicatedStreamContinuesAfterItsMarkWhenAllItsVolumesAreGivenUp(t *tes
 		app.acknowledge("S", "worker", 3, 4)
 	})
 }
+
+// expectOffline expects that the stream S is described as offline, and that no change of it is accepted.
+func expectOffline(t *testing.T, s *testcluster.Server, holder, retention string) {
+	t.Helper()
+	const reason = "stream is offline: it waits for missing data; run `trellis doctor`"
+	app, sys := connect(t, s, "app"), connect(t, s, "sys")
+	before := s.Replication().Meta.Lookup("APP", "S")
+	app.refused("STREAM.INFO.S", "", 10194, reason)
+	var list api.StreamListResponse
+	app.must("STREAM.LIST", "", &list)
+	if len(list.Streams) > 0 || list.Offline["S"] == "" {
+		t.Errorf("the list is %+v", list)
+	}
+	app.refused("STREAM.UPDATE.S", streamConfig("S", 3, `,"retention":"`+retention+`"`), 10194, reason)
+	sys.refused("ACCOUNT.STREAM.MOVE.APP.S", `{"server":"`+holder+`"}`, 10194, reason)
+	if after := s.Replication().Meta.Lookup("APP", "S"); after.Revision != before.Revision {
+		t.Errorf("a refused request has changed the assignment to %+v", after)
+	}
+}
+
+func TestReplicatedStreamThatWaitsForItsVolumesIsOffline(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, third, gone := startWithoutAnyReplica(t)
+		for s := range gone {
+			c.awaitHealthText(s, "mount it")
+		}
+		for s := range gone {
+			expectOffline(t, third, s.Name, "limits")
+		}
+	})
+}
+
+func TestOnlyCopyThatWaitsForItsVolumeRefusesChanges(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, _, s := startWithOneReplica(t)
+		takeDirectory(t, s)
+		s.Start()
+		c.awaitHealthText(s, "mount it")
+		expectOffline(t, c.Servers[0], s.Name, "interest")
+	})
+}
+
+func TestEmptyReplicaDoesNotDescribeAStreamWhoseOtherServerIsDown(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 5)
+		app := connect(t, c.Servers[0], "app")
+		app.create("S", 2, "")
+		app.publish("S", 1, 3)
+		holders := c.Servers[0].Replication().Meta.Lookup("APP", "S").Members
+		down, emptied := c.named(holders[0]), c.named(holders[1])
+		down.Stop()
+		takeDirectory(t, emptied)
+		emptied.Start()
+		c.awaitHealthText(emptied, "waits for server "+down.Name)
+		connect(t, emptied, "app").refused("STREAM.INFO.S", "", 10008, "")
+	})
+}
