@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +86,19 @@ func (d doctorClient) accept(name string) (outcome doctor.Outcome) {
 	return outcome
 }
 
+// readmit lets a removed server that has just started join again. Its report can arrive before the link that takes the
+// command to it.
+func (d doctorClient) readmit(server string) {
+	d.t.Helper()
+	poll.Until(d.t, func() error {
+		if !slices.Contains(d.server.Replication().Transport.Peers(), server) {
+			return errors.New("no link to " + server)
+		}
+		return nil
+	})
+	d.accept(d.await("server:" + server + " was removed").Name)
+}
+
 func (d doctorClient) refuses(name, reason string) {
 	d.t.Helper()
 	err := d.ask(doctor.AcceptVerb, doctor.AcceptRequest{Name: name, Apply: true}, nil)
@@ -138,7 +152,7 @@ func TestDoctorLetsARemovedServerJoinAgain(t *testing.T) {
 		d.accept(d.await("server:n3", "its place").Name)
 		d.await("APP/ONE waits for the removed server n3", "start n3 with its data", "rejoin")
 		removed.Start()
-		d.accept(d.await("server:n3 was removed").Name)
+		d.readmit("n3")
 		d.await("Restart n3")
 		removed.Stop()
 		removed.Start()
