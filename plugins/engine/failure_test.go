@@ -92,6 +92,52 @@ func TestFullDisk(t *testing.T) {
 	checkDigests(t, e, stores)
 }
 
+// appendAll appends a batch, and returns it with its outcomes.
+func (h *fixture) appendAll(b *engine.Batch) []engine.Message {
+	h.stream.Append(b)
+	return (<-h.frontend.settled).Messages
+}
+
+func TestNoMessageIsRejectedBecauseOfAWriteThatFails(t *testing.T) {
+	t.Parallel()
+	h := build(t, openStore(t, "memory", t.TempDir()), engine.Settings{})
+	defer h.close()
+	h.faults.refused.Store(1)
+	b := new(engine.Batch)
+	for range 2 {
+		b.Add([]byte("key"), nil, []byte("value"), nil).Expect = engine.Expect{Which: engine.ExpectLastOfSubject}
+	}
+	for i, m := range h.appendAll(b) {
+		if !errors.Is(m.Outcome.Err, engine.ErrStopped) {
+			t.Errorf("create %d of a key that was never stored: %v", i, m.Outcome.Err)
+		}
+	}
+	if e := <-h.frontend.events; e.Kind != engine.Stopped {
+		t.Errorf("event %+v", e)
+	}
+}
+
+func TestStoredMessagesAreAcknowledgedWhenALaterWriteOfTheirBatchFails(t *testing.T) {
+	t.Parallel()
+	h := build(t, openStore(t, "memory", t.TempDir()), engine.Settings{})
+	defer h.close()
+	h.faults.refused.Store(2)
+	b := new(engine.Batch)
+	for range 2 {
+		b.Add([]byte("a"), nil, make([]byte, 3<<20), nil) // two do not fit one write batch
+	}
+	messages := h.appendAll(b)
+	if stored := messages[0].Outcome; stored.Err != nil || stored.Seq != 1 {
+		t.Errorf("the message that was stored: %+v", stored)
+	}
+	if err := messages[1].Outcome.Err; !errors.Is(err, engine.ErrStopped) {
+		t.Errorf("the message that was not: %v", err)
+	}
+	if e := <-h.frontend.events; e.Kind != engine.Stopped {
+		t.Errorf("event %+v", e)
+	}
+}
+
 // After a loss of power at any moment, a stream is as it was after the last operation that was acknowledged, or after the one that was under way.
 func TestLossOfPower(t *testing.T) {
 	t.Parallel()

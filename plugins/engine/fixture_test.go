@@ -79,6 +79,7 @@ type faultyStores struct {
 	reads   atomic.Int64  // pages
 	damaged atomic.Uint64 // the message of this sequence cannot be read
 	fault   atomic.Int32  // a readFault: how that shows
+	refused atomic.Uint64 // a batch that appends the message of this sequence fails
 }
 
 func (p *faultyStores) Open(ctx context.Context, name string) (engine.Session, error) {
@@ -98,6 +99,12 @@ func (s *faultyStore) Submit(b *storage.Batch, done func(error)) error {
 	}
 	if s.faults.full.Load() {
 		return storage.ErrStopped
+	}
+	for _, op := range b.Ops {
+		isRefused := func(r storage.Record) bool { return r.Seq == s.faults.refused.Load() }
+		if op.Kind == storage.Append && op.Log[len(op.Log)-1] == 1 && slices.ContainsFunc(op.Records, isRefused) {
+			return storage.ErrStopped
+		}
 	}
 	return s.Store.Submit(b, done)
 }

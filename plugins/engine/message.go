@@ -177,11 +177,13 @@ func (b *Batch) Reset() {
 	b.free = b.memory
 }
 
-// fail sets err as the outcome of the messages. A rejection stands, unless the stream is replicated: then it may rest
-// on a state that another leader has left behind.
-func (b *Batch) fail(err error, replicated bool) {
+// fail sets err as the outcome of the messages, except those that earlier write batches have committed, up to the
+// sequence committed. A rejection does not stand: it may rest on the failed write, or on a former leader's state.
+func (b *Batch) fail(err error, committed uint64) {
 	for i := range b.Messages {
-		if o := &b.Messages[i].Outcome; o.Err == nil || replicated {
+		o := &b.Messages[i].Outcome
+		accepted := o.Err == nil && o.Seq != 0
+		if !accepted || o.Seq > committed {
 			*o = Outcome{Err: err}
 		}
 	}

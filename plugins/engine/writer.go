@@ -188,7 +188,7 @@ func (w *writer) complete(group commitGroup) {
 	for _, e := range group.Entries {
 		if e.Err != nil {
 			for _, b := range e.Batch.appends {
-				b.fail(e.Err, s.replica != nil)
+				b.fail(e.Err, group.After.Last)
 			}
 		}
 		if s.replica != nil && e.Err == nil {
