@@ -85,9 +85,7 @@ func (s *Stream) Adopt(f Frontend) {
 	s.mu.Lock()
 	s.frontend = f
 	if s.stopped != nil { // the store is read-only for now
-		if !s.recovery.running {
-			s.recovery.startLocked()
-		}
+		s.recovery.ensureLocked()
 		s.mu.Unlock()
 		return
 	}

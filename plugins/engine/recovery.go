@@ -47,6 +47,13 @@ func (r *recovery) stop() {
 	}
 }
 
+// ensureLocked starts the recovery of a stream that was loaded from a read-only store, when it is first needed.
+func (r *recovery) ensureLocked() {
+	if !r.running {
+		r.startLocked()
+	}
+}
+
 func (r *recovery) startLocked() {
 	r.running = true
 	r.wake = make(chan struct{}, 1)
@@ -148,6 +155,7 @@ func (r *recovery) reopen(ctx context.Context) error {
 	if s.frontend != nil {
 		s.frontend.Shrunk(int64(s.state.Bytes))
 		s.consumers.serveLocked()
+		s.mover.startLocked()
 		s.trimmer.scheduleLocked()
 	}
 	return nil

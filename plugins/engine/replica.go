@@ -177,6 +177,9 @@ func (e *Engine) closeUnreplicated(ctx context.Context, o *ReplicaOptions) error
 	}
 	s.mu.Lock()
 	err := s.stopped
+	if errors.Is(err, ErrStopped) && s.frontend == nil { // so that a later attempt succeeds
+		s.recovery.ensureLocked()
+	}
 	if err == nil && (s.mover.running || s.store.name != o.Settings.Store) {
 		err = fmt.Errorf("it is not, or will not stay, in the store %q", o.Settings.Store)
 	}
