@@ -88,9 +88,9 @@ func (e *Evidence) members(servers []string) []string {
 // adviceAfterRemoval says how to keep a stream whose servers were all removed. A start alone leaves them outside.
 func adviceAfterRemoval(a *meta.Assignment) string {
 	names := list(a.Holders())
-	if a.Memory {
-		return "Its messages were in memory, and are lost. To keep the stream and its consumers, add " + names +
-			" to the cluster again, with an empty directory."
+	if a.Memory { // the directory may have the only copy of another stream
+		return "Its messages were in memory, and are lost. To keep the stream and its consumers, start " + names +
+			", with an empty directory only if its data is lost, and run `trellis doctor` again."
 	}
 	return "To keep the stream, start " + names + " with its data, and run `trellis doctor` again to let it rejoin."
 }

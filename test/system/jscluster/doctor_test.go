@@ -178,6 +178,29 @@ func TestDoctorSaysHowToKeepTheMemoryStreamOfARemovedServer(t *testing.T) {
 	})
 }
 
+func TestDoctorKeepsTheFilesOfARemovedServerThatHadAMemoryStream(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app, d, removed := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0]), c.Servers[2]
+		app.create("ONE", 1, on("n3"))
+		app.publish("ONE", 1, 2)
+		app.create("S", 1, `,"storage":"memory"`+on("n3"))
+		app.putDurable("worker", "")
+		removed.Stop()
+		d.accept(d.await("server:n3", "its place").Name)
+		d.await("APP/S waits for the removed server n3", "an empty directory only if its data is lost")
+		removed.Start()
+		d.readmit("n3")
+		d.await("Restart n3")
+		removed.Stop()
+		removed.Start()
+		d.awaitWell()
+		app.expectMessages("ONE", 2)
+		app.publish("S", 1, 2)
+		app.acknowledge("S", "worker", 0, 2)
+	})
+}
+
 func TestDoctorSaysWhichOfTwoClustersHasTheDataAndJoinsThem(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := stopWithStream(t)
