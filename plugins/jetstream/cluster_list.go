@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -58,7 +59,8 @@ type describedStream struct {
 	AwaitsStores bool `json:"awaits_stores,omitempty"`
 }
 
-// gatherStreams asks all online servers of some streams, and prefers the answers of leaders.
+// gatherStreams asks all online servers of some streams, and prefers the answers of leaders. Once it has all of those,
+// it waits for no further server.
 func (c *cluster) gatherStreams(ctx context.Context, streams []*meta.Assignment) map[meta.ID]describedStream {
 	byServer := make(map[string][]meta.ID)
 	for _, a := range streams {
@@ -66,21 +68,29 @@ func (c *cluster) gatherStreams(ctx context.Context, streams []*meta.Assignment)
 			byServer[server] = append(byServer[server], a.ID)
 		}
 	}
-	found := make(map[meta.ID]describedStream)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	found, led := make(map[meta.ID]describedStream), 0
 	var mu sync.Mutex
 	var calls sync.WaitGroup
 	for server, ids := range byServer {
 		calls.Go(func() {
 			described, err := c.calls.list.Call(ctx, server, &ids)
-			if err != nil {
+			if err != nil && !errors.Is(err, context.Canceled) {
 				c.js.Log.Debug("A server has not described its streams", "server", server, "error", err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			for id, d := range described {
+				if d.Leads && !found[id].Leads {
+					led++
+				}
 				if d.Leads || found[id].Info == nil {
 					found[id] = d
 				}
+			}
+			if led == len(streams) {
+				cancel()
 			}
 		})
 	}

@@ -206,7 +206,8 @@ func (c *cluster) tryHolders(
 		response, err = c.send(ctx, server, f, e)
 		allAwaitStores = allAwaitStores && response.AwaitsStores
 		response.AwaitsStores = allAwaitStores
-		if err != nil || !response.Declined {
+		leads := !response.Declined || response.Leader == server // then the others cannot help, and one may hang
+		if err != nil || leads {
 			if server != c.name && a.Replicated() {
 				c.leaders.Store(a.ID, server)
 			}
