@@ -44,6 +44,9 @@ func flipBits(w *world, d dice) {
 			continue
 		}
 		count := pick(d, 1, len(holders)-1, len(holders)-1)
+		if st.copy != nil { // a holder may have only the copy's message, so a good one is certain only in a majority
+			count = min(count, len(servers)/2)
+		}
 		if st.copy != nil && !w.copies.of(st.copy).hasServerBesides(holders[:count]) { // a flip hits it too
 			continue
 		}
