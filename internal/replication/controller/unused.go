@@ -11,7 +11,7 @@ import (
 // A replica whose creation was interrupted may leave only a Raft log. That has never been used, and does not count as
 // data. The next attempt in the same store takes it over. Otherwise it is deleted once the copy matches its assignment.
 
-// findUnusedLogs asks the engine what earlier runs have left. Some of it may belong to other frontends.
+// findUnusedLogs notes the stored Raft logs that have no replica. Some may belong to other frontends.
 func (c *Controller) findUnusedLogs() {
 	for id, store := range c.options.Engine.UnusedRaftLogs() {
 		c.unusedLogs[id] = []string{store}
