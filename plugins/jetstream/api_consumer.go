@@ -12,9 +12,9 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 

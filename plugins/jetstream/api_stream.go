@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -165,7 +166,7 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	old, store := s.Config(), s.engine.Settings().Store
-	if c.Metadata[storeKey] == old.Metadata[storeKey] && c.Storage == old.Storage || s.local.controllerMoves() {
+	if c.Metadata[metakey.Store] == old.Metadata[metakey.Store] && c.Storage == old.Storage || s.local.controllerMoves() {
 		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
-	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -165,7 +165,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
-		stream.Dormant = bytes.Contains(a.Config, []byte(transfer.OriginKey)) // saves decoding every configuration
+		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
 }
@@ -290,7 +290,7 @@ func specOf(account string, c *api.StreamConfig, document []byte) meta.Spec {
 	return meta.Spec{
 		Account: account, Name: c.Name, Config: document, Subjects: c.Subjects, Replicas: max(c.Replicas, 1),
 		Memory: c.Storage == api.MemoryStorage, MaxBytes: reservation(c), Placement: placementOf(c.Placement),
-		Store: c.Metadata[storeKey],
+		Store: c.Metadata[metakey.Store],
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -168,7 +169,7 @@ func (r *request) checkUpdate(*api.Response) error {
 	if err != nil {
 		return err
 	}
-	if next.Metadata[storeKey] != s.Config().Metadata[storeKey] {
+	if next.Metadata[metakey.Store] != s.Config().Metadata[metakey.Store] {
 		from, to := s.engine.Settings().Store, r.js.engineSettings(&next).Store
 		if err := r.js.checkDurability(r, &next, from, to); err != nil {
 			return err
@@ -289,7 +290,7 @@ func (c *cluster) refuseWhileAwaitingStores(ctx context.Context, a *meta.Assignm
 // askForConsent has the stream's leader check an update that depends on its state. It also finds the leader of a stream
 // that is scaled down, because that server stays. Otherwise it returns "".
 func (c *cluster) askForConsent(ctx context.Context, a *meta.Assignment, old, next *api.StreamConfig) (string, error) {
-	needsCheck := next.ConsumerLimits != old.ConsumerLimits || next.Metadata[storeKey] != old.Metadata[storeKey]
+	needsCheck := next.ConsumerLimits != old.ConsumerLimits || next.Metadata[metakey.Store] != old.Metadata[metakey.Store]
 	if !needsCheck && next.Replicas >= old.Replicas {
 		return "", nil
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/replication/report"
@@ -59,14 +60,14 @@ func lacksStore(err error) bool {
 
 // withStore returns a stream's metadata with another store, or without one.
 func withStore(metadata map[string]string, store string) map[string]string {
-	if metadata[storeKey] == store {
+	if metadata[metakey.Store] == store {
 		return metadata
 	}
 	changed := make(map[string]string)
 	maps.Copy(changed, metadata)
-	changed[storeKey] = store
+	changed[metakey.Store] = store
 	if store == "" {
-		delete(changed, storeKey)
+		delete(changed, metakey.Store)
 	}
 	return changed
 }

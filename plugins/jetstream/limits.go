@@ -3,7 +3,7 @@ package jetstream
 import (
 	"cmp"
 
-	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -50,7 +50,7 @@ func reservation(c *api.StreamConfig) int64 { return max(c.MaxBytes, 0) }
 
 // isTiered reports whether a stream belongs in a tiered store, where max_bytes does not say how much disk it needs.
 func (js *JetStream) isTiered(c *api.StreamConfig) bool {
-	return js.Tiered != nil && js.Tiered(cmp.Or(c.Metadata[storeKey], js.Store(c.Storage)))
+	return js.Tiered != nil && js.Tiered(cmp.Or(c.Metadata[metakey.Store], js.Store(c.Storage)))
 }
 
 // localReservation returns the part of a stream's reservation that counts against the server's limit.
@@ -87,7 +87,7 @@ func (a *account) checkReservation(c *api.StreamConfig, isNew bool) error {
 	}
 	wanted := max(c.MaxBytes, 1)
 	// A stream without max_bytes needs room only at its creation, which for a migrated one was on another system.
-	exists := !joinsTier || c.Metadata[transfer.OriginKey] != ""
+	exists := !joinsTier || c.Metadata[metakey.Origin] != ""
 	if exists && accountStorageLimit(&limits, c.Storage) > 0 {
 		wanted = max(c.MaxBytes, 0)
 	}

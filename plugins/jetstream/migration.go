@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -52,7 +53,7 @@ func (m *migration) committed(err error) {
 
 // initialSettings is engineSettings for a new stream.
 func (js *JetStream) initialSettings(c *api.StreamConfig) engine.Settings {
-	if origin := c.Metadata[transfer.OriginKey]; origin != "" {
+	if origin := c.Metadata[metakey.Origin]; origin != "" {
 		settings := closedSettings(js.engineSettings(c), c)
 		settings.Origin = origin
 		return settings
@@ -80,7 +81,7 @@ func (s *stream) updatedSettings(c *api.StreamConfig) (engine.Settings, error) {
 	switch settings := s.js.engineSettings(c); {
 	case !s.engine.Settings().Importing:
 		return settings, nil
-	case c.Metadata[transfer.OriginKey] == "": // an application that sets up its streams
+	case c.Metadata[metakey.Origin] == "": // an application that sets up its streams
 		return settings, errMigrating
 	default:
 		return closedSettings(settings, c), nil
@@ -89,7 +90,7 @@ func (s *stream) updatedSettings(c *api.StreamConfig) (engine.Settings, error) {
 
 // checkMigrationLevel refuses a closed copy in a cluster whose older servers would serve it.
 func (js *JetStream) checkMigrationLevel(c *api.StreamConfig) error {
-	if c.Metadata[transfer.OriginKey] != "" && js.cluster != nil && js.cluster.Meta.Level() < migrationLevel {
+	if c.Metadata[metakey.Origin] != "" && js.cluster != nil && js.cluster.Meta.Level() < migrationLevel {
 		return api.ErrClusterNoPeers.With("a migration needs every server of the cluster to be upgraded")
 	}
 	return nil

@@ -6,16 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
-	"github.com/trellismq/trellis/plugins/jetstream/internal/metakey"
 )
-
-// storeKey is the key in a stream's metadata that names its store.
-const storeKey = "trellis.store"
 
 // Bytes that a message counts for besides its subject, header and body. They match nats-server, so that limits and
 // reported sizes do.
@@ -88,7 +84,7 @@ func (a *account) checkMetadata(c *api.StreamConfig, old map[string]string) erro
 	if err == nil {
 		return nil
 	}
-	if c.Metadata[transfer.OriginKey] != "" { // the entry is not new to the original
+	if c.Metadata[metakey.Origin] != "" { // the entry is not new to the original
 		log.Warn("A migrated stream has metadata without effect", "stream", c.Name, "error", err)
 		return nil
 	}
@@ -104,7 +100,7 @@ func (js *JetStream) checkDurability(ctx context.Context, c *api.StreamConfig, f
 		return nil
 	}
 	return api.ErrStreamInvalidConfig.With(fmt.Sprintf("store %q loses its data at a restart and cannot hold a stream "+
-		"with file storage: name a durable store in the metadata %s", to, storeKey))
+		"with file storage: name a durable store in the metadata %s", to, metakey.Store))
 }
 
 var retentionPolicies = map[api.Retention]engine.Retention{
@@ -121,7 +117,7 @@ func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
 // streamSettings is engineSettings with the function that names the default store of a storage type.
 func streamSettings(c *api.StreamConfig, defaultStore func(api.Storage) string) engine.Settings {
 	s := engine.Settings{
-		Store: c.Metadata[storeKey], Retention: retentionPolicies[c.Retention],
+		Store: c.Metadata[metakey.Store], Retention: retentionPolicies[c.Retention],
 		MaxMessages: c.MaxMsgs, MaxBytes: c.MaxBytes, MaxPerSubject: c.MaxPerSubject, MaxAge: c.MaxAge,
 		DiscardNew: c.Discard == api.DiscardNew, DiscardNewPerSubject: c.DiscardNewPerSubject,
 		Duplicates: c.Window, FirstSequence: c.FirstSeq, Sealed: c.Sealed,

@@ -5,15 +5,13 @@ import (
 	"encoding/json"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // Some requests name subjects on which JetStream later reads or publishes for the client. Only the client's own server
 // knows its permissions, so they are checked here.
-
-// DeadLetterKey is the key in a consumer's metadata that names its dead-letter subject.
-const DeadLetterKey = "trellis.dead_letter"
 
 const (
 	scheduleTargetField = "Nats-Schedule-Target"
@@ -146,7 +144,7 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 		}
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
-	deliveries, deadLetters := []byte(request.Config.DeliverSubject), []byte(request.Config.Metadata[DeadLetterKey])
+	deliveries, deadLetters := []byte(request.Config.DeliverSubject), []byte(request.Config.Metadata[metakey.DeadLetter])
 	switch {
 	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries

@@ -10,14 +10,12 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // This file stops and restarts streams, with requests that any server since nats-server 2.10 knows.
-
-// closureKey is the metadata of a closed stream. Its value is a closure in JSON.
-const closureKey = "trellis.closed"
 
 // closure records what closing has taken from a stream.
 type closure struct {
@@ -55,13 +53,13 @@ func (c *client) close(ctx context.Context, s *streamInfo, mark func(*closure)) 
 	}
 	// An update that is abandoned could take effect after the stream has been reopened.
 	return c.update(context.WithoutCancel(ctx), s, subjects, func(metadata map[string]string) {
-		metadata[closureKey] = string(text)
+		metadata[metakey.Closed] = string(text)
 	})
 }
 
 // reopen undoes close, or what is left of it.
 func (c *client) reopen(ctx context.Context, s *streamInfo) error {
-	return c.update(ctx, s, s.subjects(), func(metadata map[string]string) { delete(metadata, closureKey) })
+	return c.update(ctx, s, s.subjects(), func(metadata map[string]string) { delete(metadata, metakey.Closed) })
 }
 
 // How long queued messages get to be stored when the barrier cannot tell.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/bytesize"
-	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -317,10 +317,10 @@ func (a *account) tidy(ctx context.Context) error {
 		if _, absent := copies.absent[c.name]; absent {
 			return errLeaderless
 		}
-		if s == nil || s.config.Metadata[transfer.OriginKey] == "" {
+		if s == nil || s.config.Metadata[metakey.Origin] == "" {
 			return nil
 		}
-		return a.to.update(ctx, s, nil, func(metadata map[string]string) { delete(metadata, transfer.OriginKey) })
+		return a.to.update(ctx, s, nil, func(metadata map[string]string) { delete(metadata, metakey.Origin) })
 	})
 	if err != nil {
 		return err

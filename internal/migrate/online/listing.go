@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -43,11 +44,11 @@ func decodeStrictly(raw []byte, into any) error {
 func (s *streamInfo) complete(asked time.Time) {
 	s.asked = asked
 	s.unsupported = decodeStrictly(s.Raw, &s.config)
-	if text, ok := s.config.Metadata[closureKey]; ok {
+	if text, ok := s.config.Metadata[metakey.Closed]; ok {
 		s.closure = new(closure)
 		if err := json.Unmarshal([]byte(text), s.closure); err != nil {
 			s.closure = nil
-			s.unsupported = fmt.Errorf("its metadata %s is damaged: %w", closureKey, err)
+			s.unsupported = fmt.Errorf("its metadata %s is damaged: %w", metakey.Closed, err)
 		}
 	}
 	if s.closure != nil && s.takesWrites() && !slices.Equal(s.config.Subjects, []string{closedSubject(s.config.Name)}) {

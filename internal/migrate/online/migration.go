@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 )
@@ -269,7 +270,7 @@ func (a *account) findOrphans(ctx context.Context, originals *listing[*streamInf
 	for name, s := range copies.found {
 		_, absent := originals.absent[name]
 		excluded := slices.Contains(a.migration.options.Exclude, name)
-		if s.config.Metadata[transfer.OriginKey] != "" && originals.found[name] == nil && !absent && !excluded {
+		if s.config.Metadata[metakey.Origin] != "" && originals.found[name] == nil && !absent && !excluded {
 			a.orphans = append(a.orphans, name)
 		}
 	}

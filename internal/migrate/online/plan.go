@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -200,7 +201,7 @@ func (a *account) plan(ctx context.Context) (*AccountPlan, error) {
 // are, because --from may be wrong.
 func (a *account) strandedCopies(existing *listing[*streamInfo]) (problems []string) {
 	for _, name := range slices.Sorted(maps.Keys(existing.found)) {
-		isCopy := existing.found[name].config.Metadata[transfer.OriginKey] != ""
+		isCopy := existing.found[name].config.Metadata[metakey.Origin] != ""
 		if isCopy && !slices.Contains(a.migration.options.Exclude, name) {
 			problems = append(problems, a.describe(name)+": the new side has a copy of it, but the old side has no "+
 				"streams to move: check --from, or delete the copy")
@@ -249,7 +250,7 @@ func (a *account) planStream(ctx context.Context, p *StreamPlan, originals, exis
 	default:
 		p.Status = "to copy"
 	}
-	if store := s.config.Metadata["trellis.store"]; store != "" {
+	if store := s.config.Metadata[metakey.Store]; store != "" {
 		p.notes = append(p.notes, fmt.Sprintf("it names the store %q, so the new side needs one of that name", store))
 	}
 	if s.config.NoAck {
@@ -303,7 +304,7 @@ func kindOf(c *api.StreamConfig) string {
 // checkOverlap finds a stream of the new side that has some of a copy's subjects.
 func checkOverlap(config *api.StreamConfig, existing *listing[*streamInfo]) error {
 	for name, other := range existing.found {
-		if name == config.Name || other.config.Metadata[transfer.OriginKey] != "" {
+		if name == config.Name || other.config.Metadata[metakey.Origin] != "" {
 			continue
 		}
 		for _, taken := range other.config.Subjects {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/trellismq/trellis/internal/migrate/transfer"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -107,7 +107,7 @@ func (a *account) reportNewStreams(ctx context.Context, originals []*streamCopy)
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.found)) {
 		s := l.found[name]
-		if s.config.Metadata[transfer.OriginKey] == "" && !slices.Contains(a.migration.options.Exclude, name) {
+		if s.config.Metadata[metakey.Origin] == "" && !slices.Contains(a.migration.options.Exclude, name) {
 			a.migration.warn("%s exists only on the new side, where it stays as it is, with %d messages",
 				a.describe(name), s.State.Messages)
 		}

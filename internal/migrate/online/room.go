@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/bytesize"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -40,7 +41,7 @@ func (a *account) discountOrphans(account *api.AccountInfo, originals, existing 
 	for name, s := range existing.found {
 		_, absent := originals.absent[name]
 		hasOriginal := absent || originals.found[name] != nil || slices.Contains(a.migration.options.Exclude, name)
-		if hasOriginal || s.config.Metadata[transfer.OriginKey] == "" {
+		if hasOriginal || s.config.Metadata[metakey.Origin] == "" {
 			continue
 		}
 		account.Usage.Streams--

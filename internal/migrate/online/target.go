@@ -10,6 +10,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -74,13 +75,13 @@ func (a *account) targetConfig(s *streamInfo) (*api.StreamConfig, error) {
 	switch {
 	case s.unsupported != nil:
 		return nil, finalError{s.unsupported}
-	case config.Metadata[transfer.OriginKey] != "", s.closure != nil && s.closure.RolledBack:
+	case config.Metadata[metakey.Origin] != "", s.closure != nil && s.closure.RolledBack:
 		return nil, finalf("it is itself the copy of an unfinished migration: are --from and --to swapped?")
 	}
 	config.Subjects = s.subjects()
 	config.Metadata = ownMetadata(config.Metadata)
-	delete(config.Metadata, closureKey)
-	config.Metadata[transfer.OriginKey] = s.origin()
+	delete(config.Metadata, metakey.Closed)
+	config.Metadata[metakey.Origin] = s.origin()
 	config.MirrorDirect = config.MirrorDirect && config.Mirror != nil
 	if o := &a.migration.options; o.Replicas > 0 {
 		config.Replicas = o.Replicas

@@ -7,25 +7,22 @@ import (
 	"maps"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // The clients of a moved consumer leave the old side. This file keeps its inactive_threshold from deleting it there,
 // together with the messages that a rollback needs.
 
-const (
-	// thresholdKey is the metadata of a consumer whose inactive_threshold is lifted. Its value is the original one.
-	thresholdKey    = "trellis.inactive_threshold"
-	liftedThreshold = 10 * 365 * 24 * time.Hour
-)
+const liftedThreshold = 10 * 365 * 24 * time.Hour
 
 // decodeThreshold gives the decoded configuration its original threshold back, if that is lifted.
 func (i *consumerInfo) decodeThreshold() {
-	original, err := time.ParseDuration(i.config.Metadata[thresholdKey])
+	original, err := time.ParseDuration(i.config.Metadata[metakey.InactiveThreshold])
 	if err != nil {
 		return
 	}
-	delete(i.config.Metadata, thresholdKey)
+	delete(i.config.Metadata, metakey.InactiveThreshold)
 	i.thresholdLifted = true
 	if i.config.InactiveThreshold == liftedThreshold {
 		i.config.InactiveThreshold = original
@@ -37,10 +34,10 @@ func (c *client) liftThreshold(ctx context.Context, stream string, i *consumerIn
 	if i.thresholdLifted || i.config.InactiveThreshold <= 0 || i.config.AckPolicy == api.AckFlowControl {
 		return nil
 	}
-	if i.config.Metadata[filterKey] != "" || i.config.Metadata[transformKey] != "" {
+	if i.config.Metadata[metakey.Filter] != "" || i.config.Metadata[metakey.Transform] != "" {
 		return errors.New("an update would give its filter or transform the rights of this user")
 	}
-	metadata := map[string]string{thresholdKey: i.config.InactiveThreshold.String()}
+	metadata := map[string]string{metakey.InactiveThreshold: i.config.InactiveThreshold.String()}
 	maps.Copy(metadata, i.config.Metadata)
 	return c.setThreshold(ctx, stream, i, liftedThreshold, metadata)
 }

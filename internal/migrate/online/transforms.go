@@ -11,12 +11,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
-
-// The keys in a consumer's metadata that name its content filter and its transform.
-const filterKey, transformKey = "trellis.filter", "trellis.transform"
 
 // unreportedName is the argument of --ignore for an old side that does not report its transforms.
 const unreportedName = "unreported-transforms"
@@ -117,7 +115,7 @@ func (a *account) neededTransforms(ctx context.Context, stream string, consumers
 		names = append(names, t.Name)
 	}
 	for _, i := range consumers {
-		names = append(names, i.config.Metadata[transformKey])
+		names = append(names, i.config.Metadata[metakey.Transform])
 	}
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" }), nil

@@ -2,9 +2,6 @@ package transfer
 
 import "github.com/trellismq/trellis/plugins/jetstream/api"
 
-// OriginKey is the metadata that makes a new stream a closed copy. Its value identifies the original.
-const OriginKey = "trellis.migration"
-
 // The operations.
 const (
 	Check   = "CHECK"   // takes a CheckRequest; the stream need not exist
@@ -55,7 +52,7 @@ type Room struct {
 
 // State is the committed state of a stream.
 type State struct {
-	Origin    string `json:"origin,omitempty"` // the value of OriginKey at its creation
+	Origin    string `json:"origin,omitempty"` // the value of metakey.Origin at its creation
 	Closed    bool   `json:"closed,omitempty"`
 	Messages  uint64 `json:"messages"`
 	Bytes     uint64 `json:"bytes"`

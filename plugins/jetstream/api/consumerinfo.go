@@ -1,6 +1,10 @@
 package api
 
-import "time"
+import (
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/metakey"
+)
 
 // ConsumerInfo is the configuration and state of a consumer.
 type ConsumerInfo struct {
@@ -27,7 +31,7 @@ type ConsumerInfo struct {
 }
 
 // ReportPrefix starts the metadata keys with which a response describes a consumer's state. They are never stored.
-const ReportPrefix = "_trellis."
+const ReportPrefix = metakey.ReportPrefix
 
 // SelectionInfo is the state of a consumer's filter, transform and order per key.
 type SelectionInfo struct {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/server"
@@ -19,7 +20,7 @@ import (
 func (u *user) closedCopy(config jetstream.StreamConfig) {
 	u.t.Helper()
 	config.Name = "S"
-	config.Metadata = map[string]string{transfer.OriginKey: "test"}
+	config.Metadata = map[string]string{metakey.Origin: "test"}
 	_, err := u.jetStream().CreateStream(u.t.Context(), config)
 	check(u.t, err)
 }

@@ -7,12 +7,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/browse"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
-
-// deadLetterKey is the key of a consumer's metadata that names its dead-letter subject.
-const deadLetterKey = "trellis.dead_letter"
 
 // The headers that a consumer adds to a dead letter.
 const (
@@ -128,7 +126,7 @@ func listDeadLetters(r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	to := info.Config.Metadata[deadLetterKey]
+	to := info.Config.Metadata[metakey.DeadLetter]
 	if to == "" {
 		return browse.Page[deadLetter]{Rows: []deadLetter{}}, nil
 	}

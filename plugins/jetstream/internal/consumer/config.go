@@ -3,6 +3,7 @@ package consumer
 import (
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
@@ -73,6 +74,6 @@ func storedSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	}
 	settings.AckWait, settings.Backoff = c.AckWait, c.Backoff
 	settings.MaxDeliver, settings.MaxPending = c.MaxDeliver, c.MaxAckPending
-	settings.DeadLetters = c.Metadata[deadLetterKey] != ""
+	settings.DeadLetters = c.Metadata[metakey.DeadLetter] != ""
 	return settings
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/delivery"
@@ -126,7 +127,7 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 		c.pausedUntil = 0 // a pause in the past gets no advisory of its end
 	}
 	c.demand.Configure(config)
-	c.deadLetters.configure(config.Metadata[deadLetterKey])
+	c.deadLetters.configure(config.Metadata[metakey.DeadLetter])
 }
 
 // touch records client activity, which postpones deletion for inactivity, and returns the time.

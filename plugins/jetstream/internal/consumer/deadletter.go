@@ -14,9 +14,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
-	core "github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -25,8 +25,6 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
-
-const deadLetterKey = core.DeadLetterKey
 
 // Headers that say where a dead letter comes from and why.
 const (
@@ -63,7 +61,7 @@ type deadLetters struct {
 
 // checkDeadLetterSubject validates the dead-letter subject of a configuration, if it has one.
 func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) error {
-	to, ok := c.Metadata[deadLetterKey]
+	to, ok := c.Metadata[metakey.DeadLetter]
 	switch {
 	case !ok:
 		return nil

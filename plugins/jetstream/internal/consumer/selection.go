@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
@@ -67,7 +68,7 @@ func (s *Set) admitCopied(config *api.ConsumerConfig) (*selector.Selector, error
 // hasFilter reports whether a consumer of that name exists and applies the filter.
 func (s *Set) hasFilter(name, filter string) bool {
 	c, err := s.Get(name)
-	return err == nil && c.author.Load() != nil && c.Config().Metadata[selector.FilterKey] == filter
+	return err == nil && c.author.Load() != nil && c.Config().Metadata[metakey.Filter] == filter
 }
 
 // authorOf returns the author to store with a configuration, or nil if that needs no selector.
@@ -82,13 +83,13 @@ func authorOf(admitted *selector.Selector) *selector.Author {
 func (s *Set) checkSpecFits(spec selector.Spec, config *api.ConsumerConfig) error {
 	switch {
 	case s.allServersSelect != nil && !s.allServersSelect():
-		return api.ErrConsumerCreate.With(selector.FilterKey + ", " + selector.TransformKey + " and " +
-			selector.OrderKey + " need all servers of the cluster to be upgraded")
+		return api.ErrConsumerCreate.With(metakey.Filter + ", " + metakey.Transform + " and " +
+			metakey.OrderBy + " need all servers of the cluster to be upgraded")
 	case spec.Filter != "" && s.stream.Config().Retention == api.WorkQueueRetention:
-		return api.ErrStreamInvalidConfig.With(selector.FilterKey +
+		return api.ErrStreamInvalidConfig.With(metakey.Filter +
 			" is not allowed on a work queue, where no other consumer could take the other messages")
 	case spec.OrderBy != "" && config.AckPolicy != api.AckExplicit:
-		return api.ErrStreamInvalidConfig.With(selector.OrderKey + " requires the ack policy explicit")
+		return api.ErrStreamInvalidConfig.With(metakey.OrderBy + " requires the ack policy explicit")
 	}
 	return nil
 }
@@ -170,13 +171,13 @@ func (c *Consumer) selectionInfo(state engine.ConsumerState) *api.SelectionInfo 
 		info.Stalled = err.Error()
 	}
 	if err := c.selector.Unfunded(); err != nil {
-		info.Slowed = selector.FilterKey + " is compiled for each use: " + err.Error()
+		info.Slowed = metakey.Filter + " is compiled for each use: " + err.Error()
 	}
 	if !c.selector.Keyed() {
 		return info
 	}
 	if c.engine.HeldBackByBudget() {
-		info.Slowed = selector.OrderKey + " holds back no more messages: the account exceeds budgets.max_memory"
+		info.Slowed = metakey.OrderBy + " holds back no more messages: the account exceeds budgets.max_memory"
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, keyLoadTimeout)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -171,7 +172,7 @@ func (s *Set) HandleEvent(e engine.Event) {
 	if err != nil {
 		return
 	}
-	if e.Kind != engine.Disappeared && c.Config().Metadata[deadLetterKey] != "" {
+	if e.Kind != engine.Disappeared && c.Config().Metadata[metakey.DeadLetter] != "" {
 		c.post(func() { c.deadLetters.add(e) })
 	}
 	switch e.Kind {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/expression"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -49,7 +50,7 @@ func (s *Selector) Admit() error {
 		return nil
 	}
 	lease.Release()
-	err = fmt.Errorf("%s: %w", FilterKey, err)
+	err = fmt.Errorf("%s: %w", metakey.Filter, err)
 	if budget.IsRefusal(err) {
 		return err
 	}
@@ -122,7 +123,7 @@ func (s *Selector) compileStored() *expression.Program {
 	program, err := expression.CompileConditionWithin(s.Spec.Filter, lease)
 	if err != nil {
 		lease.Release()
-		s.invalid = fmt.Errorf("%s: %w", FilterKey, err)
+		s.invalid = fmt.Errorf("%s: %w", metakey.Filter, err)
 		return nil
 	}
 	f.unfunded = lease.Confirm()

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/env"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -58,7 +59,7 @@ func New(e *env.Stream, spec Spec, author Author) *Selector {
 		var err error
 		s.key, err = parseKeySource(spec.OrderBy)
 		if err != nil {
-			s.invalid = fmt.Errorf("%s: %w", OrderKey, err)
+			s.invalid = fmt.Errorf("%s: %w", metakey.OrderBy, err)
 		}
 	}
 	return s

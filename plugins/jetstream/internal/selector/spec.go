@@ -7,14 +7,8 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/sdk/transform"
-)
-
-// The keys in a consumer's metadata.
-const (
-	FilterKey    = "trellis.filter"
-	TransformKey = "trellis.transform"
-	OrderKey     = "trellis.order_by"
 )
 
 // Spec is what a consumer's metadata asks for. An empty field asks for nothing.
@@ -22,7 +16,9 @@ type Spec struct{ Filter, Transform, OrderBy string }
 
 // SpecOf reads a consumer's metadata.
 func SpecOf(metadata map[string]string) Spec {
-	return Spec{Filter: metadata[FilterKey], Transform: metadata[TransformKey], OrderBy: metadata[OrderKey]}
+	return Spec{
+		Filter: metadata[metakey.Filter], Transform: metadata[metakey.Transform], OrderBy: metadata[metakey.OrderBy],
+	}
 }
 
 // IsZero reports whether the consumer needs no selector.
@@ -40,7 +36,7 @@ type keySource struct {
 	header string
 }
 
-// parseKeySource reads the value of OrderKey.
+// parseKeySource reads the value of metakey.OrderBy.
 func parseKeySource(text string) (keySource, error) {
 	kind, argument, _ := strings.Cut(text, ":")
 	switch {

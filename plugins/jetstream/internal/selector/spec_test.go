@@ -9,7 +9,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
-// checkKeySource compares the key that a value of OrderKey finds with one found by splitting.
+// checkKeySource compares the key that a value of metakey.OrderBy finds with one found by splitting.
 func checkKeySource(t *testing.T, text, subject string) {
 	source, err := parseKeySource(text)
 	if err != nil {

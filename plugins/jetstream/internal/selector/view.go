@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -117,11 +118,11 @@ func (s *Selector) passHook(ctx context.Context, hook transform.Hooks, account s
 // stage returns the consumer's transform as it is installed now.
 func (s *Selector) stage() (stage passage.Stage, release func(), err error) {
 	if s.env.Transforms == nil {
-		return stage, nil, fmt.Errorf("%s: this server has no transforms", TransformKey)
+		return stage, nil, fmt.Errorf("%s: this server has no transforms", metakey.Transform)
 	}
 	stage, release, err = s.env.Transforms.ConsumerStage(s.env.Account, s.Spec.Transform)
 	if err != nil {
-		return stage, nil, fmt.Errorf("%s: %w", TransformKey, err)
+		return stage, nil, fmt.Errorf("%s: %w", metakey.Transform, err)
 	}
 	return stage, release, nil
 }

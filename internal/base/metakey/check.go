@@ -6,41 +6,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/trellismq/trellis/plugins/jetstream/api"
-)
-
-// Owner is the kind of object that has the metadata.
-type Owner string
-
-// The owners.
-const (
-	Stream   Owner = "stream"
-	Consumer Owner = "consumer"
 )
 
 const (
-	prefix = "trellis."
 	// maxEdits is the edit distance up to which a key counts as a misspelling.
 	maxEdits = 2
 	// minStem is the length from which the start of a key counts as its abbreviation.
-	minStem = len(prefix) + 4
+	minStem = len(Prefix) + 4
 )
-
-// settings are the keys that users set.
-var settings = []struct {
-	key   string
-	owner Owner
-}{
-	{"trellis.store", Stream},
-	{"trellis.filter", Consumer},
-	{"trellis.transform", Consumer},
-	{"trellis.order_by", Consumer},
-	{"trellis.dead_letter", Consumer},
-}
-
-// migrationKeys are set by `trellis migrate`.
-var migrationKeys = []string{"trellis.migration", "trellis.closed", "trellis.inactive_threshold"}
 
 // Check refuses a new entry whose key is close to a known one, and warns of other unknown trellis.* keys. old is nil
 // for a new object.
@@ -49,11 +22,11 @@ func (o Owner) Check(log *slog.Logger, name string, next, old map[string]string)
 	for _, key := range slices.Sorted(maps.Keys(next)) {
 		before, existed := old[key]
 		unchanged := existed && before == next[key]
-		if unchanged || strings.HasPrefix(key, api.ReportPrefix) || slices.Contains(migrationKeys, key) {
+		if unchanged || strings.HasPrefix(key, ReportPrefix) || isInternal(key) {
 			continue
 		}
 		switch near, owner := closeTo(key); {
-		case near == "" && strings.HasPrefix(key, prefix):
+		case near == "" && strings.HasPrefix(key, Prefix):
 			unknown = append(unknown, key)
 		case near == "":
 		case owner != o:
@@ -72,10 +45,13 @@ func (o Owner) Check(log *slog.Logger, name string, next, old map[string]string)
 // closeTo returns the setting that a key is or resembles, or "".
 func closeTo(key string) (string, Owner) {
 	key = strings.ToLower(key)
-	for _, s := range settings {
-		abbreviates := len(key) >= minStem && strings.HasPrefix(s.key, key)
-		if abbreviates || strings.HasPrefix(key, s.key) || withinEdits(key, s.key, maxEdits) {
-			return s.key, s.owner
+	for _, s := range table {
+		if s.Internal {
+			continue
+		}
+		abbreviates := len(key) >= minStem && strings.HasPrefix(s.Name, key)
+		if abbreviates || strings.HasPrefix(key, s.Name) || withinEdits(key, s.Name, maxEdits) {
+			return s.Name, s.Owner
 		}
 	}
 	return "", ""

@@ -1,0 +1,68 @@
+package metakey
+
+import "slices"
+
+// Prefix starts every key that is stored.
+const Prefix = "trellis."
+
+// The keys that users set.
+const (
+	// Store names a stream's store.
+	Store = Prefix + "store"
+	// Filter is the condition that the messages of a consumer must meet.
+	Filter = Prefix + "filter"
+	// Transform names the transform through which a consumer delivers.
+	Transform = Prefix + "transform"
+	// OrderBy names the part of a message by which a consumer keeps related messages in order.
+	OrderBy = Prefix + "order_by"
+	// DeadLetter names a consumer's dead-letter subject.
+	DeadLetter = Prefix + "dead_letter"
+)
+
+// The keys that `trellis migrate` sets.
+const (
+	// Origin makes a new stream a closed copy. Its value identifies the original.
+	Origin = Prefix + "migration"
+	// Closed marks an original stream that was closed. Its value is JSON, and has the stream's subjects.
+	Closed = Prefix + "closed"
+	// InactiveThreshold marks a consumer whose inactive_threshold is lifted. Its value is the original one.
+	InactiveThreshold = Prefix + "inactive_threshold"
+)
+
+// ReportPrefix starts the keys with which a response describes a state. They are never stored.
+const ReportPrefix = "_" + Prefix
+
+// Owner is the kind of object that has the metadata.
+type Owner string
+
+// The owners.
+const (
+	Stream   Owner = "stream"
+	Consumer Owner = "consumer"
+)
+
+// Key describes a stored key.
+type Key struct {
+	Name  string
+	Owner Owner
+	// Internal means that only Trellis sets the key, so no other key counts as its misspelling.
+	Internal bool
+}
+
+var table = []Key{
+	{Name: Store, Owner: Stream},
+	{Name: Filter, Owner: Consumer},
+	{Name: Transform, Owner: Consumer},
+	{Name: OrderBy, Owner: Consumer},
+	{Name: DeadLetter, Owner: Consumer},
+	{Name: Origin, Owner: Stream, Internal: true},
+	{Name: Closed, Owner: Stream, Internal: true},
+	{Name: InactiveThreshold, Owner: Consumer, Internal: true},
+}
+
+// All returns the stored keys.
+func All() []Key { return slices.Clone(table) }
+
+func isInternal(name string) bool {
+	return slices.ContainsFunc(table, func(k Key) bool { return k.Internal && k.Name == name })
+}
