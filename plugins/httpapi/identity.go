@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"net/netip"
 	"strings"
@@ -35,12 +36,12 @@ type loginKey struct {
 }
 
 // credentials are empty for an anonymous caller.
-type credentials struct{ user, password, token string }
+type credentials struct{ user, password, token, jwt string }
 
 func (c *call) identity() (identity, error) {
 	var who identity
 	var err error
-	who.credentials, err = credentialsOf(c.r)
+	who.credentials, err = c.credentials()
 	if err != nil {
 		return who, err
 	}
@@ -84,9 +85,12 @@ func credentialsOf(r *http.Request) (credentials, error) {
 // apply sets what a NATS client would send. A user JWT is a bearer token without a signature.
 func (c credentials) apply(o *nats.Options) {
 	if _, err := jwt.DecodeUserClaims(c.token); err == nil {
-		o.UserJWT = func() (string, error) { return c.token, nil }
+		c.jwt = cmp.Or(c.jwt, c.token)
+		c.token = ""
+	}
+	if c.jwt != "" {
+		o.UserJWT = func() (string, error) { return c.jwt, nil }
 		o.SignatureCB = func([]byte) ([]byte, error) { return nil, nil }
-		return
 	}
 	o.User = c.user
 	o.Password = c.password

@@ -35,7 +35,7 @@ func Module() module.Module {
 	return module.Module{
 		Name:    "httpapi",
 		After:   []string{"deployments", "jetstream"}, // its callers are their clients
-		Options: option.NewTable(listen, allowedOrigins, maxLogins),
+		Options: option.NewTable(listen, allowedOrigins, maxLogins, userCookie, passCookie, tokenCookie, jwtCookie),
 		New: func(h *module.Host) []module.Component {
 			var s *service // needs no lock, because the steps of the life cycle never overlap
 			var health atomic.Pointer[error]

@@ -32,38 +32,112 @@ func normalOrigin(text string) string {
 	return u.Scheme + "://" + strings.TrimSuffix(u.Host, defaultPorts[u.Scheme])
 }
 
-// admitOrigin refuses a request that a page of another origin has made, unless that origin is listed.
+// source is what has made a request.
+type source int
+
+const (
+	// program is a client that is no browser, or the user who has typed an address.
+	program source = iota
+	// allowedPage is a web page of the API's own origin, or of a listed one.
+	allowedPage
+)
+
+// admitOrigin sets the call's source. It refuses a request that a page of another origin has made, unless that origin
+// is listed.
 func (c *call) admitOrigin() error {
 	origin, site := c.r.Header.Get("Origin"), c.r.Header.Get("Sec-Fetch-Site")
-	listed := func(entry string) bool { return normalOrigin(entry) == origin }
 	switch {
-	case origin != "" && slices.ContainsFunc(*c.origins.Load(), listed):
+	case slices.Contains(c.settings.origins, origin):
 		h := c.w.Header()
 		h.Set("Access-Control-Allow-Origin", origin)
 		h.Set("Access-Control-Allow-Credentials", "true")
 		h.Set("Access-Control-Expose-Headers", "ETag, Retry-After")
 		h.Set("Vary", "Origin")
-		return nil
-	case site == "same-origin", site == "none": // "none" is an address that the user has typed
-		return nil
-	case site == "" && origin == "", site == "" && isOwnOrigin(c.r, origin):
-		return nil
-	case origin == "":
+		c.source = allowedPage
+	case site == "same-origin", site == "" && isOwnOrigin(c.r, origin):
+		c.source = allowedPage
+	case site == "none": // an address that the user has typed
+	case origin != "":
+		return unlistedOrigin(origin)
+	case site != "":
 		return failure(http.StatusForbidden, "a page of another origin has made this request, without saying which")
+	default:
+		return c.admitByReferer()
 	}
+	return nil
+}
+
+func unlistedOrigin(origin string) error {
 	return failure(http.StatusForbidden, "the origin %q is not in allowed_origins", origin)
+}
+
+// admitByReferer judges a request with neither Origin nor Sec-Fetch-Site. Programs send those, and so do browsers for
+// most GET requests without TLS. A page can withhold its Referer, but cannot name another origin in it.
+func (c *call) admitByReferer() error {
+	page, target := refererOrigin(c.r), targetOrigin(c.r)
+	if c.allows(page) {
+		c.source = allowedPage
+		return nil
+	}
+	authorization := c.r.Header.Get("Authorization")
+	_, _, basic := c.r.BasicAuth()
+	explicitLogin := authorization != "" && !basic // a browser adds only Basic credentials by itself
+	if !isBrowser(c.r) || explicitLogin || c.r.URL.Path == descriptionPath {
+		return nil
+	}
+	// A browser has no saved password for a name that a stranger has pointed at this address.
+	trustedName := c.allows(target) || basic
+	switch {
+	case page != "" && page != target:
+		return unlistedOrigin(page)
+	case !trustedName:
+		return unlistedOrigin(target)
+	case page == "" && routePrefix(c.r.URL.Path) == subscribePrefix:
+		// A foreign page cannot read the response, but its subscription would take messages from others.
+		return failure(http.StatusForbidden,
+			"without TLS, a browser must send Origin or Referer to subscribe; check the page's referrer policy")
+	}
+	return nil
+}
+
+// isBrowser recognizes a browser by headers that a page cannot remove. Some programs send one of them.
+func isBrowser(r *http.Request) bool {
+	if r.Header["Accept-Language"] == nil {
+		return false
+	}
+	// Firefox lets a page replace User-Agent. It sends Priority also without TLS, where it does not offer Brotli.
+	likeFirefox := r.Header["Priority"] != nil && !strings.Contains(r.Header.Get("Accept-Encoding"), "br")
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || likeFirefox
+}
+
+// refererOrigin returns the origin in Referer, or "" if there is none.
+func refererOrigin(r *http.Request) string {
+	u, err := url.Parse(r.Referer())
+	if err != nil {
+		return ""
+	}
+	return normalOrigin(u.Scheme + "://" + u.Host)
+}
+
+// targetOrigin returns the origin that a request is addressed to.
+func targetOrigin(r *http.Request) string {
+	if r.TLS != nil {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+func (c *call) allows(origin string) bool {
+	return slices.Contains(c.settings.origins, origin) || isOwnOrigin(c.r, origin)
 }
 
 // isOwnOrigin reports whether an origin is that of the API. Without TLS a host name proves nothing, because anyone can
 // point a name of theirs at this address.
 func isOwnOrigin(r *http.Request, origin string) bool {
-	if r.TLS != nil {
-		return origin == "https://"+r.Host
-	}
 	host := (&url.URL{Host: r.Host}).Hostname()
 	_, err := netip.ParseAddr(host)
 	isAddress := err == nil || host == "localhost"
-	return isAddress && origin == "http://"+r.Host
+	return origin == targetOrigin(r) && (r.TLS != nil || isAddress)
 }
 
 func (c *call) answerPreflight(methods string) {

@@ -77,7 +77,7 @@ func (c *call) writeProblem(err error) {
 	}
 	switch p.Status {
 	case http.StatusUnauthorized:
-		c.w.Header()["Www-Authenticate"] = []string{`Basic realm="Trellis", charset="UTF-8"`, `Bearer realm="Trellis"`}
+		c.w.Header()["Www-Authenticate"] = c.challenges()
 	case http.StatusServiceUnavailable:
 		c.w.Header().Set("Retry-After", "1")
 	}

@@ -18,6 +18,9 @@ const (
 	maxTimeout     = 10 * time.Minute
 	// lineReserve is the room in a protocol line for the operation, the reply subject and the sizes.
 	lineReserve = 128
+
+	subscribePrefix = "/v1/subscribe/"
+	descriptionPath = "/v1/openapi.json"
 )
 
 //go:embed openapi.json
@@ -26,9 +29,11 @@ var description []byte
 // call is one HTTP request.
 type call struct {
 	*service
-	w     http.ResponseWriter
-	r     *http.Request
-	query url.Values
+	w        http.ResponseWriter
+	r        *http.Request
+	settings *settings
+	source   source
+	query    url.Values
 	// name is the part of the path after the route's prefix.
 	name string
 }
@@ -39,12 +44,12 @@ type handler func(*call) error
 // routes has the handlers by prefix and method. It is no http.ServeMux, which would redirect a subject that contains
 // "//" to another subject.
 var routes = map[string]map[string]handler{
-	"/v1/publish/":     {http.MethodPost: withLogin(publish)},
-	"/v1/request/":     {http.MethodPost: withLogin(request)},
-	"/v1/store/":       {http.MethodPost: withLogin(store)},
-	"/v1/subscribe/":   {http.MethodGet: withConnection(subscribe)},
-	"/v1/streams/":     {http.MethodGet: withConnection(streamEvents)},
-	"/v1/openapi.json": {http.MethodGet: describe},
+	"/v1/publish/":  {http.MethodPost: withLogin(publish)},
+	"/v1/request/":  {http.MethodPost: withLogin(request)},
+	"/v1/store/":    {http.MethodPost: withLogin(store)},
+	subscribePrefix: {http.MethodGet: withConnection(subscribe)},
+	"/v1/streams/":  {http.MethodGet: withConnection(streamEvents)},
+	descriptionPath: {http.MethodGet: describe},
 	"/v1/kv/": {
 		http.MethodGet: withLogin(getKey), http.MethodPut: withLogin(putKey), http.MethodDelete: withLogin(deleteKey),
 	},
@@ -58,7 +63,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'")
 	w.Header().Set("Cache-Control", "no-store")
-	c := &call{service: s, w: w, r: r}
+	c := &call{service: s, w: w, r: r, settings: s.current.Load()}
 	if err := c.route(); err != nil {
 		c.writeProblem(err)
 	}

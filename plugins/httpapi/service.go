@@ -34,7 +34,7 @@ type service struct {
 	server    http.Server
 	listener  net.Listener
 	logins    *logins
-	origins   atomic.Pointer[[]string]
+	current   atomic.Pointer[settings]
 
 	// draining ends, and with it the event streams, when the API takes no more requests.
 	draining   context.Context
@@ -59,9 +59,9 @@ func newService(h *module.Host, o *config.Options, setHealth func(error)) *servi
 }
 
 func (s *service) apply(o *config.Options) {
-	settings := s.host.Settings(o)
-	s.origins.Store(new(allowedOrigins.Get(settings)))
-	s.logins.setLimit(int(maxLogins.Get(settings)))
+	block := s.host.Settings(o)
+	s.current.Store(settingsOf(block))
+	s.logins.setLimit(int(maxLogins.Get(block)))
 }
 
 func (s *service) address(o *config.Options) string {

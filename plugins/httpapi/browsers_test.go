@@ -1,0 +1,109 @@
+package httpapi_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/jwt/v2"
+
+	"github.com/trellismq/trellis/test/kit/realm"
+)
+
+const (
+	shop       = "http://shop.example"
+	shopListed = `allowed_origins: "` + shop + `"` + "\n"
+)
+
+// chromium adds what Chromium sends with every request.
+func chromium(header ...string) []string {
+	return append(header, "User-Agent", "Mozilla/5.0 (X11; Linux x86_64)", "Accept-Language", "en-US")
+}
+
+// doAt sends a request that is addressed to a host name.
+func (s *site) doAt(host, user, line string, header ...string) response {
+	s.t.Helper()
+	request := s.newRequest(user, line, "", header...)
+	request.Host = host
+	r, err := s.http.Do(request)
+	s.check(err)
+	return s.read(r)
+}
+
+func TestCookieCountsOnlyForAnAllowedOrigin(t *testing.T) {
+	t.Parallel()
+	const config = "authorization { timeout: 30, token: secret }"
+	s := startWith(t, config, shopListed+"token_cookie: session")
+	const cookie = "theme=dark; session=secret"
+	for _, header := range [][]string{
+		{"Origin", shop, "Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-origin"}, {"Referer", shop + "/cart"},
+	} {
+		s.do("", publishLine, "", append(header, "Cookie", cookie)...).expect(202, "")
+		r := s.do("", publishLine, "", append(header, "Cookie", "session=expired")...).expect(401, "Violation")
+		if got := r.Header.Values("WWW-Authenticate"); !slices.Equal(got, []string{`Bearer realm="Trellis"`}) {
+			t.Errorf("%q would open a password dialog", got)
+		}
+	}
+	s.events("", "/v1/subscribe/a", "Origin", shop, "Cookie", cookie)
+	s.do("", publishLine, "", "Cookie", cookie, "Origin", "http://other.example").expect(403, "allowed_origins")
+	for _, header := range [][]string{nil, {"Sec-Fetch-Site", "none"}, {"Referer", "http://other.example/"}} {
+		s.do("", publishLine, "", append(header, "Cookie", cookie)...).expect(401, "a cookie counts only")
+	}
+	s.do("", publishLine, "", "Origin", shop, "Cookie", cookie, "Authorization", "Bearer wrong").expect(401, "")
+	s.do("", publishLine, "", "Cookie", "session=expired", "Authorization", "Bearer secret").expect(202, "")
+
+	s.Reload(s.config(config, shopListed))
+	s.do("", publishLine, "", "Origin", shop, "Cookie", cookie).expect(401, "Violation")
+	if line := fmt.Sprint(s.Reload(s.config(config, `token_cookie: "a b"`))); !strings.Contains(line, "name of a cookie") {
+		t.Errorf("an invalid name: %s", line)
+	}
+}
+
+func TestCookiesHoldAUserAndPasswordOrAJWT(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, app(`{ user: ann, password: secret, permissions: { publish: b } }`),
+		shopListed+"user_cookie: u, pass_cookie: p")
+	s.do("", publishLine, "", "Origin", shop, "Cookie", "u=app; p=secret").expect(202, "")
+	s.do("", publishLine, "", "Origin", shop, "Cookie", "u=ann; p=secret").expect(403, "Permissions")
+	s.do("", publishLine, "", "Origin", shop, "Cookie", "u=app").expect(401, "")
+
+	r := realm.New(t)
+	account := r.Account("APP")
+	bearer := account.User(func(c *jwt.UserClaims) { c.BearerToken = true })
+	s = startWith(t, "authorization { timeout: 30 }\n"+r.Memory(account), shopListed+"jwt_cookie: j")
+	s.do("", publishLine, "", "Origin", shop, "Cookie", "j="+bearer.JWT).expect(202, "")
+	s.do("", publishLine, "", "Origin", shop, "Cookie", "j="+account.User().JWT).expect(401, "")
+}
+
+func TestBrowserWithoutOriginIsJudgedByRefererAndHost(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, app("")+"no_auth_user: app", shopListed)
+	s.withData()
+	s.do("", "PUT /v1/kv/b/k", "value").expect(200, "")
+	const key, jobs, rebound = "GET /v1/kv/b/k", "GET /v1/subscribe/jobs?queue=workers", "rebound.example:8080"
+	firefox := []string{"User-Agent", "curl/8", "Accept-Language", "", "Priority", "u=4"}
+	for _, line := range []string{key, jobs, "GET " + ordersPath} {
+		s.do("", line, "", chromium("Referer", "http://other.example/")...).expect(403, "other.example")
+		s.do("app", line, "", chromium("Referer", "http://other.example/")...).expect(403, "other.example")
+		s.doAt(rebound, "", line, chromium("Referer", "http://"+rebound+"/")...).expect(403, rebound)
+		s.doAt(rebound, "", line, chromium()...).expect(403, rebound)
+		s.doAt(rebound, "", line, chromium("X-Forwarded-For", "127.0.0.1")...).expect(403, rebound)
+		s.doAt(rebound, "", line, firefox...).expect(403, rebound)
+	}
+	s.do("", jobs, "", chromium()...).expect(403, "Referer")
+	s.do("app", jobs, "", chromium()...).expect(403, "Referer")
+
+	s.events("", "/v1/subscribe/jobs?queue=workers", chromium("Referer", shop+"/")...)
+	s.do("", key, "", chromium()...).expect(200, "value") // a typed address
+	s.doAt("shop.example", "", key, chromium()...).expect(200, "value")
+	s.doAt("proxy.example", "app", key, chromium("Referer", "http://proxy.example/")...).expect(200, "value")
+	s.doAt("broker.example", "", "GET /v1/openapi.json", chromium()...).expect(200, "openapi")
+	for _, program := range [][]string{
+		{"User-Agent", "curl/8.14.1"},
+		{"User-Agent", "node", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"},
+		{"User-Agent", "Mozilla/5.0 (Windows NT 10.0) WindowsPowerShell/5.1"},
+	} {
+		s.doAt("broker.example", "", key, program...).expect(200, "value")
+	}
+}
