@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/transforms/identity"
 	"github.com/trellismq/trellis/plugins/transforms/ratelimit"
 	"github.com/trellismq/trellis/plugins/transforms/rule"
@@ -26,7 +27,8 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// driverOptionNames lists the settings of the auth and transform drivers, which the printed reference leaves out.
+// driverOptionNames lists the settings of the auth and transform drivers and of the HTTP API, which the printed
+// reference leaves out.
 func driverOptionNames() []string {
 	var names []string
 	var walk func(prefix string, table *option.Table)
@@ -52,6 +54,7 @@ func driverOptionNames() []string {
 	} {
 		walk("transforms("+driver.Describe().Name+").", driver.Describe().Options)
 	}
+	walk("modules.httpapi.", httpapi.Module().Options)
 	return names
 }
 

@@ -19,10 +19,13 @@ type listener struct{ network, address string }
 // httpListeners starts a broker and an account server, and returns their listeners by the names in routes.txt.
 func httpListeners(t *testing.T) map[string]listener {
 	broker := server.Start(t, server.Options{
-		Config: "admin_socket: admin.sock\nstreaming { cluster_id: routes }",
+		Config: `admin_socket: admin.sock
+			streaming { cluster_id: routes }
+			modules { httpapi { listen: "127.0.0.1:-1" } }`,
 		Args:   append([]string{"--profile", "-1"}, web.AnyPort...),
 	})
-	const profiling, resolver = "profiling port: ", "resolver: URL(http://"
+	const profiling, resolver, httpAPI = "profiling port: ", "resolver: URL(http://", "HTTP API requests on "
+	_, apiAddress, _ := strings.Cut(broker.WaitFor(httpAPI).Text, httpAPI)
 	profilerPort := strings.TrimPrefix(broker.WaitFor(profiling).Text, profiling)
 
 	accounts := server.Launch(t, server.Options{Listen: "none", Args: []string{
@@ -35,6 +38,7 @@ func httpListeners(t *testing.T) map[string]listener {
 		"profiler":       {"tcp", "127.0.0.1:" + profilerPort},
 		"admin":          {"unix", broker.Path("admin.sock")},
 		"account-server": {"tcp", accountsAddress},
+		"httpapi":        {"tcp", apiAddress},
 	}
 }
 
@@ -50,7 +54,8 @@ func (l listener) hasRoute(t *testing.T, method, path string) bool {
 	response := must(client.Do(must(http.NewRequest(method, "http://localhost"+path, nil))(t)))(t)
 	defer response.Body.Close()
 	body := strings.TrimSpace(string(must(io.ReadAll(response.Body))(t)))
-	return response.StatusCode != http.StatusMethodNotAllowed && body != "404 page not found" && body != "Unknown profile"
+	unknownPath := body == "404 page not found" || body == "Unknown profile" || strings.Contains(body, "no such route")
+	return response.StatusCode != http.StatusMethodNotAllowed && !unknownPath
 }
 
 func TestReleasedRoutesStillAnswer(t *testing.T) {

@@ -139,9 +139,9 @@ func TestStoreInTroubleHasTheAdviceOfDoctor(t *testing.T) {
 
 func TestRollingUpgradeListsTheStoresOfUpgradedServers(t *testing.T) {
 	t.Parallel()
-	released := os.Getenv("TRELLIS_TEST_RELEASED")
+	released := os.Getenv("TRELLIS_TEST_FORMAT4")
 	if released == "" {
-		t.Skip("runs with the program of the last release in TRELLIS_TEST_RELEASED")
+		t.Skip("runs with a release of format 4, which does not serve STOREZ, in TRELLIS_TEST_FORMAT4")
 	}
 	n1, _ := startPair(t, released)
 	rows := storesByServer(n1.login("admin"), 2)
