@@ -1,4 +1,4 @@
-package mapping_test
+package mappingtest
 
 import (
 	"testing"
@@ -10,7 +10,7 @@ import (
 
 func TestConformanceAsWASM(t *testing.T) {
 	testsize.FullOnly(t)
-	s := suite()
+	s := Suite()
 	s.Driver = runtimes.WASM(t, runtimes.Guest{
 		Package: "github.com/trellismq/trellis/core/subject/mapping", Contract: "Transform", Driver: "driver.Driver{}",
 	}).Transform

@@ -1,4 +1,4 @@
-package mapping_test
+package mappingtest
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ import (
 func TestMain(m *testing.M) { runtimes.Main(m, plugin.Drivers{Transform: mapping.Driver{}}) }
 
 func TestConformanceAsProcess(t *testing.T) {
-	s := suite()
+	s := Suite()
 	s.Driver = runtimes.Process(t).Transform
 	transformtest.Run(t, s)
 }
