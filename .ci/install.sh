@@ -4,37 +4,46 @@
 
 readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.15.0 nats_top_version=v0.6.4
 
-# system_packages lists Debian packages, each line after a program or a path pattern that shows they are installed.
+readonly node_minimum=20.19 node_major=22 npm_major=10
+
+# system_packages lists Debian packages. Each line starts with a program or a path pattern that shows they are
+# installed, and the lowest version of that program that the checks accept. Files have "-"; Debian ties them to a
+# program above.
 system_packages() {
   cat <<'LIST'
-cc gcc libc6-dev
-chromium chromium
-curl curl
-docker-registry docker-registry
-ip iproute2
-logrotate logrotate
-mariadbd mariadb-server
-mosquitto mosquitto
-mosquitto_pub mosquitto-clients
-npm nodejs npm
-openssl openssl
-pgbouncer pgbouncer
-ps procps
-python3 python3
-rpm rpm
-slapd slapd
-systemd-analyze systemd
-wasm-ld clang lld
-patch patch
-/usr/include/nats/nats.h libnats-dev
-/usr/lib/llvm-14/lib/clang/*/lib/wasi libclang-rt-14-dev-wasm32
-/usr/lib/wasm32-wasi wasi-libc
-/usr/lib/postgresql/*/bin/initdb postgresql
-/usr/lib/rustlib/wasm32-unknown-unknown cargo rustc libstd-rust-dev-wasm32
+cc 12 gcc libc6-dev
+chromium 120 chromium
+curl 7.88 curl
+docker-registry 2.8 docker-registry
+git 2.30 git
+ip 5 iproute2
+logrotate 3.21 logrotate
+mariadbd 10.11 mariadb-server
+mosquitto 2.0 mosquitto
+mosquitto_pub 2.0 mosquitto-clients
+nginx 1.22 nginx
+openssl 3.0 openssl
+patch 2.7 patch
+pgbouncer 1.18 pgbouncer
+ps 3.3 procps
+python3 3.11 python3
+rpm 4.18 rpm
+slapd 2.5 slapd
+systemd-analyze 252 systemd
+clang 14 clang
+wasm-ld 14 lld
+cargo 1.63 cargo
+rustc 1.63 rustc
+/usr/lib/postgresql/*/bin/initdb 15 postgresql
+/usr/include/nats/nats.h - libnats-dev
+/usr/lib/llvm-14/lib/clang/*/lib/wasi - libclang-rt-14-dev-wasm32
+/usr/lib/wasm32-wasi - wasi-libc
+/usr/lib/rustlib/wasm32-unknown-unknown - cargo rustc libstd-rust-dev-wasm32
 LIST
-  python3 -m ensurepip --version >/dev/null 2>&1 || echo 'ensurepip python3-venv'
-  cargo clippy --version >/dev/null 2>&1 || echo 'clippy rust-clippy'
-  if full; then printf '%s\n' 'javac default-jdk-headless' 'mvn maven'; fi
+  python3 -m ensurepip --version >/dev/null 2>&1 || echo 'ensurepip - python3-venv'
+  cargo clippy --version >/dev/null 2>&1 || echo 'clippy - rust-clippy'
+  present micromamba || echo 'npm 9 nodejs npm'
+  if full; then printf '%s\n' 'javac 17 default-jdk-headless' 'mvn 3.8 maven'; fi
 }
 
 present() {
@@ -44,10 +53,44 @@ present() {
   esac
 }
 
+# version_of PROGRAM prints the first number in what a program says about its version.
+version_of() {
+  case ${1##*/} in
+    ip) "$1" -V | sed 's/iproute2-//g' ;;
+    mosquitto | mosquitto_pub) "$1" --help | grep ' version [0-9]' ;;
+    nginx) "$1" -v ;;
+    openssl) "$1" version ;;
+    slapd) "$1" -VV ;;
+    *) "$1" --version 2>/dev/null ;;
+  esac 2>&1 | grep -oE '[0-9]+(\.[0-9]+)*' | sed -n 1p
+}
+
+# at_least VERSION MINIMUM fails for an empty version too.
+at_least() { [ -n "$1" ] && printf '%s\n' "$2" "$1" | sort -C -V; }
+
+# require_version PROGRAM MINIMUM accepts a missing program, since the tests that need it say NOT TESTED. Of the
+# programs that a path pattern matches, it checks the last.
+require_version() {
+  local program version
+  present "$1" || return 0
+  program=$(command -v "$1" || compgen -G "$1" | sort -V | tail -n 1)
+  version=$(version_of "$program")
+  at_least "$version" "$2" ||
+    { echo "$program has version ${version:-unknown}, and the checks need $2 or later"; return 1; }
+}
+
+require_versions() {
+  local program minimum failed=0
+  while read -r program minimum _; do
+    [ "$minimum" = - ] || require_version "$program" "$minimum" </dev/null || failed=1
+  done < <(system_packages && printf '%s\n' "node $node_minimum" 'npm 9')
+  return $failed
+}
+
 install_system_packages() {
   local line missing=() as_root=()
   while read -r -a line; do
-    present "${line[0]}" || missing+=("${line[@]:1}")
+    present "${line[0]}" || missing+=("${line[@]:2}")
   done < <(system_packages)
   [ ${#missing[@]} -gt 0 ] || return 0
   present apt-get || { echo "there is no apt-get; tests that need these are skipped: ${missing[*]}"; return 0; }
@@ -57,6 +100,23 @@ install_system_packages() {
     "${as_root[@]}" apt-get update -qq &&
       "${as_root[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}"
   } >"$out/apt.log" 2>&1 || { tail -n 5 "$out/apt.log"; return 1; }
+}
+
+# Debian 12 has Node 18, under which playwright-core exits and oxlint does not start. A later one comes from conda-forge,
+# or without micromamba from the npm registry, through Debian's npm.
+install_node() {
+  local folder=$tools/nodejs programs
+  if present npm && at_least "$(version_of node)" $node_minimum; then return 0; fi
+  rm -rf "$folder" "$tools"/bin/{node,npm,npx}
+  if present micromamba; then
+    programs=$folder/bin
+    micromamba create -q -y -p "$folder" -c conda-forge "nodejs=$node_major" || return 1
+  else
+    programs=$folder/node_modules/.bin
+    mkdir -p "$folder" &&
+      npm install --prefix "$folder" --silent --no-audit --no-fund "node@$node_major" "npm@$npm_major" || return 1
+  fi
+  ln -sf "$programs"/{node,npm,npx} "$tools/bin/" && hash -r
 }
 
 # Debian has no helm, cosign, oras or minio, and its docker-compose is the retired version 1, so they come from
@@ -99,7 +159,7 @@ install_go_tools() {
 # installed in examples/guests/schema, and the tests of scripts import zod.
 install_all() {
   local downloads failed=0
-  { install_system_packages && install_linters && install_deployment_tools &&
+  { install_system_packages && install_node && require_versions && install_linters && install_deployment_tools &&
     npm_install examples/guests/schema && npm_install test/process/scripts/testdata; } &
   downloads=$!
   go mod download && GOGC=$compiler_gc install_go_tools || failed=1
