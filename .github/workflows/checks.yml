@@ -12,7 +12,11 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        group: [analyses, behaviour, races, searches] # see .ci/run
     container:
       # .ci/install.sh names the packages of Debian 12.
       image: golang:1.26-bookworm
@@ -28,12 +32,24 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: bash .ci/run
+      - name: Date the cache, so that one is saved each week
+        id: date
+        run: echo "week=$(date -u +%G-%V)" >>"$GITHUB_OUTPUT"
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+            ~/.cache/staticcheck
+            ~/.cache/trellis-ci
+          key: ${{ matrix.group }}-${{ hashFiles('**/go.sum', '.ci/install.sh') }}-${{ steps.date.outputs.week }}
+          restore-keys: ${{ matrix.group }}-
+      - run: bash .ci/run tools ${{ matrix.group }}
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs
+          name: logs-${{ matrix.group }}
           include-hidden-files: true
           path: |
             .ci/out/*.json

@@ -16,7 +16,7 @@
 //
 //   - On Linux, sockets use raw non-blocking system calls. Ordinary calls wake Go's monitor thread, which doubles the
 //     CPU per request. Raw calls bypass the runtime's descriptor lock, so closing waits for a write in progress. The
-//     race detector cannot see them, so tests also run with the tag "ordinary".
+//     race detector cannot see them, so tests also run with the fast path "raw-sockets" off.
 //   - Read buffers have 128 KiB and are pooled, so an idle connection holds none. With 4 KiB, small messages cost 1.6
 //     times as much.
 //   - After a short read the reader waits instead of reading again, so trickling input arrives in larger pieces. If a

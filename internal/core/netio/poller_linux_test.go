@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/broker/brokertest"
 	"github.com/trellismq/trellis/core/clock/clocktest"
+	"github.com/trellismq/trellis/internal/base/fastpath"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/test/kit/wire"
@@ -18,6 +19,9 @@ import (
 // polled connects a client that the poller serves.
 func polled(t *testing.T, b *broker.Broker) (*wire.Conn, *session.Conn) {
 	t.Helper()
+	if !fastpath.Enabled("raw-sockets") {
+		t.Skip("the portable transport has no poller")
+	}
 	c := wire.Ready(t, b.Addr().String())
 	client := b.Sessions().Conn(uint64(c.Info()["client_id"].(float64)))
 	if client == nil {
