@@ -123,7 +123,7 @@ func (b *bucket) getFromLeader(ctx context.Context, key string) (entry, error) {
 	m := response.Message
 	var header nats.Header
 	if len(m.Header) > 0 {
-		header, err = nats.DecodeHeadersMsg(m.Header)
+		header, err = nats.DecodeHeadersMsg(repairHeader(m.Header))
 	}
 	return newEntry(m.Sequence, header, m.Data), err
 }

@@ -47,7 +47,7 @@ func connect(h *module.Host, who identity) (*client, error) {
 		return nil, err
 	}
 	c := &client{
-		host: h, pipe: &throttledConn{Conn: conn}, inboxPrefix: who.inboxPrefix, domain: who.domain,
+		host: h, pipe: &throttledConn{Conn: repairHeaders(conn)}, inboxPrefix: who.inboxPrefix, domain: who.domain,
 		turn: make(chan struct{}, 1),
 	}
 	c.alive, c.end = context.WithCancelCause(context.Background())

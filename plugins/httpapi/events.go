@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -53,20 +52,28 @@ type eventStream struct {
 	keepAlive *time.Ticker
 }
 
-// beginEvents sends the head of the response. The caller must call end.
+// beginEvents sends the head of the response, and confirms the subscription. The caller must call end.
 func (c *call) beginEvents() *eventStream {
+	s := c.newEventStream()
+	s.write([]byte(": subscribed\n\n"))
+	return s
+}
+
+func (c *call) newEventStream() *eventStream {
 	s := &eventStream{call: c, keepAlive: time.NewTicker(keepAliveInterval)}
 	s.ctx, s.cancel = context.WithCancelCause(c.r.Context())
 	s.release = context.AfterFunc(c.draining, func() { s.cancel(errDraining) })
 	c.w.Header().Set("Content-Type", "text/event-stream")
 	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
-	s.write([]byte(": subscribed\n\n"))
 	return s
 }
 
 // end tells a caller who is still there why the stream ends, unless the server drains.
 func (s *eventStream) end(cause error) {
 	s.call.extendWriteDeadline(0) // for the last chunk, after a quiet time
+	if errors.Is(cause, errReplaced) {
+		s.write([]byte("id: 0\n")) // so that an EventSource begins again
+	}
 	if s.ctx.Err() == nil {
 		s.write(fmt.Appendf(nil, "event: problem\ndata: %s\n", encode(problemOf(cause))))
 	}
@@ -105,6 +112,11 @@ func (s *eventStream) send(id uint64, e event) {
 		text = fmt.Appendf(text, "id: %d\n", id)
 	}
 	s.write(fmt.Appendf(text, "data: %s\n", encode(e)))
+}
+
+// sendNamed writes an event that is no message.
+func (s *eventStream) sendNamed(name string, id uint64, data any) {
+	s.write(fmt.Appendf(nil, "event: %s\nid: %d\ndata: %s\n", name, id, encode(data)))
 }
 
 // next returns the next message of a feed. It waits for at most timeout, unless that is 0.
@@ -161,16 +173,4 @@ func subscribe(c *call, user *client) error {
 		e.Reply = m.Reply
 		events.send(0, e)
 	}
-}
-
-// retryableForEventSource returns err, unless that is an outage and the caller is an EventSource. That gives up for
-// good after any status but 200, and tries again after a closed connection, so the request is aborted.
-func retryableForEventSource(r *http.Request, err error) error {
-	outage := hasStatus(err, http.StatusServiceUnavailable) || hasStatus(err, http.StatusGatewayTimeout)
-	wantsEvents := strings.Contains(r.Header.Get("Accept"), "text/event-stream")
-	reconnects := r.Header.Get("Last-Event-ID") != "" || r.Header.Get("Cache-Control") == "no-cache"
-	if outage && wantsEvents && reconnects {
-		panic(http.ErrAbortHandler)
-	}
-	return err
 }

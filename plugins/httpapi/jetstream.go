@@ -23,6 +23,13 @@ var statusByErrCode = map[int]int{
 	10070: http.StatusPreconditionFailed,    // the expected message ID
 	10071: http.StatusPreconditionFailed,    // the expected sequence
 	10164: http.StatusPreconditionFailed,    // the same, while another write is being replicated
+
+	10007: http.StatusServiceUnavailable, // the server has no assignment yet
+	10009: http.StatusServiceUnavailable, // the server is not the leader
+	10118: http.StatusServiceUnavailable, // the stream is offline
+	10119: http.StatusServiceUnavailable, // the consumer is offline
+	10194: http.StatusServiceUnavailable, // the stream is offline, with a reason
+	10195: http.StatusServiceUnavailable, // the consumer is offline, with a reason
 }
 
 // decodeResponse decodes a response of JetStream, or returns the error that it holds.

@@ -239,7 +239,7 @@ type events struct {
 type event struct {
 	id, name                       string
 	Subject, Reply, Data, Encoding string
-	Sequence                       uint64
+	Sequence, After, Next          uint64
 	Headers                        nats.Header
 	Status                         int
 	Detail                         string
@@ -268,7 +268,8 @@ func (e *events) next() (ev event) {
 		case "event":
 			ev.name = value
 		case "data":
-			e.check(validateSchema(map[string]string{"": "Event", "problem": "Problem"}[ev.name], []byte(value)))
+			schemas := map[string]string{"": "Event", "problem": "Problem", "position": "Position", "gap": "Gap"}
+			e.check(validateSchema(schemas[ev.name], []byte(value)))
 			e.check(json.Unmarshal([]byte(value), &ev))
 			if ev.Encoding == "base64" {
 				payload, err := base64.StdEncoding.DecodeString(ev.Data)

@@ -65,10 +65,7 @@ func TestBackendIsAskedOnceAndItsOutageIsNoRefusal(t *testing.T) {
 	s.do("", publishLine, "", "Authorization", "Bearer one").expect(202, "")
 	s.do("", publishLine, "", "Authorization", "Bearer two").expect(503, "Authentication Unavailable")
 	s.do("ann", "GET /v1/subscribe/a", "").expect(503, "Authentication Unavailable")
-	asEventSource := s.newRequest("ann", "GET /v1/subscribe/a", "", "Accept", "text/event-stream", "Last-Event-ID", "1")
-	if r, err := s.http.Do(asEventSource); err == nil {
-		t.Errorf("an EventSource would give up after %s", s.read(r).Status)
-	}
+	s.events("ann", "/v1/subscribe/a", asEventSource...).expectEnd(503)
 }
 
 func TestKeptLoginsAreBounded(t *testing.T) {

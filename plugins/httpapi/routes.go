@@ -140,10 +140,10 @@ func withConnection(serve func(*call, *client) error) handler {
 		}
 		own, err := c.logins.connect(who)
 		if err != nil {
-			return retryableForEventSource(c.r, err)
+			return c.retryableForEventSource(err)
 		}
 		defer own.close()
-		return retryableForEventSource(c.r, serve(c, own))
+		return c.retryableForEventSource(serve(c, own))
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -22,8 +21,8 @@ const (
 	// consumerInactivity removes a consumer that its reader could not delete.
 	consumerInactivity = time.Minute
 	reopenDelay        = time.Second
-	// maxGaps is how many consumers in a row may miss the same message.
-	maxGaps = 3
+	// maxMisses is how many consumers in a row may miss the same message.
+	maxMisses = 3
 )
 
 var (
@@ -47,25 +46,23 @@ func streamEvents(c *call, user *client) error {
 		return err
 	}
 	events := c.beginEvents()
-	err = r.copyTo(events)
-	if errors.Is(err, errReplaced) {
-		events.write([]byte("id: 0\n")) // so that an EventSource begins again
-	}
-	events.end(err)
+	events.end(r.copyTo(events))
 	return nil
 }
 
-// streamReader reads a stream in order, through an ephemeral consumer that it replaces after a gap. With the ordered
+// streamReader reads a stream in order, through an ephemeral consumer that it replaces after a miss. With the ordered
 // consumer of nats.go, a request that permissions refuse would only time out.
 type streamReader struct {
 	client         *client
 	stream, filter string
-	after          uint64    // the stream sequence of the latest complete message
-	gaps           int       // that consumers have met since that message
-	created        time.Time // of the stream; zero if it is unknown
+	position
+	misses int // how many consumers have missed a delivery since the latest complete message
+
+	info     *nats.StreamInfo // the latest; nil if the user may not read it
+	infoPull uint64           // the value of pulls when it was read
 
 	// These belong to the current consumer.
-	consumer  string // empty if there is none
+	consumer  *nats.ConsumerInfo // as it was created; nil if there is none
 	feed      *feed
 	delivered uint64 // the consumer sequence of the latest delivery
 	split     uint64 // the stream sequence of the message whose further parts are due, or 0
@@ -82,36 +79,26 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 	if err := c.checkPattern(strings.TrimSuffix(stream+"."+r.filter, ".")); err != nil {
 		return nil, err
 	}
-	if text := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.query.Get("after")); text != "" {
-		var err error
-		r.after, err = strconv.ParseUint(text, 10, 63)
-		if err != nil {
-			return nil, failure(http.StatusBadRequest, "Last-Event-ID and after take a sequence, got %q", text)
-		}
-	}
-	return r, nil
+	var err error
+	r.position, err = parsePosition(c.lastEventID(), c.query.Get("after"))
+	return r, err
 }
 
-// open creates a consumer that begins after the latest message, and sends its first pull request.
+// open creates a consumer that begins at the reader's position, and sends its first pull request.
 func (r *streamReader) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, defaultTimeout, errTimeout)
 	defer cancel()
-	inactivity, err := r.checkStream(ctx)
-	if err != nil {
+	if err := r.checkStream(ctx); err != nil {
 		return err
 	}
-	name := nuid.Next()
-	config := nats.ConsumerConfig{
-		Name: name, FilterSubject: r.filter, DeliverPolicy: nats.DeliverByStartSequencePolicy, OptStartSeq: r.after + 1,
-		AckPolicy: nats.AckNonePolicy, MaxDeliver: 1, Replicas: 1, MemoryStorage: true,
-		InactiveThreshold: inactivity,
-	}
-	operation := strings.TrimSuffix("CONSUMER.CREATE."+r.stream+"."+name+"."+r.filter, ".")
+	config := r.consumerConfig()
+	operation := strings.TrimSuffix("CONSUMER.CREATE."+r.stream+"."+config.Name+"."+r.filter, ".")
 	body := map[string]any{"stream_name": r.stream, "config": config}
-	if err := r.client.callAPI(ctx, operation, body, new(struct{})); err != nil {
+	created := new(nats.ConsumerInfo)
+	if err := r.client.callAPI(ctx, operation, body, created); err != nil {
 		return err
 	}
-	r.consumer = name
+	r.consumer = created
 	r.delivered = 0
 	r.split = 0
 	f, err := r.client.openFeed(ctx, r.client.newInboxPattern(), "")
@@ -122,27 +109,59 @@ func (r *streamReader) open(ctx context.Context) error {
 	return r.pull(ctx, pullMessages, pullBytes)
 }
 
-// checkStream fails if the reader's position is that of another stream of the same name. It returns the inactivity to
-// ask for, which is 0 for the server's default if the user may not read the stream's info.
-func (r *streamReader) checkStream(ctx context.Context) (inactivity time.Duration, _ error) {
-	var info nats.StreamInfo
-	err := r.client.callAPI(ctx, "STREAM.INFO."+r.stream, nil, &info)
+func (r *streamReader) consumerConfig() nats.ConsumerConfig {
+	config := nats.ConsumerConfig{
+		Name: nuid.Next(), FilterSubject: r.filter, DeliverPolicy: nats.DeliverNewPolicy,
+		AckPolicy: nats.AckNonePolicy, MaxDeliver: 1, Replicas: 1, MemoryStorage: true,
+	}
+	if r.anchor != atEnd {
+		config.DeliverPolicy = nats.DeliverByStartSequencePolicy
+		config.OptStartSeq = r.after + 1
+	}
+	if r.info != nil { // otherwise the stream's limit is unknown, and only the server's default is safe
+		limit := r.info.Config.ConsumerLimits.InactiveThreshold
+		config.InactiveThreshold = min(cmp.Or(limit, consumerInactivity), consumerInactivity)
+	}
+	return config
+}
+
+// checkStream reads the stream's info, if the user may. It fails if the reader's position is that of another stream of
+// the same name.
+func (r *streamReader) checkStream(ctx context.Context) error {
+	info := new(nats.StreamInfo)
+	err := r.client.callAPI(ctx, "STREAM.INFO."+r.stream, nil, info)
 	if hasStatus(err, http.StatusForbidden) {
-		return 0, nil
+		r.info = nil
+		return nil
 	}
 	if err != nil {
-		return 0, err
+		return err
 	}
-	recreated := !r.created.IsZero() && !r.created.Equal(info.Created)
+	recreated := r.info != nil && !r.info.Created.Equal(info.Created)
 	hasLeader := info.Cluster == nil || info.Cluster.Leader != "" // otherwise the state may be old
 	switch {
 	case !hasLeader:
-		return 0, failure(http.StatusServiceUnavailable, "the stream %q has no leader", r.stream)
+		return failure(http.StatusServiceUnavailable, "the stream %q has no leader", r.stream)
 	case recreated, r.after > info.State.LastSeq:
-		return 0, errReplaced
+		return errReplaced
 	}
-	r.created = info.Created
-	return min(cmp.Or(info.Config.ConsumerLimits.InactiveThreshold, consumerInactivity), consumerInactivity), nil
+	r.info = info
+	r.infoPull = r.pulls
+	return nil
+}
+
+// refreshInfo reads the stream's info again, unless it was read during this pull and already counts the sequence.
+func (r *streamReader) refreshInfo(ctx context.Context, sequence uint64) error {
+	if r.info == nil || (r.infoPull == r.pulls && sequence <= r.info.State.LastSeq) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, defaultTimeout, errTimeout)
+	defer cancel()
+	err := r.checkStream(ctx)
+	if isOutage(err) {
+		return errConsumerLost
+	}
+	return err
 }
 
 // close deletes the consumer, if it can. Otherwise its inactivity does.
@@ -151,28 +170,32 @@ func (r *streamReader) close() {
 		r.feed.close()
 		r.feed = nil
 	}
-	if r.consumer != "" {
+	if r.consumer != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenDelay)
 		defer cancel()
-		_ = r.client.callAPI(ctx, "CONSUMER.DELETE."+r.stream+"."+r.consumer, nil, new(struct{}))
-		r.consumer = ""
+		_ = r.client.callAPI(ctx, "CONSUMER.DELETE."+r.stream+"."+r.consumer.Name, nil, new(struct{}))
+		r.consumer = nil
 	}
 }
 
 // pull asks for more messages. bytes is 0 for no limit.
 func (r *streamReader) pull(ctx context.Context, messages, bytes int) error {
+	if limit := r.consumer.Config.MaxRequestBatch; limit > 0 { // the server's max_request_batch
+		messages = min(messages, limit)
+	}
 	r.pulls++
 	r.requested = messages
 	r.received = 0
 	body := map[string]any{"batch": messages, "max_bytes": bytes, "expires": pullExpiry, "idle_heartbeat": heartbeat}
 	return r.client.publish(ctx, &nats.Msg{
-		Subject: r.client.apiSubject("CONSUMER.MSG.NEXT." + r.stream + "." + r.consumer),
+		Subject: r.client.apiSubject("CONSUMER.MSG.NEXT." + r.stream + "." + r.consumer.Name),
 		Reply:   replySubject(r.feed.subject, r.pulls), Data: encode(body),
 	})
 }
 
 // copyTo sends the messages as events, and returns why it cannot go on.
 func (r *streamReader) copyTo(events *eventStream) error {
+	r.announceStart(events)
 	for {
 		m, err := events.next(r.feed, 3*heartbeat)
 		if err == nil {
@@ -196,8 +219,10 @@ func (r *streamReader) reopen(events *eventStream) error {
 			return context.Cause(events.ctx)
 		}
 		err := r.open(events.ctx)
-		outage := err != nil && problemOf(err).Status >= http.StatusInternalServerError
-		if !outage || r.client.alive.Err() != nil {
+		if err == nil {
+			r.announceStart(events)
+		}
+		if !isOutage(err) || r.client.alive.Err() != nil {
 			return err
 		}
 	}
@@ -206,10 +231,15 @@ func (r *streamReader) reopen(events *eventStream) error {
 func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	meta, err := m.Metadata()
 	if err != nil {
-		return r.handleStatus(events.ctx, m)
+		return r.handleStatus(events, m)
 	}
 	if !r.isNext(meta.Sequence) {
-		return r.noteGap()
+		return r.noteMiss()
+	}
+	if r.split == 0 {
+		if err := r.advanceTo(events, meta.Sequence.Stream, meta.NumPending); err != nil {
+			return err
+		}
 	}
 	r.delivered = meta.Sequence.Consumer
 	e := eventOf(m)
@@ -221,8 +251,9 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 		return nil
 	}
 	events.send(e.Sequence, e)
+	r.anchor = atSequence
 	r.after = e.Sequence
-	r.gaps = 0
+	r.misses = 0
 	r.split = 0
 	r.received++
 	if r.received < r.requested {
@@ -231,10 +262,10 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	return r.pull(events.ctx, pullMessages, pullBytes)
 }
 
-// noteGap returns errConsumerLost, unless new consumers do not help.
-func (r *streamReader) noteGap() error {
-	r.gaps++
-	if r.gaps < maxGaps {
+// noteMiss returns errConsumerLost, unless new consumers do not help.
+func (r *streamReader) noteMiss() error {
+	r.misses++
+	if r.misses < maxMisses {
 		return errConsumerLost
 	}
 	return failure(http.StatusBadGateway,
@@ -249,13 +280,16 @@ func (r *streamReader) isNext(s nats.SequencePair) bool {
 	return s.Stream == r.split && s.Consumer <= r.delivered+1
 }
 
-func (r *streamReader) handleStatus(ctx context.Context, m *nats.Msg) error {
+func (r *streamReader) handleStatus(events *eventStream, m *nats.Msg) error {
+	ctx := events.ctx
 	code, text := statusOf(m)
 	text = strings.ToLower(text)
 	exceedsBytes := code == "409" && strings.Contains(text, "exceeds maxbytes")
 	switch {
-	case m.Subject != replySubject(r.feed.subject, r.pulls), code == "100": // an earlier pull's end, or a heartbeat
+	case m.Subject != replySubject(r.feed.subject, r.pulls): // an earlier pull's end
 		return nil
+	case code == "100":
+		return r.handleHeartbeat(events, m)
 	case exceedsBytes && r.received == 0:
 		return r.pull(ctx, 1, 0)
 	case exceedsBytes, code == "404", code == "408", strings.Contains(text, "batch completed"):

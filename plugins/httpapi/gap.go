@@ -1,0 +1,64 @@
+package httpapi
+
+import (
+	"strconv"
+
+	"github.com/nats-io/nats.go"
+)
+
+// announceStart tells the caller where a new consumer begins, unless that is where the caller expects it.
+func (r *streamReader) announceStart(events *eventStream) {
+	before := r.consumer.Delivered.Stream // the server moves a start before the oldest message up to that
+	r.pending = r.consumer.NumPending
+	switch {
+	case r.anchor == atSequence:
+		r.announceGap(events, before+1)
+	case r.anchor == atEnd:
+		r.position = position{after: before}
+		events.sendNamed("position", before, positionEvent{After: before})
+	case r.pending == 0: // from now on, a removed message is one that the reader should have got
+		r.position = position{after: before}
+	}
+}
+
+// announceGap tells the caller if the stream's oldest message is beyond the reader's position, and moves that up.
+func (r *streamReader) announceGap(events *eventStream, oldest uint64) {
+	neverExisted := r.info != nil && oldest <= r.info.Config.FirstSeq
+	if !r.skipsTo(oldest) || neverExisted {
+		return
+	}
+	events.sendNamed("gap", oldest-1, gapEvent{After: r.after, Next: oldest})
+	r.after = oldest - 1
+}
+
+// advanceTo is called before the reader goes on at a sequence, after which so many messages are pending. It announces
+// a gap if the stream's limits or a purge have overtaken the consumer.
+func (r *streamReader) advanceTo(events *eventStream, next, pending uint64) error {
+	// A reader with a filter skips sequences all the time, and misses nothing while it keeps up.
+	keepsUp := r.filter != "" && r.pending == 0 && pending == 0
+	r.pending = pending
+	if keepsUp || !r.skipsTo(next) {
+		return nil
+	}
+	if err := r.refreshInfo(events.ctx, next); err != nil {
+		return err
+	}
+	if r.info != nil {
+		r.announceGap(events, min(r.info.State.FirstSeq, next))
+	}
+	return nil
+}
+
+// handleHeartbeat notes how far an idle consumer has searched the stream, if all its deliveries have arrived.
+func (r *streamReader) handleHeartbeat(events *eventStream, m *nats.Msg) error {
+	scanned, err := strconv.ParseUint(m.Header.Get("Nats-Last-Stream"), 10, 63)
+	complete := m.Header.Get("Nats-Last-Consumer") == strconv.FormatUint(r.delivered, 10) && r.split == 0
+	if err != nil || !complete {
+		return nil
+	}
+	if err := r.advanceTo(events, scanned+1, 0); err != nil {
+		return err
+	}
+	r.scanned = scanned
+	return nil
+}
