@@ -31,14 +31,15 @@ type Definition struct {
 	// Exports and Imports connect the account to others.
 	Exports []*exchange.Export
 	Imports []*exchange.Import
+	// Streams are the JetStream limits of an account that [Set.Define] adds. It has no JetStream without any.
+	Streams []auth.StreamLimits
 
 	rules   *mapping.Rules
 	imports *exchange.Imports
 }
 
 // Account is an isolated subject space. The object lives from the reload that adds its name to the one that removes it,
-// or from its first document until the broker stops. Its definition may change in between. All methods are safe for
-// concurrent use.
+// or from [Set.Define] to [Set.Remove]. Its definition may change in between. All methods are safe for concurrent use.
 type Account struct {
 	name       string
 	definition atomic.Pointer[Definition]
@@ -84,6 +85,9 @@ func (a *Account) Tags() []string { return a.definition.Load().Tags }
 
 // Limits returns the current limits.
 func (a *Account) Limits() Limits { return a.definition.Load().Limits }
+
+// Streams returns [Definition.Streams]. The caller must not modify them.
+func (a *Account) Streams() []auth.StreamLimits { return a.definition.Load().Streams }
 
 // DefaultPermissions returns the permissions of users without their own; nil permits everything.
 func (a *Account) DefaultPermissions() *auth.Permissions {

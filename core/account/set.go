@@ -74,6 +74,11 @@ func (s *Set) Lookup(name string) (*Account, bool) {
 	return s.dynamic.lookup(name)
 }
 
+// IsConfigured reports whether the configuration defines an account, as opposed to [Set.Define].
+func (s *Set) IsConfigured(name string) bool {
+	return s.current.Load().byName[cmp.Or(name, Default)] != nil
+}
+
 // Default returns the account of users that name none.
 func (s *Set) Default() *Account { return s.current.Load().byName[Default] }
 
@@ -176,6 +181,9 @@ func check(d *Definition) error {
 func (c *Change) define(present *roster, d *Definition) {
 	a := present.byName[d.Name]
 	if a == nil {
+		a, _ = c.set.dynamic.lookup(d.Name)
+	}
+	if a == nil {
 		a = newAccount(d)
 	}
 	c.next.byName[d.Name] = a
@@ -188,13 +196,23 @@ func (c *Change) defineIfMissing(present *roster, name string) {
 	}
 }
 
-// Removed returns the accounts that the change removes. The caller closes their connections.
+// Removed returns the accounts that the change removes; Commit may add to them. The caller closes their connections.
 func (c *Change) Removed() []*Account { return c.removed }
 
-// Commit applies the change. It cannot fail.
+// Commit applies the change. It cannot fail. Configured accounts replace dynamic ones of the same name, and the imports
+// of the other dynamic accounts follow the new exports.
 func (c *Change) Commit() {
+	r := &c.set.dynamic
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, a := range c.next.byName {
+		if replaced := r.removeLocked(name); replaced != nil && replaced != a { // defined since Prepare
+			c.removed = append(c.removed, replaced)
+		}
+	}
 	for a, d := range c.definitions {
 		a.definition.Store(d)
 	}
-	c.set.current.Store(c.next)
+	previous := c.set.current.Swap(c.next)
+	r.followLocked(previous, c.next)
 }

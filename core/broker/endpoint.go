@@ -2,7 +2,6 @@ package broker
 
 import (
 	"maps"
-	"slices"
 	"sync"
 
 	"github.com/trellismq/trellis/core/account"
@@ -102,18 +101,18 @@ func (e *endpoint) updateShadows(accounts map[*delivery.Account]bool) {
 }
 
 // forget frees what the endpoint keeps for removed accounts.
-func (e *endpoint) forget(removed []*account.Account) {
+func (e *endpoint) forget(removed map[*account.Account]bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for a, source := range e.mu.sources {
-		if slices.Contains(removed, a.Account) {
+		if removed[a.Account] {
 			source.Close()
 			e.mu.retired.Add(source.Received())
 			delete(e.mu.sources, a)
 		}
 	}
 	maps.DeleteFunc(e.mu.subs, func(_ string, sub *delivery.Subscription) bool {
-		gone := slices.Contains(removed, sub.Account().Account)
+		gone := removed[sub.Account().Account]
 		if gone {
 			sub.Remove()
 		}

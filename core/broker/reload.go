@@ -80,7 +80,11 @@ func (b *Broker) Retire(accounts []*account.Account) {
 		return
 	}
 	b.sessions.RemoveAccounts(accounts)
+	removed := make(map[*account.Account]bool, len(accounts))
+	for _, a := range accounts {
+		removed[a] = true
+	}
 	for e := range b.endpoints.snapshot() {
-		e.forget(accounts)
+		e.forget(removed)
 	}
 }

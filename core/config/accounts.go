@@ -32,6 +32,8 @@ type Account struct {
 	Limits             *AccountLimits
 	JetStream          *AccountJetStream
 	Trace              *Trace
+	// Template names the template that has yielded the account, and is empty for one that is written out.
+	Template string
 	// Written knows what was written, and where; nil for an account that is only
 	// named in a list.
 	Written *option.Settings
@@ -49,6 +51,10 @@ var accountSchema = option.NewSchema([]option.Binding[*Account]{
 	option.Into(usersOption().
 		Doc("Users of the account; names and nkeys are unique in the whole configuration."),
 		func(a *Account) *[]*User { return &a.Users }),
+}, accountBodyRows).Keep(func(a *Account) **option.Settings { return &a.Written })
+
+// accountBodyRows are the options that an account and a template have in common.
+var accountBodyRows = []option.Binding[*Account]{
 	option.Into(auth.PermissionsOption("default_permissions").
 		Doc("Permissions of users that have none configured."),
 		func(a *Account) **auth.Permissions { return &a.DefaultPermissions }),
@@ -67,7 +73,7 @@ var accountSchema = option.NewSchema([]option.Binding[*Account]{
 		func(a *Account) **AccountJetStream { return &a.JetStream }),
 	option.Into(traceOption().Feature(FeatureMessageTrace),
 		func(a *Account) **Trace { return &a.Trace }),
-}).Keep(func(a *Account) **option.Settings { return &a.Written })
+}
 
 // accountsOption makes the option that holds the accounts: a list of names or a
 // map of blocks.

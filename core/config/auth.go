@@ -40,7 +40,8 @@ var authenticatorSchema = option.NewSchema(PlaceRows(func(a *Authenticator) *Pla
 	option.Into(scriptOption(), func(a *Authenticator) *string { return &a.Script }),
 	option.Into(authGrantsOption(), func(a *Authenticator) **Grants { return &a.Grants }),
 	option.Into(option.TextOrList("accounts").
-		Doc("Accounts that the driver may bind users to; default: all but the system account."),
+		Doc("Accounts and patterns of templates that the driver may bind users to; "+
+			"default: all but the system account and those of templates."),
 		func(a *Authenticator) *[]string { return &a.Accounts }),
 	option.Into(option.TextOrList("users").
 		Doc("User name patterns (* is a wildcard) that the driver handles; default: all. Its failures affect no other users."),

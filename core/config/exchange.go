@@ -1,7 +1,10 @@
 package config
 
 import (
+	"slices"
+
 	"github.com/trellismq/trellis/core/account/exchange"
+	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -9,25 +12,45 @@ import (
 // runs when nothing else is wrong; its complaints carry the position of accounts.
 func checkExchange(o *Options, n *option.Node) {
 	for _, a := range o.Accounts {
-		for _, e := range a.Exports {
-			for _, importer := range e.Accounts {
-				if !o.hasAccount(importer) {
-					n.Errorf("%q account not defined for %s export", importer, e.Kind())
-				}
-			}
-		}
+		o.checkImporters(a, n)
 	}
-	_, refused := exchange.Resolve(o.parties())
+	parties := o.parties()
+	_, refused := exchange.Resolve(parties)
 	for _, err := range refused {
 		n.Errorf("%v", err)
 	}
+	if len(refused) > 0 {
+		return
+	}
+	for _, t := range o.AccountTemplates {
+		at := option.NewNode(t.Name, t.Pos, nil, n.Report())
+		o.checkImporters(&t.Example, at)
+		_, refused := exchange.Resolve(append(slices.Clip(parties), o.party(&t.Example)))
+		for _, err := range refused {
+			at.Errorf("template %q: %v", t.Name, err)
+		}
+	}
+}
+
+func (o *Options) checkImporters(exporter *Account, n *option.Node) {
+	for _, e := range exporter.Exports {
+		for _, importer := range e.Accounts {
+			if !o.hasAccount(importer) {
+				n.Errorf("%q account not defined for %s export", importer, e.Kind())
+			}
+		}
+	}
+}
+
+func (o *Options) party(a *Account) *exchange.Party {
+	return &exchange.Party{Name: a.Name, Exports: o.Offers(a), Imports: a.Takes()}
 }
 
 // parties are all accounts with what they offer and take.
 func (o *Options) parties() []*exchange.Party {
 	var parties []*exchange.Party
 	for _, a := range o.Accounts {
-		parties = append(parties, &exchange.Party{Name: a.Name, Exports: a.Offers(), Imports: a.Takes()})
+		parties = append(parties, o.party(a))
 	}
 	for _, name := range []string{DefaultAccount, SystemAccount} {
 		if o.Account(name) == nil {
@@ -37,9 +60,25 @@ func (o *Options) parties() []*exchange.Party {
 	return parties
 }
 
-// hasAccount reports whether an account of that name exists, configured or not.
+// hasAccount reports whether name is that of an account, configured or not, or the pattern of a template.
 func (o *Options) hasAccount(name string) bool {
+	if t := o.AccountTemplate(name); t != nil && (name == t.Match || accountname.Check(name) == nil) {
+		return true
+	}
 	return name == DefaultAccount || name == SystemAccount || o.Account(name) != nil
+}
+
+// Offers is [Account.Offers], with the patterns of templates among the importers of each export.
+func (o *Options) Offers(a *Account) []*exchange.Export {
+	offers := a.Offers()
+	for _, offer := range offers {
+		for _, t := range o.AccountTemplates {
+			if slices.Contains(offer.Accounts, t.Match) {
+				offer.Patterns = append(offer.Patterns, t.Match)
+			}
+		}
+	}
+	return offers
 }
 
 // Offers are the account's exports in the form in which they are used.

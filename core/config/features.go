@@ -56,6 +56,9 @@ func (o *Options) Features() []Feature {
 	for _, a := range o.Accounts {
 		features = append(features, ask(accountSchema, a, a.Written, a.Pos)...)
 	}
+	for _, t := range o.AccountTemplates {
+		features = append(features, ask(accountTemplateSchema, t, t.Example.Written, t.Pos)...)
+	}
 	for _, t := range o.Transforms {
 		features = append(features, ask(transformSchema, t, t.Written, t.Pos)...)
 		for _, hook := range t.On {

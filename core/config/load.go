@@ -65,6 +65,10 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	syntax.WarnInvisible(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
 	if len(report.Errors) == 0 {
+		checkAccountTemplates(options, report)
+		addNamedInstances(options, report)
+	}
+	if len(report.Errors) == 0 {
 		pos := options.Pos("accounts")
 		checkExchange(options, option.NewNode("accounts", pos, nil, report))
 	}

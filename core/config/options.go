@@ -24,8 +24,10 @@ type Options struct {
 	// Auth is the explicit chain of authenticators, empty when the chain follows
 	// from the users that are configured.
 	Auth []*Authenticator
-	// Accounts holds the configured accounts in the order written.
+	// Accounts holds the configured accounts in the order written, and then those of templates that other options name.
 	Accounts []*Account
+	// AccountTemplates are in the order written.
+	AccountTemplates []*AccountTemplate
 	// Mappings are those of the default account.
 	Mappings []*mapping.Setting
 	System   System

@@ -53,6 +53,8 @@ var authorizationRows = []option.Binding[*Options]{
 		ReloadedBy(reloadedAccounts).
 		Doc("Accounts, each with its own subject space: a list of names, or a block per account."),
 		func(o *Options) *[]*Account { return &o.Accounts }),
+	option.Into(accountTemplatesOption(),
+		func(o *Options) *[]*AccountTemplate { return &o.AccountTemplates }),
 	option.Into(mapping.Option().
 		Doc("Subject mappings of the global account."),
 		func(o *Options) *[]*mapping.Setting { return &o.Mappings }),

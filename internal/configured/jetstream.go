@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
 )
@@ -39,7 +40,13 @@ func JetStreamAccounts(o *config.Options) map[string]*config.AccountJetStream {
 	return all
 }
 
-// JetStreamFor reports whether an account may use this server's JetStream.
+// JetStreamIn is JetStreamFor on a running server, where a template or a plugin may have defined the account.
+func JetStreamIn(o *config.Options, defined *account.Set, name string) bool {
+	a, found := defined.Lookup(name)
+	return found && len(a.Streams()) > 0 && JetStream(o) || JetStreamFor(o, name)
+}
+
+// JetStreamFor reports whether a configured account, or one of operator mode, may use this server's JetStream.
 func JetStreamFor(o *config.Options, account string) bool {
 	_, listed := JetStreamAccounts(o)[account]
 	return JetStream(o) && (listed || OperatorMode(o))

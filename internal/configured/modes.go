@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/accountname"
 )
 
 // OperatorMode reports whether JWTs define the accounts and users.
@@ -29,4 +30,9 @@ func ServerMemory(o *config.Options) int64 {
 		return 0
 	}
 	return o.Budgets.ServerMemory
+}
+
+// MayDeploy reports whether the deployments block lists an account as a tenant, by its name or its pattern.
+func MayDeploy(o *config.Options, name string) bool {
+	return o.Deployments != nil && accountname.Patterns(o.AccountPatterns()).Selects(o.Deployments.Accounts, name)
 }

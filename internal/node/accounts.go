@@ -17,14 +17,11 @@ import (
 func accountDefinitions(o *config.Options) (account.Definitions, error) {
 	d := account.Definitions{System: o.System.Account, NoSystem: o.System.Disabled, Cluster: configured.ClusterName(o)}
 	for _, a := range o.Accounts {
-		maps, err := mappingRules(a.Mappings)
+		definition, err := accountDefinition(o, a)
 		if err != nil {
 			return d, fmt.Errorf("account %q: %w", a.Name, err)
 		}
-		d.Accounts = append(d.Accounts, account.Definition{
-			Name: a.Name, Limits: accountLimits(a.Limits), DefaultPermissions: a.DefaultPermissions, Mappings: maps,
-			Exports: a.Offers(), Imports: a.Takes(), Trace: accountTrace(a.Trace),
-		})
+		d.Accounts = append(d.Accounts, definition)
 	}
 	maps, err := mappingRules(o.Mappings)
 	if p := o.DefaultPermissions(); p != nil || maps != nil {
@@ -35,6 +32,15 @@ func accountDefinitions(o *config.Options) (account.Definitions, error) {
 	system.Share(&d)
 	reserveCalloutSubject(&d, o)
 	return d, errors.Join(err, joinDomain(&d, o), useDefaultDomains(&d, o))
+}
+
+// accountDefinition returns an account as it is written, without its implicit imports and mappings.
+func accountDefinition(o *config.Options, a *config.Account) (account.Definition, error) {
+	maps, err := mappingRules(a.Mappings)
+	return account.Definition{
+		Name: a.Name, Limits: accountLimits(a.Limits), DefaultPermissions: a.DefaultPermissions, Mappings: maps,
+		Exports: o.Offers(a), Imports: a.Takes(), Trace: accountTrace(a.Trace),
+	}, err
 }
 
 func accountTrace(configured *config.Trace) *account.Trace {
@@ -106,16 +112,16 @@ func joinDomain(d *account.Definitions, o *config.Options) error {
 	return errors.Join(errs...)
 }
 
-// systemImports returns the function that adds the implicit imports and mappings to an account defined by a JWT, or
-// nil without a system account. A reload cannot change them.
-func systemImports(o *config.Options) func(*account.Definition) {
-	name := o.System.Account
-	if o.System.Disabled || name == "" {
-		return nil
-	}
+// implicitParts returns the function that adds the implicit imports and mappings to an account that is not configured.
+func implicitParts(o *config.Options) func(*account.Definition) {
+	hasSystem := !o.System.Disabled && (o.System.Account != "" || !configured.OperatorMode(o))
 	return func(d *account.Definition) {
-		system.ShareWith(d, name)
-		_ = useDefaultDomain(d, o) // an invalid domain leaves the account without JetStream
+		if hasSystem {
+			system.ShareWith(d, configured.SystemAccount(o))
+		}
+		if len(d.Streams) == 0 || !configured.JetStream(o) {
+			_ = useDefaultDomain(d, o) // an invalid domain leaves the account without JetStream
+		}
 		if configured.JetStream(o) && o.JetStream.Domain != "" {
 			_ = configured.JoinDomain(d, o.JetStream.Domain) // the configuration has validated the domain
 		}

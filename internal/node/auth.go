@@ -58,15 +58,20 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 		Server:  serverDescription(o),
 	})
 	a.jwtAccounts = accounts.NewKeeperWithClock(a.auth, a.accounts, a.log, a.clock)
-	a.jwtAccounts.Share = systemImports(o)
+	a.jwtAccounts.Share = implicitParts(o)
 	if observer, found := module.Find[wiring.AccountObserver](a.host); found {
 		a.jwtAccounts.Defined = observer
 	}
+	a.jwtAccounts.InUse, _ = module.Find[wiring.AccountUse](a.host)
 	module.Provide(a.host, a.accounts)
 	module.Provide(a.host, a.jwtAccounts)
 	module.Provide(a.host, a.plugins)
+	module.Provide(a.host, a.auth)
 	if err := wiring.ApplyInitial(ctx, a.auth, o); err != nil {
 		return fmt.Errorf("cannot open the authenticators: %w", err)
+	}
+	if err := checkAccountNames(o, a.auth.ResolvesAccounts()); err != nil {
+		return err
 	}
 	if configured.OperatorMode(o) && o.System.Account != "" && !o.System.Disabled {
 		// Only the cause is logged here. prepareAccounts reports that the account is missing.
@@ -79,6 +84,7 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 		return err
 	}
 	change.Commit()
+	a.jwtAccounts.SetTemplates(accountTemplates(o))
 	return nil
 }
 
@@ -101,26 +107,37 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 	if err != nil {
 		return nil, err
 	}
-	change := &authChange{a.Node, accounts, chain}
+	change := &authChange{node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain}
 	if configured.OperatorMode(old) != configured.OperatorMode(next) ||
 		!slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
 		change.Abort()
 		return nil, errors.New("config reload not supported for TrustedOperators")
+	}
+	resolves := a.auth.ResolvesAccounts()
+	if prepared, ok := chain.(interface{ ResolvesAccounts() bool }); ok {
+		resolves = prepared.ResolvesAccounts()
+	}
+	a.willResolveAccounts.Store(resolves)
+	if err := checkAccountNames(next, resolves); err != nil {
+		change.Abort()
+		return nil, err
 	}
 	return change, nil
 }
 
 // authChange is a prepared reload of the accounts and the authenticator chain.
 type authChange struct {
-	node     *Node
-	accounts *account.Change
-	chain    config.Change // nil if the chain is unchanged
+	node      *Node
+	accounts  *account.Change
+	templates []accounts.Template
+	chain     config.Change // nil if the chain is unchanged
 }
 
 // Commit implements config.Change.
 func (c *authChange) Commit() {
 	c.accounts.Commit()
 	c.node.broker.Retire(c.accounts.Removed())
+	c.node.jwtAccounts.SetTemplates(c.templates)
 	if c.chain != nil {
 		c.chain.Commit()
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -25,6 +26,7 @@ type loginTracer struct {
 	options  *config.Options
 	chain    *host.Authentication
 	accounts *account.Set
+	keeper   *accounts.Keeper
 	broker   *broker.Broker
 }
 
@@ -34,7 +36,7 @@ func (n *Node) loginEndpoint() system.Endpoint {
 		if !n.serving.Load() {
 			return nil, ErrNotStarted
 		}
-		return loginTracer{n.Options(), n.auth, n.accounts, n.broker}.trace(n.ctx, login), nil
+		return loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker}.trace(n.ctx, login), nil
 	})
 }
 
@@ -74,6 +76,9 @@ func (ms Modules) TraceLogin(
 	if err := wiring.ApplyInitial(ctx, t.chain, o); err != nil {
 		return nil, fmt.Errorf("cannot open the authenticators: %w", err)
 	}
+	t.keeper = accounts.NewKeeper(t.chain, t.accounts, log)
+	defer t.keeper.Close()
+	t.keeper.SetTemplates(accountTemplates(o))
 	return t.trace(ctx, login), nil
 }
 
@@ -89,6 +94,9 @@ func (t loginTracer) trace(ctx context.Context, login observe.Login) *observe.Lo
 	ctx, cancel := context.WithTimeout(ctx, settings.AuthTimeout)
 	defer cancel()
 	entries, verdict, err := t.chain.Trace(ctx, attempt)
+	if err == nil && verdict.Outcome == auth.Accept {
+		err = t.keeper.Admit(ctx, verdict.Identity.Account)
+	}
 	trace := &observe.LoginTrace{Digest: t.options.Digest, Entries: entries, Outage: outage.Is(err)}
 	switch {
 	case err != nil:

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"runtime"
-	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -41,12 +42,18 @@ func (n *Node) budgets() *budget.Table { return n.broker.Sessions().Dispatcher()
 // budgetLimits returns the limits of an account. The most specific option wins, and then the usual memory.
 func budgetLimits(o *config.Options, account string, usualMemory int64) budget.Limits {
 	var own, common config.Budget
+	patterns := accountname.Patterns(o.AccountPatterns())
 	if o.Budgets != nil {
 		common = o.Budgets.Budget
-		own = *cmp.Or(o.Budgets.Accounts[account], &own)
+		named := cmp.Or(o.Budgets.Accounts[account], new(config.Budget))
+		matched := new(config.Budget)
+		if pattern := patterns.Of(account); pattern != "" {
+			matched = cmp.Or(o.Budgets.Accounts[pattern], matched)
+		}
+		own.MaxMemory, own.MaxCPU = cmp.Or(named.MaxMemory, matched.MaxMemory), cmp.Or(named.MaxCPU, matched.MaxCPU)
 	}
 	var tenantCPU int64
-	if o.Deployments != nil && slices.Contains(o.Deployments.Accounts, account) {
+	if configured.MayDeploy(o, account) {
 		tenantCPU = o.Deployments.MaxCPU
 	}
 	halfOfAllCores := 50 * int64(runtime.GOMAXPROCS(0))

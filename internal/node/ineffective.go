@@ -11,8 +11,9 @@ import (
 )
 
 // ineffectiveSettings returns a line for each setting that the rest of the configuration leaves without effect.
-func ineffectiveSettings(o *config.Options) []string {
-	lines := unusedBudgets(o)
+// resolves says whether an authenticator defines accounts.
+func ineffectiveSettings(o *config.Options, resolves bool) []string {
+	lines := append(unusedBudgets(o, resolves), unusedTemplates(o)...)
 	if d := o.Deployments; d != nil && d.MaxCPU != 0 && len(d.Accounts) == 0 {
 		lines = append(lines, fmt.Sprintf("%s: deployments: max_cpu has no effect, because accounts lists no tenant",
 			o.Pos("deployments")))
@@ -26,12 +27,23 @@ func ineffectiveSettings(o *config.Options) []string {
 	return lines
 }
 
-func unusedBudgets(o *config.Options) (lines []string) {
+func unusedTemplates(o *config.Options) (lines []string) {
+	for _, t := range o.AccountTemplates {
+		assigns := func(entry *config.Authenticator) bool { return slices.Contains(entry.Accounts, t.Match) }
+		if !slices.ContainsFunc(o.Auth, assigns) {
+			lines = append(lines, fmt.Sprintf("%s: template %q: no client can log in, "+
+				"because no entry of auth has %q in its accounts", t.Pos, t.Name, t.Match))
+		}
+	}
+	return lines
+}
+
+func unusedBudgets(o *config.Options, resolves bool) (lines []string) {
 	if o.Budgets == nil {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Budgets.Accounts)) {
-		if err := transformcheck.Account(o, name); err != nil {
+		if err := transformcheck.Account(o, resolves, name); err != nil {
 			lines = append(lines, fmt.Sprintf("%s: budgets: accounts: %v", o.Pos("budgets"), err))
 		}
 	}
@@ -49,7 +61,7 @@ func unusedListenerLogin(o *config.Options, block string, a *config.FrontAuthori
 }
 
 func (n *Node) warnOfIneffectiveSettings(o *config.Options) {
-	for _, line := range ineffectiveSettings(o) {
+	for _, line := range ineffectiveSettings(o, n.auth.ResolvesAccounts()) {
 		n.log.Warnf("%s", line)
 	}
 }

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -70,7 +68,7 @@ func (l leafNodes) start(_ context.Context, o *config.Options) error {
 	m, err := leaf.New(leaf.Config{
 		ServerID: l.broker.ID(), ServerName: l.broker.Name(), Version: broker.NATSVersion, APILevel: jetStreamAPILevel,
 		Sessions: l.broker.Sessions(), LoadAccount: l.loadAccount,
-		HasJetStream:  func(account string) bool { return configured.JetStreamFor(l.Options(), account) },
+		HasJetStream:  func(account string) bool { return configured.JetStreamIn(l.Options(), l.accounts, account) },
 		LocalSubjects: l.localSubjects,
 		Extension:     l.metaGroup().Extension, Extended: l.metaGroup().Discover,
 	}, l.options(o))
@@ -87,7 +85,9 @@ func (l leafNodes) localSubjects(account string) []string {
 }
 
 func (l leafNodes) loadAccount(ctx context.Context, name string) error {
-	if _, known := l.accounts.Lookup(name); known {
+	_, known := l.accounts.Lookup(name)
+	mayBeForgotten := l.Options().AccountTemplate(name) != nil
+	if known && !mayBeForgotten {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, jwtReloadTimeout)
@@ -107,19 +107,8 @@ func validateLeafs(o *config.Options) error {
 	if c.Port != 0 && configured.Gateways(o) && (o.System.Account == "" || o.System.Disabled) {
 		return errors.New("leaf nodes and gateways (both being defined) require a system account to also be configured")
 	}
-	for _, r := range c.Remotes {
-		if !configured.OperatorMode(o) && !definesAccount(o, r.Account) {
-			return fmt.Errorf("cannot find local account %q specified in leafnode remote", r.Account)
-		}
-	}
 	options := leafNodes{}.options(o)
 	return cmp.Or(validateLeafAuthorization(o), options.Validate())
-}
-
-func definesAccount(o *config.Options, name string) bool {
-	return name == "" || name == account.Default || name == cmp.Or(o.System.Account, account.System) &&
-		!o.System.Disabled ||
-		slices.ContainsFunc(o.Accounts, func(a *config.Account) bool { return a.Name == name })
 }
 
 // options returns the manager's options. Without a node, their TLS settings lack the certificates.

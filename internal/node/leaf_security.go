@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -27,12 +26,6 @@ func validateLeafAuthorization(o *config.Options) error {
 			return errors.New("operator mode and non account nkeys are incompatible")
 		case slices.ContainsFunc(o.LeafNodes.Remotes, invalid):
 			return errors.New("operator mode requires account nkeys in remotes: set account to a public key")
-		}
-		return nil
-	}
-	for _, u := range append(leafUsers(a), &config.LeafUser{Account: a.Account}) {
-		if !definesAccount(o, u.Account) {
-			return fmt.Errorf("cannot find local account %q specified in leafnode authorization", u.Account)
 		}
 	}
 	return nil

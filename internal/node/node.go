@@ -101,6 +101,8 @@ type Node struct {
 
 	unmet [wiring.NeedsTransforms + 1]atomic.Bool // by need: the components that have it wait
 
+	willResolveAccounts atomic.Bool // an authenticator of the latest prepared reload defines accounts
+
 	pluginLines observe.Logs
 	// resourceUsers has, as keys, the names of the modules that got a goroutine, port or connection from the host.
 	resourceUsers sync.Map

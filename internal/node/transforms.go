@@ -8,7 +8,6 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -19,13 +18,24 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
+// transformDrivers tells the planner of transforms, beside their drivers, whether it can know all accounts.
+type transformDrivers struct {
+	*host.Plugins
+	node *Node
+}
+
+func (d transformDrivers) ResolvesAccounts() bool {
+	return d.node.auth.ResolvesAccounts() || d.node.willResolveAccounts.Load()
+}
+
 // transformsComponent owns the transform pipeline.
 func transformsComponent(n *Node) module.Component {
 	return module.Component{
 		Name: "transforms",
 		Start: func(ctx context.Context, o *config.Options) error {
 			getBroker := func() *broker.Broker { return n.broker }
-			n.transforms = transforms.NewTransforms(n.plugins, getBroker, n.clock.Now, host.NewLog(n.pluginLog()))
+			drivers := transformDrivers{n.plugins, n}
+			n.transforms = transforms.NewTransforms(drivers, getBroker, n.clock.Now, host.NewLog(n.pluginLog()))
 			module.Provide(n.host, n.transforms)
 			if err := wiring.ApplyInitial(ctx, n.transforms, o); err != nil {
 				return fmt.Errorf("cannot open the transforms: %w", err)
@@ -34,9 +44,6 @@ func transformsComponent(n *Node) module.Component {
 			return nil
 		},
 		Prepare: func(ctx context.Context, old, next *config.Options) (config.Change, error) {
-			if err := transformcheck.Selection(next, next.Transforms...); err != nil {
-				return nil, err
-			}
 			change, err := n.transforms.Prepare(ctx, old, next)
 			if change != nil {
 				n.warnOfSelections(next)

@@ -57,7 +57,8 @@ func (ms Modules) validate(o, active *config.Options) error {
 // in the configuration is an *option.InvalidError.
 func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unchecked []string, err error) {
 	plugins := host.Inspect(registry)
-	_, authErr := plugins.Plan(o)
+	plan, authErr := plugins.Plan(o)
+	resolves := authErr == nil && plan.ResolvesAccounts()
 	errs := []error{authErr}
 	var warnings []string
 	for _, m := range ms.list {
@@ -69,7 +70,7 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 	}
 	_, transformsErr := transforms.NewPlan(o, plugins)
 	settings := ms.checkSettings(o)
-	errs = append(errs, transformsErr, transformcheck.Selection(o, o.Transforms...), settings.Err())
+	errs = append(errs, transformsErr, checkAccountNames(o, resolves), settings.Err())
 	var all option.Report
 	for _, err := range errs {
 		var invalid *option.InvalidError
@@ -80,8 +81,8 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 			return nil, err
 		}
 	}
-	unchecked = slices.Concat(
-		plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o), ineffectiveSettings(o), warnings)
+	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o),
+		ineffectiveSettings(o, resolves), warnings)
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}

@@ -11,11 +11,13 @@ import (
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// Selection returns an *option.InvalidError if a transform selects no message, or an account that o does not have.
-func Selection(o *config.Options, transforms ...*config.Transform) error {
+// Selection returns an *option.InvalidError if a transform selects no message, or an account that cannot exist.
+// resolves says whether an authenticator defines accounts.
+func Selection(o *config.Options, resolves bool, transforms ...*config.Transform) error {
 	var report option.Report
 	for _, t := range transforms {
 		refuse := func(key string, cause any) {
@@ -40,7 +42,7 @@ func Selection(o *config.Options, transforms ...*config.Transform) error {
 			}
 		}
 		for _, name := range t.Accounts {
-			if err := Account(o, name); err != nil {
+			if err := Account(o, resolves, name); err != nil {
 				refuse("accounts", err)
 			}
 		}
@@ -90,9 +92,10 @@ func hasOperator(o *config.Options) bool { return len(o.Operator.JWTs)+len(o.Ope
 
 func hidesWildcard(token string) bool { return len(token) > 1 && strings.ContainsAny(token, "*>") }
 
-// Account returns an error if a server with these options cannot have an account of that name.
-func Account(o *config.Options, name string) error {
-	known := []string{account.Default, cmp.Or(o.System.Account, account.System)}
+// Account returns an error unless name is the pattern of a template, or a server with these options can have such an
+// account. resolves says whether an authenticator defines accounts.
+func Account(o *config.Options, resolves bool, name string) error {
+	known := append(o.AccountPatterns(), account.Default, cmp.Or(o.System.Account, account.System))
 	for _, a := range o.Accounts {
 		known = append(known, a.Name)
 	}
@@ -103,6 +106,12 @@ func Account(o *config.Options, name string) error {
 		return nil
 	case operator:
 		return fmt.Errorf("%q is not an account's public key, which is its name in operator mode", name)
+	case o.AccountTemplate(name) != nil && accountname.Check(name) == nil:
+		return nil
+	case len(o.AccountTemplates) > 0 && strings.Contains(name, "*"):
+		return fmt.Errorf("no template has the pattern %q", name)
+	case resolves && !strings.Contains(name, "*"):
+		return nil
 	case similar >= 0:
 		return fmt.Errorf("there is no account %q; did you mean %q?", name, known[similar])
 	}

@@ -41,7 +41,7 @@ func TestSelectionWithoutMessagesIsRefused(t *testing.T) {
 		`subjects: "a.*", rejects_to: a.b, accounts: APP`: "<nil>",
 	} {
 		o := load(t, selection, named)
-		if got := fmt.Sprint(Selection(o, o.Transforms...)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(Selection(o, false, o.Transforms...)); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", selection, got, want)
 		}
 	}

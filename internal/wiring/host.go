@@ -40,8 +40,11 @@ func (h Host) Contract() *module.Host { return h.Host }
 // Accounts returns the server's accounts.
 func (h Host) Accounts() *account.Set { return Get[*account.Set](h.Host) }
 
-// JWTAccounts returns the keeper of the accounts that JWTs define.
+// JWTAccounts returns the keeper of the accounts that JWTs, plugins and templates define.
 func (h Host) JWTAccounts() *accounts.Keeper { return Get[*accounts.Keeper](h.Host) }
+
+// ResolvesAccounts reports whether an authenticator defines accounts.
+func (h Host) ResolvesAccounts() bool { return Get[*host.Authentication](h.Host).ResolvesAccounts() }
 
 // Certificates returns the keeper of the listeners' certificates.
 func (h Host) Certificates() *certs.Keeper { return Get[*certs.Keeper](h.Host) }

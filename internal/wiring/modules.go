@@ -12,8 +12,11 @@ import (
 
 // Modules provide the values in this file from Module.New. The core and other modules use them if they are there.
 
-// AccountObserver is called with each account that a JWT defines or changes.
+// AccountObserver is called when an account that is not configured has been defined, changed or removed.
 type AccountObserver func(*auth.Account)
+
+// AccountUse reports whether a module has data of an account, which must therefore not be forgotten.
+type AccountUse func(name string) bool
 
 // PrivateStoreDir returns the store directory that the server has chosen by itself, or "". The caller holds the control
 // lock.

@@ -23,6 +23,7 @@ func define(a *auth.Account, now time.Time, before []*mapping.Mapping) (account.
 		Limits:             account.Limits(a.Limits),
 		DefaultPermissions: a.DefaultPermissions,
 		Reserved:           a.Reserved,
+		Streams:            a.Streams,
 	}
 	for i := range a.Exports {
 		d.Exports = append(d.Exports, export(&a.Exports[i]))

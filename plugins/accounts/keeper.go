@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -36,21 +38,25 @@ type Keeper struct {
 	Chain
 	// Share, if set, adds what every account has beyond its document. Set it before the first account is loaded.
 	Share func(*account.Definition)
-	// Defined, if set, is called when an account's document has been applied or removed. Set it before the first
-	// account is loaded.
+	// Defined, if set, is called when an account has been defined, changed or removed. Calls may overlap and repeat.
+	// For the account of a template, only Name, Limits and Streams are set. Set it before the first account is loaded.
 	Defined func(*auth.Account)
-	set     *account.Set
-	log     Logger
-	wheel   *clock.Wheel
-	now     func() time.Time
-	broker  atomic.Pointer[broker.Broker] // nil until there is one
-	peers   atomic.Pointer[peers]         // likewise
-	ctx     context.Context
-	cancel  context.CancelFunc
+	// InUse, if set, keeps the account of a template from being forgotten. Set it before the first account is loaded.
+	InUse  func(name string) bool
+	set    *account.Set
+	log    Logger
+	wheel  *clock.Wheel
+	now    func() time.Time
+	broker atomic.Pointer[broker.Broker] // nil until there is one
+	peers  atomic.Pointer[peers]         // likewise
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	mu    sync.Mutex // guards all below, and orders the definitions of accounts
 	known map[string]*entry
+	live  instances
 	due   announced
+	later postponed
 }
 
 // entry is the latest definition of an account.
@@ -58,6 +64,7 @@ type entry struct {
 	account  *auth.Account
 	mappings []*mapping.Mapping
 	updated  time.Time
+	reported bool         // Defined has returned for it
 	timer    *clock.Timer // for the next expiry; nil if there has never been one
 	// incomplete is the time of the last failed lookup of an exporter; zero if none is missing.
 	incomplete time.Time
@@ -99,28 +106,68 @@ func (k *Keeper) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.
 	if err != nil || verdict.Outcome != auth.Accept {
 		return verdict, err
 	}
-	if err := k.Load(ctx, verdict.Identity.Account); err != nil {
+	name := verdict.Identity.Account
+	err = k.Admit(ctx, name)
+	keepsDefinition := attempt.Before != nil && outage.Is(err) && k.describes(name)
+	if err != nil && !keepsDefinition {
 		return auth.Verdict{Outcome: auth.Reject}, err
 	}
 	return verdict, nil
 }
 
-// Load defines an account from its current document. An account without a document must already exist.
-func (k *Keeper) Load(ctx context.Context, name string) error {
-	a, err := k.Resolve(ctx, name)
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil // the configuration defines all accounts
+// Load defines an account from its template or its current document, unless it is configured. If no authenticator
+// resolves accounts, an unknown name is no error.
+func (k *Keeper) Load(ctx context.Context, name string) error { return k.load(ctx, name, forServer) }
+
+// Admit is Load for a login, to which the MaxAccounts of a template applies.
+func (k *Keeper) Admit(ctx context.Context, name string) error { return k.load(ctx, name, forLogin) }
+
+func (k *Keeper) load(ctx context.Context, name string, why purpose) error {
+	if k.set.IsConfigured(name) {
+		return nil
+	}
+	matched, err := k.instantiate(name, why)
+	if !matched {
+		err = k.loadResolved(ctx, name)
 	}
 	if err != nil {
-		if _, exists := k.set.Lookup(name); exists && !k.describes(name) {
+		return fmt.Errorf("account %q: %w", name, err)
+	}
+	return nil
+}
+
+func (k *Keeper) loadResolved(ctx context.Context, name string) error {
+	a, err := k.resolve(ctx, name)
+	if err != nil {
+		_, exists := k.set.Lookup(name)
+		needsNoDocument := exists || errors.Is(err, errors.ErrUnsupported)
+		if needsNoDocument && !k.describes(name) {
 			return nil
 		}
-		return fmt.Errorf("account %q: %w", name, err)
+		return err
 	}
 	if k.upToDate(a) {
 		return nil
 	}
 	return k.adopt(ctx, a)
+}
+
+// resolve calls the resolver, and marks a failure that says nothing about the account as an outage.
+func (k *Keeper) resolve(ctx context.Context, name string) (*auth.Account, error) {
+	a, err := k.Resolve(ctx, name)
+	switch {
+	case err == nil && (a == nil || a.Name != name):
+		return nil, &auth.DocumentError{Account: name, Err: errors.New("the resolver has not returned this account")}
+	case err == nil, isGone(err), errors.As(err, new(*auth.DocumentError)):
+		return a, err
+	}
+	return nil, outage.Mark(err)
+}
+
+// isGone reports whether an error of Resolve says that there is no such account.
+func isGone(err error) bool {
+	return errors.Is(err, auth.ErrUnknownAccount) || errors.Is(err, auth.ErrAccountExpired) ||
+		errors.Is(err, errors.ErrUnsupported)
 }
 
 // describes reports whether a document has described the account before.
@@ -138,7 +185,10 @@ func (k *Keeper) upToDate(a *auth.Account) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	e := k.known[a.Name]
-	return e != nil && same(e.account, a) && (e.incomplete.IsZero() || k.now().Sub(e.incomplete) < retry)
+	if e == nil || !e.reported || !same(e.account, a) {
+		return false
+	}
+	return e.incomplete.IsZero() || k.now().Sub(e.incomplete) < retry
 }
 
 // adopt defines an account from a, or from a newer description, along with the exporters that are not loaded yet.
@@ -148,7 +198,7 @@ func (k *Keeper) adopt(ctx context.Context, a *auth.Account) error {
 		if err := k.define(batch); err != nil {
 			return err
 		}
-		latest, err := k.Resolve(ctx, a.Name)
+		latest, err := k.resolve(ctx, a.Name)
 		if err != nil || same(a, latest) {
 			return nil
 		}
@@ -169,21 +219,31 @@ func (k *Keeper) gather(ctx context.Context, first *auth.Account) []*auth.Accoun
 				continue
 			}
 			seen[m.Account] = true
-			if k.describes(m.Account) {
-				continue
-			}
-			a, err := k.Resolve(ctx, m.Account)
-			if errors.Is(err, auth.ErrUnknownAccount) && k.fetch(ctx, m.Account) {
-				a, err = k.Resolve(ctx, m.Account)
-			}
+			a, err := k.exporter(ctx, m.Account)
 			if err != nil {
 				k.log.Debugf("Account [%s] imports from account [%s]: %v", batch[i].Name, m.Account, err)
-				continue
+			} else if a != nil {
+				batch = append(batch, a)
 			}
-			batch = append(batch, a)
 		}
 	}
 	return batch
+}
+
+// exporter returns the description of an account that another imports from, or nil if it needs none.
+func (k *Keeper) exporter(ctx context.Context, name string) (*auth.Account, error) {
+	if k.set.IsConfigured(name) || k.describes(name) {
+		return nil, nil
+	}
+	matched, err := k.instantiate(name, forServer)
+	if matched {
+		return nil, err
+	}
+	a, err := k.resolve(ctx, name)
+	if errors.Is(err, auth.ErrUnknownAccount) && k.fetch(ctx, name) {
+		return k.resolve(ctx, name)
+	}
+	return a, err
 }
 
 // define applies descriptions, and calls Defined for each.
@@ -194,6 +254,13 @@ func (k *Keeper) define(batch []*auth.Account) error {
 	if k.Defined != nil {
 		for _, a := range batch {
 			k.Defined(a)
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, a := range batch {
+		if e := k.known[a.Name]; e != nil {
+			e.reported = true
 		}
 	}
 	return nil
@@ -215,6 +282,12 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := k.now()
+	// A reload may have claimed a name since it was resolved, and another login may have applied the same description.
+	batch = slices.DeleteFunc(slices.Clone(batch), func(a *auth.Account) bool {
+		e := k.known[a.Name]
+		isBeingReported := e != nil && !e.reported && same(e.account, a)
+		return isBeingReported || k.set.IsConfigured(a.Name) || k.live.templateOf(a.Name) != nil
+	})
 	definitions := make([]account.Definition, len(batch))
 	for i, a := range batch {
 		e := k.known[a.Name]
@@ -234,14 +307,28 @@ func (k *Keeper) enter(batch []*auth.Account) error {
 	for _, a := range batch {
 		k.completeLocked(k.known[a.Name], now)
 	}
-	return k.applyLocked(definitions)
+	err := k.applyDescribedLocked(definitions)
+	if err != nil {
+		k.dropUndefinedLocked(batch)
+	}
+	return err
+}
+
+// dropUndefinedLocked removes the entries of new accounts that the set has refused.
+func (k *Keeper) dropUndefinedLocked(batch []*auth.Account) {
+	for _, a := range batch {
+		if _, defined := k.set.Lookup(a.Name); !defined {
+			k.stopLocked(k.known[a.Name])
+			delete(k.known, a.Name)
+		}
+	}
 }
 
 // completeLocked records whether an exporter is missing, and schedules the account's next expiry.
 func (k *Keeper) completeLocked(e *entry, now time.Time) {
 	e.incomplete = time.Time{}
 	for _, m := range e.account.Imports {
-		if k.known[m.Account] == nil {
+		if _, defined := k.set.Lookup(m.Account); !defined && k.known[m.Account] == nil {
 			e.incomplete = now
 		}
 	}
@@ -262,12 +349,17 @@ func (k *Keeper) stopLocked(e *entry) {
 	}
 }
 
-func (k *Keeper) applyLocked(definitions []account.Definition) error {
+// applyDescribedLocked is applyLocked for definitions that lack what every account has.
+func (k *Keeper) applyDescribedLocked(definitions []account.Definition) error {
 	if k.Share != nil {
 		for i := range definitions {
 			k.Share(&definitions[i])
 		}
 	}
+	return k.applyLocked(definitions)
+}
+
+func (k *Keeper) applyLocked(definitions []account.Definition) error {
 	affected, refused, err := k.set.Define(definitions...)
 	for _, r := range refused {
 		k.log.Debugf("%v", r)
@@ -308,52 +400,4 @@ func (k *Keeper) Recheck(selects func(*auth.Identity) bool) {
 // recheck re-checks the users of an account.
 func (k *Keeper) recheck(name string) {
 	k.Recheck(func(id *auth.Identity) bool { return id.Account == name })
-}
-
-// refresh applies the current document of an account, also to live connections. It ignores an account that is not
-// loaded.
-func (k *Keeper) refresh(ctx context.Context, name string) error {
-	if !k.describes(name) {
-		return nil
-	}
-	a, err := k.Resolve(ctx, name)
-	switch {
-	case err == nil:
-		err = k.adopt(ctx, a)
-	case errors.Is(err, auth.ErrUnknownAccount), errors.Is(err, auth.ErrAccountExpired):
-		err = k.withdraw(name)
-	}
-	k.recheck(name)
-	return err
-}
-
-// withdraw closes an account whose document was deleted or has expired.
-func (k *Keeper) withdraw(name string) error {
-	gone := &auth.Account{Name: name, Expires: k.now()}
-	k.mu.Lock()
-	if e := k.known[name]; e != nil {
-		k.stopLocked(e)
-		e.account, e.updated = gone, k.now()
-	}
-	err := k.applyLocked([]account.Definition{closed(name)})
-	k.mu.Unlock()
-	if k.Defined != nil {
-		k.Defined(gone)
-	}
-	return err
-}
-
-// Reload applies the current documents of all loaded accounts, after a configuration reload.
-func (k *Keeper) Reload(ctx context.Context) {
-	k.mu.Lock()
-	names := make([]string, 0, len(k.known))
-	for name := range k.known {
-		names = append(names, name)
-	}
-	k.mu.Unlock()
-	for _, name := range names {
-		if err := k.refresh(ctx, name); err != nil {
-			k.log.Errorf("Account [%s]: %v", name, err)
-		}
-	}
 }

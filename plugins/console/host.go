@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/console/internal/backend"
 	"github.com/trellismq/trellis/plugins/module"
@@ -84,11 +85,10 @@ func (h *consoleHost) Identify(clientID uint64) (backend.Identity, bool) {
 		return backend.Identity{}, false
 	}
 	grant, ok := client.Grant()
-	deployments := h.Options().Deployments
 	return backend.Identity{
 		User: grant.User, UserName: grant.Name, Account: grant.Account, AccountName: grant.Label,
 		System: grant.Account == h.Broker().SystemAccount(),
-		Tenant: deployments != nil && slices.Contains(deployments.Accounts, grant.Account),
+		Tenant: configured.MayDeploy(h.Options(), grant.Account),
 	}, ok
 }
 

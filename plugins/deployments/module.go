@@ -16,7 +16,11 @@ func Module() module.Module {
 		Features: []string{config.FeatureDeployments},
 		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
 			_, err := newDeploymentPolicy(o, plugins)
-			return deploymentWarnings(o), err
+			if o.Deployments == nil {
+				return nil, err
+			}
+			chain, chainErr := plugins.Plan(o) // the core reports its error
+			return deploymentWarnings(o, chainErr == nil && chain.ResolvesAccounts()), err
 		},
 		New: func(h *module.Host) []module.Component {
 			d := &deployments{Host: streamhost.HostOf(h)}

@@ -83,7 +83,7 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 	}
 	return module.OnCommit(func() {
 		d.policy.Store(policy)
-		for _, line := range deploymentWarnings(next) {
+		for _, line := range deploymentWarnings(next, d.ResolvesAccounts()) {
 			d.Logger.Warnf("%s", line)
 		}
 		d.warnOfIdleDeployments(next)
@@ -92,12 +92,12 @@ func (d *deployments) Prepare(_ context.Context, _, next *config.Options) (confi
 }
 
 // deploymentWarnings returns a line for each part of the deployments block that has no effect.
-func deploymentWarnings(o *config.Options) (lines []string) {
+func deploymentWarnings(o *config.Options, resolvesAccounts bool) (lines []string) {
 	if o.Deployments == nil {
 		return nil
 	}
 	for _, name := range o.Deployments.Accounts {
-		if err := transformcheck.Account(o, name); err != nil {
+		if err := transformcheck.Account(o, resolvesAccounts, name); err != nil {
 			lines = append(lines, fmt.Sprintf("%s: deployments: accounts: %v", o.Pos("deployments"), err))
 		}
 	}
@@ -118,7 +118,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 		if r.Current() == nil {
 			continue
 		}
-		if err := deploy.CheckSelection(o, r); err != nil {
+		if err := deploy.CheckSelection(o, d.ResolvesAccounts(), r); err != nil {
 			d.Logger.Errorf("A deployed transform misses its messages: %v", err)
 		}
 		hides := func(t *config.Transform) bool { return t.Name == r.Key() }
@@ -131,7 +131,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
-		Lacks: d.noteUnsupported,
+		Lacks: d.noteUnsupported, ResolvesAccounts: d.ResolvesAccounts,
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,

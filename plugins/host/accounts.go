@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -17,6 +18,26 @@ func (a *Authentication) Resolve(ctx context.Context, account string) (*auth.Acc
 	return callAccounts(a, auth.ResolvesAccounts, func(s auth.Accounts) (*auth.Account, error) {
 		return s.Resolve(ctx, account)
 	})
+}
+
+// ResolvesAccounts reports whether an authenticator of the current chain defines accounts.
+func (a *Authentication) ResolvesAccounts() bool { return a.current.Load().resolvesAccounts() }
+
+// ResolvesAccounts is [Authentication.ResolvesAccounts] for the prepared chain.
+func (c *change) ResolvesAccounts() bool { return c.next.resolvesAccounts() }
+
+// ResolvesAccounts reports whether an authenticator defines accounts. A plugin that was inspected, and has no manifest,
+// may.
+func (p *Plan) ResolvesAccounts() bool {
+	return slices.ContainsFunc(p.links, func(l planned) bool { return l.resolvesAccounts() })
+}
+
+func (c *chain) resolvesAccounts() bool {
+	return c != nil && slices.ContainsFunc(c.links, (*generation).resolvesAccounts)
+}
+
+func (l *planned) resolvesAccounts() bool {
+	return l.description.Capabilities&auth.ResolvesAccounts != 0
 }
 
 // Document implements auth.Accounts; see [Authentication.Resolve].

@@ -78,7 +78,7 @@ func newDriverHost(e *Environment, p *planned) *driverHost {
 	h := &driverHost{
 		environment: e, log: NewLog(e.Log).With("authenticator", p.name),
 		link: p.name, scope: p.scope, grant: p.grant,
-		resolves: p.description.Capabilities&auth.ResolvesAccounts != 0,
+		resolves: p.resolvesAccounts(),
 		cache:    newCache(&p.description, p.cache, e.Now),
 	}
 	if p.grants.Any() {

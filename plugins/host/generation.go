@@ -137,8 +137,8 @@ func (g *generation) checkVerdict(verdict auth.Verdict) (auth.Verdict, error) {
 	}
 	id := *verdict.Identity
 	if !g.scope.allows(id.Account) {
-		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, which is not among its accounts",
-			id.User, accountOrDefault(id.Account))
+		return auth.Verdict{}, fmt.Errorf("accepted %q into account %q, which %s",
+			id.User, accountOrDefault(id.Account), g.scope.refusal(id.Account))
 	}
 	if err := id.Permissions.Validate(); err != nil {
 		return auth.Verdict{}, fmt.Errorf("permissions of %q: %w", id.User, err)

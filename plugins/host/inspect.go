@@ -64,7 +64,10 @@ func permissiveManifest() artefact.Manifest {
 		every |= hook
 	}
 	return artefact.Manifest{
-		Auth:      &auth.Description{Name: "unknown", Options: anything, CacheKey: []auth.AttemptField{auth.ReadsUser}},
+		Auth: &auth.Description{
+			Name: "unknown", Options: anything, CacheKey: []auth.AttemptField{auth.ReadsUser},
+			Capabilities: auth.ResolvesAccounts,
+		},
 		Transform: &transform.Description{Name: "unknown", Options: anything, Hooks: every},
 		Storage:   &storage.Description{Name: "unknown", Options: anything, Capabilities: ^storage.Capability(0)},
 	}

@@ -78,10 +78,11 @@ type planner struct {
 }
 
 func (p *planner) explicit(o *config.Options) {
+	templates := templateNamesOf(o)
 	for _, entry := range o.Auth {
 		settings := entry.Config
 		l := linkOptions{
-			users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o)},
+			users: entry.Users, scope: scope{only: entry.Accounts, except: systemAccount(o), templateNames: templates},
 			timeout: entry.Timeout, cache: entry.Cache, recheck: entry.Recheck, maxCalls: entry.MaxCalls,
 		}
 		l.grants = entry.Grants

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/base/password"
 	"github.com/trellismq/trellis/internal/hostservice"
@@ -49,13 +50,12 @@ func (h *driverHost) close() {
 
 // checkGrantedAccounts reports the accounts in the chain's grants that cannot exist.
 func (p *planner) checkGrantedAccounts(o *config.Options) {
-	resolves := func(l planned) bool { return l.description.Capabilities&auth.ResolvesAccounts != 0 }
-	if slices.ContainsFunc(p.plan.links, resolves) {
+	if p.plan.ResolvesAccounts() {
 		return
 	}
 	for _, entry := range o.Auth {
 		for _, name := range slices.Sorted(maps.Keys(hostservice.ByAccount(entry.Grants))) {
-			defined := slices.ContainsFunc(o.Accounts, func(a *config.Account) bool { return a.Name == name })
+			defined := o.Account(name) != nil || o.AccountTemplate(name) != nil && accountname.Check(name) == nil
 			if !defined && name != config.DefaultAccount && name != systemAccount(o) {
 				p.report.Errorf(entry.Written.PosOf("grants"), "the account %q of a grant is not defined", name)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -24,6 +25,7 @@ type account struct {
 	// consumers counts the visible consumers of all its streams.
 	consumers atomic.Int64
 
+	routing       *delivery.Account // what the broker had under the name when the account was enabled; may be nil
 	interest      consumer.Interest
 	stopObserving func() // detaches interest from the broker
 
@@ -52,12 +54,19 @@ func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 	for _, s := range js.noStore[name] {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
 	}
+	a.routing, _ = js.Broker.Sessions().Dispatcher().Account(name) // ObserveInterest reports the error
 	var err error
 	if a.stopObserving, err = js.Broker.ObserveInterest(name, a.interest.Changed); err != nil {
 		js.Log.Error("Failed to observe subscriptions for push consumers", "account", name, "error", err)
 		a.stopObserving = func() {}
 	}
 	return a
+}
+
+// isOutdated reports whether the broker has removed the account since it was enabled, and with it the subscriptions of
+// its streams.
+func (a *account) isOutdated() bool {
+	return a.routing != a.js.Broker.Sessions().Dispatcher().ActiveAccount(a.name)
 }
 
 func storeNotConfigured(store string) string { return fmt.Sprintf("store %q is not configured", store) }

@@ -19,10 +19,7 @@ import (
 func AtRest(
 	ctx context.Context, o *config.Options, in engine.Options, owner, store string, do func(*UnservedAccount) error,
 ) (err error) {
-	limits, enabled := configuredAccounts(o)[owner]
-	if configured.OperatorMode(o) { // only a running server can fetch the account's JWT
-		limits.Limits, enabled = api.Unlimited(), owner != config.DefaultAccount
-	}
+	limits, enabled := limitsAtRest(o, owner)
 	if !enabled || !configured.JetStream(o) {
 		return fmt.Errorf("JetStream is not enabled for account %q", owner)
 	}
@@ -48,6 +45,21 @@ func AtRest(
 	streams := js.OpenUnserved(owner, limits)
 	defer streams.Close()
 	return do(streams)
+}
+
+// limitsAtRest returns the limits of an account, and reports false if it cannot have streams.
+func limitsAtRest(o *config.Options, name string) (_ AccountLimits, enabled bool) {
+	limits, listed := configuredAccounts(o)[name]
+	isConfigured := o.Account(name) != nil || name == config.DefaultAccount || name == config.SystemAccount
+	switch t := o.AccountTemplate(name); {
+	case isConfigured:
+		return limits, listed
+	case t != nil:
+		_, err := t.Account(name)
+		return writtenLimits(t.Example.JetStream), err == nil && t.Example.JetStream != nil
+	}
+	// Only a running server can ask a resolver.
+	return AccountLimits{Limits: api.Unlimited()}, configured.OperatorMode(o) || len(o.Auth) > 0
 }
 
 // offlineBroker returns a broker with one account and no listener.

@@ -42,8 +42,7 @@ type Cluster struct {
 }
 
 const (
-	// apiQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
-	apiQueue = "$JS"
+	apiQueue = delivery.APIQueue
 	// clusterWorkers is how many API requests of one queue run at a time. Most of them wait for another server, and
 	// cost only their goroutine. The requests about one stream get only a part of the workers; see dispatch.Lane.
 	clusterWorkers = 4096
@@ -77,6 +76,8 @@ type cluster struct {
 	mirrors mirrorIndex
 	configs sync.Map // meta.ID to *assignedConfig
 	leaders sync.Map // meta.ID to the name of the server that last answered as the stream's leader
+
+	remoteUsage remoteUsage
 
 	followers sync.Map     // account name to *followerTotals
 	groups    atomic.Int64 // the open replicas
@@ -182,8 +183,9 @@ func (c *cluster) metaChanged() {
 	}
 }
 
-// wake reconciles the copies of an account's streams. The caller must not hold js.mu.
-func (c *cluster) wake(account string) {
+// accountEnabled starts serving the streams of an account. The caller must not hold js.mu.
+func (c *cluster) accountEnabled(account string) {
+	c.restoreRemoteUsage(account)
 	for _, l := range c.localCopies(account) {
 		l.Wake()
 	}
@@ -199,10 +201,8 @@ func (c *cluster) accountDisabled(name string) {
 
 // localCopies returns the copies of an account's streams, or all of them for the empty name.
 func (c *cluster) localCopies(account string) (copies []*localCopy) {
-	for _, data := range c.controller.Copies() {
-		if l := data.Service().(*localCopy); account == "" || l.env.Account == account {
-			copies = append(copies, l)
-		}
+	for _, data := range c.controller.CopiesOf(account) {
+		copies = append(copies, data.Service().(*localCopy))
 	}
 	return copies
 }

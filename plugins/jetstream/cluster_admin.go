@@ -151,7 +151,7 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 	c := r.js.cluster
 	owner := c.account(r, account)
 	if owner == nil {
-		return api.ErrNotEnabledForAccount
+		return r.js.notEnabled(account)
 	}
 	a, err := c.revertAssignment(r, owner, name)
 	for errors.Is(err, errConcurrentUpdate) {

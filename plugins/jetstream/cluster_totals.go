@@ -29,7 +29,13 @@ func (c *cluster) followerTotals(account string) *followerTotals {
 	return totals.(*followerTotals)
 }
 
-func (t *followerTotals) addTo(u *api.Usage) {
+// addFollowerTotals adds an account's followerTotals to u.
+func (c *cluster) addFollowerTotals(account string, u *api.Usage) {
+	totals, found := c.followers.Load(account)
+	if !found {
+		return
+	}
+	t := totals.(*followerTotals)
 	u.Memory += uint64(t.used[api.MemoryStorage].Load())
 	u.Storage += uint64(t.used[api.FileStorage].Load())
 	u.ReservedMemory += uint64(t.reserved[api.MemoryStorage].Load())

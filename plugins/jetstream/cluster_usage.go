@@ -93,7 +93,7 @@ func addSaturating(a, b int64) int64 { return min(a, maxBytes-b) + b }
 
 // localUsage returns this server's periodic report.
 func (c *cluster) localUsage() (all []meta.Usage) {
-	for _, a := range c.js.sortedAccounts() {
+	for _, a := range c.js.enabledAccounts() {
 		for replicas := 1; replicas <= maxReplicas; replicas++ {
 			if u := a.ledUsage(replicas); u.Memory != 0 || u.File != 0 {
 				all = append(all, u)
@@ -111,9 +111,37 @@ func (a *account) ledUsage(replicas int) meta.Usage {
 	}
 }
 
+// remoteUsage keeps the sums of the other servers' reports, for accounts that are enabled later.
+type remoteUsage struct {
+	mu        sync.Mutex // also held while the sums are passed to an account
+	byAccount map[string][]meta.Usage
+}
+
 // setRemoteUsage receives the sums of the other servers' reports for an account.
 func (c *cluster) setRemoteUsage(name string, tiers []meta.Usage) {
-	a := c.js.account(name)
+	u := &c.remoteUsage
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.byAccount == nil {
+		u.byAccount = make(map[string][]meta.Usage)
+	}
+	u.byAccount[name] = tiers
+	if len(tiers) == 0 {
+		delete(u.byAccount, name)
+	}
+	c.js.account(name).setRemoteUsage(tiers)
+}
+
+// restoreRemoteUsage gives a newly enabled account the sums that have arrived before.
+func (c *cluster) restoreRemoteUsage(name string) {
+	u := &c.remoteUsage
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	c.js.account(name).setRemoteUsage(u.byAccount[name])
+}
+
+// setRemoteUsage does nothing for a nil account.
+func (a *account) setRemoteUsage(tiers []meta.Usage) {
 	if a == nil {
 		return
 	}

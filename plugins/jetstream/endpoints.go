@@ -258,7 +258,7 @@ func typed[R any, P answer[R]](operation string, fill func(*request, P) error) h
 		case wire.NeedsNewerAPI(r.header):
 			err = api.ErrRequiredAPILevel
 		case r.account == nil && !r.systemOnly:
-			err = api.ErrNotEnabledForAccount
+			err = r.js.notEnabled(r.accountName)
 		case r.unavailable != nil && r.unavailable != api.ErrStreamNotFound: // the handler reports that in its turn
 			err = r.unavailable
 		default:

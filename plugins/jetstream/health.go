@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -56,11 +57,29 @@ func (js *JetStream) Health(account, stream, consumer string) (issues []HealthIs
 // isWithdrawn reports whether an account that is not served is meant to be so. Its streams are then leftovers, and no
 // fault of the server.
 func (js *JetStream) isWithdrawn(account string) bool {
-	if js.StaticAccounts || js.withdrawn == nil {
-		return js.StaticAccounts
+	if js.StaticAccounts {
+		return !js.isUnreachable(account)
 	}
-	_, found := js.withdrawn.Load(account)
+	return hasKey(js.withdrawn, account)
+}
+
+// isUnreachable reports whether it is unknown if an account may use JetStream, because its resolver has failed.
+func (js *JetStream) isUnreachable(account string) bool { return hasKey(js.unreachable, account) }
+
+func hasKey(set *sync.Map, key string) bool {
+	if set == nil {
+		return false
+	}
+	_, found := set.Load(key)
 	return found
+}
+
+// notEnabled returns the error for an account that is not enabled. An outage of its resolver is no verdict.
+func (js *JetStream) notEnabled(account string) error {
+	if js.isUnreachable(account) {
+		return api.ErrClusterNotAvailable
+	}
+	return api.ErrNotEnabledForAccount
 }
 
 // storageIssues warns of the server's limits that are exceeded.

@@ -41,11 +41,13 @@ type Options struct {
 	Domain string
 	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
 	LongReplies bool
-	// StaticAccounts says that the configuration lists all accounts. Streams of an unknown account are then leftovers,
-	// which health checks report as a warning. Otherwise the account may be one that a resolver fails to find.
+	// StaticAccounts says that an unknown account does not exist. Its streams are then leftovers, which health checks
+	// report as a warning. Otherwise the account may be one whose JWT has not arrived.
 	StaticAccounts bool
 	// withdrawn names the JWT accounts that were ever found deleted, expired or without JetStream. It may be nil.
 	withdrawn *sync.Map
+	// unreachable names the accounts that the resolver failed to answer for when it was last asked. It may be nil.
+	unreachable *sync.Map
 	// Cluster is nil on a single server.
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
@@ -218,12 +220,13 @@ func (js *JetStream) beginTask() bool {
 func (js *JetStream) Enable(name string, l AccountLimits) {
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()
-	if a := js.account(name); a != nil {
+	if a := js.account(name); a != nil && !a.isOutdated() {
 		a.limits.Store(&l)
 		return
 	}
+	js.disableLocked(name)
 	if js.cluster != nil {
-		defer js.cluster.wake(name)
+		defer js.cluster.accountEnabled(name)
 	}
 	js.mu.Lock()
 	defer js.mu.Unlock()
@@ -262,6 +265,11 @@ func (js *JetStream) dropShadowed(streams []*engine.Stream) []*engine.Stream {
 func (js *JetStream) Disable(name string) {
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()
+	js.disableLocked(name)
+}
+
+// disableLocked is Disable for a caller that holds js.enableMu.
+func (js *JetStream) disableLocked(name string) {
 	js.mu.Lock()
 	a := js.accounts[name]
 	delete(js.accounts, name)
@@ -297,9 +305,16 @@ func (js *JetStream) account(name string) *account {
 	return js.accounts[name]
 }
 
-// sortedAccounts returns the enabled accounts, sorted by name.
-func (js *JetStream) sortedAccounts() []*account {
+// enabledAccounts returns the enabled accounts, in no order.
+func (js *JetStream) enabledAccounts() []*account {
 	js.mu.RLock()
 	defer js.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(js.accounts), func(a, b *account) int { return cmp.Compare(a.name, b.name) })
+	return slices.Collect(maps.Values(js.accounts))
+}
+
+// sortedAccounts returns the enabled accounts, sorted by name.
+func (js *JetStream) sortedAccounts() []*account {
+	all := js.enabledAccounts()
+	slices.SortFunc(all, func(a, b *account) int { return cmp.Compare(a.name, b.name) })
+	return all
 }

@@ -16,7 +16,8 @@ func Module() module.Module {
 		Preview:  previewImport,
 		New: func(h *module.Host) []module.Component {
 			s := &moduleService{Host: streamhost.HostOf(h)}
-			module.Provide[wiring.AccountObserver](h, s.applyJWTLimits)
+			module.Provide[wiring.AccountObserver](h, s.accountChanged)
+			module.Provide[wiring.AccountUse](h, s.hasStreams)
 			guard := &importGuard{Host: s.Host}
 			return append(guard.components(), s.component(), sharedStoresComponent(s))
 		},

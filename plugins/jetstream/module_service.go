@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/replication/replica"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -25,7 +26,10 @@ type moduleService struct {
 	streamhost.Host
 	running atomic.Pointer[JetStream] // nil while JetStream is disabled
 
-	withdrawn sync.Map // see JetStream.isWithdrawn
+	accountsMu  wait.Mutex    // held from reading an account's definition until JetStream has it
+	withdrawn   sync.Map      // see Options.withdrawn
+	unreachable sync.Map      // see Options.unreachable
+	retryRound  atomic.Uint64 // counts the retries that loadOwners has started; only the latest goes on
 }
 
 func (s *moduleService) component() module.Component {
@@ -60,8 +64,8 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	js, err := Start(Options{
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
-		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(o),
-		withdrawn:  &s.withdrawn,
+		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
+		withdrawn: &s.withdrawn, unreachable: &s.unreachable,
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 	})
 	if err != nil {
@@ -71,12 +75,8 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide(s.Contract(), js)
 	module.Provide[streamhost.JetStream](s.Contract(), js)
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
-	for name, limits := range configuredAccounts(o) {
-		js.Enable(name, limits)
-	}
-	if configured.OperatorMode(o) {
-		s.enableJWTAccounts(ctx, js)
-	}
+	s.applyAccounts(js, o)
+	s.loadOwners(ctx, js)
 	s.logSettings(o, &settings)
 	took := time.Duration(wiring.Get[streamhost.EngineLoadTime](s.Contract())) + time.Since(began)
 	s.Logger.Noticef("Took %s to start JetStream", took.Round(time.Microsecond))
@@ -84,7 +84,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 }
 
 // cluster returns nil on a single server.
-func (s *moduleService) cluster(o *config.Options) *Cluster {
+func (s *moduleService) cluster() *Cluster {
 	r := s.Replication()
 	if r == nil {
 		return nil
@@ -102,9 +102,7 @@ func (s *moduleService) cluster(o *config.Options) *Cluster {
 		files := stores.Of(store.Default)
 		return files != nil && files.Unwritable()
 	}
-	if configured.OperatorMode(o) {
-		c.LoadAccount = s.loadJWTAccount
-	}
+	c.LoadAccount = s.loadAccount
 	return c
 }
 
@@ -153,7 +151,7 @@ func (s *moduleService) logSettings(o *config.Options, settings *Settings) {
 }
 
 // prepare applies the server limits, and enables and disables accounts.
-func (s *moduleService) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
+func (s *moduleService) prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
 	err := cmp.Or(
 		checkLimitChange(old.JetStream.MaxMemory, next.JetStream.MaxMemory),
 		checkLimitChange(old.JetStream.MaxFile, next.JetStream.MaxFile),
@@ -167,15 +165,8 @@ func (s *moduleService) prepare(_ context.Context, old, next *config.Options) (c
 			return // it failed to start during an earlier reload
 		}
 		js.Configure(s.settings(next))
-		accounts := configuredAccounts(next)
-		for name := range configuredAccounts(old) {
-			if _, kept := accounts[name]; !kept {
-				js.Disable(name)
-			}
-		}
-		for name, limits := range accounts {
-			js.Enable(name, limits)
-		}
+		s.applyAccounts(js, next)
+		s.loadOwners(ctx, js)
 	}), nil
 }
 

@@ -73,7 +73,7 @@ func (js *JetStream) Totals() Totals {
 	for _, a := range accounts {
 		u := a.totals(api.Limits{})
 		if js.cluster != nil {
-			js.cluster.followerTotals(a.name).addTo(&u)
+			js.cluster.addFollowerTotals(a.name, &u)
 		}
 		t.Memory += u.Memory
 		t.Storage += u.Storage

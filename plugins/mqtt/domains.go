@@ -49,7 +49,7 @@ func mappedDomain(rules *mapping.Rules, prefix, domain, suffix string) string {
 // domain. The streams of another domain would store them too, and never delete them.
 func (m *service) LocalSubjects(accountName string) []string {
 	o := m.Options()
-	if !configured.MQTT(o) || !configured.JetStreamFor(o, accountName) || o.JetStream.Domain == "" {
+	if !configured.MQTT(o) || !configured.JetStreamIn(o, m.Accounts(), accountName) || o.JetStream.Domain == "" {
 		return nil
 	}
 	if api, _ := m.domains(accountName); api != "" {

@@ -103,7 +103,7 @@ func (t *Transforms) findLocked(account, name string) int {
 		return own
 	}
 	return slices.IndexFunc(plan.stages, func(p planned) bool {
-		return p.Name == name && coversAccount(p.Transform, plan.system, account)
+		return p.Name == name && coversAccount(p.Transform, plan.accounts, account)
 	})
 }
 
@@ -118,7 +118,7 @@ func (t *Transforms) VariesByClient(account string) bool {
 	return slices.ContainsFunc(plan.stages, func(p planned) bool {
 		varies := len(p.Kinds) > 0 || p.description.Reads&(transform.Subscriber|transform.Connection) != 0
 		return varies && slices.Contains(p.On, transform.OnDeliver.String()) &&
-			coversAccount(p.Transform, plan.system, account)
+			coversAccount(p.Transform, plan.accounts, account)
 	})
 }
 
@@ -132,7 +132,7 @@ func (t *Transforms) Covering(account string) (all []*config.Transform) {
 	}
 	plan := t.current.plan
 	for _, p := range plan.stages {
-		if coversAccount(p.Transform, plan.system, account) {
+		if coversAccount(p.Transform, plan.accounts, account) {
 			all = append(all, p.Transform)
 		}
 	}

@@ -23,7 +23,7 @@ func (t *Transforms) markHidden(name string, sample *observe.Sample) {
 	plan, subjects := t.current.plan, subjectsOf(sample)
 	sample.Hidden = slices.ContainsFunc(plan.stages, func(p planned) bool {
 		return p.Name != name && p.tenant() == "" && p.follows(sample.On) &&
-			coversAccount(p.Transform, plan.system, sample.Account) && slices.ContainsFunc(subjects, p.selects)
+			coversAccount(p.Transform, plan.accounts, sample.Account) && slices.ContainsFunc(subjects, p.selects)
 	})
 }
 

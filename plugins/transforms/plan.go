@@ -23,8 +23,8 @@ type Drivers interface {
 // Plan is the validated list of a configuration's transforms, in pipeline order. Nothing in it is open. It is
 // immutable.
 type Plan struct {
-	stages []planned
-	system string // the system account, which a transform sees only if it names it
+	stages   []planned
+	accounts accountRules
 	// maxSubject is max_control_line: a transformer may produce no subject that a client could not publish.
 	maxSubject int
 	preloaded  []string     // see preloadedAccounts
@@ -44,9 +44,10 @@ type planned struct {
 // NewPlan determines which drivers the configuration needs, and validates their settings. It opens nothing. The error
 // is an *option.InvalidError that lists all problems.
 func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
-	p := &Plan{system: cmp.Or(o.System.Account, config.SystemAccount), mqtt: o.MQTT}
+	p := &Plan{mqtt: o.MQTT}
+	p.accounts = accountRules{system: cmp.Or(o.System.Account, config.SystemAccount), patterns: o.AccountPatterns()}
 	p.maxSubject = cmp.Or(int(o.Limits.MaxControlLine), broker.DefaultMaxControlLine)
-	p.preloaded = preloadedAccounts(o, p.system)
+	p.preloaded = preloadedAccounts(o, drivers, p.accounts.system)
 	var report option.Report
 	for _, t := range o.Transforms {
 		driver, origin := drivers.Transform(&t.Place, t.Name, &report)

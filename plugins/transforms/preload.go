@@ -1,6 +1,7 @@
 package transforms
 
 import (
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -15,9 +16,17 @@ const (
 	loadingTimeout = time.Minute
 )
 
+// accountResolver is an optional part of [Drivers].
+type accountResolver interface {
+	// ResolvesAccounts reports whether an authenticator of the configuration that is being planned defines accounts.
+	ResolvesAccounts() bool
+}
+
 // preloadedAccounts returns the accounts that a transform covers by default, or nil if they are too many or unknown.
-func preloadedAccounts(o *config.Options, system string) []string {
-	if hasOperator(o) || len(o.Accounts) > maxPreloadedAccounts {
+func preloadedAccounts(o *config.Options, drivers Drivers, system string) []string {
+	resolver, canTell := drivers.(accountResolver)
+	resolves := hasOperator(o) || canTell && resolver.ResolvesAccounts()
+	if resolves || len(o.AccountTemplates) > 0 || len(o.Accounts) > maxPreloadedAccounts {
 		return nil
 	}
 	names := []string{account.Default}
@@ -38,10 +47,12 @@ func (g *generation) preload(p *planned, plan *Plan) (mayWait bool) {
 	if g.Grants == nil || len(g.Grants.KV) == 0 {
 		return false
 	}
-	accounts := p.Accounts
-	if len(accounts) == 0 {
+	isPattern := func(name string) bool { return slices.Contains(plan.accounts.patterns, name) }
+	accounts := slices.DeleteFunc(slices.Clone(p.Accounts), isPattern)
+	hasPattern := len(accounts) < len(p.Accounts)
+	if len(p.Accounts) == 0 {
 		accounts = plan.preloaded
 	}
 	loading := g.host.Preload(accounts, g.host.owner.rebuild)
-	return loading || len(accounts) == 0
+	return loading || hasPattern || len(accounts) == 0
 }

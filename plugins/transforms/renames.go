@@ -33,7 +33,7 @@ func asScript(driver transform.Driver) (inspectedScript, bool) {
 
 // Renames returns what the transform may rename among an account's messages from leaf node connections.
 func (s *stage) Renames(account string) pipeline.Renames {
-	if !coversAccount(s.config, s.system, account) {
+	if !coversAccount(s.config, s.accounts, account) {
 		return pipeline.Renames{}
 	}
 	return s.renames

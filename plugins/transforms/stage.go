@@ -25,7 +25,7 @@ type stage struct {
 	stats  *stats
 	// maxSubject is the longest subject or reply that the transformer may produce, in bytes.
 	maxSubject int
-	system     string        // the name of the system account
+	accounts   accountRules
 	timeout    time.Duration // limit for one call
 	markers    bool          // it gets only markers; see ForMarkers
 	renames    pipeline.Renames
@@ -73,7 +73,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		}
 		s := &stage{
 			generation: g, config: p.Transform, stats: counters,
-			maxSubject: plan.maxSubject, system: plan.system, timeout: timeout,
+			maxSubject: plan.maxSubject, accounts: plan.accounts, timeout: timeout,
 		}
 		if hook == transform.OnPublish {
 			s.renames = s.findRenames()
@@ -82,7 +82,7 @@ func (g *generation) stages(p *planned, plan *Plan) []passage.Stage {
 		stages = append(stages, passage.Stage{
 			Name: p.Name, Hook: hook, Transformer: s,
 			Reads: p.description.Reads, Dependence: p.description.Dependence,
-			Concerns: messageFilter(p.Transform, plan.system), Timeout: limit, Failure: p.failureVerdict(),
+			Concerns: messageFilter(p.Transform, plan.accounts), Timeout: limit, Failure: p.failureVerdict(),
 		})
 		g.host.owner.copyRejects(p, &stages[len(stages)-1])
 		s.confine(p, plan, &stages[len(stages)-1])
@@ -97,20 +97,13 @@ var onErrorVerdicts = map[config.OnError]transform.Verdict{
 }
 
 // messageFilter returns the predicate that selects the messages for a transform.
-func messageFilter(t *config.Transform, system string) func(string, auth.ConnectionType, []byte) bool {
+func messageFilter(t *config.Transform, rules accountRules) func(string, auth.ConnectionType, []byte) bool {
 	return func(account string, connection auth.ConnectionType, name []byte) bool {
-		if !coversAccount(t, system, account) || len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)) {
+		if !coversAccount(t, rules, account) || len(t.Kinds) > 0 && !slices.Contains(t.Kinds, string(connection)) {
 			return false
 		}
 		return matchesAny(t.Subjects, name) && !matchesAny(t.Except, name)
 	}
-}
-
-func coversAccount(t *config.Transform, system, account string) bool {
-	if len(t.Accounts) == 0 {
-		return account != system
-	}
-	return slices.Contains(t.Accounts, account)
 }
 
 func matchesAny(patterns []string, name []byte) bool {

@@ -29,7 +29,7 @@ func (s *stage) Outage(account string, patterns []string) error {
 	if !ok || s.config.OnError == config.PassOnError {
 		return nil
 	}
-	if account != "" && !(coversAccount(s.config, s.system, account) && slices.ContainsFunc(patterns, s.overlaps)) {
+	if account != "" && !(coversAccount(s.config, s.accounts, account) && slices.ContainsFunc(patterns, s.overlaps)) {
 		return nil
 	}
 	if err := plugin.Outage(); err != nil {

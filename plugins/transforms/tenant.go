@@ -60,7 +60,7 @@ func (p *Plan) operators(account string, hooks transform.Hooks) (found []*planne
 	}
 	for i := range p.stages {
 		s := &p.stages[i]
-		if s.tenant() == "" && slices.ContainsFunc(s.On, wanted) && coversAccount(s.Transform, p.system, account) {
+		if s.tenant() == "" && slices.ContainsFunc(s.On, wanted) && coversAccount(s.Transform, p.accounts, account) {
 			found = append(found, s)
 		}
 	}

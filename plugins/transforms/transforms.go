@@ -89,7 +89,7 @@ func (t *Transforms) isInstalled(r *stageSet) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.current != nil && slices.Equal(t.configured.generations, r.generations) &&
-		t.current.plan.system == r.plan.system && t.current.plan.maxSubject == r.plan.maxSubject &&
+		t.current.plan.accounts.equal(r.plan.accounts) && t.current.plan.maxSubject == r.plan.maxSubject &&
 		slices.Equal(t.current.plan.preloaded, r.plan.preloaded) &&
 		slices.EqualFunc(t.configured.plan.stages, r.plan.stages, func(p, q planned) bool {
 			return option.Same(p.Transform, q.Transform)

@@ -2,11 +2,11 @@ package exchange
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/accountname"
 )
 
 // Kind is the kind of an export or import.
@@ -45,6 +45,8 @@ type Export struct {
 	Subject string // may contain wildcards
 	// Accounts that may import; nil is every account.
 	Accounts []string
+	// Patterns are the entries of Accounts that stand for all names that match them.
+	Patterns []string
 	// TokenPosition is the token of Subject, from 1, that must be the importing
 	// account's name; 0 is none.
 	TokenPosition int
@@ -100,7 +102,7 @@ func (e *Export) tokenOf(name string) string {
 
 // allows reports whether the export authorizes an account's import.
 func (e *Export) allows(importer string, i *Import) bool {
-	if e.Accounts != nil && !slices.Contains(e.Accounts, importer) {
+	if e.Accounts != nil && !accountname.Patterns(e.Patterns).Selects(e.Accounts, importer) {
 		return false
 	}
 	if e.Guard != nil && !e.Guard.admits(importer, i) {

@@ -3,6 +3,7 @@ package delivery
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
 )
@@ -69,4 +70,22 @@ func withoutHidden(members []*Subscription) []*Subscription {
 		return members
 	}
 	return slices.DeleteFunc(slices.Clone(members), func(s *Subscription) bool { return s.target.peer != nil })
+}
+
+// APIQueue is the queue group in which the JetStream servers take the API requests of servers without JetStream.
+const APIQueue = "$JS"
+
+// IsStandingInterest reports whether a server announces this interest for as long as it has an account, whether or not
+// anybody uses that.
+func IsStandingInterest(subject, queue string) bool {
+	return queue == APIQueue || strings.HasPrefix(subject, responsePrefix)
+}
+
+// HasSubscribers reports whether the account has a subscription, here or on another server, that does not come with
+// the account itself.
+func (a *Account) HasSubscribers() bool {
+	return slices.ContainsFunc(allSubscriptions(a.interest), func(s *Subscription) bool {
+		isGlobal := s.except != nil
+		return !isGlobal && !IsStandingInterest(s.subject, s.queue)
+	})
 }

@@ -55,15 +55,25 @@ func (m *Manager) RemoveAccounts(removed []*account.Account) {
 	if len(removed) == 0 {
 		return
 	}
-	m.authChanges.add(nil)
+	gone, names := make(map[*account.Account]bool, len(removed)), make(map[string]bool, len(removed))
+	for _, a := range removed {
+		gone[a], names[a.Name()] = true, true
+	}
+	m.authChanges.add(func(id *auth.Identity) bool { return names[id.Account] })
 	m.config.Dispatcher.RemoveAccounts(removed)
 	m.reviewLeafs()
 	for _, c := range m.Conns() {
-		if g := c.login.grant.Load(); g != nil && slices.Contains(removed, g.account) {
+		if g := c.login.grant.Load(); g != nil && gone[g.account] {
 			c.withdrawn.Store(true)
 			c.Close(ClientClosed)
 		}
 	}
+}
+
+// UsesAccount reports whether an account has connections or subscribers.
+func (m *Manager) UsesAccount(name string) bool {
+	a := m.config.Dispatcher.ActiveAccount(name)
+	return a != nil && (a.Connections() > 0 || m.LeafCount(name) > 0 || a.HasSubscribers())
 }
 
 func (m *Manager) refreshAccounts(conns []*Conn) map[*delivery.Account]bool {

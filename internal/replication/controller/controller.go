@@ -117,7 +117,9 @@ type Controller struct {
 
 	mu     sync.Mutex
 	copies map[meta.ID]*Copy
-	strays map[meta.ID]*Stray
+	// byAccount indexes copies.
+	byAccount map[string]map[meta.ID]*Copy
+	strays    map[meta.ID]*Stray
 	// unusedLogs has the stores that may hold a stream's Raft log without a replica; see unused.go.
 	unusedLogs map[meta.ID][]string
 }
@@ -128,6 +130,7 @@ func New(ctx context.Context, o Options) *Controller {
 	c := &Controller{
 		options: o, server: o.Node.Server(), log: cmp.Or(o.Log, slog.New(slog.DiscardHandler)),
 		copies: make(map[meta.ID]*Copy), strays: make(map[meta.ID]*Stray), unusedLogs: make(map[meta.ID][]string),
+		byAccount: make(map[string]map[meta.ID]*Copy),
 	}
 	c.ctx, c.cancel = context.WithCancel(ctx)
 	c.findStrays()
@@ -188,7 +191,7 @@ func (c *Controller) assignLocked(a *meta.Assignment, fresh bool) *Copy {
 	}
 	if local == nil {
 		local = newCopy(c, a, c.strays[a.ID])
-		c.copies[a.ID] = local
+		c.addLocked(a, local)
 		delete(c.strays, a.ID)
 	}
 	if !fresh && c.replicated(a) {
@@ -209,7 +212,7 @@ func (c *Controller) forget(local *Copy, a *meta.Assignment, stray *Stray) {
 	if local.Assignment() != a || c.copies[a.ID] != local {
 		return
 	}
-	delete(c.copies, a.ID)
+	c.removeLocked(a.ID, local.account)
 	if stray != nil {
 		c.strays[a.ID] = stray
 	}
@@ -253,6 +256,33 @@ func (c *Controller) Copies() []*Copy {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Collect(maps.Values(c.copies))
+}
+
+// CopiesOf is Copies for the streams of one account, or of all for the empty name.
+func (c *Controller) CopiesOf(account string) []*Copy {
+	if account == "" {
+		return c.Copies()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.byAccount[account]))
+}
+
+func (c *Controller) addLocked(a *meta.Assignment, local *Copy) {
+	local.account = a.Account
+	c.copies[a.ID] = local
+	if c.byAccount[a.Account] == nil {
+		c.byAccount[a.Account] = make(map[meta.ID]*Copy)
+	}
+	c.byAccount[a.Account][a.ID] = local
+}
+
+func (c *Controller) removeLocked(id meta.ID, account string) {
+	delete(c.copies, id)
+	delete(c.byAccount[account], id)
+	if len(c.byAccount[account]) == 0 {
+		delete(c.byAccount, account)
+	}
 }
 
 // Close stops all copies. Their data stays.

@@ -18,6 +18,7 @@ var ErrWaiting = errors.New("waiting")
 
 // Copy is this server's copy of one assigned stream. It is safe for concurrent use.
 type Copy struct {
+	account    string // its key in Controller.byAccount
 	controller *Controller
 	service    Service
 	id         meta.ID

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/signature"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/sdk/option"
@@ -67,7 +68,7 @@ func (p *Policy) checkTenant(account string) error {
 	if p.block == nil {
 		return errNoBlock
 	}
-	if !slices.Contains(p.block.Accounts, account) {
+	if !configured.MayDeploy(p.options, account) {
 		return forbidden("account %q may not deploy transforms: it is not in the accounts of the deployments block, "+
 			"and is not the system account", account)
 	}
@@ -94,7 +95,7 @@ func errConfigured(name string) error {
 }
 
 // authorize checks a version, whose options are t. others counts the owner's other transforms.
-func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int) error {
+func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int, resolvesAccounts bool) error {
 	if err := p.checkSize(c.Version.Size); err != nil {
 		return err
 	}
@@ -106,7 +107,7 @@ func (p *Policy) authorize(c *rollout.Candidate, t *config.Transform, others int
 			return err
 		}
 	}
-	if err := checkSelection(p.options, c.Owner, t); err != nil {
+	if err := checkSelection(p.options, resolvesAccounts, c.Owner, t); err != nil {
 		return err
 	}
 	if err := p.verify(c); err != nil {

@@ -25,6 +25,8 @@ type Runtime struct {
 	Plugins    *host.Plugins
 	Policy     func() *Policy
 	Budgets    *budget.Table
+	// ResolvesAccounts reports whether an authenticator defines accounts. Nil means that none does.
+	ResolvesAccounts func() bool
 	// Lacks is called if a committed version needs a driver or runtime that the program lacks.
 	Lacks func(key string, version uint64, reason error)
 }
@@ -50,7 +52,8 @@ func (r *Runtime) Authorize(c *rollout.Candidate, others int) error {
 	if err != nil {
 		return err
 	}
-	if err := r.Policy().authorize(c, t, others); err != nil {
+	resolvesAccounts := r.ResolvesAccounts != nil && r.ResolvesAccounts()
+	if err := r.Policy().authorize(c, t, others, resolvesAccounts); err != nil {
 		return err
 	}
 	if err := r.Transforms.CheckDeployment(deploymentOf(c, t)); err != nil {
@@ -225,20 +228,20 @@ func (i *instance) StartShadow(ctx context.Context) (func() *observe.ShadowRepor
 }
 
 // CheckSelection returns why the current version of a record misses its messages under the given options, or nil.
-func CheckSelection(o *config.Options, r *rollout.Record) error {
+func CheckSelection(o *config.Options, resolvesAccounts bool, r *rollout.Record) error {
 	t, err := readTransform(r.Key(), r.Current())
 	if err != nil {
 		return err
 	}
-	return checkSelection(o, r.Owner, t)
+	return checkSelection(o, resolvesAccounts, r.Owner, t)
 }
 
-func checkSelection(o *config.Options, owner string, t *config.Transform) error {
+func checkSelection(o *config.Options, resolvesAccounts bool, owner string, t *config.Transform) error {
 	confined := *t
 	if owner != "" {
 		confined.Accounts = []string{owner}
 	}
-	if err := transformcheck.Selection(o, &confined); err != nil {
+	if err := transformcheck.Selection(o, resolvesAccounts, &confined); err != nil {
 		return withoutPositions(err)
 	}
 	return nil
