@@ -150,6 +150,19 @@ func TestUnknownAndCostlyHashesAreErrors(t *testing.T) {
 	}
 }
 
+func TestAHashMayCostExactlyTheLimits(t *testing.T) {
+	t.Parallel()
+	const digest = "$AAAAAAAAAAAAAAAAAAAAAA"
+	for _, text := range []string{
+		"scrypt$262144$salt$8$1" + digest, "scrypt$262144$salt$8$4" + digest, "scrypt$2097152$salt$1$1" + digest,
+		"$argon2id$v=19$m=262144,t=4,p=1$c2FsdHNhbHQ" + digest,
+	} {
+		if hash, err := parseForm(text); err != nil || hash.memoryKiB != maxMemoryKiB {
+			t.Errorf("%s: %d KiB, %v", text, hash.memoryKiB, err)
+		}
+	}
+}
+
 // It is not parallel, because it takes all memory of the process's verifications.
 func TestVerificationsWaitForMemory(t *testing.T) {
 	release, err := reserve(t.Context(), maxMemoryKiB)

@@ -39,7 +39,8 @@ func parseScrypt(text string) (Hash, error) {
 }
 
 func newScrypt(n, r, p uint64, salt, digest []byte) (Hash, error) {
-	memoryKiB := (n + p) * r / scryptBlocksPerKiB
+	// This is the memory cost as scrypt defines it. The p further blocks take less than 8 MiB.
+	memoryKiB := n * r / scryptBlocksPerKiB
 	switch {
 	case r > maxScryptFactor, p > maxScryptFactor, memoryKiB > maxMemoryKiB, n*r*p > maxScryptWork:
 		return Hash{}, fmt.Errorf("%w: the limits of scrypt are %d MiB, %d for r and p, and %d for N times r times p",
