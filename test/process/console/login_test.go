@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -263,6 +265,45 @@ func TestGuessingIsSlowedDown(t *testing.T) {
 		}
 	}
 	b.get("streams").ok()
+}
+
+// startWithService starts a server whose logins go to a web service, and then to the configured user admin. The service
+// fails until up is set.
+func startWithService(t *testing.T, up *atomic.Bool) *site {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !up.Load() {
+			w.WriteHeader(http.StatusBadGateway)
+		}
+		fmt.Fprint(w, "{}")
+	}))
+	t.Cleanup(service.Close)
+	return start(t, loginOn+fmt.Sprintf(`authorization { timeout: 30, users: [{ user: admin, password: pw }] }
+		auth: [{ driver: http, config: { url: %q } }, { driver: userpass }]`, service.URL))
+}
+
+func TestAnOutageLocksNobodyOut(t *testing.T) {
+	t.Parallel()
+	var up atomic.Bool
+	b, ann := startWithService(t, &up).browser(), object{"user": "ann", "password": "pw"}
+	for range 40 {
+		b.logIn(ann).is(http.StatusServiceUnavailable, "Authentication Unavailable")
+	}
+	up.Store(true)
+	b.logIn(ann).ok()
+}
+
+func TestGuessingIsSlowedDownDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	b := startWithService(t, new(atomic.Bool)).browser()
+	b.logIn(object{"user": "admin", "password": "pw"}).ok() // so a failure tells that a password is wrong
+	for range 1000 {
+		r := b.logIn(object{"user": "admin", "password": "guess"})
+		r.is(http.StatusServiceUnavailable)
+		if r.Header.Get("Retry-After") != "" {
+			return
+		}
+	}
+	t.Error("guesses are not limited")
 }
 
 func TestOtherSitesAreRefused(t *testing.T) {

@@ -2,16 +2,18 @@ package backend
 
 import (
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
 	"io"
 	"math"
 	"net/http"
 	"net/netip"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
 )
@@ -22,12 +24,8 @@ const (
 	signatureTimeout = 20 * time.Second
 	// maxLogins bounds the logins in progress.
 	maxLogins = 64
-
-	// An address, and a user name, may fail this often at once, and then once per interval.
-	addressBurst, addressInterval = 10, 10 * time.Second
-	userBurst, userInterval       = 30, 5 * time.Second
-	// ipv6Network is the length of the prefix that counts as one address.
-	ipv6Network = 64
+	// authUnavailable is the server's error during an outage of an authenticator.
+	authUnavailable = "Authentication Unavailable"
 )
 
 var errNoSignature = errors.New("the browser did not sign the nonce in time")
@@ -63,8 +61,9 @@ type attempt struct {
 // logins runs the logins, and slows down guessing.
 type logins struct {
 	*Backend
-	byAddress *throttle[netip.Prefix]
-	byUser    *throttle[[sha256.Size]byte]
+	// A login counts in both allowances while it runs, and afterwards in the one for its failure, if any.
+	rejected  *allowance
+	undecided *allowance
 	running   semaphore
 
 	mu         sync.Mutex
@@ -74,8 +73,7 @@ type logins struct {
 func newLogins(b *Backend) *logins {
 	return &logins{
 		Backend: b, running: make(semaphore, maxLogins), challenged: make(map[string]*attempt),
-		byAddress: newThrottle[netip.Prefix](addressBurst, addressInterval),
-		byUser:    newThrottle[[sha256.Size]byte](userBurst, userInterval),
+		rejected: newRejectedAllowance(), undecided: newUndecidedAllowance(),
 	}
 }
 
@@ -138,14 +136,12 @@ func (l *logins) begin(w http.ResponseWriter, r *http.Request) error {
 // admit counts an attempt before it runs, so that parallel guesses gain nothing. It acquires running.
 func (l *logins) admit(w http.ResponseWriter, from netip.Addr, user string) error {
 	now := l.clock.Now()
-	wait := l.byAddress.take(networkOf(from), now)
-	if wait == 0 && user != "" {
-		wait = l.byUser.take(userKey(user), now)
+	if wait := l.undecided.take(from, user, now); wait > 0 {
+		return retryAfter(w, wait, http.StatusServiceUnavailable, "too many logins could not be checked")
 	}
-	if wait > 0 {
-		seconds := int(math.Ceil(wait.Seconds()))
-		w.Header().Set("Retry-After", strconv.Itoa(seconds))
-		return failure(http.StatusTooManyRequests, "too many failed logins; try again in %d seconds", seconds)
+	if wait := l.rejected.take(from, user, now); wait > 0 {
+		l.undecided.refund(from, user)
+		return retryAfter(w, wait, http.StatusTooManyRequests, "too many failed logins")
 	}
 	if !l.running.tryAcquire() {
 		l.refund(from, user)
@@ -154,19 +150,15 @@ func (l *logins) admit(w http.ResponseWriter, from netip.Addr, user string) erro
 	return nil
 }
 
+func retryAfter(w http.ResponseWriter, wait time.Duration, status int, reason string) error {
+	seconds := int(math.Ceil(wait.Seconds()))
+	w.Header().Set("Retry-After", strconv.Itoa(seconds))
+	return failure(status, "%s; try again in %d seconds", reason, seconds)
+}
+
 func (l *logins) refund(from netip.Addr, user string) {
-	l.byAddress.refund(networkOf(from))
-	l.byUser.refund(userKey(user))
-}
-
-func networkOf(addr netip.Addr) netip.Prefix {
-	network, _ := addr.Prefix(min(addr.BitLen(), ipv6Network)) // the length is valid
-	return network
-}
-
-// userKey ignores the letter case, as directories do.
-func userKey(user string) [sha256.Size]byte {
-	return sha256.Sum256([]byte(strings.ToLower(strings.TrimSpace(user))))
+	l.rejected.refund(from, user)
+	l.undecided.refund(from, user)
 }
 
 func (l *logins) run(a *attempt, body *loginRequest) {
@@ -186,7 +178,12 @@ func (l *logins) connect(a *attempt, body *loginRequest) (*session, error) {
 		InboxPrefix: body.InboxPrefix, Domain: body.Domain,
 		Sign: func(nonce []byte) ([]byte, error) { return l.awaitSignature(a, nonce) },
 	})
+	if isRejection(err) {
+		l.undecided.refund(a.remote.Addr(), body.User)
+		return nil, refusedLogin(err)
+	}
 	if err != nil {
+		l.rejected.refund(a.remote.Addr(), body.User)
 		return nil, refusedLogin(err)
 	}
 	l.refund(a.remote.Addr(), body.User)
@@ -197,14 +194,22 @@ func (l *logins) connect(a *attempt, body *loginRequest) (*session, error) {
 	return s, err
 }
 
+// isRejection reports whether the server has rejected the credentials, or may have done so before it closed.
+func isRejection(err error) bool { return errors.Is(err, nats.ErrAuthorization) || isClosed(err) }
+
+func isClosed(err error) bool { return errors.Is(err, io.ErrClosedPipe) || errors.Is(err, io.EOF) }
+
 // refusedLogin has the words that a client would get, which are the same for an unknown user and a wrong password.
 func refusedLogin(err error) error {
-	if errors.Is(err, io.ErrClosedPipe) || errors.Is(err, io.EOF) {
+	text := strings.TrimPrefix(err.Error(), "nats: ")
+	switch {
+	case isClosed(err):
 		return failure(http.StatusUnauthorized, "the server closed the connection during the login; "+
 			"its authorization timeout may be too short")
+	case strings.EqualFold(text, authUnavailable), errors.Is(err, os.ErrDeadlineExceeded):
+		return failure(http.StatusServiceUnavailable, "the server cannot check logins now: %s", text)
 	}
-	return failure(http.StatusUnauthorized, "the server refused the login: %s",
-		strings.TrimPrefix(err.Error(), "nats: "))
+	return failure(http.StatusUnauthorized, "the server refused the login: %s", text)
 }
 
 func (l *logins) startSession(conn *userconn.Conn, from netip.Addr) (*session, error) {
