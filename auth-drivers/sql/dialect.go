@@ -34,6 +34,8 @@ type dialect struct {
 	reopens bool
 	// reservesUser is set if the word user, without quotes or a table, is the role of the connection.
 	reservesUser bool
+	// needsKill is set if cancelling a query leaves it running in the database.
+	needsKill bool
 }
 
 var dialects = map[string]*dialect{
@@ -46,8 +48,8 @@ var dialects = map[string]*dialect{
 		opaque: opaque(`[eE]'(?:[^'\\]|\\.|'')*'`, `'[^']*'`, `"[^"]*"`, `--[^\n]*`),
 	},
 	"mysql": {
-		connector: mysqlConnector,
-		opaque:    opaque(`'(?:[^'\\]|\\.)*'`, `"(?:[^"\\]|\\.)*"`, "`[^`]*`", `(?:--[ \t]|#)[^\n]*`),
+		connector: mysqlConnector, needsKill: true,
+		opaque: opaque(`'(?:[^'\\]|\\.)*'`, `"(?:[^"\\]|\\.)*"`, "`[^`]*`", `(?:--[ \t]|#)[^\n]*`),
 	},
 }
 

@@ -74,14 +74,19 @@ func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) 
 		db.SetMaxIdleConns(0)
 		db.SetConnMaxLifetime(time.Nanosecond) // the pool would pass a connection on to a waiting login
 	}
-	return &authenticator{db: db, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx)}, nil
+	a := &authenticator{db: db, file: file, query: q, verifier: newVerifier(), notes: auth.Notes(ctx)}
+	if d.needsKill {
+		a.killer = newKiller(db, connections, h.Log())
+	}
+	return a, nil
 }
 
 type authenticator struct {
 	auth.NoAccounts
 	auth.NoTick
 	db       *sql.DB
-	file     string // of SQLite; "" for a server
+	file     string  // of SQLite; "" for a server
+	killer   *killer // nil unless the dialect needs it
 	query    *query
 	verifier *verifier
 	notes    *sync.Map // holds the decoy, which so outlasts a reload
@@ -101,13 +106,18 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 }
 
 func (a *authenticator) fetch(ctx context.Context, arguments []any) (found row, hashed bool, err error) {
-	if a.file == "" {
-		return a.query.fetch(ctx, a.db, arguments)
-	}
-	err = readSQLite(ctx, a.db, a.file, func(db querier) (err error) {
+	read := func(db querier) (err error) {
 		found, hashed, err = a.query.fetch(ctx, db, arguments)
 		return err
-	})
+	}
+	switch {
+	case a.file != "":
+		err = readSQLite(ctx, a.db, a.file, read)
+	case a.killer != nil:
+		err = a.killer.run(ctx, read)
+	default:
+		err = read(a.db)
+	}
 	return found, hashed, err
 }
 
@@ -191,6 +201,9 @@ func proof(stored string) string {
 
 // Close closes the connections to the database.
 func (a *authenticator) Close(context.Context) error {
+	if a.killer != nil {
+		a.killer.pending.Wait()
+	}
 	_ = a.db.Close() // fails for a connection that is broken already
 	return nil
 }
