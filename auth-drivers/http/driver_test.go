@@ -23,6 +23,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
+	"github.com/trellismq/trellis/test/kit/identities"
 	"github.com/trellismq/trellis/test/kit/proptest"
 	"github.com/trellismq/trellis/test/kit/sso"
 )
@@ -48,6 +49,18 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 
 func answer(status int, body string) auth.Attempt {
 	return auth.Attempt{User: strconv.Itoa(status), Password: "the-password", Name: body}
+}
+
+func TestAServiceCanSetEveryFieldOfAnIdentity(t *testing.T) {
+	t.Parallel()
+	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, serve(t, func(w http.ResponseWriter, r *http.Request) {
+		var posted credentials
+		_ = json.NewDecoder(r.Body).Decode(&posted) // an empty response fails the test
+		fmt.Fprint(w, posted.Client)
+	})))
+	identities.CheckBackend(t, func(object string) (auth.Verdict, error) {
+		return a.Authenticate(t.Context(), &auth.Attempt{User: identities.User, Password: "the-password", Name: object})
+	})
 }
 
 // TestConformance is not parallel, because the suite counts goroutines.

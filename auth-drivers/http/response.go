@@ -24,7 +24,7 @@ type decision struct {
 }
 
 var (
-	knownMembers = []string{"result", "user", "account", "publish", "subscribe", "allow_responses", "expires"}
+	knownMembers = slices.Concat([]string{"result", "user", "display_name", "account", "expires"}, backend.JSONFields)
 	results      = map[string]auth.Outcome{"allow": auth.Accept, "deny": auth.Reject, "ignore": auth.NotMine}
 )
 
@@ -155,14 +155,21 @@ func setMember(record *backend.Record, name string, value []byte) error {
 			return errors.New("account must be a string")
 		}
 		return record.SetAccount(account)
-	case "publish", "subscribe", "allow_responses":
-		return record.SetPermission(name, value)
+	case "display_name":
+		var displayName string
+		if json.Unmarshal(value, &displayName) != nil {
+			return errors.New("display_name must be a string")
+		}
+		return record.SetDisplayName(displayName)
 	case "expires":
 		expires, valid := backend.ParseSeconds(value)
 		if !valid {
 			return errors.New("expires must be a number of seconds since 1970; leave it out for never")
 		}
 		record.Expires = expires
+		return nil
+	case "result":
+		return nil
 	}
-	return nil
+	return record.SetJSON(name, value)
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509/pkix"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,6 +24,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/dbserver"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/kit/identities"
 	"github.com/trellismq/trellis/test/kit/testdb"
 	"github.com/trellismq/trellis/test/kit/testrun"
 )
@@ -168,10 +170,12 @@ func TestConformanceOnServers(t *testing.T) {
 				expect(t, quoting, login("ann"), "[REDACTED]")
 			}
 
-			expiring := "SELECT password_hash, true AS allow_responses, TIMESTAMP '2100-01-01 00:00:00' AS expires " +
+			expiring := "SELECT password_hash, true AS allow_responses, TIMESTAMP '2100-01-01 00:00:00' AS expires, " +
+				"2000000000 AS max_payload, publish AS tags " +
 				"FROM users WHERE name = :user AND COALESCE(:client_id, name) = name"
 			id := identityOf(t, settings(c.database, s.DSN, expiring), login("ann"))
-			if id.Expires.Unix() != year2100 || id.Permissions.Responses == nil {
+			hasLimitAndTag := id.Limits.MaxPayload == 2e9 && len(id.Tags) == 1
+			if id.Expires.Unix() != year2100 || id.Permissions.Responses == nil || !hasLimitAndTag {
 				t.Errorf("got %+v", id)
 			}
 
@@ -193,6 +197,24 @@ func TestConformanceOnServers(t *testing.T) {
 			expect(t, late, login("o'hara"), "accept")
 		})
 	}
+}
+
+func TestAQueryCanSetEveryFieldOfAnIdentity(t *testing.T) {
+	t.Parallel()
+	file := sqliteFile(t)
+	identities.CheckBackend(t, func(object string) (auth.Verdict, error) {
+		var members map[string]json.RawMessage
+		if err := json.Unmarshal([]byte(object), &members); err != nil {
+			return auth.Verdict{}, err
+		}
+		columns := "password_hash"
+		for name := range members {
+			columns += fmt.Sprintf(", '%s' ->> '%s' AS %[2]s", object, name)
+		}
+		query := "SELECT " + columns + " FROM users WHERE name = :user"
+		a, _ := authtest.Open(t, Driver{}, settings("sqlite", file, query))
+		return a.Authenticate(t.Context(), new(login(identities.User)))
+	})
 }
 
 func TestTheColumnsMustBeKnownAndCheckASecret(t *testing.T) {

@@ -17,10 +17,8 @@ const (
 	expiresColumn = "expires"
 )
 
-var (
-	permissionColumns = []string{"publish", "subscribe", "allow_responses"}
-	knownColumns      = slices.Concat([]string{hashColumn, "user", "account", expiresColumn}, permissionColumns)
-)
+var knownColumns = slices.Concat([]string{hashColumn, "user", "display_name", "account", expiresColumn},
+	backend.JSONFields)
 
 var errSeveralRows = errors.New("the query returns more than one row")
 
@@ -99,12 +97,13 @@ func (r row) record() (*backend.Record, error) {
 	if user, selected := r["user"]; selected {
 		errs = append(errs, record.SetUser(user))
 	}
+	errs = append(errs, record.SetDisplayName(r["display_name"]))
 	if account, selected := r["account"]; selected {
 		errs = append(errs, record.SetAccount(account))
 	}
-	for _, field := range permissionColumns {
-		if list, selected := r[field]; selected {
-			errs = append(errs, record.SetPermission(field, []byte(list)))
+	for _, field := range backend.JSONFields {
+		if text, selected := r[field]; selected {
+			errs = append(errs, record.SetJSON(field, []byte(text)))
 		}
 	}
 	if text, selected := r[expiresColumn]; selected {

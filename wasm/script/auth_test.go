@@ -22,6 +22,7 @@ import (
 	"github.com/trellismq/trellis/sdk/conformance/authtest"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/test/kit/identities"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
@@ -82,6 +83,15 @@ func TestAuthScriptConforms(t *testing.T) {
 			{Name: "unknown", Attempt: auth.Attempt{Token: "another-key"}, Outcome: auth.NotMine},
 			{Name: "no token", Attempt: auth.Attempt{User: "ann", Password: "password"}, Outcome: auth.NotMine},
 		},
+	})
+}
+
+func TestAScriptCanSetEveryFieldOfAnIdentity(t *testing.T) {
+	t.Parallel()
+	script := writeScript(t, `export default ({user, client}) => ({user, ...JSON.parse(client)})`)
+	a, _ := authtest.Open(t, loadAuth(t, script, `{"limits": {"timeout": "1m"}}`).Auth, "{}")
+	identities.CheckBackend(t, func(object string) (auth.Verdict, error) {
+		return a.Authenticate(t.Context(), &auth.Attempt{User: identities.User, Name: object})
 	})
 }
 

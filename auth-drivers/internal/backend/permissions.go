@@ -19,19 +19,6 @@ const userPlaceholder = "{{user()}}"
 // encodedTwice matches the start of a JSON list or object, but not that of a placeholder.
 var encodedTwice = regexp.MustCompile(`^(\[|\{\s*["}])`)
 
-// SetPermission sets the field "publish", "subscribe" or "allow_responses" from its JSON.
-func (r *Record) SetPermission(field string, text []byte) (err error) {
-	switch field {
-	case "publish":
-		r.Publish, err = parseSubjects(field, text)
-	case "subscribe":
-		r.Subscribe, err = parseSubjects(field, text)
-	default:
-		r.Responses, err = parseResponses(text)
-	}
-	return err
-}
-
 // parseSubjects refuses {}, which would permit everything, and is how PostgreSQL and Lua write an empty list.
 func parseSubjects(field string, text []byte) (auth.Subjects, error) {
 	if list := parseOneOrMany(text); list != nil {

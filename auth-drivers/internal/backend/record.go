@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
@@ -14,8 +15,10 @@ import (
 
 // Record describes an accepted user. A field that the backend leaves out is zero.
 type Record struct {
-	User, Account string
+	User, DisplayName, Account string
 	auth.Permissions
+	Limits  auth.Limits
+	Tags    []string
 	Expires time.Time
 }
 
@@ -25,6 +28,15 @@ func (r *Record) SetUser(name string) error {
 		return errors.New("user is empty or null")
 	}
 	r.User = name
+	return nil
+}
+
+// SetDisplayName sets a name for people to read. It grants nothing, so it may be empty or null.
+func (r *Record) SetDisplayName(name string) error {
+	if !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) {
+		return errors.New("display_name has a control character, or is not in UTF-8")
+	}
+	r.DisplayName = name
 	return nil
 }
 
@@ -68,6 +80,7 @@ func (r *Record) Accept(attempt *auth.Attempt, verifiedName string) (auth.Verdic
 	}
 	return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{
 		User: cmp.Or(user, option.Redacted), Renamed: user != attempt.User, Key: cmp.Or(user, namelessKey),
-		Account: r.Account, Permissions: permissions, Expires: r.Expires,
+		Name: r.DisplayName, Account: r.Account, Permissions: permissions, Limits: r.Limits, Expires: r.Expires,
+		Tags: r.Tags,
 	}}, nil
 }

@@ -47,8 +47,8 @@ TRELLIS_OPTIONAL void trellis_open(trellis_bytes settings);
 TRELLIS_OPTIONAL void trellis_message(const trellis_message_t *m);
 
 /* Authenticates a connection. The fields of attempt are TRELLIS_ATTEMPT_..., and now is in Unix
-   nanoseconds. Call trellis_accept or trellis_reject_attempt, or neither to pass the attempt to
-   the next authenticator. */
+   nanoseconds. Call trellis_accept, trellis_accept_full or trellis_reject_attempt, or none of them to
+   pass the attempt to the next authenticator. */
 TRELLIS_OPTIONAL void trellis_authenticate(trellis_bytes attempt, int64_t now);
 
 /* Handles any other call (docs/plugins/abi.md). question holds the request's fields. Write the
@@ -284,8 +284,8 @@ enum {
     TRELLIS_ATTEMPT_NAME, TRELLIS_ATTEMPT_RECHECK = 20 /* a number: 1 if a live connection is checked again */
 };
 
-/* The identity for trellis_accept. Empty members count as unset. expires is in Unix nanoseconds,
-   and 0 means never. */
+/* The identity for trellis_accept, with the most common members; trellis_full_identity has all. Empty members count as
+   unset. expires is in Unix nanoseconds, and 0 means never. */
 typedef struct {
     trellis_bytes user, account, key;
     uint64_t expires;
@@ -323,6 +323,125 @@ static inline void trellis_accept(const trellis_identity *id) {
     if (id->expires != 0)
         trellis_number(8, id->expires);
     trellis_text(13, id->key.size > 0 ? id->key : id->user);
+    trellis_end(identity);
+    trellis_end(verdict);
+}
+
+/* A list of texts. It is not set if at is 0. */
+typedef struct {
+    const trellis_bytes *at;
+    uint32_t count;
+} trellis_list;
+
+/* Holds the elements of lists. Its old pages stay valid when it moves. */
+static trellis_region trellis_lists;
+
+/* A list that is set, and has no elements. */
+#define TRELLIS_EMPTY_LIST ((trellis_list){(const trellis_bytes *)&trellis_lists, 0})
+
+static inline trellis_list trellis_copy_list(const trellis_bytes *texts, uint32_t size) {
+    if (size == 0)
+        return TRELLIS_EMPTY_LIST;
+    uint8_t *copy = trellis_take(&trellis_lists, size);
+    trellis_copy(copy, (const uint8_t *)texts, size);
+    return (trellis_list){(const trellis_bytes *)copy, size / sizeof *texts};
+}
+
+/* The list of its arguments, which are trellis_bytes. One that is made in trellis_authenticate is valid until that
+   returns, and any other for good. The texts themselves are not copied. */
+#define TRELLIS_LIST(...) trellis_copy_list((trellis_bytes[]){__VA_ARGS__}, sizeof((trellis_bytes[]){__VA_ARGS__}))
+
+/* The permissions for one direction. An allow list that is not set allows all subjects, and an empty one none. Deny
+   wins over allow. */
+typedef struct {
+    trellis_list allow, deny;
+} trellis_permission;
+
+/* The permission to reply to requests. Other subjects then need an allow list. Either limit turns it on too. */
+typedef struct {
+    int allow;
+    int32_t max;     /* replies to one request; 0 means one, and a negative value no limit */
+    int64_t expires; /* nanoseconds; 0 means 2 minutes, and a negative value no limit */
+} trellis_responses;
+
+/* The value of a limit that allows nothing. 0 sets no limit. */
+enum { TRELLIS_ALLOW_NONE = -1 };
+
+/* The identity for trellis_accept_full. Initialize it by member names, since more may be added. Members that are zero
+   count as unset. Without publish, subscribe and responses, the user gets the account's default permissions. */
+typedef struct {
+    trellis_bytes user;         /* the name shown in logs and monitoring */
+    int renamed;                /* shows user in place of what the client has sent, such as a token */
+    trellis_bytes display_name; /* a further name for people to read */
+    trellis_bytes account;
+    trellis_permission publish, subscribe;
+    trellis_responses responses;
+    int64_t max_payload;       /* bytes of a message's headers and payload, or TRELLIS_ALLOW_NONE */
+    int64_t max_subscriptions; /* of a connection, or TRELLIS_ALLOW_NONE */
+    uint64_t expires;          /* when the connection is closed, in Unix nanoseconds */
+    trellis_list tags;         /* labels for monitoring and for transforms */
+    trellis_bytes key;         /* names the credential and is no secret; default: the user */
+    trellis_bytes proof;       /* names the secret that has matched, and is none itself */
+    trellis_bytes issuer;      /* the key that signed the client's JWT */
+    int bearer;                /* that JWT is enough to log in */
+    int delegated;             /* that JWT does not describe this user, and is never disclosed */
+} trellis_full_identity;
+
+/* In a re-check, returns the proof of the identity that this driver has accepted. It is empty otherwise. */
+static inline trellis_bytes trellis_previous_proof(trellis_bytes attempt) {
+    return trellis_field(trellis_field(attempt, 17), 14);
+}
+
+static inline void trellis_write_list(uint32_t number, trellis_list list) {
+    for (uint32_t i = 0; i < list.count; i++)
+        trellis_text(number, list.at[i]);
+}
+
+static inline void trellis_write_permission(uint32_t number, const trellis_permission *p) {
+    uint32_t subjects = trellis_begin(number);
+    trellis_write_list(1, p->allow);
+    trellis_write_list(2, p->deny);
+    trellis_number(3, p->allow.at != 0 && p->allow.count == 0);
+    trellis_end(subjects);
+}
+
+static inline void trellis_write_permissions(const trellis_full_identity *id) {
+    int has_lists = id->publish.allow.at || id->publish.deny.at || id->subscribe.allow.at || id->subscribe.deny.at;
+    int has_responses = id->responses.allow || id->responses.max || id->responses.expires;
+    if (!has_lists && !has_responses)
+        return;
+    uint32_t permissions = trellis_begin(5);
+    trellis_write_permission(1, &id->publish);
+    trellis_write_permission(2, &id->subscribe);
+    if (has_responses) {
+        uint32_t responses = trellis_begin(3);
+        trellis_number(1, id->responses.max);
+        trellis_number(2, id->responses.expires);
+        trellis_end(responses);
+    }
+    trellis_end(permissions);
+}
+
+/* Accepts the connection with an identity. */
+static inline void trellis_accept_full(const trellis_full_identity *id) {
+    uint32_t verdict = trellis_begin(TRELLIS_VERDICT);
+    trellis_number(1, 1);
+    uint32_t identity = trellis_begin(2);
+    trellis_text(1, id->user);
+    trellis_text(2, id->display_name);
+    trellis_number(3, id->renamed != 0);
+    trellis_text(4, id->account);
+    trellis_write_permissions(id);
+    trellis_number(6, id->max_payload);
+    trellis_number(7, id->max_subscriptions);
+    if (id->expires != 0)
+        trellis_number(8, id->expires);
+    trellis_write_list(9, id->tags);
+    trellis_text(10, id->issuer);
+    trellis_number(11, id->bearer != 0);
+    trellis_number(12, id->delegated != 0);
+    trellis_text(13, id->key.size > 0 ? id->key : id->user);
+    trellis_text(14, id->proof);
     trellis_end(identity);
     trellis_end(verdict);
 }
@@ -392,6 +511,13 @@ TRELLIS_EXPORT("trellis_transform") uint32_t trellis_transform(uint32_t size) {
     return trellis_end_answer(TRELLIS_ANSWERS, 0);
 }
 
+/* Calls the guest's authenticator, and then frees the lists that it has made. */
+static inline void trellis_call_authenticate(trellis_bytes question) {
+    uint32_t kept = trellis_lists.used;
+    trellis_authenticate(trellis_field(question, 4), trellis_number_field(question, 1));
+    trellis_lists.used = kept;
+}
+
 TRELLIS_EXPORT("trellis_call") uint32_t trellis_call(uint32_t size) {
     const uint8_t *at = trellis_state.question.at;
     trellis_bytes question = {at + TRELLIS_HEADER, size - TRELLIS_HEADER};
@@ -400,7 +526,7 @@ TRELLIS_EXPORT("trellis_call") uint32_t trellis_call(uint32_t size) {
     if (call == TRELLIS_CALL_OPEN && trellis_open)
         trellis_open(trellis_field(question, 3));
     else if (call == TRELLIS_CALL_AUTHENTICATE && trellis_authenticate)
-        trellis_authenticate(trellis_field(question, 4), trellis_number_field(question, 1));
+        trellis_call_authenticate(question);
     else if (trellis_answer)
         trellis_answer(call, question);
     trellis_bytes fields = {trellis_state.answer.at + TRELLIS_HEADER, trellis_state.answer.used - TRELLIS_HEADER};

@@ -124,9 +124,11 @@ declare module "trellis" {
   /** A plain subject or list is an allow list. Deny wins over allow. */
   export type Permission = string | string[] | { allow?: string | string[]; deny?: string | string[] };
 
-  /** A member may be left out, but not be undefined, null or "". */
+  /** A member may be left out, but only display_name may be undefined, null or "". */
   export interface Identity {
     user: string;
+    /** A further name for people to read. */
+    display_name?: string | null;
     account?: string;
     /** The allowed subjects: none if the list is empty, and all if it is left out. */
     publish?: Permission;
@@ -135,6 +137,12 @@ declare module "trellis" {
     allow_responses?: boolean | { max?: number; expires?: string };
     /** When the connection is closed. A number is in seconds since 1970. */
     expires?: Date | number;
+    /** Labels for monitoring and for transforms. */
+    tags?: string[];
+    /** The most bytes of a message's headers and payload. -1 sets no limit. */
+    max_payload?: number;
+    /** The most subscriptions of a connection. 0 allows none, and -1 sets no limit. */
+    max_subscriptions?: number;
   }
 
   export type Bytes = string | ArrayBuffer | ArrayBufferView;

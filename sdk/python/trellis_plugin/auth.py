@@ -3,7 +3,7 @@
 from abc import abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import ClassVar, Literal
 
 from . import driver
@@ -48,6 +48,8 @@ class Attempt:
     """The client's verified TLS chain in DER, leaf first."""
     recheck: bool = False
     """A live connection is checked again. That is no further use of a one-time credential."""
+    previous_proof: str = ""
+    """In a re-check, the `proof` of the identity that this driver has accepted."""
     host: Host = field(default_factory=Host, repr=False, compare=False)
     """The host services. `announce` also works after the call."""
 
@@ -58,6 +60,16 @@ class Subjects:
 
     allow: Sequence[str] | None = None
     deny: Sequence[str] = ()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Responses:
+    """The permission to reply to requests. `None` sets no limit, and a zero stands for the default."""
+
+    max: int | None = 1
+    """The most replies to one request."""
+    expires: timedelta | None = timedelta(minutes=2)
+    """The time for replying."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,6 +84,25 @@ class Accept:
     subscribe: Subjects | None = None
     expires: datetime | None = None
     tags: Sequence[str] = ()
+    """Labels for monitoring and for transforms."""
+    responses: Responses | None = None
+    """Permits replies to received requests. Other subjects then need an allow list in `publish`."""
+    max_payload: int | None = None
+    """The most bytes of a message's headers and payload. `None` and -1 set no limit."""
+    max_subscriptions: int | None = None
+    """The most subscriptions of a connection. `None` and -1 set no limit."""
+    renamed: bool = False
+    """Shows `user` in place of what the client has sent, such as a token."""
+    display_name: str = ""
+    """A further name for people to read."""
+    proof: str = ""
+    """Names the secret that has matched, and is none itself. A re-check gets it in `Attempt.previous_proof`."""
+    issuer: str = ""
+    """The key that signed the client's JWT."""
+    bearer: bool = False
+    """That JWT is enough to log in."""
+    delegated: bool = False
+    """That JWT does not describe this user, and is never disclosed."""
 
 
 @dataclass(frozen=True)

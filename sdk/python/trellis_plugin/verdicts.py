@@ -1,11 +1,11 @@
 """Converts attempts and verdicts between the authentication contract and protocol buffers."""
 
 import re
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import trellis_plugin.plugin_pb2 as pb
 
-from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Subjects, Verdict
+from .auth import Accept, Attempt, Authenticator, NotMine, Reject, Responses, Subjects, Verdict
 from .driver import describe_error, valid_text
 from .host import Broker, Host
 
@@ -42,6 +42,7 @@ def decode_attempt(attempt: pb.Attempt, broker: Broker | None) -> Attempt:
         remote=attempt.remote,
         client_name=attempt.name,
         recheck=attempt.recheck,
+        previous_proof=attempt.before.proof,
         user=attempt.user,
         password=attempt.password,
         token=attempt.token,
@@ -71,14 +72,48 @@ def encode_identity(accept: Accept) -> pb.Identity:
         raise ValueError("user must be a string that is not empty and has no control character")
     if not isinstance(accept.account, str):
         raise TypeError("account must be a string")
-    identity = pb.Identity(user=accept.user, key=accept.key or accept.user, account=accept.account, tags=accept.tags)
+    if accept.display_name and not USER_NAME.fullmatch(accept.display_name):
+        raise ValueError("display_name has a control character")
+    identity = pb.Identity(
+        user=accept.user,
+        name=accept.display_name,
+        renamed=accept.renamed,
+        account=accept.account,
+        max_payload=encode_limit("max_payload", accept.max_payload),
+        max_subscriptions=encode_limit("max_subscriptions", accept.max_subscriptions),
+        tags=accept.tags,
+        issuer=accept.issuer,
+        bearer=accept.bearer,
+        delegated=accept.delegated,
+        key=accept.key or accept.user,
+        proof=accept.proof,
+    )
     if accept.publish is not None:
         identity.permissions.publish.CopyFrom(encode_subjects(accept.publish))
     if accept.subscribe is not None:
         identity.permissions.subscribe.CopyFrom(encode_subjects(accept.subscribe))
+    if accept.responses is not None:
+        identity.permissions.responses.CopyFrom(encode_responses(accept.responses))
     if accept.expires is not None:
         identity.expires.FromDatetime(max(accept.expires.astimezone(UTC), EARLIEST_EXPIRY))
     return identity
+
+
+def encode_limit(name: str, limit: int | None) -> int:
+    """Returns a limit as the broker reads it: 0 sets none, and a negative one allows nothing."""
+    if limit is None or limit == -1:
+        return 0
+    if type(limit) is not int or limit < 0:
+        raise ValueError(f"{name} must be an integer from 0, or None or -1 for no limit")
+    return limit or -1
+
+
+def encode_responses(responses: Responses) -> pb.Responses:
+    if not isinstance(responses, Responses):
+        raise TypeError("responses must be Responses(), or None")
+    encoded = pb.Responses(max=-1 if responses.max is None else responses.max)
+    encoded.expires.FromTimedelta(timedelta(seconds=-1) if responses.expires is None else responses.expires)
+    return encoded
 
 
 def encode_subjects(subjects: Subjects) -> pb.Subjects:

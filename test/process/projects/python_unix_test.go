@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/plugins/process"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
@@ -38,6 +39,9 @@ func TestPythonProjects(t *testing.T) {
 		serves["auth"](t, server.Start(t, server.Options{Dir: auth, Args: []string{"-c", "mine.conf"}}))
 		rebuild(t, auth, "python_auth.py", testdata(t, "python_auth.json"))
 		checkAuthProbe(t, auth, "src/main.py", "testdata/auth_probe.py", `process: "./mine.pyz"`)
+		write(t, auth, "src/main.py", testdata(t, "identity.py"))
+		trellis(t, auth, "plugin", "build")
+		checkIdentities(t, process.NewPrograms(), filepath.Join(auth, "mine.pyz"), `{"start_timeout": "2m"}`)
 	})
 	t.Run("transform", func(t *testing.T) {
 		conforms(t, transform, "")

@@ -1,9 +1,8 @@
 //! Authenticators.
 
 use crate::fields::{Fields, Writer};
-use crate::guest::Served;
+use crate::identity::{FullIdentity, Identity};
 use alloc::string::String;
-use alloc::vec::Vec;
 
 /// The credentials and details of a connection. Fields that the manifest does not list in "reads" are empty.
 #[derive(Clone, Copy)]
@@ -47,25 +46,15 @@ impl<'a> Attempt<'a> {
         self.0.number(20) != 0
     }
 
+    /// In a re-check, the `proof` of the identity that this driver has accepted. It is empty otherwise.
+    pub fn previous_proof(&self) -> &'a str {
+        self.0.nested(17).text(14)
+    }
+
     /// All fields, by their numbers in docs/plugins/abi.md.
     pub fn fields(&self) -> Fields<'a> {
         self.0
     }
-}
-
-/// The authenticated user of a connection.
-#[derive(Default)]
-pub struct Identity {
-    /// The name shown in logs and monitoring.
-    pub user: String,
-    /// The account it is bound to; empty means the default account.
-    pub account: String,
-    /// The subjects it may publish to; `None` allows all.
-    pub publish: Option<Vec<String>>,
-    /// The subjects it may subscribe to; `None` allows all.
-    pub subscribe: Option<Vec<String>>,
-    /// When the connection is closed, in Unix nanoseconds; 0 means never.
-    pub expires: u64,
 }
 
 /// The reason for a rejection. It is for logs, and is not sent to the client.
@@ -80,11 +69,11 @@ pub enum Reason {
 }
 
 /// An authenticator's decision on an attempt.
-pub enum Verdict {
+pub enum Verdict<I = Identity> {
     /// Passes the attempt to the next authenticator.
     NotMine,
     /// Accepts the connection.
-    Accept(Identity),
+    Accept(I),
     /// Rejects the connection, with a detail for the log.
     Reject(Reason, String),
     /// Gives no verdict, for example after the error of a host service. The client tries again.
@@ -92,82 +81,72 @@ pub enum Verdict {
 }
 
 /// An authenticator. Export it with [`authenticate!`](crate::authenticate!).
-pub trait Authenticate: Sized {
+///
+/// For deny lists, responses, limits and tags, implement `Authenticate<FullIdentity>`.
+pub trait Authenticate<I = Identity>: Sized {
     /// Opens the driver with its settings, a JSON object, or returns why they are invalid.
     fn open(settings: &[u8]) -> Result<Self, String>;
 
     /// Decides on an attempt. `now` is the broker's time in Unix nanoseconds.
-    fn authenticate(&mut self, attempt: Attempt, now: u64) -> Verdict;
+    fn authenticate(&mut self, attempt: Attempt, now: u64) -> Verdict<I>;
 }
-
-#[doc(hidden)]
-pub struct Authenticator<T>(pub T);
 
 const CALL_AUTHENTICATE: u16 = 16;
 const FIELD_NOW: u16 = 1;
 const FIELD_VERDICT: u16 = 3;
 const FIELD_ATTEMPT: u16 = 4;
 
-impl<T: Authenticate> Served for Authenticator<T> {
-    fn open(settings: &[u8]) -> Result<Self, String> {
-        T::open(settings).map(Authenticator)
+/// Handles a call of an open authenticator.
+pub fn answer_login<I: Into<FullIdentity>>(
+    driver: &mut impl Authenticate<I>,
+    call: u16,
+    question: Fields,
+    reply: &mut Writer,
+) -> Result<(), String> {
+    if call != CALL_AUTHENTICATE {
+        return Err(String::from("not supported"));
     }
-
-    fn answer(&mut self, call: u16, question: Fields, reply: &mut Writer) -> Result<(), String> {
-        if call != CALL_AUTHENTICATE {
-            return Err(String::from("not supported"));
+    let verdict = driver.authenticate(Attempt(question.nested(FIELD_ATTEMPT)), question.number(FIELD_NOW));
+    if let Verdict::Unavailable(reason) = verdict {
+        return Err(reason);
+    }
+    reply.nested(FIELD_VERDICT, |w| match verdict {
+        Verdict::NotMine | Verdict::Unavailable(_) => {}
+        Verdict::Accept(identity) => {
+            w.number(1, 1);
+            w.nested(2, |w| identity.into().write(w));
         }
-        let verdict = self.0.authenticate(Attempt(question.nested(FIELD_ATTEMPT)), question.number(FIELD_NOW));
-        if let Verdict::Unavailable(reason) = verdict {
-            return Err(reason);
+        Verdict::Reject(reason, detail) => {
+            w.number(1, 2);
+            w.number(3, reason as u64);
+            w.bytes(4, detail.as_bytes());
         }
-        reply.nested(FIELD_VERDICT, |w| match verdict {
-            Verdict::NotMine | Verdict::Unavailable(_) => {}
-            Verdict::Accept(identity) => {
-                w.number(1, 1);
-                w.nested(2, |w| write(&identity, w));
-            }
-            Verdict::Reject(reason, detail) => {
-                w.number(1, 2);
-                w.number(3, reason as u64);
-                w.bytes(4, detail.as_bytes());
-            }
-        });
-        Ok(())
-    }
-}
-
-fn write(id: &Identity, w: &mut Writer) {
-    w.bytes(1, id.user.as_bytes());
-    w.bytes(4, id.account.as_bytes());
-    if id.publish.is_some() || id.subscribe.is_some() {
-        w.nested(5, |w| {
-            subjects(1, &id.publish, w);
-            subjects(2, &id.subscribe, w);
-        });
-    }
-    if id.expires != 0 {
-        w.number(8, id.expires);
-    }
-    w.bytes(13, id.user.as_bytes());
-}
-
-/// Writes a list of subjects. An empty list permits nothing, which field 3 marks.
-fn subjects(number: u16, list: &Option<Vec<String>>, w: &mut Writer) {
-    if let Some(list) = list {
-        w.nested(number, |w| {
-            list.iter().for_each(|subject| w.bytes(1, subject.as_bytes()));
-            if list.is_empty() {
-                w.number(3, 1);
-            }
-        });
-    }
+    });
+    Ok(())
 }
 
 /// Exports a type that implements [`Authenticate`] as a guest, with its manifest.
 #[macro_export]
 macro_rules! authenticate {
     ($type:ty, $manifest:expr) => {
-        $crate::guest!($crate::Authenticator<$type>, $manifest);
+        // The type is declared here, where the compiler can infer which identity the driver returns.
+        struct TrellisAuthenticator($type);
+
+        impl $crate::Served for TrellisAuthenticator {
+            fn open(settings: &[u8]) -> ::core::result::Result<Self, $crate::Text> {
+                <$type as $crate::Authenticate<_>>::open(settings).map(TrellisAuthenticator)
+            }
+
+            fn answer(
+                &mut self,
+                call: u16,
+                question: $crate::Fields,
+                reply: &mut $crate::Writer,
+            ) -> ::core::result::Result<(), $crate::Text> {
+                $crate::answer_login(&mut self.0, call, question, reply)
+            }
+        }
+
+        $crate::guest!(TrellisAuthenticator, $manifest);
     };
 }

@@ -43,14 +43,16 @@ mod answer;
 mod authenticate;
 mod fields;
 mod guest;
+mod identity;
 mod json;
 mod publisher;
 mod transform;
 
 pub use abort::abort;
 pub use answer::{Answer, Replacement};
-pub use authenticate::{Attempt, Authenticate, Identity, Reason, Verdict};
+pub use authenticate::{Attempt, Authenticate, Reason, Verdict};
 pub use fields::Fields;
+pub use identity::{FullIdentity, Identity, Responses, Subjects};
 pub use json::Json;
 pub use publisher::Publisher;
 pub use transform::{Message, Transform};
@@ -58,6 +60,6 @@ pub use transform::{Message, Transform};
 #[doc(hidden)]
 pub use guest::{call, Buffer, Cell, Served};
 #[doc(hidden)]
-pub use authenticate::Authenticator;
+pub use {alloc::string::String as Text, authenticate::answer_login, fields::Writer};
 #[doc(hidden)]
 pub use transform::{transform, Transformer};

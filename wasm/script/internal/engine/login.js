@@ -13,7 +13,10 @@
 // oxlint-disable-next-line no-unused-vars -- prelude.js calls it
 function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   const calls = { sha256: 72, hmac: 73, verifyPassword: 74 };
-  const members = ["user", "account", "publish", "subscribe", "allow_responses", "expires"];
+  const members = [
+    "user", "display_name", "account", "publish", "subscribe", "allow_responses", "expires", "tags", "max_payload",
+    "max_subscriptions",
+  ];
   /** @type {Record<string, number>} */
   const nanosecondsPer = { ns: 1, us: 1e3, "\u00B5s": 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 };
   const defaultMaxResponses = 1;
@@ -57,14 +60,24 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
     throw new TypeError(`${what} ${fault}`);
   }
 
-  /** @param {string} what @param {unknown} list */
-  function subjects(what, list) {
+  /** @param {string} what @param {unknown} list @param {string} kind of the elements, such as "subject" */
+  function names(what, list, kind) {
     if (!Array.isArray(list)) {
-      throw new TypeError(`${what} must be a list, not ${typeName(list)}: use [] for no subjects, or leave it out`);
+      throw new TypeError(`${what} must be a list, not ${typeName(list)}: use [] for no ${kind}s, or leave it out`);
     }
     const checked = [];
-    for (let i = 0; i < list.length; i++) checked.push(name("a subject", list[i]));
+    for (let i = 0; i < list.length; i++) checked.push(name(`a ${kind}`, list[i]));
     return checked;
+  }
+
+  /** @param {string} what @param {unknown} list */
+  function tags(what, list) {
+    return names(what, list, "tag");
+  }
+
+  /** It grants nothing, so it may be empty. @param {string} what @param {unknown} value */
+  function displayName(what, value) {
+    return (value ?? "") === "" ? undefined : name(what, value);
   }
 
   /** @param {unknown} value */
@@ -84,7 +97,7 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   /** Text that is still JSON is no subject: it would deny nothing. @param {string} what @param {unknown} value */
   function oneOrMany(what, value) {
     const isSubject = typeof value === "string" && !/^(\[|\{\s*["}])/.test(value);
-    return subjects(what, isSubject ? [value] : value);
+    return names(what, isSubject ? [value] : value, "subject");
   }
 
   /** Returns the allow list and the deny list. @param {string} what @param {unknown} value */
@@ -101,6 +114,17 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
   function integer(what, value) {
     if (typeof value === "number" && (value | 0) === value) return value;
     throw new TypeError(`${what} must be an integer of 32 bits`);
+  }
+
+  /**
+   * Reads a limit as a user JWT has it, where -1 sets none and 0 allows nothing. In an identity the two are swapped.
+   * @param {string} what @param {unknown} value
+   */
+  function limit(what, value) {
+    const isValid = typeof value === "number" && (value | 0) === value && value >= -1;
+    if (!isValid) throw new RangeError(`${what} must be an integer from 0 to 2147483647, or -1 for no limit`);
+    if (value === -1) return undefined;
+    return value === 0 ? -1 : value;
   }
 
   /** Returns the nanoseconds of a text such as "1m30s". @param {string} what @param {unknown} value */
@@ -171,6 +195,10 @@ function loginFunctions(native, { context, toBytes, typeName, valueOf }) {
       optional(result, "subscribe", permission),
       replies,
       optional(result, "expires", time),
+      optional(result, "display_name", displayName),
+      optional(result, "tags", tags),
+      optional(result, "max_payload", limit),
+      optional(result, "max_subscriptions", limit),
     ];
   }
 

@@ -30,5 +30,5 @@ void trellis_authenticate(trellis_bytes attempt, int64_t now) {
         different |= said.at[i] ^ phrase[i];
     if (different)
         return trellis_reject_attempt(TRELLIS_BAD_CREDENTIALS, "wrong phrase");
-    trellis_accept(&(trellis_identity){.user = user});
+    trellis_accept_full(&(trellis_full_identity){.user = user});
 }

@@ -1,12 +1,12 @@
 //! Lets in who knows a phrase, under any name.
 
-use trellis_guest::{authenticate, Attempt, Authenticate, Identity, Json, Reason, Verdict};
+use trellis_guest::{authenticate, Attempt, Authenticate, FullIdentity, Json, Reason, Verdict};
 
 struct Phrase {
     text: String,
 }
 
-impl Authenticate for Phrase {
+impl Authenticate<FullIdentity> for Phrase {
     fn open(settings: &[u8]) -> Result<Self, String> {
         let text = Json::new(settings).get("phrase").string().unwrap_or_default();
         if text.len() < 8 {
@@ -15,14 +15,14 @@ impl Authenticate for Phrase {
         Ok(Phrase { text: text.into() })
     }
 
-    fn authenticate(&mut self, attempt: Attempt, _now: u64) -> Verdict {
+    fn authenticate(&mut self, attempt: Attempt, _now: u64) -> Verdict<FullIdentity> {
         if attempt.user().is_empty() {
             return Verdict::NotMine;
         }
         if !equal(attempt.password().as_bytes(), self.text.as_bytes()) {
             return Verdict::Reject(Reason::BadCredentials, "wrong phrase".into());
         }
-        Verdict::Accept(Identity { user: attempt.user().into(), ..Identity::default() })
+        Verdict::Accept(FullIdentity::new(attempt.user()))
     }
 }
 

@@ -81,7 +81,7 @@ static JSValue begin_login(trellis_bytes attempt) {
 /* The members of the array that verdictOf returns. */
 enum {
     LOGIN_REJECTION, LOGIN_USER, LOGIN_ACCOUNT, LOGIN_PUBLISH, LOGIN_SUBSCRIBE, LOGIN_RESPONSES, LOGIN_EXPIRES,
-    LOGIN_MEMBERS
+    LOGIN_DISPLAY_NAME, LOGIN_TAGS, LOGIN_MAX_PAYLOAD, LOGIN_MAX_SUBSCRIPTIONS, LOGIN_MEMBERS
 };
 
 /* Writes a list of strings, and returns its length, or -1 if it is undefined. */
@@ -120,6 +120,8 @@ static void put_identity(const JSValue *members) {
     trellis_bytes user = text_of(members[LOGIN_USER]);
     uint32_t identity = trellis_begin(2);
     trellis_text(1, user);
+    if (!JS_IsUndefined(members[LOGIN_DISPLAY_NAME]))
+        trellis_text(2, text_of(members[LOGIN_DISPLAY_NAME]));
     trellis_number(3, 1); /* monitoring shows this user, also for a token */
     trellis_text(4, text_of(members[LOGIN_ACCOUNT]));
     if (!JS_IsUndefined(members[LOGIN_PUBLISH]) || !JS_IsUndefined(members[LOGIN_SUBSCRIBE])) {
@@ -129,8 +131,13 @@ static void put_identity(const JSValue *members) {
         put_responses(members[LOGIN_RESPONSES]);
         trellis_end(permissions);
     }
+    if (!JS_IsUndefined(members[LOGIN_MAX_PAYLOAD]))
+        trellis_number(6, integer_of(members[LOGIN_MAX_PAYLOAD]));
+    if (!JS_IsUndefined(members[LOGIN_MAX_SUBSCRIPTIONS]))
+        trellis_number(7, integer_of(members[LOGIN_MAX_SUBSCRIPTIONS]));
     if (!JS_IsUndefined(members[LOGIN_EXPIRES]))
         trellis_number(8, integer_of(members[LOGIN_EXPIRES]) * 1000000);
+    put_texts(9, members[LOGIN_TAGS]);
     trellis_text(13, user);
     trellis_end(identity);
 }

@@ -1,0 +1,174 @@
+//! The user that an authenticator accepts.
+
+use crate::fields::Writer;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+/// The authenticated user of a connection, with the most common fields. [`FullIdentity`] has all.
+#[derive(Default)]
+pub struct Identity {
+    /// The name shown in logs and monitoring.
+    pub user: String,
+    /// The account it is bound to; empty means the default account.
+    pub account: String,
+    /// The subjects it may publish to; `None` allows all.
+    pub publish: Option<Vec<String>>,
+    /// The subjects it may subscribe to; `None` allows all.
+    pub subscribe: Option<Vec<String>>,
+    /// When the connection is closed, in Unix nanoseconds; 0 means never.
+    pub expires: u64,
+}
+
+/// The authenticated user of a connection. Start with [`FullIdentity::new`], and assign to its fields.
+///
+/// Without `publish`, `subscribe` and `responses`, the user gets the account's default permissions.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct FullIdentity {
+    /// The name shown in logs and monitoring.
+    pub user: String,
+    /// Shows `user` in place of what the client has sent, such as a token.
+    pub renamed: bool,
+    /// A further name for people to read.
+    pub display_name: String,
+    /// The account it is bound to; empty means the default account.
+    pub account: String,
+    /// The subjects it may publish to; `None` allows all.
+    pub publish: Option<Subjects>,
+    /// The subjects it may subscribe to; `None` allows all. A subject may be followed by a queue group.
+    pub subscribe: Option<Subjects>,
+    /// Permits replies to received requests. Other subjects then need an allow list in `publish`.
+    pub responses: Option<Responses>,
+    /// The most bytes of a message's headers and payload; `None` sets no limit.
+    pub max_payload: Option<u32>,
+    /// The most subscriptions of a connection; `None` sets no limit.
+    pub max_subscriptions: Option<u32>,
+    /// When the connection is closed, in Unix nanoseconds; 0 means never.
+    pub expires: u64,
+    /// Labels for monitoring and for transforms.
+    pub tags: Vec<String>,
+    /// Names the credential and is no secret; empty means the user.
+    pub key: String,
+    /// Names the secret that has matched, and is none itself. A re-check gets it in `Attempt::previous_proof`.
+    pub proof: String,
+    /// The key that signed the client's JWT.
+    pub issuer: String,
+    /// That JWT is enough to log in.
+    pub bearer: bool,
+    /// That JWT does not describe this user, and is never disclosed.
+    pub delegated: bool,
+}
+
+/// The permissions for one direction. Deny wins over allow.
+#[derive(Clone, Debug, Default)]
+pub struct Subjects {
+    /// `None` allows all subjects, and an empty list none.
+    pub allow: Option<Vec<String>>,
+    /// The exceptions.
+    pub deny: Vec<String>,
+}
+
+/// The permission to reply to requests. The default is one reply within 2 minutes, and a zero stands for the default.
+#[derive(Clone, Copy, Debug)]
+pub struct Responses {
+    /// The most replies to one request; `None` sets no limit.
+    pub max: Option<u32>,
+    /// The time for replying; `None` sets no limit.
+    pub expires: Option<Duration>,
+}
+
+impl Default for Responses {
+    fn default() -> Self {
+        Responses { max: Some(1), expires: Some(Duration::from_secs(120)) }
+    }
+}
+
+impl From<Identity> for FullIdentity {
+    fn from(id: Identity) -> Self {
+        let allowing = |list| Subjects { allow: Some(list), deny: Vec::new() };
+        FullIdentity {
+            account: id.account,
+            publish: id.publish.map(allowing),
+            subscribe: id.subscribe.map(allowing),
+            expires: id.expires,
+            ..FullIdentity::new(id.user)
+        }
+    }
+}
+
+/// The number -1, as a field holds it.
+const NEGATIVE: u64 = u64::MAX;
+
+impl FullIdentity {
+    /// Returns a user in the default account, with that account's default permissions.
+    pub fn new(user: impl Into<String>) -> Self {
+        FullIdentity { user: user.into(), ..FullIdentity::default() }
+    }
+
+    pub(crate) fn write(&self, w: &mut Writer) {
+        w.bytes(1, self.user.as_bytes());
+        w.bytes(2, self.display_name.as_bytes());
+        w.number(3, self.renamed.into());
+        w.bytes(4, self.account.as_bytes());
+        if self.publish.is_some() || self.subscribe.is_some() || self.responses.is_some() {
+            w.nested(5, |w| self.write_permissions(w));
+        }
+        w.number(6, limit(self.max_payload));
+        w.number(7, limit(self.max_subscriptions));
+        if self.expires != 0 {
+            w.number(8, self.expires);
+        }
+        write_texts(9, &self.tags, w);
+        w.bytes(10, self.issuer.as_bytes());
+        w.number(11, self.bearer.into());
+        w.number(12, self.delegated.into());
+        let key = if self.key.is_empty() { &self.user } else { &self.key };
+        w.bytes(13, key.as_bytes());
+        w.bytes(14, self.proof.as_bytes());
+    }
+
+    fn write_permissions(&self, w: &mut Writer) {
+        if let Some(publish) = &self.publish {
+            w.nested(1, |w| publish.write(w));
+        }
+        if let Some(subscribe) = &self.subscribe {
+            w.nested(2, |w| subscribe.write(w));
+        }
+        if let Some(responses) = &self.responses {
+            w.nested(3, |w| responses.write(w));
+        }
+    }
+}
+
+impl Subjects {
+    fn write(&self, w: &mut Writer) {
+        match &self.allow {
+            Some(allow) if allow.is_empty() => w.number(3, 1),
+            Some(allow) => write_texts(1, allow, w),
+            None => {}
+        }
+        write_texts(2, &self.deny, w);
+    }
+}
+
+impl Responses {
+    fn write(&self, w: &mut Writer) {
+        let nanoseconds = |time: Duration| time.as_nanos().min(i64::MAX as u128) as u64;
+        w.number(1, self.max.map_or(NEGATIVE, |max| max.min(i32::MAX as u32).into()));
+        w.number(2, self.expires.map_or(NEGATIVE, nanoseconds));
+    }
+}
+
+/// Returns a limit as the broker reads it: 0 sets none, and a negative one allows nothing.
+fn limit(value: Option<u32>) -> u64 {
+    match value {
+        None => 0,
+        Some(0) => NEGATIVE,
+        Some(most) => most.into(),
+    }
+}
+
+fn write_texts(number: u16, texts: &[String], w: &mut Writer) {
+    texts.iter().for_each(|text| w.bytes(number, text.as_bytes()));
+}
