@@ -418,6 +418,7 @@ var spelled = []struct {
 	{"transforms: [ { name: n, driver: d, on: publish, subjects: s, %s } ]", `
 		accounts = A
 		kinds = [ standard ]
+		except_kinds = [ mqtt ]
 		except = [ "s.x" ]
 		on_error = pass
 		rejects_to = dead

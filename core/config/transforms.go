@@ -26,6 +26,9 @@ type Transform struct {
 	Accounts []string
 	// Kinds are the types of connections whose messages are shown; empty means all.
 	Kinds []string
+	// ExceptKinds are the types of connections that were excluded. Reading the configuration applies them to Kinds,
+	// which alone selects messages.
+	ExceptKinds []string
 	// OnError is what becomes of messages without an answer.
 	OnError OnError
 	// RejectsTo is the subject on which copies of rejected messages are published; empty for none.
@@ -90,6 +93,11 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 		Check(eachOf("connection type", texts(connectionTypes))).
 		Doc("Connection types of the publisher, or of the subscriber on deliver, as in allowed_connection_types; default: all."),
 		func(t *Transform) *[]string { return &t.Kinds }),
+	option.Into(option.TextOrList("except_kinds").
+		Normal(upper).
+		Check(eachOf("connection type", texts(connectionTypes))).
+		Doc("Connection types that the transform skips; it then selects all others, or the rest of kinds."),
+		func(t *Transform) *[]string { return &t.ExceptKinds }),
 	option.Into(option.Text("on_error").Default(string(RejectOnError)).
 		Check(func(n *option.Node, choice string) {
 			eachOf("choice", []string{string(PassOnError), string(DropOnError), string(RejectOnError)})(n, []string{choice})
@@ -123,10 +131,25 @@ var transformSchema = option.NewSchema(PlaceRows(func(t *Transform) *Place { ret
 	Check(func(t *Transform, n *option.Node) {
 		t.Settle("a transform", t.Written.Table(), n)
 		t.passRuntimeGrants(n, grantsSchema.Table())
+		t.applyExceptKinds(n)
 		if t.Timeout < 0 {
 			n.Errorf("timeout of a transform must not be negative")
 		}
 	})
+
+func (t *Transform) applyExceptKinds(n *option.Node) {
+	if len(t.ExceptKinds) == 0 {
+		return
+	}
+	kinds := slices.Clone(t.Kinds)
+	if len(kinds) == 0 {
+		kinds = texts(connectionTypes)
+	}
+	t.Kinds = slices.DeleteFunc(kinds, func(kind string) bool { return slices.Contains(t.ExceptKinds, kind) })
+	if len(t.Kinds) == 0 {
+		n.Errorf("except_kinds leaves no connection type, so the transform would never run")
+	}
+}
 
 // eachOf checks that each of some texts is a known one.
 func eachOf(what string, known []string) func(*option.Node, []string) {

@@ -66,12 +66,16 @@ func covered(pattern string, others []string) bool {
 	return true
 }
 
-// Warnings returns a line for each transform that names the default account although no client can log in to it.
+// Warnings returns a line for each transform that names the default account although no client can log in to it,
+// and for each that a module's callers bypass.
 func Warnings(o *config.Options) (lines []string) {
 	for _, t := range o.Transforms {
 		if slices.Contains(t.Accounts, account.Default) && !usesDefaultAccount(o) {
 			lines = append(lines, fmt.Sprintf("%s: transform %q: accounts: no user is in %q, "+
 				"which does not stand for the other accounts", t.Written.PosOf("accounts"), t.Name, account.Default))
+		}
+		for _, line := range KindWarnings(o, t) {
+			lines = append(lines, fmt.Sprintf("%s: %s", t.Written.PosOf("kinds"), line))
 		}
 	}
 	return lines

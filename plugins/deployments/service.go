@@ -121,6 +121,9 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 		if err := deploy.CheckSelection(o, d.ResolvesAccounts(), r); err != nil {
 			d.Logger.Errorf("A deployed transform misses its messages: %v", err)
 		}
+		for _, line := range deploy.KindWarnings(o, r) {
+			d.Logger.Warnf("%s", line)
+		}
 		hides := func(t *config.Transform) bool { return t.Name == r.Key() }
 		if slices.ContainsFunc(o.Transforms, hides) {
 			d.Logger.Warnf("The configured transform %q runs in place of the deployed one of that name", r.Key())
@@ -273,14 +276,22 @@ func (d *deployments) startService(context.Context, *config.Options) error {
 	service, err := deploy.Start(deploy.Options{
 		SettingsOf: (&deploy.Runtime{Plugins: d.Plugins()}).SettingsOf,
 		Broker:     d.Broker(), Policy: d.policy.Load, Manager: d.currentManager, Log: d.Log,
-		Observe: d.ObserveFor, Warnings: d.maskWarnings,
+		Observe: d.ObserveFor, Warnings: d.warningsOf,
 	})
 	d.service.Store(service)
 	return err
 }
 
-func (d *deployments) maskWarnings(key string) []string {
-	return transformcheck.MQTTWarnings(d.Options().MQTT, key, d.Broker().Sessions().Dispatcher().MaskHooks(key))
+// warningsOf returns the warnings about an installed transform.
+func (d *deployments) warningsOf(key string) []string {
+	o := d.Options()
+	lines := transformcheck.MQTTWarnings(o.MQTT, key, d.Broker().Sessions().Dispatcher().MaskHooks(key))
+	for _, installed := range d.Transforms().Deployments() {
+		if installed.Config.Name == key {
+			lines = append(lines, transformcheck.KindWarnings(o, installed.Config)...)
+		}
+	}
+	return lines
 }
 
 func (d *deployments) stopService(context.Context) {

@@ -85,7 +85,11 @@ func (p *planned) check(report *option.Report) {
 		}
 	}
 	if slices.Contains(p.On, transform.OnIngest.String()) && len(p.Kinds) > 0 {
-		report.Errorf(p.Written.PosOf("kinds"), "kinds cannot be used with the ingest hook")
+		key := "kinds"
+		if len(p.ExceptKinds) > 0 {
+			key = "except_kinds"
+		}
+		report.Errorf(p.Written.PosOf(key), "%s cannot be used with the ingest hook", key)
 	}
 	if reserved.NoEmit.Covers([]byte(p.RejectsTo)) {
 		report.Errorf(p.Written.PosOf("rejects_to"), "%q is reserved and cannot receive rejected messages", p.RejectsTo)

@@ -56,6 +56,9 @@ func mergeOptions(current, given api.Options) (api.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := resolveKinds(merged, given); err != nil {
+		return nil, err
+	}
 	if config := merged[configKey]; !bytes.Equal(config, current[configKey]) && config != nil {
 		merged[configKey], err = restoreSecrets(config, current[configKey])
 		if err != nil {

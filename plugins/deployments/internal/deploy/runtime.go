@@ -236,6 +236,18 @@ func CheckSelection(o *config.Options, resolvesAccounts bool, r *rollout.Record)
 	return checkSelection(o, resolvesAccounts, r.Owner, t)
 }
 
+// KindWarnings returns a line if the callers of a module bypass the current version of a record.
+func KindWarnings(o *config.Options, r *rollout.Record) []string {
+	if r.Current() == nil {
+		return nil
+	}
+	t, err := readTransform(r.Key(), r.Current())
+	if err != nil {
+		return nil // CheckSelection reports it
+	}
+	return transformcheck.KindWarnings(o, t)
+}
+
 func checkSelection(o *config.Options, resolvesAccounts bool, owner string, t *config.Transform) error {
 	confined := *t
 	if owner != "" {
