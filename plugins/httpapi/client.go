@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -29,6 +30,7 @@ type client struct {
 	nc          *nats.Conn
 	pipe        *throttledConn
 	id          uint64
+	key         loginKey
 	inboxPrefix string // as the caller has chosen it, or empty
 	domain      string // of JetStream, or empty for the server's own
 
@@ -48,7 +50,7 @@ func connect(h *module.Host, who identity) (*client, error) {
 	}
 	c := &client{
 		host: h, pipe: &throttledConn{Conn: repairHeaders(conn)}, inboxPrefix: who.inboxPrefix, domain: who.domain,
-		turn: make(chan struct{}, 1),
+		key: who.loginKey, turn: make(chan struct{}, 1),
 	}
 	c.alive, c.end = context.WithCancelCause(context.Background())
 	o := nats.GetDefaultOptions()
@@ -95,6 +97,14 @@ func (c *client) close() {
 	if c.nc != nil {
 		c.nc.Close()
 	}
+}
+
+// grant returns the user's current identity and permissions. It is zero once the connection is closed.
+func (c *client) grant() (grant broker.Grant) {
+	if conn, open := c.host.Broker().Client(c.id); open {
+		grant, _ = conn.Grant()
+	}
+	return grant
 }
 
 // awaitRemoval waits briefly until the server no longer counts a closed connection.

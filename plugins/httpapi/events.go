@@ -171,6 +171,7 @@ func subscribe(c *call, user *client) error {
 		}
 		e := eventOf(m)
 		e.Reply = m.Reply
+		c.responders.note(user, m.Reply)
 		events.send(0, e)
 	}
 }

@@ -2,29 +2,118 @@ package httpapi
 
 import (
 	"context"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
 )
 
-// inbox receives the responses to a client's requests. It subscribes at the first one, so that a user who may only
-// publish causes no violation.
+// inbox receives the responses to requests. It subscribes at the first one, so that a user who may only publish causes
+// no violation. It is safe for concurrent use.
 type inbox struct {
 	mu           sync.Mutex
-	subscription *subscription // guarded by mu
-
-	requests atomic.Uint64
-	waiting  sync.Map // chan *nats.Msg, by reply subject
+	subscription *subscription
+	requests     uint64
+	waiting      map[string]chan *nats.Msg // by reply subject
+	// expectsStrays is set while responses may arrive that nobody waits for. The subscription then ends with the last
+	// request, so that a consumer delivers nothing more to it.
+	expectsStrays bool
 }
 
-func (in *inbox) dispatch(_ context.Context, m *nats.Msg) {
-	if response, awaited := in.waiting.LoadAndDelete(m.Subject); awaited {
-		response.(chan *nats.Msg) <- m
+// dispatch finds a response's request by its subject. A consumer's message keeps its own subject, so like nats.go it
+// gives that to the only request, if there is no other that it could belong to.
+func (in *inbox) dispatch(alive context.Context, m *nats.Msg) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if alive.Err() != nil {
+		return
+	}
+	reply := m.Subject
+	if !strings.HasPrefix(reply, strings.TrimSuffix(in.subscription.subject, "*")) {
+		if len(in.waiting) == 1 && !in.expectsStrays {
+			reply = slices.Collect(maps.Keys(in.waiting))[0]
+		}
+		in.expectsStrays = true
+	}
+	select {
+	case in.waiting[reply] <- m:
+	default: // nobody waits for it, or it is not the first
+	}
+}
+
+// expect returns a new request. It replaces a subscription that has ended.
+func (in *inbox) expect(ctx context.Context, c *client) (*pendingRequest, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.subscription == nil || in.subscription.alive.Err() != nil {
+		s, err := c.subscribe(ctx, c.newInboxPattern(), "", in.dispatch)
+		if err != nil {
+			return nil, err
+		}
+		in.subscription = s
+		in.waiting = make(map[string]chan *nats.Msg)
+		in.expectsStrays = false
+	}
+	in.requests++
+	p := &pendingRequest{
+		inbox: in, alive: in.subscription.alive, reply: replySubject(in.subscription.subject, in.requests),
+		response: make(chan *nats.Msg, 1),
+	}
+	in.waiting[p.reply] = p.response
+	return p, nil
+}
+
+// close ends the subscription, if there is one.
+func (in *inbox) close() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.subscription != nil {
+		in.subscription.close()
+	}
+}
+
+// pendingRequest is a request that waits for its response.
+type pendingRequest struct {
+	inbox    *inbox
+	alive    context.Context // of the inbox's subscription
+	reply    string
+	response chan *nats.Msg
+}
+
+// await returns the first response, and ends the request.
+func (p *pendingRequest) await(ctx context.Context) (*nats.Msg, error) {
+	select {
+	case received := <-p.response:
+		p.end(true)
+		if received.Subject != p.reply { // a consumer's message, whose headers are its publisher's
+			return received, nil
+		}
+		return received, refusalIn(received)
+	case <-p.alive.Done():
+		return nil, context.Cause(p.alive)
+	case <-ctx.Done():
+		p.end(false)
+		return nil, context.Cause(ctx)
+	}
+}
+
+// end stops waiting. settled says that the request has been answered or refused.
+func (p *pendingRequest) end(settled bool) {
+	in := p.inbox
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if p.alive.Err() != nil {
+		return
+	}
+	delete(in.waiting, p.reply)
+	in.expectsStrays = in.expectsStrays || !settled
+	if in.expectsStrays && len(in.waiting) == 0 {
+		in.subscription.close()
 	}
 }
 
@@ -38,12 +127,8 @@ func (c *client) newInboxPattern() string {
 }
 
 func (c *client) allowedSubscriptions() []string {
-	conn, open := c.host.Broker().Client(c.id)
-	if !open {
-		return nil
-	}
-	if grant, _ := conn.Grant(); grant.Permissions != nil {
-		return grant.Permissions.Subscribe.Allow
+	if permissions := c.grant().Permissions; permissions != nil {
+		return permissions.Subscribe.Allow
 	}
 	return nil
 }
@@ -53,40 +138,28 @@ func replySubject(pattern string, n uint64) string {
 	return strings.TrimSuffix(pattern, "*") + strconv.FormatUint(n, 36)
 }
 
-// openInbox returns the subscription for responses. It replaces one that has been revoked.
-func (c *client) openInbox(ctx context.Context) (*subscription, error) {
-	in := &c.inbox
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	if in.subscription != nil && in.subscription.alive.Err() == nil {
-		return in.subscription, nil
+// send publishes a request whose response goes to an inbox. The caller must await it.
+func (c *client) send(ctx context.Context, in *inbox, m *nats.Msg) (*pendingRequest, error) {
+	p, err := in.expect(ctx, c)
+	if err != nil {
+		return nil, err
 	}
-	var err error
-	in.subscription, err = c.subscribe(ctx, c.newInboxPattern(), "", in.dispatch)
-	return in.subscription, err
+	m.Reply = p.reply
+	if err := c.publish(ctx, m); err != nil {
+		refused := problemOf(err).Status < http.StatusInternalServerError
+		p.end(refused)
+		return nil, err
+	}
+	return p, nil
 }
 
 // request sends a message, and returns its first response.
 func (c *client) request(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
-	responses, err := c.openInbox(ctx)
+	p, err := c.send(ctx, &c.inbox, m)
 	if err != nil {
 		return nil, err
 	}
-	m.Reply = replySubject(responses.subject, c.inbox.requests.Add(1))
-	response := make(chan *nats.Msg, 1)
-	c.inbox.waiting.Store(m.Reply, response)
-	defer c.inbox.waiting.Delete(m.Reply)
-	if err := c.publish(ctx, m); err != nil {
-		return nil, err
-	}
-	select {
-	case received := <-response:
-		return received, refusalIn(received)
-	case <-responses.alive.Done():
-		return nil, context.Cause(responses.alive)
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return p.await(ctx)
 }
 
 // statusOf returns the status line of a message, which nats.go turns into two headers.

@@ -77,12 +77,15 @@ func getKey(c *call, user *client) error {
 }
 
 func putKey(c *call, user *client) error {
-	value, err := c.readBody(user)
+	m, err := c.readContent(user)
 	if err != nil {
 		return err
 	}
+	if !newEntry(0, m.Header, nil).exists {
+		return failure(http.StatusBadRequest, "these headers would delete the key; use DELETE")
+	}
 	return c.onKey(user, func(ctx context.Context, b *bucket, key string) error {
-		revision, err := writeIf(ctx, b, key, &nats.Msg{Header: nats.Header{}, Data: value}, preconditionsOf(c.r))
+		revision, err := writeIf(ctx, b, key, m, preconditionsOf(c.r))
 		if err != nil {
 			return err
 		}
@@ -93,9 +96,20 @@ func putKey(c *call, user *client) error {
 }
 
 func deleteKey(c *call, user *client) error {
+	header, err := c.settings.messageHeader(c.r.Header)
+	if err != nil {
+		return err
+	}
+	switch operation := header.Get(operationHeader); operation {
+	case "", "DEL":
+		header.Set(operationHeader, "DEL")
+	case "PURGE":
+		header.Set(nats.MsgRollup, nats.MsgRollupSubject)
+	default:
+		return failure(http.StatusBadRequest, "%s must be DEL or PURGE, got %q", operationHeader, operation)
+	}
 	return c.onKey(user, func(ctx context.Context, b *bucket, key string) error {
-		deletion := &nats.Msg{Header: nats.Header{operationHeader: {"DEL"}}}
-		_, err := writeIf(ctx, b, key, deletion, preconditionsOf(c.r))
+		_, err := writeIf(ctx, b, key, &nats.Msg{Header: header}, preconditionsOf(c.r))
 		if err == nil {
 			c.w.WriteHeader(http.StatusNoContent)
 		}
@@ -108,6 +122,11 @@ func deleteKey(c *call, user *client) error {
 func writeIf(ctx context.Context, b *bucket, key string, m *nats.Msg, wanted preconditions) (uint64, error) {
 	if wanted.match == nil && wanted.noneMatch == nil {
 		return b.write(ctx, key, m, nil)
+	}
+	for name := range m.Header {
+		if strings.HasPrefix(strings.ToLower(name), "nats-expected-") {
+			return 0, failure(http.StatusBadRequest, "%s cannot be combined with If-Match or If-None-Match", name)
+		}
 	}
 	if revision, single := wanted.singleRevision(); single {
 		return b.write(ctx, key, m, &revision)

@@ -2,9 +2,12 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -82,6 +85,12 @@ func (ls *logins) release(l *login) {
 	defer ls.mu.Unlock()
 	l.requests--
 	l.lastUse = time.Now()
+	// After this error, nats.go cannot tell whether a later subscription has been refused too.
+	spent := l.requests == 0 && errors.Is(l.client.nc.LastError(), nats.ErrMaxSubscriptionsExceeded)
+	if spent && ls.kept[l.key] == l {
+		delete(ls.kept, l.key)
+		l.client.close()
+	}
 	ls.trimLocked()
 }
 

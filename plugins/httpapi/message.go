@@ -1,13 +1,10 @@
 package httpapi
 
 import (
-	"errors"
-	"io"
+	"cmp"
 	"mime"
 	"net/http"
-	"os"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats.go"
 )
@@ -15,9 +12,7 @@ import (
 const (
 	// headerPrefix marks the HTTP headers that are headers of a message.
 	headerPrefix = "Nats-Header-"
-	// minTransferRate is the slowest rate of a body, in bytes per second.
-	minTransferRate = 32 << 10
-	octetStream     = "application/octet-stream"
+	octetStream  = "application/octet-stream"
 )
 
 // spellings has the headers of the NATS protocols that HTTP's canonical form would change.
@@ -26,89 +21,91 @@ var spellings = map[string]string{
 	"Traceparent": "traceparent", "Tracestate": "tracestate",
 }
 
-func transferTime(size int) time.Duration { return time.Duration(size) * time.Second / minTransferRate }
-
 // readMessage returns the message that a request describes.
 func (c *call) readMessage(to *client, name string) (*nats.Msg, error) {
 	if err := c.checkLiteral(name); err != nil {
 		return nil, err
 	}
-	body, err := c.readBody(to)
-	return &nats.Msg{Subject: name, Header: messageHeader(c.r.Header), Data: body}, err
+	m, err := c.readContent(to)
+	if err != nil {
+		return nil, err
+	}
+	m.Subject = name
+	types := c.r.Header["Content-Type"]
+	if types != nil && m.Header["Content-Type"] == nil {
+		m.Header["Content-Type"] = types
+	}
+	return m, nil
 }
 
-func messageHeader(from http.Header) nats.Header {
-	to := make(nats.Header)
-	if types := from["Content-Type"]; types != nil {
-		to["Content-Type"] = types
+// readContent returns a message with the request's body, and the headers that are marked or listed for it.
+func (c *call) readContent(to *client) (*nats.Msg, error) {
+	header, err := c.settings.messageHeader(c.r.Header)
+	if err != nil {
+		return nil, err
 	}
+	if err := c.checkContent(header); err != nil {
+		return nil, err
+	}
+	body, err := c.readBody(to)
+	if err != nil {
+		return nil, err
+	}
+	if late, err := c.settings.messageHeader(c.r.Trailer); err != nil || len(late) > 0 {
+		return nil, failure(http.StatusBadRequest, "the headers of a message cannot be sent as trailers")
+	}
+	return &nats.Msg{Header: header, Data: body}, nil
+}
+
+// messageHeader returns the headers that have the prefix, and those that pass_headers lists. The former take
+// precedence.
+func (s *settings) messageHeader(from http.Header) (nats.Header, error) {
+	to := make(nats.Header)
 	for key, values := range from {
 		name, prefixed := strings.CutPrefix(key, headerPrefix)
-		if !prefixed || name == "" {
+		if prefixed && name == "" {
+			return nil, failure(http.StatusBadRequest, "the header %s lacks a name after that prefix", key)
+		}
+		if prefixed {
+			to[cmp.Or(spellings[name], name)] = values
 			continue
 		}
-		if spelling := spellings[name]; spelling != "" {
-			name = spelling
+		if passed := s.passedName(key); passed != "" && to[passed] == nil {
+			to[passed] = values
 		}
-		to[name] = values
 	}
-	return to
+	return to, nil
 }
 
-// readBody reads at most the user's max_payload. Its memory grows with the bytes that have arrived.
-func (c *call) readBody(to *client) ([]byte, error) {
-	limit := to.nc.MaxPayload()
-	if c.r.ContentLength > limit {
-		c.w.Header().Set("Connection", "close") // rather than read the body to skip it
-		return nil, to.tooLarge()
-	}
-	if c.r.Body == http.NoBody {
-		return nil, nil
-	}
-	paced := &pacedReader{body: c.r.Body, connection: http.NewResponseController(c.w), start: time.Now()}
-	body, err := io.ReadAll(io.LimitReader(paced, limit+1))
-	if err == nil && int64(len(body)) <= limit {
-		return body, nil
-	}
-	c.w.Header().Set("Connection", "close")
-	switch {
-	case err == nil:
-		return nil, to.tooLarge()
-	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, failure(http.StatusRequestTimeout, "the body has arrived at less than %d bytes a second",
-			minTransferRate)
-	}
-	return nil, failure(http.StatusBadRequest, "the body is incomplete: %v", err)
-}
-
-// pacedReader fails when a body pauses for readTimeout, or falls that far behind minTransferRate.
-type pacedReader struct {
-	body       io.Reader
-	connection *http.ResponseController
-	start      time.Time
-	size       int
-}
-
-func (r *pacedReader) Read(p []byte) (int, error) {
-	earned := min(transferTime(r.size), time.Since(r.start))
-	if err := r.connection.SetReadDeadline(r.start.Add(earned + readTimeout)); err != nil {
-		return 0, err
-	}
-	n, err := r.body.Read(p)
-	r.size += n
-	return n, err
-}
-
-// respondWithMessage sends the payload of a message as the body, and its headers with the prefix.
-func (c *call) respondWithMessage(m *nats.Msg) {
-	h := c.w.Header()
+// respondWithMessage sends the payload of a message as the body, and its headers with the prefix. request is the reply
+// subject that was asked for.
+func (c *call) respondWithMessage(m *nats.Msg, request string) {
 	for name, values := range m.Header {
-		h[headerPrefix+name] = values // net/http leaves out an invalid name
-		if exposed := h.Get("Access-Control-Expose-Headers"); exposed != "" && isToken(name) {
-			h.Set("Access-Control-Expose-Headers", exposed+", "+headerPrefix+name)
-		}
+		c.expose(headerPrefix+name, values...)
 	}
-	c.respond(http.StatusOK, inertType(m.Header.Get("Content-Type")), m.Data)
+	if m.Subject != request {
+		c.expose("Nats-Subject", m.Subject)
+	}
+	if m.Reply != "" {
+		c.expose("Nats-Reply", m.Reply)
+	}
+	contentType := inertType(m.Header.Get("Content-Type"))
+	if contentCoding(m.Header) != "" {
+		contentType = octetStream
+	}
+	c.respond(http.StatusOK, contentType, m.Data)
+}
+
+// expose sets a header of the response, and lets a page of a listed origin read it.
+func (c *call) expose(name string, values ...string) {
+	if !isToken(name) { // HTTP cannot carry it
+		return
+	}
+	h := c.w.Header()
+	h[name] = values
+	if exposed := h.Get("Access-Control-Expose-Headers"); exposed != "" {
+		h.Set("Access-Control-Expose-Headers", exposed+", "+name)
+	}
 }
 
 func isToken(name string) bool {

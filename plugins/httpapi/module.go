@@ -33,9 +33,10 @@ func checkPositive(n *option.Node, value int64) {
 // Module returns the module "httpapi".
 func Module() module.Module {
 	return module.Module{
-		Name:    "httpapi",
-		After:   []string{"deployments", "jetstream"}, // its callers are their clients
-		Options: option.NewTable(listen, allowedOrigins, maxLogins, userCookie, passCookie, tokenCookie, jwtCookie),
+		Name:  "httpapi",
+		After: []string{"deployments", "jetstream"}, // its callers are their clients
+		Options: option.NewTable(listen, allowedOrigins, maxLogins, userCookie, passCookie, tokenCookie, jwtCookie,
+			passHeaders, idempotencyHeader),
 		New: func(h *module.Host) []module.Component {
 			var s *service // needs no lock, because the steps of the life cycle never overlap
 			var health atomic.Pointer[error]

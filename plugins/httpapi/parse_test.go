@@ -40,6 +40,7 @@ func checkInput(t rapid.TB, text string) {
 		}
 	}
 	isContinued(text)
+	checkHeaderInput(t, text)
 
 	line := encode(eventOf(&nats.Msg{Subject: text, Data: []byte(text), Header: nats.Header{text: {text}}}))
 	var e event
@@ -53,9 +54,27 @@ func checkInput(t rapid.TB, text string) {
 	}
 }
 
+func checkHeaderInput(t rapid.TB, text string) {
+	for _, pattern := range []string{"ce-*", "X-Hub-*", "ce-ID"} {
+		if name := spell(pattern, text); name != "" && !strings.EqualFold(name, text) && isToken(text) {
+			t.Errorf("%q spells %q as %q", pattern, text, name)
+		}
+	}
+	r := &http.Request{Header: http.Header{"Referer": {text}, "Content-Encoding": {text}}}
+	if origin := refererOrigin(r); origin != "" && strings.Count(origin, "/") != 2 {
+		t.Errorf("the Referer %q has the origin %q", text, origin)
+	}
+	if coding := contentCoding(r.Header); !strings.Contains(text, coding) || strings.Contains(coding, ",") {
+		t.Errorf("%q has the coding %q", text, coding)
+	}
+	if err := checkPull([]byte(text)); err != nil && !strings.ContainsAny(text, "0123456789") {
+		t.Errorf("the pull request %q: %v", text, err)
+	}
+}
+
 var samples = []string{
 	"https://a.example:443/", "/v1/kv/b/k", `W/"1", "2"`, "text/html", "application/x+json; a=b", "a.*.>", "\xff\r\n", " ",
-	"$JS.ACK.s.c.1.2.3.4.05",
+	"$JS.ACK.s.c.1.2.3.4.05", "Ce-Id", "identity, gzip", `{"batch":2}`,
 }
 
 func TestAnyInputIsParsedSafely(t *testing.T) {

@@ -1,18 +1,34 @@
 package httpapi
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"github.com/nats-io/nats.go"
 )
+
+// pullOperation is in the subject of a pull request, under any prefix of the JetStream API.
+const pullOperation = ".CONSUMER.MSG.NEXT."
 
 func publish(c *call, from *client) error {
 	m, err := c.readMessage(from, c.name)
 	if err != nil {
 		return err
 	}
-	if err := from.publish(c.r.Context(), m); err != nil {
+	ctx := c.r.Context()
+	if c.query.Has("timeout") {
+		limited, cancel, err := c.withTimeout()
+		if err != nil {
+			return err
+		}
+		defer cancel()
+		ctx = limited
+	}
+	if err := c.responders.publish(ctx, from, m); err != nil {
 		return err
 	}
 	c.w.WriteHeader(http.StatusAccepted)
@@ -29,14 +45,43 @@ func request(c *call, from *client) error {
 		return err
 	}
 	defer cancel()
-	response, err := from.request(ctx, m)
+	responses := &from.inbox
+	if strings.Contains(m.Subject, pullOperation) {
+		if err := checkPull(m.Data); err != nil {
+			return err
+		}
+		responses = new(inbox) // a consumer's message does not say which request it answers
+		defer responses.close()
+	}
+	pending, err := from.send(ctx, responses, m)
+	if err != nil {
+		return err
+	}
+	m.Data = nil
+	c.releaseBody()
+	response, err := pending.await(ctx)
 	if errors.Is(err, errNoResponders) {
 		return failure(http.StatusServiceUnavailable, "no responders on %q", m.Subject)
 	}
 	if err != nil {
 		return err
 	}
-	c.respondWithMessage(response)
+	c.respondWithMessage(response, pending.reply)
+	return nil
+}
+
+// checkPull refuses a pull request for several messages, of which all but the first would be used up unseen. JetStream
+// judges the rest.
+func checkPull(body []byte) error {
+	var pull struct {
+		Batch int64 `json:"batch"`
+	}
+	if json.Unmarshal(body, &pull) != nil {
+		pull.Batch, _ = strconv.ParseInt(string(bytes.TrimSpace(body)), 10, 64) // the short form, or else 0
+	}
+	if pull.Batch > 1 {
+		return failure(http.StatusBadRequest, "a request has one response, so the batch must be 1, got %d", pull.Batch)
+	}
 	return nil
 }
 
@@ -45,7 +90,11 @@ func store(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	if id := c.r.Header.Get("Idempotency-Key"); id != "" {
+	id, err := c.settings.messageID(c.r.Header)
+	if err != nil {
+		return err
+	}
+	if id != "" {
 		m.Header.Set(nats.MsgIdHdr, id)
 	}
 	ctx, cancel, err := c.withTimeout()

@@ -20,6 +20,8 @@ const (
 	lineReserve = 128
 
 	subscribePrefix = "/v1/subscribe/"
+	streamsPrefix   = "/v1/streams/"
+	keysPrefix      = "/v1/kv/"
 	descriptionPath = "/v1/openapi.json"
 )
 
@@ -36,6 +38,8 @@ type call struct {
 	query    url.Values
 	// name is the part of the path after the route's prefix.
 	name string
+	// releaseBody gives back the room that the body holds in the budget. It may be called more than once.
+	releaseBody func()
 }
 
 // handler serves a call. It returns an error only before it has written the response.
@@ -48,9 +52,9 @@ var routes = map[string]map[string]handler{
 	"/v1/request/":  {http.MethodPost: withLogin(request)},
 	"/v1/store/":    {http.MethodPost: withLogin(store)},
 	subscribePrefix: {http.MethodGet: withConnection(subscribe)},
-	"/v1/streams/":  {http.MethodGet: withConnection(streamEvents)},
+	streamsPrefix:   {http.MethodGet: withConnection(streamEvents)},
 	descriptionPath: {http.MethodGet: describe},
-	"/v1/kv/": {
+	keysPrefix: {
 		http.MethodGet: withLogin(getKey), http.MethodPut: withLogin(putKey), http.MethodDelete: withLogin(deleteKey),
 	},
 }
@@ -63,7 +67,16 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'")
 	w.Header().Set("Cache-Control", "no-store")
-	c := &call{service: s, w: w, r: r, settings: s.current.Load()}
+	if r.ProtoMajor == 2 {
+		stream := newHTTP2Writer(w)
+		defer stream.arm() // for what is still buffered
+		w = stream
+	}
+	if r.Method == http.MethodHead {
+		w = headWriter{w}
+	}
+	c := &call{service: s, w: w, r: r, settings: s.current.Load(), releaseBody: func() {}}
+	defer func() { c.releaseBody() }()
 	if err := c.route(); err != nil {
 		c.writeProblem(err)
 	}
@@ -79,8 +92,11 @@ func (c *call) route() error {
 		return errNoRoute
 	}
 	serve := methods[c.r.Method]
+	if c.r.Method == http.MethodHead {
+		serve = methods[http.MethodGet]
+	}
 	if serve == nil {
-		return c.serveOtherMethod(strings.Join(slices.Sorted(maps.Keys(methods)), ", "))
+		return c.serveOtherMethod(allowedMethods(methods))
 	}
 	c.name = strings.TrimPrefix(c.r.URL.Path, prefix)
 	var err error
@@ -88,7 +104,19 @@ func (c *call) route() error {
 	if err != nil {
 		return failure(http.StatusBadRequest, "the query is invalid: %v", err)
 	}
+	if err := c.checkInputs(prefix); err != nil {
+		return err
+	}
 	return serve(c)
+}
+
+func allowedMethods(methods map[string]handler) string {
+	names := slices.Collect(maps.Keys(methods))
+	if methods[http.MethodGet] != nil {
+		names = append(names, http.MethodHead)
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
 }
 
 // routePrefix returns the first two segments of a path, with the slash that follows them.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -29,12 +28,14 @@ const (
 
 // service is one run of the API, from its start to its stop.
 type service struct {
-	host      *module.Host
-	setHealth func(error) // reports why there is no listener, or nil
-	server    http.Server
-	listener  net.Listener
-	logins    *logins
-	current   atomic.Pointer[settings]
+	host       *module.Host
+	setHealth  func(error) // reports why there is no listener, or nil
+	server     http.Server
+	listener   net.Listener
+	logins     *logins
+	bodies     *bodyBudget
+	responders *responders
+	current    atomic.Pointer[settings]
 
 	// draining ends, and with it the event streams, when the API takes no more requests.
 	draining   context.Context
@@ -44,12 +45,13 @@ type service struct {
 }
 
 func newService(h *module.Host, o *config.Options, setHealth func(error)) *service {
-	s := &service{host: h, setHealth: setHealth, logins: newLogins(h)}
+	s := &service{host: h, setHealth: setHealth, logins: newLogins(h), bodies: newBodyBudget(), responders: newResponders()}
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	requests, abort := context.WithCancelCause(context.Background())
 	s.abort = abort
 	s.server = http.Server{
 		Handler: s, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		HTTP2:       http2Config(o.Limits.WriteDeadline),
 		ErrorLog:    slog.NewLogLogger(h.Log.Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return requests },
 	}
@@ -61,6 +63,7 @@ func newService(h *module.Host, o *config.Options, setHealth func(error)) *servi
 func (s *service) apply(o *config.Options) {
 	block := s.host.Settings(o)
 	s.current.Store(settingsOf(block))
+	s.bodies.setLimit(bodyMemory(o))
 	s.logins.setLimit(int(maxLogins.Get(block)))
 }
 
@@ -92,7 +95,7 @@ func (s *service) serve(l net.Listener) {
 	s.setHealth(nil)
 	s.host.Log.Info("Listening for HTTP API requests on " + l.Addr().String())
 	s.background.Go(func() {
-		err := s.server.Serve(secureListener{Listener: l, config: s.host.TLS})
+		err := s.server.Serve(&secureListener{Listener: l, config: s.host.TLS})
 		if !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			s.host.Log.Error("The listener of the HTTP API has failed", "error", err)
 			s.setHealth(fmt.Errorf("the listener has failed: %w", err))
@@ -172,21 +175,4 @@ func (s *service) stop(ctx context.Context) {
 		s.server.Close()
 	}
 	s.background.Wait()
-}
-
-// secureListener gives each connection the server's current TLS configuration, if it has one.
-type secureListener struct {
-	net.Listener
-	config func() *tls.Config
-}
-
-func (l secureListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	if secure := l.config(); secure != nil {
-		return tls.Server(conn, secure), nil
-	}
-	return conn, nil
 }

@@ -1,15 +1,24 @@
 package httpapi
 
-import "github.com/trellismq/trellis/sdk/option"
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/sdk/option"
+)
 
 // settings are the options that requests read. They are immutable.
 type settings struct {
-	origins []string // as browsers write them
-	cookies cookieNames
+	origins            []string // as browsers write them
+	cookies            cookieNames
+	passHeaders        []string
+	idempotencyHeaders []string // in the order of precedence
 }
 
 func settingsOf(block *option.Settings) *settings {
-	s := &settings{cookies: cookieNamesOf(block)}
+	s := &settings{
+		cookies: cookieNamesOf(block), passHeaders: passHeaders.Get(block),
+		idempotencyHeaders: slices.Concat(idempotencyHeader.Get(block), []string{"Idempotency-Key"}),
+	}
 	for _, origin := range allowedOrigins.Get(block) {
 		s.origins = append(s.origins, normalOrigin(origin))
 	}

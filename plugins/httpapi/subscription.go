@@ -75,8 +75,9 @@ func (c *client) endRefusedSubscriptions(overflowed *nats.Subscription, err erro
 // feed is a subscription whose messages one goroutine takes in order.
 type feed struct {
 	*subscription
-	messages chan *nats.Msg
-	taken    chan struct{} // signals that the queue has become shorter
+	messages    chan *nats.Msg
+	taken       chan struct{} // signals that the queue has become shorter
+	unthrottled atomic.Int32  // counts the operations that need the connection to keep reading
 }
 
 func (c *client) openFeed(ctx context.Context, name, queue string) (*feed, error) {
@@ -106,7 +107,7 @@ func (f *feed) backlog() (messages, bytes int) {
 
 // awaitRoom returns when the queue is short, or the feed has ended.
 func (f *feed) awaitRoom() {
-	for f.alive.Err() == nil {
+	for f.alive.Err() == nil && f.unthrottled.Load() == 0 {
 		if messages, bytes := f.backlog(); messages < maxQueuedMessages && bytes < maxQueuedBytes {
 			return
 		}
@@ -115,6 +116,16 @@ func (f *feed) awaitRoom() {
 		case <-f.alive.Done():
 		}
 	}
+}
+
+// unthrottle lets the connection read whatever is queued, until resume is called.
+func (f *feed) unthrottle() (resume func()) {
+	f.unthrottled.Add(1)
+	select {
+	case f.taken <- struct{}{}:
+	default:
+	}
+	return func() { f.unthrottled.Add(-1) }
 }
 
 // throttledConn reads no faster than the messages of a feed are taken. nats.go alone would queue them, and then drop

@@ -1,0 +1,139 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"time"
+)
+
+const (
+	// minTransferRate is the slowest rate of a body, in bytes per second.
+	minTransferRate = 32 << 10
+	// smallBody is the size up to which a body needs no room in the budget. Its connection takes as much anyway.
+	smallBody = 16 << 10
+	// roomTimeout is how long a larger body waits for that room.
+	roomTimeout = 30 * time.Second
+)
+
+var errNoRoom = failure(http.StatusServiceUnavailable,
+	"other bodies in progress have used up their part of server_memory; nothing was published")
+
+func transferTime(size int) time.Duration { return time.Duration(size) * time.Second / minTransferRate }
+
+// readBody reads at most the user's max_payload. A large body holds room in the budget until call.releaseBody.
+func (c *call) readBody(to *client) ([]byte, error) {
+	if c.r.ContentLength == 0 {
+		return nil, nil
+	}
+	body, err := c.receiveBody(to)
+	if err == nil {
+		return body, nil
+	}
+	if c.r.ProtoMajor == 1 {
+		c.w.Header().Set("Connection", "close") // rather than read the body to skip it
+	}
+	_, described := errors.AsType[*problem](err)
+	switch {
+	case described:
+		return nil, err
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, failure(http.StatusRequestTimeout, "the body has arrived at less than %d bytes a second",
+			minTransferRate)
+	}
+	return nil, failure(http.StatusBadRequest, "the body is incomplete: %v", err)
+}
+
+func (c *call) receiveBody(to *client) ([]byte, error) {
+	size := to.nc.MaxPayload()
+	if c.r.ContentLength > size {
+		return nil, to.tooLarge()
+	}
+	if c.r.ContentLength > 0 {
+		size = c.r.ContentLength
+	}
+	paced := c.pacedBody()
+	body, err := io.ReadAll(io.LimitReader(paced, min(size, smallBody)+1))
+	if err == nil && len(body) > smallBody {
+		body, err = c.receiveRest(to, body, size, paced)
+	}
+	if int64(len(body)) > size {
+		return nil, to.tooLarge()
+	}
+	return body, err
+}
+
+// receiveRest reserves the most that a body can take, and reads up to one byte more. Bodies that reserved as they grew
+// could all wait for each other.
+func (c *call) receiveRest(to *client, start []byte, size int64, paced *pacedReader) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(c.r.Context(), roomTimeout, errNoRoom)
+	defer cancel()
+	if err := paced.setDeadline(time.Now().Add(roomTimeout + readTimeout)); err != nil {
+		return nil, err
+	}
+	release, err := c.bodies.reserve(ctx, c.senderOf(to), size)
+	if err != nil {
+		return nil, err
+	}
+	c.releaseBody = release
+	paced.start = time.Now()
+
+	body := start
+	for int64(len(body)) <= size {
+		if len(body) == cap(body) {
+			body = append(make([]byte, 0, min(4*int64(len(body)), size+1)), body...)
+		}
+		n, err := paced.Read(body[len(body):cap(body)])
+		body = body[:len(body)+n]
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return body, nil
+}
+
+func (c *call) senderOf(user *client) sender {
+	grant := user.grant()
+	who := sender{account: grant.Account, user: grant.User}
+	if user.key.credentials == (credentials{}) {
+		who.address = user.key.address
+	}
+	return who
+}
+
+// pacedReader fails when a body pauses for readTimeout, or falls that far behind minTransferRate.
+type pacedReader struct {
+	body       io.Reader
+	connection *http.ResponseController
+	start      time.Time
+	size       int
+	ended      bool
+}
+
+func (c *call) pacedBody() *pacedReader {
+	return &pacedReader{body: c.r.Body, connection: http.NewResponseController(c.w), start: time.Now()}
+}
+
+// setDeadline does nothing after the end of the body, when a deadline would cancel the request.
+func (r *pacedReader) setDeadline(deadline time.Time) error {
+	if r.ended {
+		return nil
+	}
+	return r.connection.SetReadDeadline(deadline)
+}
+
+func (r *pacedReader) Read(p []byte) (int, error) {
+	earned := min(transferTime(r.size), time.Since(r.start))
+	if err := r.setDeadline(r.start.Add(earned + readTimeout)); err != nil {
+		return 0, err
+	}
+	n, err := r.body.Read(p)
+	r.size += n
+	r.ended = errors.Is(err, io.EOF)
+	return n, err
+}
