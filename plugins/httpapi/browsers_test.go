@@ -37,7 +37,8 @@ func TestCookieCountsOnlyForAnAllowedOrigin(t *testing.T) {
 	s := startWith(t, config, shopListed+"token_cookie: session")
 	const cookie = "theme=dark; session=secret"
 	for _, header := range [][]string{
-		{"Origin", shop, "Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-origin"}, {"Referer", shop + "/cart"},
+		{"Origin", shop, "Sec-Fetch-Site", "cross-site"}, {"Sec-Fetch-Site", "same-origin"},
+		{"Referer", shop + "/cart"},
 	} {
 		s.do("", publishLine, "", append(header, "Cookie", cookie)...).expect(202, "")
 		r := s.do("", publishLine, "", append(header, "Cookie", "session=expired")...).expect(401, "Violation")
@@ -55,7 +56,8 @@ func TestCookieCountsOnlyForAnAllowedOrigin(t *testing.T) {
 
 	s.Reload(s.config(config, shopListed))
 	s.do("", publishLine, "", "Origin", shop, "Cookie", cookie).expect(401, "Violation")
-	if line := fmt.Sprint(s.Reload(s.config(config, `token_cookie: "a b"`))); !strings.Contains(line, "name of a cookie") {
+	line := fmt.Sprint(s.Reload(s.config(config, `token_cookie: "a b"`)))
+	if !strings.Contains(line, "name of a cookie") {
 		t.Errorf("an invalid name: %s", line)
 	}
 }
@@ -81,7 +83,8 @@ func TestBrowserWithoutOriginIsJudgedByRefererAndHost(t *testing.T) {
 	s := startWith(t, app("")+"no_auth_user: app", shopListed)
 	s.withData()
 	s.do("", "PUT /v1/kv/b/k", "value").expect(200, "")
-	const key, jobs, rebound = "GET /v1/kv/b/k", "GET /v1/subscribe/jobs?queue=workers", "rebound.example:8080"
+	const key, jobs = "GET /v1/kv/b/k", "GET /v1/subscribe/jobs?queue=workers"
+	const rebound = "rebound.example:8080"
 	firefox := []string{"User-Agent", "curl/8", "Accept-Language", "", "Priority", "u=4"}
 	for _, line := range []string{key, jobs, "GET " + ordersPath} {
 		s.do("", line, "", chromium("Referer", "http://other.example/")...).expect(403, "other.example")

@@ -23,11 +23,15 @@ func TestKeyTakesTheHeadersOfAMessage(t *testing.T) {
 	s := start(t, app(""))
 	js := s.withData()
 	ctx := context.Background()
-	locks, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "locks", History: 5, LimitMarkerTTL: time.Second})
+	locks, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{
+		Bucket: "locks", History: 5, LimitMarkerTTL: time.Second,
+	})
 	s.check(err)
 	lock := []string{"If-None-Match", "*", "Nats-Header-Nats-TTL", "1s"}
 	s.do("app", "PUT /v1/kv/locks/job", "ann", lock...).expect(200, "")
-	poll.Until(t, func() error { return expectStatus(s.do("app", "PUT /v1/kv/locks/job", "bob", lock...).Response, 200) })
+	poll.Until(t, func() error {
+		return expectStatus(s.do("app", "PUT /v1/kv/locks/job", "bob", lock...).Response, 200)
+	})
 	s.do("app", "PUT /v1/kv/b/job", "ann", lock...).expect(400, "TTL")
 
 	const key, operation = " /v1/kv/locks/k", "Nats-Header-KV-Operation"
@@ -97,7 +101,8 @@ func TestEncodedBodyPassesIfItsMessageSaysSo(t *testing.T) {
 	s.check(w.Close())
 	header := []string{"Content-Type", "application/json", "Content-Encoding", "gzip"}
 	s.do("app", "POST /v1/request/echo", packed.String(), header...).expect(415, "gzip")
-	r := s.do("app", "POST /v1/request/echo", packed.String(), append(header, "Nats-Header-Content-Encoding", "gzip")...)
+	header = append(header, "Nats-Header-Content-Encoding", "gzip")
+	r := s.do("app", "POST /v1/request/echo", packed.String(), header...)
 	if r.body != packed.String() || r.Header.Get("Content-Type") != "application/octet-stream" {
 		t.Errorf("got %q with %v", r.body, r.Header)
 	}

@@ -45,13 +45,15 @@ type service struct {
 }
 
 func newService(h *module.Host, o *config.Options, setHealth func(error)) *service {
-	s := &service{host: h, setHealth: setHealth, logins: newLogins(h), bodies: newBodyBudget(), responders: newResponders()}
+	s := &service{
+		host: h, setHealth: setHealth, logins: newLogins(h), bodies: newBodyBudget(), responders: newResponders(),
+	}
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	requests, abort := context.WithCancelCause(context.Background())
 	s.abort = abort
 	s.server = http.Server{
 		Handler: s, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
-		HTTP2:       http2Config(o.Limits.WriteDeadline),
+		HTTP2:       http2Config(o),
 		ErrorLog:    slog.NewLogLogger(h.Log.Handler(), slog.LevelWarn),
 		BaseContext: func(net.Listener) context.Context { return requests },
 	}
