@@ -6,15 +6,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/meta"
 )
 
-// The requests on the admin socket and in the system account. Only AcceptVerb changes anything.
-const (
-	Verb       = "DOCTOR"        // takes a Request, and returns a Result
-	ReportVerb = "DOCTOR.REPORT" // returns the server's own Report
-	AcceptVerb = "DOCTOR.ACCEPT" // takes an AcceptRequest, and returns an Outcome
+// The administrative requests. Only Accept changes anything.
+var (
+	// Check examines the whole cluster.
+	Check = admin.Define[Request, Result](admin.Doctor)
+	// OwnReport returns what one server knows of itself.
+	OwnReport = admin.Define[struct{}, Report](admin.DoctorReport)
+	// Accept ends a wait, or says what would be lost.
+	Accept = admin.Define[AcceptRequest, Outcome](admin.DoctorAccept)
 )
 
 // Names of findings. That of a stream is ACCOUNT/STREAM.

@@ -14,6 +14,7 @@ import (
 	"syscall"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
@@ -63,9 +64,9 @@ func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 	}
 	backup, found := module.Find[wiring.Backup](a.host)
 	if !found {
-		backup = missingHandler("streams", http.StatusNotImplemented)
+		backup = missingHandler(admin.StoreBackup.Module(), http.StatusNotImplemented)
 	}
-	mux.Handle("POST /"+wiring.BackupVerb, backup)
+	mux.Handle("POST /"+admin.StoreBackup.Name(), backup)
 	server := &http.Server{Handler: mux}
 	a.server = server
 	a.background.Go(func() {

@@ -32,12 +32,12 @@ type loginTracer struct {
 
 // loginEndpoint tries a login on the running server.
 func (n *Node) loginEndpoint() system.Endpoint {
-	return system.About(observe.LoginVerb, func(login observe.Login) (any, error) {
+	return system.About(observe.TryLogin.Serve(func(login observe.Login) (observe.LoginTrace, error) {
 		if !n.serving.Load() {
-			return nil, ErrNotStarted
+			return observe.LoginTrace{}, ErrNotStarted
 		}
-		return loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker}.trace(n.ctx, login), nil
-	})
+		return *loginTracer{n.Options(), n.auth, n.accounts, n.jwtAccounts, n.broker}.trace(n.ctx, login), nil
+	}))
 }
 
 // TraceLogin opens the authenticators of a configuration without a server, and tries a login.

@@ -37,7 +37,7 @@ func (p pluginControl) observeEndpoints() (all []system.Endpoint) {
 			switch {
 			case r.Scope == observe.Cluster:
 				return p.gather(p.ctx, verb, r)
-			case r.Scope == "" && verb == observe.StatusVerb:
+			case r.Scope == "" && verb == observe.Status.Name():
 				return p.monitor.Pluginz(), nil
 			case r.Scope == "" || r.Scope == observe.Server:
 				return p.report(verb, r)
@@ -55,11 +55,11 @@ const maxTapID = 64
 func (p pluginControl) report(verb string, r observe.Request) (report observe.Report, err error) {
 	report = observe.Report{Server: p.broker.Name(), ID: p.broker.ID()}
 	switch {
-	case verb == observe.StatusVerb:
+	case verb == observe.Status.Name():
 		report.Plugins = p.status(r.Tenant)
 	case r.Name == "":
 		err = errors.New("a plugin name is required")
-	case verb == observe.LogsVerb:
+	case verb == observe.LogLines.Name():
 		err = p.reportLogs(&report, r)
 	case r.Tap == "" || len(r.Tap) > maxTapID:
 		err = fmt.Errorf("a tap needs an ID of 1 to %d bytes", maxTapID)

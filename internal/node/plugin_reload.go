@@ -46,7 +46,7 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 	unreached := p.unreachedServers()
 	ctx, cancel := context.WithTimeout(p.ctx, reloadTimeout)
 	defer cancel()
-	reports, err := p.askPeers(ctx, observe.ReloadVerb, observe.Request{Scope: observe.Server, Name: name})
+	reports, err := p.askPeers(ctx, observe.Reload.Name(), observe.Request{Scope: observe.Server, Name: name})
 	reloading.Wait()
 	if err != nil {
 		return nil, err

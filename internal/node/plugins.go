@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/observe"
@@ -36,11 +37,6 @@ func CacheDir() string {
 // pluginControl reports on external plugins and reloads them. The components that use a plugin open and close it.
 type pluginControl struct{ *Node }
 
-// pluginRequest is the body of a request about one plugin.
-type pluginRequest struct {
-	Name string `json:"name"`
-}
-
 func pluginsComponent(n *Node) module.Component {
 	p := pluginControl{n}
 	return module.Component{
@@ -48,7 +44,8 @@ func pluginsComponent(n *Node) module.Component {
 		Ready:   func(*config.Options) { n.background.Go(p.retryOptional) },
 		Monitor: func(s *monitor.Source) { s.Plugins = p.stats },
 		Endpoints: func() []system.Endpoint {
-			return append(p.observeEndpoints(), system.About(observe.ReloadVerb, p.serveReload).Slowly())
+			reload := system.About(admin.WithResponse[any](observe.Reload).Serve(p.serveReload))
+			return append(p.observeEndpoints(), reload.Slowly())
 		},
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -60,13 +61,15 @@ func transformsComponent(n *Node) module.Component {
 			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return explain(n.transforms, o) }
 		},
 		Endpoints: func() []system.Endpoint {
+			quarantine := func(r observe.Named) ([]transforms.Quarantined, error) {
+				return n.transforms.Quarantine(strings.TrimPrefix(r.Name, "transform/"))
+			}
+			transformz := func(o monitor.TransformzOptions) (*monitor.Transformz, error) {
+				return n.monitor.Transformz(o)
+			}
 			return []system.Endpoint{
-				system.About("TRANSFORMZ", func(o monitor.TransformzOptions) (any, error) {
-					return n.monitor.Transformz(o)
-				}),
-				system.About("PLUGIN.QUARANTINE", func(r pluginRequest) (any, error) {
-					return n.transforms.Quarantine(strings.TrimPrefix(r.Name, "transform/"))
-				}),
+				system.About(wiring.Transformz.Serve(transformz)),
+				system.About(wiring.Quarantine.Serve(quarantine)),
 			}
 		},
 	}

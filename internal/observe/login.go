@@ -8,11 +8,12 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// LoginVerb asks for a [LoginTrace]. The request has a password, so only the admin socket serves it.
-const LoginVerb = "AUTH.TEST"
+// TryLogin tries a login. The request has a password, so only the admin socket serves it.
+var TryLogin = admin.Define[Login, LoginTrace](admin.AuthTest)
 
 // Login is a login to try on the client port.
 type Login struct {

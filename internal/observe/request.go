@@ -1,20 +1,27 @@
 package observe
 
-import "slices"
+import (
+	"slices"
 
-// The verbs of requests. Each is an endpoint of every server, in the system account and on the admin socket.
-const (
-	StatusVerb = "PLUGIN.STATUS"
-	LogsVerb   = "PLUGIN.LOGS"
-	TapVerb    = "PLUGIN.TAP"
+	"github.com/trellismq/trellis/internal/base/admin"
 )
 
-// Verbs lists the verbs.
-var Verbs = []string{StatusVerb, LogsVerb, TapVerb}
+// The administrative requests about plugins, with the response that they have in the scope Cluster.
+var (
+	Status   = admin.Define[Request, Response](admin.PluginStatus)
+	LogLines = admin.Define[Request, Response](admin.PluginLogs)
+	Tap      = admin.Define[Request, Response](admin.PluginTap)
+	// Reload reloads the plugin that the request names. A report without an error is a success.
+	Reload = admin.Define[Request, Response](admin.PluginReload)
+)
 
-// ReloadVerb reloads the plugin that a [Request] names. It is not for tenants. With the scope Cluster, the response is
-// a [Response] in which a report without an error is a success.
-const ReloadVerb = "PLUGIN.RELOAD"
+// Verbs lists the requests that only read. Tenants may send them too.
+var Verbs = []string{Status.Name(), LogLines.Name(), Tap.Name()}
+
+// Named is the body of a request that has only the name of a plugin.
+type Named struct {
+	Name string `json:"name"`
+}
 
 // TenantPrefix and a verb make the subject on which a tenant asks, in its own account. The scope is always the cluster.
 const TenantPrefix = "$SYS.REQ."

@@ -1,10 +1,13 @@
 package storemove
 
-import "time"
+import (
+	"time"
 
-// Verb is the request on the admin socket and in the system account. Its body is a [Request], and its response a list
-// of [Report].
-const Verb = "STORE.MOVE"
+	"github.com/trellismq/trellis/internal/base/admin"
+)
+
+// Move is the administrative request of `trellis store move`. Its response has a report for each server.
+var Move = admin.Define[Request, []Report](admin.StoreMove)
 
 // Selection says what is moved.
 type Selection struct {

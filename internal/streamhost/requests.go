@@ -4,16 +4,21 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
-// RescueVerb is the request, on the admin socket or in the system account, that finds the groups which have lost their
-// majority. Its body is a [RescueRequest], and its response a list of meta.Rescue.
-const RescueVerb = "CLUSTER.RESCUE"
-
-// StreamingRescueVerb is [RescueVerb] for a NATS Streaming cluster. In its response Stream is a channel, or empty for
-// the registry.
-const StreamingRescueVerb = "STREAMING.RESCUE"
+// The administrative requests that end a wait.
+var (
+	// Rescue finds the groups that have lost their majority.
+	Rescue = admin.Define[RescueRequest, []meta.Rescue](admin.ClusterRescue)
+	// StreamingRescue is Rescue for a NATS Streaming cluster. In its response Stream is a channel, or empty for the
+	// registry.
+	StreamingRescue = admin.Define[RescueRequest, []meta.Rescue](admin.StreamingRescue)
+	// StreamingLost declares the unavailable messages of a channel lost.
+	StreamingLost = admin.Define[StreamingLostRequest, engine.DeclarationResult](admin.StreamingLost)
+)
 
 // RescueRequest asks only for a report unless Apply is set.
 type RescueRequest struct {
@@ -55,11 +60,7 @@ func (r *RescueRequest) UnmarshalJSON(data []byte) error {
 // RescueTimeout is a little below the time for which the command waits.
 const RescueTimeout = 55 * time.Second
 
-// StreamingLostVerb declares the unavailable messages of a channel lost. It takes a [StreamingLostRequest], and
-// responds with an engine.DeclarationResult.
-const StreamingLostVerb = "STREAMING.LOST"
-
-// StreamingLostRequest is the request of [StreamingLostVerb].
+// StreamingLostRequest is the request of [StreamingLost].
 type StreamingLostRequest struct {
 	Channel string `json:"channel"`
 	engine.Declaration

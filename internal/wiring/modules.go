@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/core/websocket"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -27,7 +28,7 @@ type Backup http.Handler
 
 const (
 	// BackupVerb requests a backup of the store named by the query parameter "store".
-	BackupVerb = "STORE.BACKUP"
+	BackupVerb = admin.BackupName
 	// BackupRecords is the response header that holds the number of records.
 	BackupRecords = "Trellis-Records"
 	// BackupFailure is the response trailer that holds the error of an incomplete backup.

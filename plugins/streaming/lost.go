@@ -4,13 +4,14 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
-func (s *service) declareLost(request streamhost.StreamingLostRequest) (any, error) {
+func (s *service) declareLost(request streamhost.StreamingLostRequest) (engine.DeclarationResult, error) {
 	server := s.recovered()
 	if server == nil {
-		return nil, errors.New("the server does not run NATS Streaming")
+		return engine.DeclarationResult{}, errors.New("the server does not run NATS Streaming")
 	}
 	return server.DeclareLost(s.Context, request.Channel, request.Declaration)
 }

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
 )
 
-func (s *service) rescue(request streamhost.RescueRequest) (any, error) {
+func (s *service) rescue(request streamhost.RescueRequest) ([]meta.Rescue, error) {
 	server := s.recovered()
 	if server == nil {
 		return nil, errors.New("the server does not run NATS Streaming")

@@ -82,8 +82,8 @@ func (s *service) component() module.Component {
 		},
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{
-				system.About(streamhost.StreamingRescueVerb, s.rescue).Slowly(),
-				system.About(streamhost.StreamingLostVerb, s.declareLost).Slowly(),
+				system.About(streamhost.StreamingRescue.Serve(s.rescue)).Slowly(),
+				system.About(streamhost.StreamingLost.Serve(s.declareLost)).Slowly(),
 			}
 		},
 	}

@@ -43,17 +43,17 @@ func doctorComponent(h streamhost.Host) module.Component {
 		Start:   func(context.Context, *config.Options) error { return nil },
 		Monitor: s.health.Store,
 		Endpoints: func() []system.Endpoint {
-			report := func(struct{}) (any, error) { return s.report(s.Context), nil }
+			report := func(struct{}) (doctor.Report, error) { return s.report(s.Context), nil }
 			return []system.Endpoint{
-				system.About(doctor.Verb, s.answer).Slowly(),
-				system.About(doctor.ReportVerb, report).Slowly(),
-				system.About(doctor.AcceptVerb, s.accept).Slowly(),
+				system.About(doctor.Check.Serve(s.answer)).Slowly(),
+				system.About(doctor.OwnReport.Serve(report)).Slowly(),
+				system.About(doctor.Accept.Serve(s.accept)).Slowly(),
 			}
 		},
 	}
 }
 
-func (s *doctorService) answer(q doctor.Request) (any, error) {
+func (s *doctorService) answer(q doctor.Request) (doctor.Result, error) {
 	evidence, _ := s.gather(s.Context)
 	result := doctor.Diagnose(evidence)
 	if q.All {
@@ -163,7 +163,7 @@ func (s *doctorService) peers() (peers []doctorPeer) {
 			if len(request) > 0 {
 				return nil, fmt.Errorf("run this command against server %s", name)
 			}
-			return askRouted(ctx, s.Host, id, doctor.ReportVerb, nil)
+			return askRouted(ctx, s.Host, id, doctor.OwnReport.Name(), nil)
 		}
 		if !slices.Contains(linked, name) && !lacksStores(s.Host, id) {
 			peers = append(peers, doctorPeer{doctor.Report{Server: name}, ask})

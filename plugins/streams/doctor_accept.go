@@ -28,13 +28,13 @@ type remedyRequest struct {
 }
 
 // accept serves `trellis doctor --accept-loss`.
-func (s *doctorService) accept(q doctor.AcceptRequest) (any, error) {
+func (s *doctorService) accept(q doctor.AcceptRequest) (doctor.Outcome, error) {
 	ctx, cancel := context.WithTimeout(s.Context, streamhost.RescueTimeout)
 	defer cancel()
 	evidence, reach := s.gather(ctx)
 	f, err := doctor.Diagnose(evidence).Acceptable(q.Name)
 	if err != nil {
-		return nil, err
+		return doctor.Outcome{}, err
 	}
 	outcome := doctor.Outcome{Name: f.Name, Loss: f.Loss, Done: q.Apply}
 	actors := f.Remedy.Servers
@@ -46,12 +46,12 @@ func (s *doctorService) accept(q doctor.AcceptRequest) (any, error) {
 	}
 	request, err := json.Marshal(remedyRequest{f.Remedy, q.Apply})
 	if err != nil {
-		return nil, err
+		return doctor.Outcome{}, err
 	}
 	for _, server := range actors {
 		loss, err := reach[server](ctx, request)
 		if err != nil {
-			return nil, fmt.Errorf("server %s: %w", server, err)
+			return doctor.Outcome{}, fmt.Errorf("server %s: %w", server, err)
 		}
 		outcome.Loss = cmp.Or(string(loss), outcome.Loss)
 	}

@@ -49,7 +49,7 @@ func replicationComponent(h streamhost.Host) module.Component {
 		LameDuck: s.lameDuck,
 		Stop:     s.stop,
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{system.About(streamhost.RescueVerb, s.rescue).Slowly()}
+			return []system.Endpoint{system.About(streamhost.Rescue.Serve(s.rescue)).Slowly()}
 		},
 	}
 }
@@ -286,7 +286,7 @@ func (s *replicationService) stop(ctx context.Context) {
 	s.closers = nil
 }
 
-func (s *replicationService) rescue(request streamhost.RescueRequest) (any, error) {
+func (s *replicationService) rescue(request streamhost.RescueRequest) ([]meta.Rescue, error) {
 	r := s.Replication()
 	streaming, hasStreaming := module.Find[streamhost.Streaming](s.Contract())
 	if r == nil && hasStreaming && streaming.Runs() {

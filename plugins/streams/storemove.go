@@ -40,7 +40,7 @@ func storeMoveComponent(h streamhost.Host) module.Component {
 		},
 		Stop: func(context.Context) { s.service.Close() },
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{system.About(storemove.Verb, s.gather).Slowly()}
+			return []system.Endpoint{system.About(storemove.Move.Serve(s.gather)).Slowly()}
 		},
 	}
 }

@@ -23,11 +23,12 @@ const (
 	storeMoveMethod = "store.move"
 	// storeMoveTimeout is how long a server waits for the report of another.
 	storeMoveTimeout = 10 * time.Second
-	// trellisVerb is a request that every release of Trellis serves, and nats-server does not.
-	trellisVerb = observe.ReloadVerb
 
 	olderRelease = "does not know the request: it runs an older release, which must be upgraded first, or is starting"
 )
+
+// trellisVerb is a request that every release of Trellis serves, and nats-server does not.
+var trellisVerb = observe.Reload.Name()
 
 // askServer sends an encoded request to one server, and returns its encoded reports.
 type askServer func(ctx context.Context, request []byte) ([]byte, error)
@@ -48,7 +49,7 @@ func (s *storeMoveService) answerPeer(ctx context.Context, request []byte) ([]by
 }
 
 // gather returns the reports of all servers that can be reached, ordered by name. Those reports name the others.
-func (s *storeMoveService) gather(q storemove.Request) (any, error) {
+func (s *storeMoveService) gather(q storemove.Request) ([]storemove.Report, error) {
 	if err := q.Check(); err != nil {
 		return nil, err
 	}
@@ -135,7 +136,7 @@ func (s *storeMoveService) peers() (peers []storeMovePeer) {
 	account := s.Broker().SystemAccount()
 	for id, name := range s.RoutedServers() {
 		ask := func(ctx context.Context, request []byte) ([]byte, error) {
-			return askRouted(ctx, s.Host, id, storemove.Verb, request)
+			return askRouted(ctx, s.Host, id, storemove.Move.Name(), request)
 		}
 		if !members[name] && !lacksStores(s.Host, id) && (account == "" || s.Serves(id, trellisVerb)) {
 			peers = append(peers, storeMovePeer{storemove.Report{Server: name, ID: id}, ask})

@@ -40,7 +40,7 @@ func storesComponent(h streamhost.Host) module.Component {
 		Stop:    m.stop,
 		Monitor: func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{system.About("STOREZ", m.answerStorez)}
+			return []system.Endpoint{system.About(wiring.Storez.Serve(m.answerStorez))}
 		},
 	}
 }
@@ -118,8 +118,8 @@ func (m *storeManager) indexCacheStats() *monitor.IndexCache {
 }
 
 // answerStorez returns the stores as /storez lists them.
-func (m *storeManager) answerStorez(struct{}) (any, error) {
-	return map[string]any{"stores": append([]monitor.Store{}, m.stats()...)}, nil
+func (m *storeManager) answerStorez(struct{}) (wiring.StoreList, error) {
+	return wiring.StoreList{Stores: append([]monitor.Store{}, m.stats()...)}, nil
 }
 
 func (m *storeManager) stats() []monitor.Store {

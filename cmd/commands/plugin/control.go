@@ -10,9 +10,14 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/wiring"
 )
+
+const nameRequired = "a plugin name is required"
 
 func reloadCommand() *cli.Command {
 	return &cli.Command{
@@ -28,19 +33,23 @@ func reloadCommand() *cli.Command {
 			&cli.BoolFlag{Name: "all", Usage: "reload it on every server of the cluster, and print each result"},
 		}, connect.ServerFlags()...),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if cmd.Bool("all") && cmd.Args().Len() == 1 {
+			if cmd.Args().Len() != 1 {
+				return usage.Errorf(nameRequired)
+			}
+			if cmd.Bool("all") {
 				return reloadEverywhere(ctx, cmd)
 			}
-			return askAbout(ctx, cmd, observe.ReloadVerb, nil)
+			_, err := observe.Reload.Ask(ctx, running.Server(cmd), observe.Request{Name: cmd.Args().First()})
+			return err
 		},
 	}
 }
 
 // reloadEverywhere fails unless every server has reloaded the plugin.
 func reloadEverywhere(ctx context.Context, cmd *cli.Command) error {
-	var response observe.Response
 	request := observe.Request{Scope: observe.Cluster, Name: cmd.Args().First()}
-	if err := connect.Ask(ctx, cmd, observe.ReloadVerb, request, &response); err != nil {
+	response, err := observe.Reload.Ask(ctx, running.Server(cmd), request)
+	if err != nil {
 		return err
 	}
 	if len(response.Servers) == 0 {
@@ -73,20 +82,15 @@ func quarantineCommand() *cli.Command {
    trellis plugin quarantine -c server.conf redact`,
 		Flags: connect.ServerFlags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			var kept []json.RawMessage
-			err := askAbout(ctx, cmd, "PLUGIN.QUARANTINE", &kept)
+			if cmd.Args().Len() != 1 {
+				return usage.Errorf(nameRequired)
+			}
+			encoded := admin.WithResponse[[]json.RawMessage](wiring.Quarantine)
+			kept, err := encoded.Ask(ctx, running.Server(cmd), observe.Named{Name: cmd.Args().First()})
 			for _, m := range kept {
 				fmt.Fprintf(cmd.Root().Writer, "%s\n", m)
 			}
 			return err
 		},
 	}
-}
-
-// askAbout is connect.Ask about the plugin that the argument names.
-func askAbout(ctx context.Context, cmd *cli.Command, verb string, data any) error {
-	if cmd.Args().Len() != 1 {
-		return usage.Errorf("a plugin name is required")
-	}
-	return connect.Ask(ctx, cmd, verb, map[string]string{"name": cmd.Args().First()}, data)
 }

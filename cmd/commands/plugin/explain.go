@@ -16,8 +16,11 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 )
 
@@ -104,9 +107,7 @@ func askServer(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	if cmd.String("c") == "" && cmd.String("socket") == "" {
 		return askByNATS(ctx, cmd, o)
 	}
-	var document json.RawMessage
-	err := connect.Ask(ctx, cmd, "TRANSFORMZ", o, &document)
-	return document, err
+	return admin.WithResponse[json.RawMessage](wiring.Transformz).Ask(ctx, running.Server(cmd), o)
 }
 
 func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOptions) ([]byte, error) {
@@ -123,7 +124,7 @@ func askByNATS(ctx context.Context, cmd *cli.Command, o monitor.TransformzOption
 	if err != nil {
 		return nil, err
 	}
-	m, err := nc.Request("$SYS.REQ.SERVER.PING.TRANSFORMZ", question, responseTimeout)
+	m, err := nc.Request("$SYS.REQ.SERVER.PING."+wiring.Transformz.Name(), question, responseTimeout)
 	if errors.Is(err, nats.ErrNoResponders) || errors.Is(err, nats.ErrTimeout) {
 		return nil, errors.New("no response: connect as a user of the system account, or use -c or --monitor")
 	}

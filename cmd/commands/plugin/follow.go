@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/observe"
 )
 
@@ -27,7 +28,8 @@ var errEnough = errors.New("enough")
 // follow polls the cluster about the plugin that the argument names, and passes each response to show, until that
 // returns an error or ctx ends. show may change the request. It warns once of each problem that it outlasts.
 func follow(
-	ctx context.Context, cmd *cli.Command, verb string, request *observe.Request, show func([]observe.Report) error,
+	ctx context.Context, cmd *cli.Command, poll admin.Request[observe.Request, observe.Response],
+	request *observe.Request, show func([]observe.Report) error,
 ) error {
 	if cmd.Args().Len() != 1 {
 		return usage.Errorf("exactly one plugin name is required")
@@ -42,8 +44,7 @@ func follow(
 	var answered time.Time // zero before the first response
 	var warned []string
 	for {
-		var response observe.Response
-		err := session.Ask(ctx, verb, request, &response)
+		response, err := poll.Ask(ctx, session, *request)
 		found := slices.ContainsFunc(response.Servers, func(r observe.Report) bool { return r.Found })
 		warnings := response.Warnings()
 		switch {

@@ -24,7 +24,7 @@ func logsCommand() *cli.Command {
 		),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			request := &observe.Request{After: make(map[string]uint64)}
-			return follow(ctx, cmd, observe.LogsVerb, request, func(reports []observe.Report) error {
+			return follow(ctx, cmd, observe.LogLines, request, func(reports []observe.Report) error {
 				if err := printLines(cmd, newLines(cmd, reports, request.After)); err != nil || cmd.Bool("follow") {
 					return err
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/observe"
 )
 
@@ -77,12 +78,13 @@ func askStatus(ctx context.Context, cmd *cli.Command) (*observe.Response, error)
 		return nil, err
 	}
 	defer session.Close()
-	var response struct {
+	type anyScope struct {
 		observe.Response
 		observe.Report // of a server that knows no scopes
 	}
 	request := observe.Request{Scope: observe.Cluster, Tenant: cmd.String("owner")}
-	if err := session.Ask(ctx, observe.StatusVerb, request, &response); err != nil {
+	response, err := admin.WithResponse[anyScope](observe.Status).Ask(ctx, session, request)
+	if err != nil {
 		return nil, err
 	}
 	if response.Servers == nil {

@@ -38,7 +38,7 @@ func tapCommand() *cli.Command {
 			}
 			request := &observe.Request{Tap: rand.Text(), Rate: cmd.Int("rate")}
 			printer := tapPrinter{cmd: cmd}
-			return follow(ctx, cmd, observe.TapVerb, request, printer.show)
+			return follow(ctx, cmd, observe.Tap, request, printer.show)
 		},
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -59,10 +60,9 @@ func declareLost(ctx context.Context, cmd *cli.Command) error {
 	case stream != "" && cmd.IsSet("c"):
 		return usage.Errorf("-c is for --channel: for a stream, connect as a user of its account")
 	case channel != "":
-		return declareInParts(out, d, func(d engine.Declaration) (result engine.DeclarationResult, err error) {
+		return declareInParts(out, d, func(d engine.Declaration) (engine.DeclarationResult, error) {
 			request := streamhost.StreamingLostRequest{Channel: channel, Declaration: d}
-			err = connect.Ask(ctx, cmd, streamhost.StreamingLostVerb, request, &result)
-			return result, err
+			return streamhost.StreamingLost.Ask(ctx, running.Server(cmd), request)
 		})
 	}
 	dialer, err := connect.NewDialer(ctx, cmd)

@@ -66,8 +66,8 @@ func moveStore(ctx context.Context, cmd *cli.Command) error {
 	display := &moveDisplay{out: cmd.Root().Writer, bar: newBar(cmd.Root().ErrWriter)}
 	coordinator := storemove.Coordinator{
 		Selection: selection, Wait: cmd.Duration("wait"), Say: display.say, Progress: display.progress,
-		Ask: func(ctx context.Context, q storemove.Request) (reports []storemove.Report, err error) {
-			err = session.Ask(ctx, storemove.Verb, q, &reports)
+		Ask: func(ctx context.Context, q storemove.Request) ([]storemove.Report, error) {
+			reports, err := storemove.Move.Ask(ctx, session, q)
 			if errors.Is(err, connect.ErrNotServed) {
 				err = errMoveNotServed
 			}

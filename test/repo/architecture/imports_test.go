@@ -47,7 +47,7 @@ var importRules = []importRule{
 	{folder: "internal/timebase", ours: []string{"core/clock"}},
 	{folder: "internal/base/password", ours: []string{"internal/base"}},
 	{folder: "internal/base", standard: true},
-	{folder: "internal/observe", ours: []string{"sdk"}},
+	{folder: "internal/observe", ours: []string{"sdk", "internal/base"}},
 	{folder: "internal/pluginsettings", ours: []string{"sdk"}},
 	{folder: "plugins/console/internal/backend", ours: []string{
 		"core", "plugins/jetstream/api", "sdk", "internal/base", "internal/core/mqttcopy", "internal/core/origin",

@@ -133,8 +133,8 @@ func TestCoreServerNamesTheModuleOfACommandAndBlocksNoMove(t *testing.T) {
 		c.AwaitMesh()
 		sys := connect(t, core, "sys")
 		for verb, name := range map[string]string{
-			storemove.Verb: "streams", streamhost.RescueVerb: "streams",
-			streamhost.StreamingRescueVerb: "streaming", streamhost.StreamingLostVerb: "streaming",
+			storemove.Move.Name(): "streams", streamhost.Rescue.Name(): "streams",
+			streamhost.StreamingRescue.Name(): "streaming", streamhost.StreamingLost.Name(): "streaming",
 		} {
 			m, err := sys.nc.Request("$SYS.REQ.SERVER."+core.ID()+"."+verb, []byte("{}"), testcluster.Patience)
 			check(t, err)

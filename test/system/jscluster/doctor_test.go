@@ -71,7 +71,7 @@ func (d doctorClient) until(ok func(doctor.Result) bool) {
 	d.t.Helper()
 	poll.Until(d.t, func() error {
 		var r doctor.Result
-		if err := d.ask(doctor.Verb, doctor.Request{}, &r); err != nil || ok(r) {
+		if err := d.ask(doctor.Check.Name(), doctor.Request{}, &r); err != nil || ok(r) {
 			return err
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -82,7 +82,7 @@ func (d doctorClient) until(ok func(doctor.Result) bool) {
 
 func (d doctorClient) accept(name string) (outcome doctor.Outcome) {
 	d.t.Helper()
-	check(d.t, d.ask(doctor.AcceptVerb, doctor.AcceptRequest{Name: name, Apply: true}, &outcome))
+	check(d.t, d.ask(doctor.Accept.Name(), doctor.AcceptRequest{Name: name, Apply: true}, &outcome))
 	return outcome
 }
 
@@ -101,7 +101,7 @@ func (d doctorClient) readmit(server string) {
 
 func (d doctorClient) refuses(name, reason string) {
 	d.t.Helper()
-	err := d.ask(doctor.AcceptVerb, doctor.AcceptRequest{Name: name, Apply: true}, nil)
+	err := d.ask(doctor.Accept.Name(), doctor.AcceptRequest{Name: name, Apply: true}, nil)
 	if err == nil || !strings.Contains(err.Error(), reason) {
 		d.t.Fatalf("accepting the loss of %s: %v, want %q", name, err, reason)
 	}
@@ -131,7 +131,7 @@ func TestDoctorLeadsFromALostMajorityToAWellCluster(t *testing.T) {
 		d.accept("APP/S")
 		app.publish("S", 6, 6)
 		app.expectMessages("S", 6)
-		check(t, d.ask(doctor.AcceptVerb, doctor.AcceptRequest{Name: "APP/T"}, nil))
+		check(t, d.ask(doctor.Accept.Name(), doctor.AcceptRequest{Name: "APP/T"}, nil))
 		d.accept("APP/T") // neither the other rescue nor the preview has ended its wait
 
 		c.Servers[1].Start()

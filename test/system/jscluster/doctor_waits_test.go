@@ -74,7 +74,7 @@ func TestDoctorNoticesThatTheDatabaseOfAnIdleStoreIsDown(t *testing.T) {
 	d.awaitWell()
 	db.Kill()
 	var r doctor.Result
-	check(t, d.ask(doctor.Verb, doctor.Request{}, &r))
+	check(t, d.ask(doctor.Check.Name(), doctor.Request{}, &r))
 	if r.OK {
 		t.Fatal("doctor says that all is well")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
@@ -38,13 +39,13 @@ func rescue(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Args().Present() {
 		return usage.Errorf("unexpected argument %q", cmd.Args().First())
 	}
-	var groups []meta.Rescue
 	apply, out := cmd.Bool("yes"), cmd.Root().Writer
-	verb, name := streamhost.RescueVerb, jetStreamGroup
+	request, name := streamhost.Rescue, jetStreamGroup
 	if cmd.Bool("streaming") {
-		verb, name = streamhost.StreamingRescueVerb, streamingGroup
+		request, name = streamhost.StreamingRescue, streamingGroup
 	}
-	if err := connect.Ask(ctx, cmd, verb, streamhost.RescueRequest{Apply: apply}, &groups); err != nil {
+	groups, err := request.Ask(ctx, running.Server(cmd), streamhost.RescueRequest{Apply: apply})
+	if err != nil {
 		return err
 	}
 	if len(groups) == 0 {

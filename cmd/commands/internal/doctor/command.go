@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
@@ -96,15 +97,15 @@ func isStopped(ctx context.Context, cmd *cli.Command) bool {
 
 type runningServer struct{ cmd *cli.Command }
 
-func (s runningServer) diagnose(ctx context.Context, q doctor.Request) (result doctor.Result, err error) {
-	if err := connect.Ask(ctx, s.cmd, doctor.Verb, q, &result); err != nil {
+func (s runningServer) diagnose(ctx context.Context, q doctor.Request) (doctor.Result, error) {
+	result, err := doctor.Check.Ask(ctx, running.Server(s.cmd), q)
+	if err != nil {
 		return result, fmt.Errorf("nothing was checked: %w\n"+
 			"For a stopped server, use -c FILE. A server of an older release has only /healthz", err)
 	}
 	return result, nil
 }
 
-func (s runningServer) accept(ctx context.Context, q doctor.AcceptRequest) (outcome doctor.Outcome, err error) {
-	err = connect.Ask(ctx, s.cmd, doctor.AcceptVerb, q, &outcome)
-	return outcome, err
+func (s runningServer) accept(ctx context.Context, q doctor.AcceptRequest) (doctor.Outcome, error) {
+	return doctor.Accept.Ask(ctx, running.Server(s.cmd), q)
 }

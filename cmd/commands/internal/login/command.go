@@ -11,7 +11,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
@@ -137,15 +137,16 @@ func needsServer(o *config.Options) bool {
 func askServer(
 	ctx context.Context, cmd *cli.Command, o *config.Options, login observe.Login,
 ) (*observe.LoginTrace, error) {
-	trace, notes := new(observe.LoginTrace), cmd.Root().ErrWriter
+	notes := cmd.Root().ErrWriter
 	fmt.Fprintf(notes, "asking the running server at %s\n", o.Files.AdminSocket)
-	if err := connect.Ask(ctx, cmd, observe.LoginVerb, login, trace); err != nil {
+	trace, err := observe.TryLogin.Ask(ctx, running.Server(cmd), login)
+	if err != nil {
 		return nil, err
 	}
 	if trace.Digest != o.Digest {
 		fmt.Fprintln(notes, "warning: the server's configuration differs from the file; --offline tests the file")
 	}
-	return trace, nil
+	return &trace, nil
 }
 
 // driverLog prints the warnings and errors of drivers.

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 )
 
@@ -48,14 +49,14 @@ func askStores(r *request, server serverRow) serverStores {
 	if server.Stats == nil {
 		return serverStores{}
 	}
-	z, err := askServer[struct{ Stores []json.RawMessage }](r, server.Server.ID, "STOREZ", struct{}{})
+	z, err := askServer[struct{ Stores []json.RawMessage }](r, server.Server.ID, admin.Storez.Name(), struct{}{})
 	if err != nil && server.Server.JetStream { // any other may be built without stores
 		return serverStores{StoreWarning: "The stores are unknown: " + err.Error()}
 	}
 	if len(z.Stores) == 0 {
 		return serverStores{}
 	}
-	report, err := askServer[doctorReport](r, server.Server.ID, "DOCTOR.REPORT", struct{}{})
+	report, err := askServer[doctorReport](r, server.Server.ID, admin.DoctorReport.Name(), struct{}{})
 	if err != nil {
 		return serverStores{Stores: z.Stores, StoreWarning: "The stores were not checked: " + err.Error()}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	deploy "github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/internal/observe"
@@ -66,7 +67,7 @@ func listTransforms(r *request) (any, error) {
 	if r.problem != nil {
 		return nil, r.problem
 	}
-	reports, err := askAll[transformz](r, "TRANSFORMZ", struct{}{})
+	reports, err := askAll[transformz](r, admin.Transformz.Name(), struct{}{})
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +119,7 @@ func describeTransform(r *request) (any, error) {
 	if err != nil && (!r.identity.System || statusOf(err) == http.StatusForbidden) {
 		return nil, err
 	}
-	counts, countsErr := askAll[transformz](r, "TRANSFORMZ", struct{}{})
+	counts, countsErr := askAll[transformz](r, admin.Transformz.Name(), struct{}{})
 	if countsErr != nil {
 		return nil, countsErr
 	}
@@ -129,7 +130,7 @@ func describeTransform(r *request) (any, error) {
 		servers[i] = counts[i].server
 	}
 	status := func(int) any { return observe.Request{Scope: observe.Server} }
-	for i, plugins := range askServers[observe.Report](r, servers, observe.StatusVerb, status) {
+	for i, plugins := range askServers[observe.Report](r, servers, observe.Status.Name(), status) {
 		row := describeOnServer(name, counts[i], plugins)
 		found = found || row.Counts != nil
 		document.Servers = append(document.Servers, row)
@@ -189,8 +190,8 @@ func listQuarantine(r *request) (any, error) {
 	if r.problem != nil {
 		return nil, r.problem
 	}
-	request := map[string]string{"name": fullName(r.text("owner"), r.text("name"))}
-	reports, err := askAll[[]quarantined](r, "PLUGIN.QUARANTINE", request)
+	request := observe.Named{Name: fullName(r.text("owner"), r.text("name"))}
+	reports, err := askAll[[]quarantined](r, admin.PluginQuarantine.Name(), request)
 	var rows []quarantineRow
 	for _, report := range reports {
 		for _, q := range report.data {

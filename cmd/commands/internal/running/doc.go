@@ -1,0 +1,2 @@
+// Package running connects a command to a running server, for the requests of package admin.
+package running
