@@ -61,19 +61,13 @@ func (js *JetStream) initialSettings(c *api.StreamConfig) engine.Settings {
 	return js.engineSettings(c)
 }
 
-// closedSettings leaves out the settings that would reject or remove messages which the original still has. The limit
-// per subject stays where only the oldest message of a subject can leave, which spares a bucket the search for them.
+// closedSettings returns the settings of a closed copy.
 func closedSettings(set engine.Settings, c *api.StreamConfig) engine.Settings {
 	oldestLeavesFirst := c.DenyDelete && !c.AllowMsgTTL && c.Retention == api.LimitsRetention
-	if c.MaxPerSubject != 1 && !oldestLeavesFirst {
-		set.MaxPerSubject = 0
+	if c.MaxPerSubject == 1 || oldestLeavesFirst {
+		return intake.FollowInOrder.Settings(set)
 	}
-	set.Importing = true
-	set.FirstSequence = 0
-	set.MaxMessages, set.MaxBytes = 0, 0
-	set.DiscardNew, set.DiscardNewPerSubject = false, false
-	set.Sealed, set.Deferred = false, false
-	return set
+	return intake.Follow.Settings(set)
 }
 
 // updatedSettings returns the engine's settings for a new configuration. The caller holds s.migration.mu.

@@ -28,7 +28,7 @@ type habit struct {
 
 var habits = []habit{
 	{"changes of state inside an if or switch", countHiddenChanges, 285},
-	{"assignments of three or more values", countWideAssignments, 168},
+	{"assignments of three or more values", countWideAssignments, 164},
 	{"lines over 120 columns", countLongLines, 159},
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -95,10 +96,9 @@ func (s *Stream) Store(ctx context.Context, t Target) (*engine.Stream, error) {
 	return w.to, s.fill(ctx, w, t)
 }
 
-// loadingSettings leaves out the settings that would reject or remove messages.
+// loadingSettings returns the settings with which the stream is created.
 func (s *Stream) loadingSettings(set engine.Settings) engine.Settings {
-	set.Retention, set.MaxMessages, set.MaxBytes, set.MaxPerSubject, set.MaxAge = engine.Limits, 0, 0, 0, 0
-	set.DiscardNew, set.DiscardNewPerSubject, set.Marker, set.Sealed = false, false, 0, false
+	set = intake.Load.Settings(set)
 	state := s.from.State
 	set.Created, set.FirstSequence = s.from.Created, state.First
 	if state.Messages == 0 && state.Last > 0 && state.LastTime != 0 {

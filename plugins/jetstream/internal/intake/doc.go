@@ -1,3 +1,3 @@
 // Package intake holds what all routes into a stream share: pooled write batches, the window that bounds uncommitted
-// writes, and subject mappings.
+// writes, subject mappings, and the settings of a stream while it is filled.
 package intake

@@ -148,9 +148,7 @@ func (l *loader) handle(item *archive.Item) error {
 
 // create creates the stream without the settings that would reject or remove messages while they are loaded.
 func (l *loader) create(firstSeq uint64, created time.Time) (err error) {
-	s := l.target.Settings
-	s.Retention, s.MaxMessages, s.MaxBytes, s.MaxPerSubject, s.MaxAge = engine.Limits, 0, 0, 0, 0
-	s.DiscardNew, s.DiscardNewPerSubject, s.Marker, s.Sealed = false, false, 0, false
+	s := intake.Load.Settings(l.target.Settings)
 	s.FirstSequence, s.Created = max(firstSeq, 1), created
 	l.Stream, err = l.target.Engine.Create(l.ctx, l.target.Name, s, nil, l)
 	return err
