@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/session"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -240,7 +241,7 @@ func (c *connection) fail(err error) netio.Status {
 		c.conn.Close(session.ClientClosed)
 		return netio.Closed
 	}
-	text := fmt.Sprintf("%.200s", printable(err.Error()))
+	text := fmt.Sprintf("%.200s", printable.Line(err.Error()))
 	c.conn.Errorf("Protocol error of a %s client: %s", c.name, text)
 	c.conn.Fail(&session.Error{Code: session.CodeProtocol, Text: text}, session.ProtocolViolation)
 	return netio.Closed

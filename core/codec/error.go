@@ -1,9 +1,7 @@
 package codec
 
 import (
-	"strings"
-	"unicode"
-
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/session"
 )
 
@@ -50,15 +48,5 @@ var codes = map[session.Code]Code{
 }
 
 func publicError(err *session.Error) Error {
-	return Error{Code: codes[err.Code], Text: printable(err.Text)}
-}
-
-// printable returns valid UTF-8 with a blank for each control character.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, text)
+	return Error{Code: codes[err.Code], Text: printable.Line(err.Text)}
 }

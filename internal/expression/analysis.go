@@ -42,7 +42,7 @@ func analyze(l *language, tree *ast.AST, lease *budget.Lease) (*analysis, error)
 func (a *analysis) fail(at ast.Expr, reason string) {
 	if a.err == nil {
 		location := a.tree.SourceInfo().GetStartLocation(at.ID())
-		a.err = &Error{max(location.Line(), 1), max(location.Column(), 0) + 1, printable(reason)}
+		a.err = &Error{max(location.Line(), 1), max(location.Column(), 0) + 1, shortLine(reason)}
 	}
 }
 

@@ -135,7 +135,7 @@ func firstIssue(issues *cel.Issues) *Error {
 		return cmp.Or(a.Location.Line()-b.Location.Line(), a.Location.Column()-b.Location.Column())
 	})
 	reason := strings.TrimSuffix(first.Message, " (in container '')")
-	return &Error{max(first.Location.Line(), 1), max(first.Location.Column(), 0) + 1, printable(reason)}
+	return &Error{max(first.Location.Line(), 1), max(first.Location.Column(), 0) + 1, shortLine(reason)}
 }
 
 // mismatch describes the wanted type if a result of type t can never be used. Otherwise it returns "".

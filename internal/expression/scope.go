@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"unicode"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 
 	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -116,21 +116,16 @@ func (s *Scope) evaluate(p *Program) (ref.Val, error) {
 	if s.cost > s.limit {
 		return nil, ErrCostLimit
 	}
-	return nil, redact.Quoting(errors.New(printable(err.Error())), "the expression has failed")
+	return nil, redact.Quoting(errors.New(shortLine(err.Error())), "the expression has failed")
 }
 
-// printable shortens an error text that may quote a message, and removes its control characters.
-func printable(text string) string {
+// shortLine shortens an error text that may quote a message, and removes its control characters.
+func shortLine(text string) string {
 	const longest = 200
 	if len(text) > longest {
 		text = text[:longest] + "..."
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, text)
+	return printable.Line(text)
 }
 
 // activation resolves the variables of a Scope.

@@ -97,7 +97,7 @@ func (s *stage) checkSubject(name []byte) error {
 	switch {
 	case len(name) > s.maxSubject:
 		return fmt.Errorf("%w %.100q: %d bytes exceed max_control_line", errInvalidSubject, name, len(name))
-	case !printable(name):
+	case !isPrintable(name):
 		return fmt.Errorf("%w %.100q: has a blank, a control character or invalid UTF-8", errInvalidSubject, name)
 	case !subject.ValidPublish(name):
 		return fmt.Errorf("%w %.100q: has an empty token or a wildcard", errInvalidSubject, name)
@@ -107,8 +107,8 @@ func (s *stage) checkSubject(name []byte) error {
 	return nil
 }
 
-// printable reports whether name is valid UTF-8 without blanks and ASCII control characters.
-func printable(name []byte) bool {
+// isPrintable reports whether name is valid UTF-8 without blanks and ASCII control characters.
+func isPrintable(name []byte) bool {
 	var seen byte
 	for _, c := range name {
 		if c <= ' ' || c == 0x7f {

@@ -5,11 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"unicode"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -69,7 +69,7 @@ func rejectHeader(name string, m *transform.Message, reason string) []byte {
 		}
 	}
 	w.AddBytes(rejectSubjectHeader, m.Subject)
-	w.Add(rejectReasonHeader, strings.Map(blankControl, reason[:min(len(reason), maxRejectReason)]))
+	w.Add(rejectReasonHeader, printable.Line(reason[:min(len(reason), maxRejectReason)]))
 	w.Add(pipeline.RejectedByHeader, name)
 	return w.End()
 }
@@ -84,13 +84,6 @@ func keepsField(name string) bool {
 		}
 	}
 	return !strings.HasPrefix(name, "Nats-") && !strings.HasPrefix(name, "Nmqtt-")
-}
-
-func blankControl(r rune) rune {
-	if unicode.IsControl(r) {
-		return ' '
-	}
-	return r
 }
 
 // rejectPublisher publishes the copies of rejected messages. A rejection happens in the middle of a delivery, which

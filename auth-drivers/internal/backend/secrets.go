@@ -4,10 +4,10 @@ import (
 	"errors"
 	"strconv"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -38,6 +38,6 @@ func RedactText(text string, attempt *auth.Attempt, others ...string) string {
 			text = strings.NewReplacer(secret, "[REDACTED]", quoted[1:len(quoted)-1], "[REDACTED]").Replace(text)
 		}
 	}
-	text = strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
+	text = strings.Join(strings.FieldsFunc(text, printable.IsControl), " ")
 	return strings.ToValidUTF8(text[:min(len(text), maxErrorLength)], "")
 }

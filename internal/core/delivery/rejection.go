@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -21,7 +21,7 @@ const publishError = `{"error":{"code":503,"err_code":10077,"description":%s}}`
 // RejectionResponse returns the response to a request on the subject name that a transform has rejected. The body does
 // not depend on a stream being known here: one may be behind an import, another server or a later transform.
 func RejectionResponse(name []byte, detail string) (payload []byte, headerSize int) {
-	detail = strings.Join(strings.FieldsFunc(detail, unicode.IsControl), " ")
+	detail = strings.Join(strings.FieldsFunc(detail, printable.IsControl), " ")
 	payload = header.AppendStatus(nil, "403 "+detail)
 	headerSize = len(payload)
 	if !asksForStoredMessages(name) {

@@ -3,8 +3,8 @@ package msgtrace
 import (
 	"cmp"
 	"slices"
-	"strings"
-	"unicode"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
 const (
@@ -26,21 +26,13 @@ type Transform struct {
 // Transformed records a transform. Readers of traces refuse an event of an unknown type, so this is an egress to a
 // part of the server, whose name says what happened.
 func (t *Trace) Transformed(tr Transform) {
-	tr.Reason = strings.Map(blankControl, tr.Reason[:min(len(tr.Reason), maxReason)])
+	tr.Reason = printable.Line(tr.Reason[:min(len(tr.Reason), maxReason)])
 	name := "transform " + tr.Name + " on " + tr.Hook + ": " + tr.Verdict
 	t.events = append(t.events, struct {
 		step
 		Endpoint
 		Transform
 	}{t.step("eg"), Endpoint{Kind: systemKind, Name: name}, tr})
-}
-
-// blankControl keeps a plugin's text on one line of the tool that prints it.
-func blankControl(r rune) rune {
-	if unicode.IsControl(r) {
-		return ' '
-	}
-	return r
 }
 
 // HasMapping reports whether a subject mapping is recorded.

@@ -2,9 +2,8 @@ package schema
 
 import (
 	"context"
-	"strings"
-	"unicode"
 
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -68,12 +67,7 @@ func reason(violation error) string {
 	if len(text) > longest {
 		text = text[:longest] + "..."
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, text)
+	return printable.Line(text)
 }
 
 // Close implements transform.Transformer.

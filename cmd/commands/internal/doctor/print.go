@@ -9,12 +9,12 @@ import (
 	"os"
 	"strings"
 	"text/tabwriter"
-	"unicode"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/doctor"
 )
 
@@ -76,12 +76,12 @@ func printTable(out io.Writer, r doctor.Result) error {
 		if f.Server != "" && r.Servers > 1 {
 			summary = "on " + f.Server + ": " + summary
 		}
-		fmt.Fprintf(table, "%s\t%s\n", oneLine(f.Name), oneLine(summary))
+		fmt.Fprintf(table, "%s\t%s\n", printable.Line(f.Name), printable.Line(summary))
 		if f.Advice != "" {
-			fmt.Fprintf(table, "\t%s\n", oneLine(f.Advice))
+			fmt.Fprintf(table, "\t%s\n", printable.Line(f.Advice))
 		}
 		if f.Accept != nil {
-			fmt.Fprintf(table, "\t%s\n", oneLine(diagnosis.Offer(f.Loss, f.Accept)))
+			fmt.Fprintf(table, "\t%s\n", printable.Line(diagnosis.Offer(f.Loss, f.Accept)))
 		}
 	}
 	switch {
@@ -100,12 +100,12 @@ func printOutcome(cmd *cli.Command, o doctor.Outcome) (err error) {
 	case cmd.Bool("json"):
 		err = printJSON(out, o)
 	case o.Done:
-		_, err = fmt.Fprintln(out, oneLine(fmt.Sprintf("%s has given up %s. %s", o.Name, o.Loss,
+		_, err = fmt.Fprintln(out, printable.Line(fmt.Sprintf("%s has given up %s. %s", o.Name, o.Loss,
 			cmp.Or(o.Next, "Run `trellis doctor` again."))))
 	default:
 		_, err = fmt.Fprintf(out, "%s would give up %s.\n"+
 			"If it waits for servers, make sure that they are stopped, not merely cut off.\n",
-			oneLine(o.Name), oneLine(o.Loss))
+			printable.Line(o.Name), printable.Line(o.Loss))
 	}
 	if err == nil && !o.Done {
 		return errors.New("nothing was changed: use --yes to apply")
@@ -118,14 +118,4 @@ func printJSON(out io.Writer, value any) error {
 	encoder.SetIndent("", "  ")
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(value)
-}
-
-// oneLine keeps names and the errors of drivers from starting a line of their own, or controlling the terminal.
-func oneLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, text)
 }

@@ -8,12 +8,12 @@ import (
 	"net/url"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
 )
 
@@ -72,7 +72,7 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return fmt.Errorf("reading the response: %w", err)
 	}
-	text := printable(string(body))
+	text := printableLines(string(body))
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("status %d: %s", response.StatusCode, text)
 	}
@@ -80,12 +80,11 @@ func run(ctx context.Context, cmd *cli.Command) error {
 	return err
 }
 
-// printable drops the control characters that would act on a terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' {
-			return -1
-		}
-		return r
-	}, strings.TrimSpace(text))
+// printableLines drops the control characters other than line feeds.
+func printableLines(text string) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	for i, line := range lines {
+		lines[i] = printable.Replace(line, -1)
+	}
+	return strings.Join(lines, "\n")
 }

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -197,12 +197,7 @@ func deadLetterReason(e engine.Event) string {
 	default:
 		return "terminated"
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxReasonLength)], ""))
+	return printable.Line(strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxReasonLength)], ""))
 }
 
 // handleDeadLetterAck releases a message once its dead letter is stored. After any other response, tick retries.

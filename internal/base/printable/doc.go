@@ -1,0 +1,2 @@
+// Package printable keeps the text of users, peers and plugins from breaking a line or controlling a terminal.
+package printable
