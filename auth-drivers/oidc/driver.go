@@ -76,7 +76,7 @@ func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt)
 	}
 	if issuer, isJWT := parseClaims(token)["iss"].(string); issuer != a.issuer {
 		if isJWT {
-			a.host.Log().Debug("The token is from another issuer", "issuer", printable(issuer))
+			a.host.Log().Debug("The token is from another issuer", "issuer", shortLine(issuer))
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -166,7 +165,7 @@ func (c *keyCache) fetch() {
 	defer cancel()
 	keys, err := c.provider.fetchKeys(ctx)
 	if err != nil {
-		err = errors.New(printable(err.Error()))
+		err = errors.New(shortLine(err.Error()))
 	}
 	set := &keySet{keys: keys, fetched: c.host.Now()}
 
@@ -206,12 +205,7 @@ func (c *keyCache) close() {
 	c.fetches.Wait()
 }
 
-// printable shortens an error text, which can quote a response, to one line for the log.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return ' '
-	}, fmt.Sprintf("%.400s", text))
+// shortLine shortens an error text, which can quote a response, to one line for the log.
+func shortLine(text string) string {
+	return printable.Line(fmt.Sprintf("%.400s", text))
 }

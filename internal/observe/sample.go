@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -61,12 +61,7 @@ func (m Message) String() string {
 }
 
 // Text returns s, quoted unless all its characters are printable.
-func Text(s string) string {
-	if strings.ContainsFunc(s, func(r rune) bool { return r == unicode.ReplacementChar || !unicode.IsPrint(r) }) {
-		return strconv.Quote(s)
-	}
-	return s
-}
+func Text(s string) string { return printable.Quoted(s) }
 
 // Result is what a transform made of a message.
 type Result struct {

@@ -43,12 +43,12 @@ func (v *view) cluster(out *cellWriter, s *snapshot) {
 		sum.add(r)
 		servers[r.Server] = sum
 	}
-	out.text("Cluster:", printable(s.server.Cluster.Name)+" ", "Peers:", strconv.Itoa(len(servers)))
+	out.text("Cluster:", shown(s.server.Cluster.Name)+" ", "Peers:", strconv.Itoa(len(servers)))
 	out.row(routeColumns)
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
 		r := servers[name]
 		out.row([]string{
-			printable(name), strconv.Itoa(r.connections), strconv.FormatInt(r.Subscriptions, 10), v.size(r.Pending),
+			shown(name), strconv.Itoa(r.connections), strconv.FormatInt(r.Subscriptions, 10), v.size(r.Pending),
 			v.size(r.OutMsgs), v.size(r.InMsgs), v.size(r.OutBytes), v.size(r.InBytes),
 		})
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
 // view holds the display settings.
@@ -67,13 +69,13 @@ func (v *view) list(out *cellWriter, s *snapshot, q query) {
 	out.row(heading)
 	for _, c := range s.connections.List {
 		row := []string{
-			v.host(c), strconv.FormatUint(c.CID, 10), printable(c.Name), strconv.Itoa(c.Subscriptions),
+			v.host(c), strconv.FormatUint(c.CID, 10), shown(c.Name), strconv.Itoa(c.Subscriptions),
 			v.size(c.Pending),
 			v.size(c.OutMsgs), v.size(c.InMsgs), v.size(c.OutBytes), v.size(c.InBytes),
-			printable(c.Language), printable(c.Version), c.Uptime, formatTime(c.LastActivity),
+			shown(c.Language), shown(c.Version), c.Uptime, formatTime(c.LastActivity),
 		}
 		if q.subscriptions {
-			row = append(row, printable(strings.Join(c.SubscriptionList, ", ")))
+			row = append(row, shown(strings.Join(c.SubscriptionList, ", ")))
 		}
 		out.row(row)
 	}
@@ -129,14 +131,9 @@ func formatTime(t time.Time) string {
 	return t.Local().Format("2006-01-02 15:04:05")
 }
 
-// printable replaces control characters, so that a client's name cannot control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, text)
+// shown replaces control characters, so that a client's name cannot control the terminal.
+func shown(text string) string {
+	return printable.Replace(text, '?')
 }
 
 // cellWriter prints lines of cells, aligned or with a delimiter between them.

@@ -2,13 +2,13 @@ package logging
 
 import (
 	"fmt"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
-// appendEscaped appends text to buf so that it stays on one line and cannot steer a terminal. Control characters, line
-// and paragraph separators, bidirectional controls and invalid UTF-8 become Go escapes. Backslashes are left alone, so
-// text that the caller has quoted is not escaped twice.
+// appendEscaped appends text to buf so that it stays on one line and cannot steer a terminal. Control characters and
+// invalid UTF-8 become Go escapes. Backslashes are left alone, so text that the caller has quoted is not escaped twice.
 func appendEscaped(buf, text []byte) []byte {
 	start := 0
 	for i := 0; i < len(text); {
@@ -18,7 +18,7 @@ func appendEscaped(buf, text []byte) []byte {
 		}
 		r, size := utf8.DecodeRune(text[i:])
 		invalid := r == utf8.RuneError && size == 1
-		if invalid || needsEscape(r) {
+		if invalid || printable.IsControl(r) {
 			buf = append(buf, text[start:i]...)
 			start = i + size
 			switch {
@@ -37,10 +37,6 @@ func appendEscaped(buf, text []byte) []byte {
 		i += size
 	}
 	return append(buf, text[start:]...)
-}
-
-func needsEscape(r rune) bool {
-	return unicode.IsControl(r) || unicode.In(r, unicode.Zl, unicode.Zp, unicode.Bidi_Control)
 }
 
 // escapedText returns the escaped text of e, cut to limit bytes, for destinations that frame messages themselves.

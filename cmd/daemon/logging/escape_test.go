@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
 func TestEscaping(t *testing.T) {
@@ -35,7 +37,7 @@ func TestEscapedTextIsCutAfterEscaping(t *testing.T) {
 func checkEscaped(t *testing.T, text string) {
 	t.Helper()
 	got := string(appendEscaped(nil, []byte(text)))
-	if !utf8.ValidString(got) || strings.ContainsFunc(got, needsEscape) {
+	if !utf8.ValidString(got) || strings.ContainsFunc(got, printable.IsControl) {
 		t.Fatalf("%q became %q", text, got)
 	}
 	if strings.ContainsAny(text, `\"`) {

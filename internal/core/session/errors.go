@@ -3,6 +3,8 @@ package session
 import (
 	"fmt"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
 // Error is a failure that is reported to the client.
@@ -61,12 +63,7 @@ func violation(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Text: "Permissions Violation for " + fmt.Sprintf(format, args...)}
 }
 
-// printable replaces the characters that would end a protocol line, or a quoted text in it.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == '\'' || r == 0x7f {
-			return ' '
-		}
-		return r
-	}, text)
+// errorText replaces the characters that would end a protocol line, or a quoted text in it.
+func errorText(text string) string {
+	return strings.ReplaceAll(printable.Line(text), "'", " ")
 }

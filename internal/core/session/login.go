@@ -186,7 +186,7 @@ func (l *login) reject(verdict auth.Verdict) {
 	err := ErrAuthorization
 	if verdict.Notice != "" {
 		c.Report(err)
-		notice := fmt.Sprintf("%.*s", maxNotice, printable(verdict.Notice))
+		notice := fmt.Sprintf("%.*s", maxNotice, errorText(verdict.Notice))
 		err = &Error{Code: err.Code, Text: err.Text + ": " + notice, Detail: notice}
 	}
 	c.Fail(err, reason)

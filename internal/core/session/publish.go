@@ -117,7 +117,7 @@ func (s *sender) DeniedReply(reply []byte) string {
 }
 
 func (s *sender) Rejected(subject, reply []byte, stage, reason string) {
-	reason = printable(reason)
+	reason = errorText(reason)
 	s.conn().Debugf("Publish on %q rejected by transform %s: %s", subject, stage, reason)
 	detail := "rejected by " + stage + ": " + reason
 	err := violation(CodeRejected, "Publish to %q: %s", subject, detail)

@@ -4,9 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
-	"strconv"
-	"strings"
 
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -50,12 +49,7 @@ var secrets = regexp.MustCompile(`(?i)("(?:pass|auth_token|sig|nkey|jwt)"\s*:\s*
 func redact(line []byte) []byte { return secrets.ReplaceAll(line, []byte(`$1"[REDACTED]"`)) }
 
 // Printable returns a peer's text for the log: unchanged, or quoted if it has control characters.
-func Printable(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
-}
+func Printable(text string) string { return printable.Quoted(text) }
 
 // traces reports whether the trace log includes the traffic of an account.
 func (c *Conn) traces(account string) bool {

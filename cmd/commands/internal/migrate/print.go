@@ -3,13 +3,11 @@ package migrate
 import (
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"text/tabwriter"
-	"unicode"
 
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/bytesize"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/migrate/online"
 )
 
@@ -20,8 +18,9 @@ func printPlan(out io.Writer, p *online.Plan) error {
 	fmt.Fprintln(table, "ACCOUNT\tSTREAM\tKIND\tSTORAGE\tREPLICAS\tMESSAGES\tSIZE\tCONSUMERS\tSTATUS")
 	for _, a := range p.Accounts {
 		for _, s := range a.Streams {
-			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\n", printable(a.Name), printable(s.Name), s.Kind,
-				s.Storage, s.Replicas, s.Messages, bytesize.Format(s.Bytes), s.Consumers, s.Status)
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\n",
+				printable.Quoted(a.Name), printable.Quoted(s.Name), s.Kind, s.Storage, s.Replicas,
+				s.Messages, bytesize.Format(s.Bytes), s.Consumers, s.Status)
 			streams++
 			consumers += s.Consumers
 			messages += s.Messages
@@ -39,17 +38,9 @@ func printPlan(out io.Writer, p *online.Plan) error {
 
 func printFindings(out io.Writer, p *online.Plan) {
 	for _, note := range p.Notes {
-		fmt.Fprintln(out, "Note:", printable(note))
+		fmt.Fprintln(out, "Note:", printable.Quoted(note))
 	}
 	for _, problem := range p.Problems {
-		fmt.Fprintln(out, "Cannot move:", printable(problem))
+		fmt.Fprintln(out, "Cannot move:", printable.Quoted(problem))
 	}
-}
-
-// printable quotes a text that a terminal would not show as it is.
-func printable(text string) string {
-	if strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return strconv.Quote(text)
-	}
-	return text
 }
