@@ -2,7 +2,6 @@ package config
 
 import (
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/redact"
@@ -199,21 +198,4 @@ var commandFlags = []*Flag{
 }
 
 // hideUserInfo blanks the user part and the query of each URL of a comma-separated list.
-func hideUserInfo(value string) string {
-	urls := strings.Split(value, ",")
-	for i, u := range urls {
-		scheme, rest, found := strings.Cut(u, "://")
-		if !found {
-			scheme, rest = "", u
-		} else {
-			scheme += "://"
-		}
-		if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-			urls[i] = scheme + option.Redacted + rest[at:]
-		}
-		if strings.ContainsAny(u, "?#") {
-			urls[i] = redact.URL(u)
-		}
-	}
-	return strings.Join(urls, ",")
-}
+func hideUserInfo(value string) string { return redact.MarkedServers(value, option.Redacted) }

@@ -50,7 +50,7 @@ func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 func (d *Dialer) Dial(name string, options ...nats.Option) (*nats.Conn, error) {
 	nc, err := nats.Connect(d.servers, append(append([]nats.Option{nats.Name(name)}, d.options...), options...)...)
 	if err != nil {
-		return nil, &Error{Servers: hosts(d.servers), Err: redact.Error(err)}
+		return nil, &Error{Servers: redact.Servers(d.servers), Err: redact.Error(err)}
 	}
 	return nc, nil
 }
@@ -72,23 +72,6 @@ func (e *Error) Error() string {
 
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
-
-// hosts returns URLs without user, password and token.
-func hosts(servers string) string {
-	list := strings.Split(servers, ",")
-	for i, server := range list {
-		server = strings.TrimSpace(server)
-		if at := strings.LastIndexByte(server, '@'); at >= 0 {
-			scheme, _, found := strings.Cut(server, "://")
-			server = server[at+1:]
-			if found {
-				server = scheme + "://" + server
-			}
-		}
-		list[i] = redact.URL(server)
-	}
-	return strings.Join(list, ",")
-}
 
 // credentialOptions returns the options that authenticate the client.
 func credentialOptions(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"text/tabwriter"
 
 	"github.com/urfave/cli/v3"
@@ -15,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/doctor"
 )
 
@@ -48,25 +48,9 @@ func targetFlags(cmd *cli.Command) (words []string) {
 		words = append(words, "--socket", socket)
 	}
 	if urls := cmd.String("server"); cmd.IsSet("server") && urls != os.Getenv("NATS_URL") {
-		words = append(words, "--server", withoutCredentials(urls))
+		words = append(words, "--server", redact.Servers(urls))
 	}
 	return words
-}
-
-// withoutCredentials removes the users, passwords and tokens from a comma-separated list of URLs.
-func withoutCredentials(list string) string {
-	urls := strings.Split(list, ",")
-	for i, url := range urls {
-		at := strings.LastIndex(url, "@")
-		if at < 0 {
-			continue
-		}
-		urls[i] = url[at+1:]
-		if scheme, _, found := strings.Cut(url[:at], "://"); found {
-			urls[i] = scheme + "://" + urls[i]
-		}
-	}
-	return strings.Join(urls, ",")
 }
 
 func printTable(out io.Writer, r doctor.Result) error {

@@ -142,18 +142,9 @@ func dial(cmd *cli.Command, side string, pair int) (*nats.Conn, error) {
 	servers := valueOf(cmd, side, pair)
 	conn, err := nats.Connect(servers, options...)
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", side, &connect.Error{Servers: hosts(servers), Err: redact.Error(err)})
+		return nil, fmt.Errorf("--%s: %w", side, &connect.Error{Servers: redact.Servers(servers), Err: redact.Error(err)})
 	}
 	return conn, nil
-}
-
-// hosts returns a list of URLs without credentials.
-func hosts(servers string) string {
-	var all []string
-	for server := range strings.SplitSeq(servers, ",") {
-		all = append(all, redact.URL(strings.TrimSpace(server[strings.LastIndexByte(server, '@')+1:])))
-	}
-	return strings.Join(all, ",")
 }
 
 func closeAll(pairs []online.Pair) {
