@@ -10,17 +10,12 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
 )
-
-// moduleVerbs lists the requests of commands by the built-in module that serves them. The core imports none of those.
-var moduleVerbs = map[string][]string{
-	"streams":   {"STORE.MOVE", "CLUSTER.RESCUE"},
-	"streaming": {"STREAMING.RESCUE", "STREAMING.LOST"},
-}
 
 // missingComponent speaks for the built-in modules that the program lacks.
 func missingComponent(n *Node) module.Component {
@@ -30,16 +25,20 @@ func missingComponent(n *Node) module.Component {
 			n.warnOfUnreadData(o)
 			return nil
 		},
-		Endpoints: func() (endpoints []system.Endpoint) {
-			for _, name := range n.config.Modules.Missing() {
-				refuse := func(json.RawMessage) (any, error) { return nil, buildinfo.Without(name) }
-				for _, verb := range moduleVerbs[name] {
-					endpoints = append(endpoints, system.About(verb, refuse))
-				}
-			}
-			return endpoints
-		},
+		Endpoints: n.missingEndpoints,
 	}
+}
+
+// missingEndpoints answers each request of a missing module with the module's name.
+func (n *Node) missingEndpoints() (endpoints []system.Endpoint) {
+	missing := n.config.Modules.Missing()
+	for _, verb := range admin.Verbs() {
+		if slices.Contains(missing, verb.Module()) && !verb.SocketOnly() {
+			refuse := func(json.RawMessage) (any, error) { return nil, buildinfo.Without(verb.Module()) }
+			endpoints = append(endpoints, system.About(verb.Name(), refuse))
+		}
+	}
+	return endpoints
 }
 
 // warnOfUnreadData logs that the store directory has data, if no module reads it and one that could is missing.

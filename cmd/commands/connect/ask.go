@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 )
 
 // ServerFlags returns the flags that select a running server.
@@ -90,7 +91,7 @@ func askSocket(ctx context.Context, socket, verb string, body []byte, data any) 
 		return fmt.Errorf("%s: %s: %w", socket, response.Status, err)
 	}
 	if answer.Error != "" {
-		return errors.New(answer.Error)
+		return admin.ServerError(answer.Error)
 	}
 	return read(answer.Data, data)
 }
@@ -126,7 +127,7 @@ func readResponse(m *nats.Msg, data any) error {
 		return err
 	}
 	if answer.Error != nil {
-		return errors.New(answer.Error.Description)
+		return admin.ServerError(answer.Error.Description)
 	}
 	return read(answer.Data, data)
 }

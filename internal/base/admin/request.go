@@ -25,6 +25,12 @@ type Conn interface {
 	Ask(ctx context.Context, verb string, request, data any) error
 }
 
+// ServerError is the error in a server's response.
+type ServerError string
+
+// Error returns the server's text.
+func (e ServerError) Error() string { return string(e) }
+
 // Ask sends the request and returns the response.
 func (r Request[Q, R]) Ask(ctx context.Context, conn Conn, q Q) (R, error) {
 	var response R

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/internal/storemove"
-	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -132,10 +132,11 @@ func TestCoreServerNamesTheModuleOfACommandAndBlocksNoMove(t *testing.T) {
 		core.Start()
 		c.AwaitMesh()
 		sys := connect(t, core, "sys")
-		for verb, name := range map[string]string{
-			storemove.Move.Name(): "streams", streamhost.Rescue.Name(): "streams",
-			streamhost.StreamingRescue.Name(): "streaming", streamhost.StreamingLost.Name(): "streaming",
-		} {
+		for _, v := range admin.Verbs() {
+			verb, name := v.Name(), v.Module()
+			if name == "" || v.SocketOnly() {
+				continue
+			}
 			m, err := sys.nc.Request("$SYS.REQ.SERVER."+core.ID()+"."+verb, []byte("{}"), testcluster.Patience)
 			check(t, err)
 			if !strings.Contains(string(m.Data), "trellis build --with "+name) {

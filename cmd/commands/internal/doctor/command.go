@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/plugins/host"
@@ -99,6 +100,9 @@ type runningServer struct{ cmd *cli.Command }
 
 func (s runningServer) diagnose(ctx context.Context, q doctor.Request) (doctor.Result, error) {
 	result, err := doctor.Check.Ask(ctx, running.Server(s.cmd), q)
+	if _, answered := errors.AsType[admin.ServerError](err); answered {
+		return result, fmt.Errorf("nothing was checked: %w", err)
+	}
 	if err != nil {
 		return result, fmt.Errorf("nothing was checked: %w\n"+
 			"For a stopped server, use -c FILE. A server of an older release has only /healthz", err)
