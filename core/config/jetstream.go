@@ -290,8 +290,8 @@ var jetStreamLimitsSchema = option.NewSchema([]option.Binding[*JetStreamLimits]{
 	option.Into(option.Duration("duplicate_window").
 		Doc("Maximum duplicate window."),
 		func(l *JetStreamLimits) *time.Duration { return &l.DuplicateWindow }),
-	option.Into(option.Number("default_max_consumers").Fallback(1000).
-		Doc("Consumer limit for streams that set none; -1 is unlimited."),
+	option.Into(option.Number("default_max_consumers").Fallback(-1).
+		Doc("Consumer limit of a stream if neither it nor its account sets one; -1 is unlimited."),
 		func(l *JetStreamLimits) *int64 { return &l.DefaultMaxConsumers }),
 	option.Into(option.Struct("batch", batchLimitsSchema).
 		Otherwise("Expected a map to define batch limits, got {type}").

@@ -64,7 +64,7 @@ type Settings struct {
 	// MaxWindow limits a stream's duplicate window. 0 means no limit.
 	MaxWindow time.Duration
 	// MaxAckPending and MaxRequestBatch limit what a consumer may configure. MaxConsumers limits the consumers of a
-	// stream that sets no limit itself. 0 means no limit.
+	// stream for which neither it nor its account sets a limit. 0 or less means no limit.
 	MaxAckPending, MaxRequestBatch, MaxConsumers int
 	// MaxStreamBatches and MaxBatches limit the open batches of each kind, per stream and per server. 0 selects 50 and
 	// 1,000 atomic batches, and 1,000 and 50,000 fast batches.

@@ -177,6 +177,16 @@ func (s *stream) ConsumerTier(replicas int) (tier, limit int) {
 	return tier, limits.MaxConsumers
 }
 
+// MaxConsumers returns the stream's max_consumers. If neither it nor the account has a limit for a consumer with that
+// num_replicas, it returns the server's default_max_consumers.
+func (s *stream) MaxConsumers(replicas int) int {
+	own := s.Config().MaxConsumers
+	if _, ofAccount := s.ConsumerTier(replicas); own > 0 || ofAccount > 0 {
+		return own
+	}
+	return s.js.settings.Load().MaxConsumers
+}
+
 // consumerLimits returns the account's limits for a consumer, and the number of replicas of their tier. A consumer
 // whose own number has no tier, such as an ordered consumer in an account with only R3, counts in that of the stream.
 func (s *stream) consumerLimits(replicas int) (tier int, limits api.Limits) {

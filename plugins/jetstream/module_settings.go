@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	defaultMaxConsumers = 1000
+	defaultMaxConsumers = -1 // unlimited
 	defaultMaxRequests  = 10_000
 )
 

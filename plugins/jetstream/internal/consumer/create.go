@@ -166,10 +166,10 @@ func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedanti
 
 // checkNew returns an error if the stream cannot have this consumer in addition to its others and the claimed ones.
 func (s *Set) checkNew(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) error {
-	if s.streamIsFull(config, stream, claimed) || s.tierIsFull(config, claimed) {
+	if s.streamIsFull(config, claimed) || s.tierIsFull(config, claimed) {
 		return api.ErrMaximumConsumersLimit
 	}
-	if err := s.checkFollowers(config, stream, claimed); err != nil {
+	if err := s.checkFollowers(config, claimed); err != nil {
 		return err
 	}
 	if stream.Retention == api.WorkQueueRetention {

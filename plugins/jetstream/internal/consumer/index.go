@@ -137,9 +137,10 @@ func (s *Set) countOrdinary(claimed configSet) (count int) {
 	return count + s.ordinaryCount
 }
 
-// streamIsFull reports whether the stream's max_consumers leaves no room for config.
-func (s *Set) streamIsFull(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) bool {
-	return stream.MaxConsumers > 0 && ordinary(config) && s.countOrdinary(claimed) >= stream.MaxConsumers
+// streamIsFull reports whether the stream's limit leaves no room for config.
+func (s *Set) streamIsFull(config *api.ConsumerConfig, claimed configSet) bool {
+	limit := s.stream.MaxConsumers(config.Replicas)
+	return limit > 0 && ordinary(config) && s.countOrdinary(claimed) >= limit
 }
 
 // tierIsFull reports whether the account's limit leaves no room for another consumer in the tier of config.

@@ -24,8 +24,8 @@ func CheckTogether(stream Stream, configs []*api.ConsumerConfig) error {
 func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
 	var total, followers int
 	byTier := make(map[int]int)
-	streamLimit := stream.Config().MaxConsumers
 	for _, config := range configs {
+		streamLimit := stream.MaxConsumers(config.Replicas)
 		tier, tierLimit := stream.ConsumerTier(config.Replicas)
 		if !ordinary(config) {
 			followers++
@@ -44,9 +44,9 @@ func checkCount(stream Stream, configs []*api.ConsumerConfig) error {
 }
 
 // checkFollowers returns an error if config is that of a mirror or source, and max_consumers has no room for it.
-func (s *Set) checkFollowers(config *api.ConsumerConfig, stream *api.StreamConfig, claimed configSet) error {
+func (s *Set) checkFollowers(config *api.ConsumerConfig, claimed configSet) error {
 	_, tierLimit := s.stream.ConsumerTier(config.Replicas)
-	if ordinary(config) || stream.MaxConsumers <= 0 && tierLimit <= 0 {
+	if ordinary(config) || s.stream.MaxConsumers(config.Replicas) <= 0 && tierLimit <= 0 {
 		return nil
 	}
 	count := 0

@@ -24,6 +24,9 @@ type Stream interface {
 	// ConsumerTier identifies the account's tier for a value of num_replicas, and returns how many consumers the stream
 	// may have in it; 0 or less means any number.
 	ConsumerTier(replicas int) (tier, limit int)
+	// MaxConsumers returns how many consumers the stream may have in all tiers, for a new one with a value of
+	// num_replicas; 0 or less means any number.
+	MaxConsumers(replicas int) int
 	// MaxMessageSize returns the size in bytes of the largest message that the stream can hold.
 	MaxMessageSize() int64
 }

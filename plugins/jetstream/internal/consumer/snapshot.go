@@ -78,7 +78,7 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 	}
 	config.Stamp()
 	defer s.lockName(from.Name)()
-	if s.streamIsFull(config, rules.Stream, nil) || s.tierIsFull(config, nil) {
+	if s.streamIsFull(config, nil) || s.tierIsFull(config, nil) {
 		return fmt.Errorf("consumer %q: %w", from.Name, api.ErrMaximumConsumersLimit)
 	}
 	admitted, err := s.admitCopied(config)
