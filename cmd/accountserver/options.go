@@ -136,9 +136,9 @@ var loggingSchema = option.NewSchema([]option.Binding[*Logging]{
 	option.Into(option.Switch("debug").Doc("Log debugging lines."), func(l *Logging) *bool { return &l.Debug }),
 	option.Into(option.Switch("trace").Doc("Log every request."), func(l *Logging) *bool { return &l.Trace }),
 	option.Into(option.Switch("colors").Default(true).Deprecated("it has no effect: the log is coloured on a terminal").
-		Doc("Accepted, without effect."), func(l *Logging) *bool { return &l.Colors }),
+		Doc("No effect."), func(l *Logging) *bool { return &l.Colors }),
 	option.Into(option.Switch("pid").Default(true).Deprecated("it has no effect: log lines always have the process id").
-		Doc("Accepted, without effect."), func(l *Logging) *bool { return &l.PID }),
+		Doc("No effect."), func(l *Logging) *bool { return &l.PID }),
 })
 
 const defaultMaxPack = 10000

@@ -46,7 +46,7 @@ var accountSchema = option.NewSchema([]option.Binding[*Account]{
 				n.Errorf("Not a valid public nkey for an account: %q", key)
 			}
 		}).
-		Doc("Public account nkey."),
+		Doc("Public account nkey. No effect."),
 		func(a *Account) *string { return &a.NKey }),
 	option.Into(usersOption().
 		Doc("Users of the account; names and nkeys are unique in the whole configuration."),

@@ -147,7 +147,7 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		func(j *JetStream) *bool { return &j.Strict }),
 	option.Into(option.Size("max_outstanding_catchup").Fallback(64<<20).
 		Refused("JetStreamMaxCatchup").
-		Doc("Maximum outstanding bytes for replica catch-up."),
+		Doc("No effect."),
 		func(j *JetStream) *int64 { return &j.MaxCatchup }),
 	option.Into(option.Size("max_buffered_size").Fallback(128<<20).
 		Refused("StreamMaxBufferedSize").
@@ -155,7 +155,7 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		func(j *JetStream) *int64 { return &j.MaxBufferedSize }),
 	option.Into(jetStreamCount("max_buffered_msgs").Fallback(100000).
 		Refused("StreamMaxBufferedMsgs").
-		Doc("Accepted for compatibility; only max_buffered_size limits the queue."),
+		Doc("No effect: only max_buffered_size limits the queue."),
 		func(j *JetStream) *int64 { return &j.MaxBufferedMsgs }),
 	option.Into(jetStreamCount("request_queue_limit").Fallback(10000).
 		Refused("JetStreamRequestQueueLimit").
@@ -166,13 +166,13 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 		Doc("Maximum queued info requests; default: request_queue_limit."),
 		func(j *JetStream) *int64 { return &j.InfoQueueLimit }),
 	option.Into(jetStreamCount("meta_compact").
-		Doc("Entries of the meta log after which a snapshot is made."),
+		Doc("No effect."),
 		func(j *JetStream) *int64 { return &j.MetaCompact }),
 	option.Into(option.Size("meta_compact_size").
-		Doc("Bytes of the meta log after which a snapshot is made."),
+		Doc("No effect."),
 		func(j *JetStream) *int64 { return &j.MetaCompactSize }),
 	option.Into(option.Switch("meta_compact_sync").
-		Doc("Wait for snapshots of the meta log."),
+		Doc("No effect."),
 		func(j *JetStream) *bool { return &j.MetaCompactSync }),
 	option.Into(jetStreamCount("max_concurrent_io").Fallback(4096).
 		Refused("JetStreamConcurrentIOs").
@@ -181,7 +181,7 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 				n.Errorf("Expected an absolute size for \"max_concurrent_io\" between 4 and 8192, got %d", v)
 			}
 		}).
-		Doc("Maximum concurrent file operations, 4 to 8192."),
+		Doc("4 to 8192. No effect."),
 		func(j *JetStream) *int64 { return &j.MaxConcurrentIO }),
 	option.Into(option.Struct("limits", jetStreamLimitsSchema).
 		Reloaded("Reloaded: JetStream limits").
@@ -191,7 +191,7 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 	option.Into(option.Struct("tpm", tpmSchema).
 		Refused("JetStreamTpm").
 		Otherwise("Expected a map to define JetStreamLimits, got {type}").
-		Doc("Keep the key in a trusted platform module."),
+		Doc("No effect: Trellis uses no trusted platform module. To encrypt streams, set key."),
 		func(j *JetStream) **TPM { return &j.TPM }),
 }).Keep(func(j *JetStream) **option.Settings { return &j.Written })
 
@@ -325,19 +325,19 @@ type TPM struct {
 
 var tpmSchema = option.NewSchema([]option.Binding[*TPM]{
 	option.Into(option.Text("keys_file").
-		Doc("File that holds the sealed keys."),
+		Doc("No effect."),
 		func(t *TPM) *string { return &t.KeysFile }),
 	option.Into(option.Text("encryption_password").Secret().
-		Doc("Password of the sealed keys."),
+		Doc("No effect."),
 		func(t *TPM) *string { return &t.EncryptionPassword }),
 	option.Into(option.Text("srk_password").Secret().
-		Doc("Password of the storage root key."),
+		Doc("No effect."),
 		func(t *TPM) *string { return &t.SRKPassword }),
 	option.Into(option.Number("pcr").
-		Doc("Platform configuration register that the keys are bound to."),
+		Doc("No effect."),
 		func(t *TPM) *int64 { return &t.PCR }),
 	option.Into(option.Custom("cipher", option.TypeText, readCipher).
-		Doc("Encryption cipher: chacha or aes."),
+		Doc("chacha or aes. No effect."),
 		func(t *TPM) *Cipher { return &t.Cipher }),
 })
 

@@ -18,6 +18,10 @@ func ineffectiveSettings(o *config.Options, resolves bool) []string {
 		lines = append(lines, fmt.Sprintf("%s: deployments: max_cpu has no effect, because accounts lists no tenant",
 			o.Pos("deployments")))
 	}
+	if j := o.JetStream; j != nil && j.TPM != nil {
+		lines = append(lines, fmt.Sprintf("%s: jetstream: tpm has no effect and encrypts nothing; to encrypt, set key",
+			o.Pos("jetstream")))
+	}
 	if o.WebSocket != nil {
 		lines = append(lines, unusedListenerLogin(o, "websocket", o.WebSocket.Authorization)...)
 	}
