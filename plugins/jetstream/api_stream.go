@@ -166,7 +166,8 @@ func (s *stream) update(ctx context.Context, c *api.StreamConfig, document []byt
 		return err
 	}
 	old, store := s.Config(), s.engine.Settings().Store
-	if c.Metadata[metakey.Store] == old.Metadata[metakey.Store] && c.Storage == old.Storage || s.local.controllerMoves() {
+	sameStore := c.Metadata[metakey.Store] == old.Metadata[metakey.Store] && c.Storage == old.Storage
+	if sameStore || s.local.controllerMoves() {
 		settings.Store = "" // it stays, also after a migration; a changed default applies only to new streams
 	} else if err := s.js.checkDurability(ctx, c, store, settings.Store); err != nil {
 		return err

@@ -290,7 +290,8 @@ func (c *cluster) refuseWhileAwaitingStores(ctx context.Context, a *meta.Assignm
 // askForConsent has the stream's leader check an update that depends on its state. It also finds the leader of a stream
 // that is scaled down, because that server stays. Otherwise it returns "".
 func (c *cluster) askForConsent(ctx context.Context, a *meta.Assignment, old, next *api.StreamConfig) (string, error) {
-	needsCheck := next.ConsumerLimits != old.ConsumerLimits || next.Metadata[metakey.Store] != old.Metadata[metakey.Store]
+	changesStore := next.Metadata[metakey.Store] != old.Metadata[metakey.Store]
+	needsCheck := next.ConsumerLimits != old.ConsumerLimits || changesStore
 	if !needsCheck && next.Replicas >= old.Replicas {
 		return "", nil
 	}

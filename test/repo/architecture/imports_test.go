@@ -36,7 +36,7 @@ var importRules = []importRule{
 	{folder: "internal/embedded", ours: []string{"core", "plugins/host", "plugins/module", "sdk", nodePackage}},
 	{folder: "internal/standard", ours: []string{"plugins", nodePackage}},
 	{folder: "internal/wiring", ours: []string{
-		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/mesh",
+		"core", "plugins", "sdk", "internal/base", "internal/core", "internal/mesh", "internal/observe",
 	}},
 	{folder: "internal/streamhost", ours: []string{"core", "plugins", "sdk", "internal"}},
 	{folder: "internal/doctor", ours: []string{"internal/base", "internal/replication/meta"}},

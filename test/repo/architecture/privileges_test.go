@@ -23,6 +23,7 @@ var driverLibraries = []string{
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
 	"internal/base/certnames",
 	"internal/base/diskspace",
+	"internal/base/printable",
 }
 
 // driverPrivileges are the internal packages through which the server and a built-in driver share something, and why

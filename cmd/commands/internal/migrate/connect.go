@@ -142,7 +142,8 @@ func dial(cmd *cli.Command, side string, pair int) (*nats.Conn, error) {
 	servers := valueOf(cmd, side, pair)
 	conn, err := nats.Connect(servers, options...)
 	if err != nil {
-		return nil, fmt.Errorf("--%s: %w", side, &connect.Error{Servers: redact.Servers(servers), Err: redact.Error(err)})
+		err = &connect.Error{Servers: redact.Servers(servers), Err: redact.Error(err)}
+		return nil, fmt.Errorf("--%s: %w", side, err)
 	}
 	return conn, nil
 }
