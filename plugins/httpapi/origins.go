@@ -57,6 +57,7 @@ func (c *call) admitOrigin() error {
 	case site == "same-origin", site == "" && isOwnOrigin(c.r, origin):
 		c.source = allowedPage
 	case site == "none": // an address that the user has typed
+		c.source = program
 	case origin != "":
 		return unlistedOrigin(origin)
 	case site != "":
