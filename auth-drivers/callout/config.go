@@ -29,6 +29,9 @@ var (
 			Doc("Accounts delegated to the service besides the global account; default: all.")
 	accountsOption = option.Texts("accounts").Required().
 			Doc("Accounts that the service may bind users to.")
+	patternsOption = option.Texts("account_patterns").
+			Doc("Patterns of further accounts that the service may bind users to.")
 
-	table = option.NewTable(issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption)
+	table = option.NewTable(
+		issuerOption, accountOption, usersOption, xkeyOption, allowedOption, accountsOption, patternsOption)
 )

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/inquiry"
+	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -39,6 +40,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 	a := &authenticator{
 		host: h, issuer: issuerOption.Get(settings), users: usersOption.Get(settings),
 		allowed: allowedOption.Get(settings), accounts: accountsOption.Get(settings),
+		patterns: patternsOption.Get(settings),
 	}
 	a.service = inquiry.Service{
 		Account: cmp.Or(accountOption.Get(settings), defaultAccount),
@@ -59,9 +61,10 @@ type authenticator struct {
 	host     host.Host
 	service  inquiry.Service
 	issuer   string
-	users    []string // bypass the callout
-	allowed  []string // accounts delegated to the service; empty means all
-	accounts []string // accounts that the service may bind users to
+	users    []string             // bypass the callout
+	allowed  []string             // accounts delegated to the service; empty means all
+	accounts []string             // accounts that the service may bind users to
+	patterns accountname.Patterns // of further ones
 }
 
 // Authenticate calls the service if the attempt is delegated to it.
@@ -139,7 +142,7 @@ func (a *authenticator) place(user *jwt.UserClaims, attempt *auth.Attempt) (*inq
 	case user.IssuerAccount != "":
 		return nil, inquiry.Refuse(auth.BadCredentials,
 			"Error non operator mode account %q: attempted to use issuer_account", account)
-	case !slices.Contains(a.accounts, user.Audience):
+	case !slices.Contains(a.accounts, user.Audience) && a.patterns.Of(user.Audience) == "":
 		return nil, inquiry.Refuse(auth.BadCredentials,
 			"No valid account %q for auth callout response on account %q: %v",
 			user.Audience, account, host.ErrNoAccount)

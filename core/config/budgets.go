@@ -40,7 +40,7 @@ var budgetsSchema = option.NewSchema(
 				"default: the least of the container's limit, GOMEMLIMIT and the machine's memory."),
 			func(b *Budgets) *int64 { return &b.ServerMemory }),
 		option.Into(option.Custom("accounts", "map of blocks", readAccountBudgets).Fields(accountBudgetSchema.Table()).
-			Doc("Budgets of single accounts, by name, by the pattern of a template or, in operator mode, by public key."),
+			Doc("Budgets of single accounts, by name, by a template's pattern or, in operator mode, by public key."),
 			func(b *Budgets) *map[string]*Budget { return &b.Accounts }),
 	},
 )

@@ -10,7 +10,7 @@ import (
 )
 
 // checkAccountNames refuses options that name an account which cannot exist. resolves says whether an authenticator
-// defines accounts.
+// defines accounts, which for a plugin without a manifest is known only once it runs.
 func checkAccountNames(o *config.Options, resolves bool) error {
 	return cmp.Or(checkLeafAccounts(o, resolves), transformcheck.Selection(o, resolves, o.Transforms...))
 }

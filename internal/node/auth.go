@@ -59,9 +59,8 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	})
 	a.jwtAccounts = accounts.NewKeeperWithClock(a.auth, a.accounts, a.log, a.clock)
 	a.jwtAccounts.Share = implicitParts(o)
-	if observer, found := module.Find[wiring.AccountObserver](a.host); found {
-		a.jwtAccounts.Defined = observer
-	}
+	a.jwtAccounts.Defined = a.accountChanged
+	a.logins = &logins{Keeper: a.jwtAccounts, node: a.Node}
 	a.jwtAccounts.InUse, _ = module.Find[wiring.AccountUse](a.host)
 	module.Provide(a.host, a.accounts)
 	module.Provide(a.host, a.jwtAccounts)
@@ -86,6 +85,17 @@ func (a authentication) start(ctx context.Context, o *config.Options) error {
 	change.Commit()
 	a.jwtAccounts.SetTemplates(accountTemplates(o))
 	return nil
+}
+
+// accountChanged follows an account that is not configured.
+func (a authentication) accountChanged(changed *auth.Account) {
+	if observer, found := module.Find[wiring.AccountObserver](a.host); found {
+		observer(changed)
+	}
+	_, exists := a.accounts.Lookup(changed.Name)
+	if !exists && a.listening.Load() && !configured.MayDeploy(a.Options(), changed.Name) { // its transforms stay
+		a.budgets().Forget(changed.Name)
+	}
 }
 
 func (a authentication) runRechecks() { a.auth.RunRechecks(a.ctx, a.broker.Sessions().RecheckEvery) }

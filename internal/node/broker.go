@@ -39,7 +39,7 @@ func brokerComponent(n *Node) module.Component {
 // brokerOptions returns the broker's complete options. The certificates of o must be active or prepared.
 func (n *Node) brokerOptions(o *config.Options) broker.Options {
 	b := configuredBrokerOptions(o)
-	b.Accounts, b.Authenticator, b.Keys = n.accounts, n.jwtAccounts, n.keys
+	b.Accounts, b.Authenticator, b.Keys = n.accounts, n.logins, n.keys
 	b.Logger, b.Clock, b.GitCommit = n.log, n.clock, buildinfo.Current().Commit
 	b.DontListen = n.config.DontListen
 	if t := o.Client.TLS; t != nil {

@@ -93,6 +93,7 @@ func (c *cluster) start(_ context.Context, o *config.Options) error {
 	if err != nil {
 		return err
 	}
+	r.Host().Activate(c.routeActivation())
 	if a := o.Cluster.Authorization; a != nil && a.Password == PublishedRoutePassword {
 		c.log.Warnf("The route password is the container image's published default; set TRELLIS_ROUTE_PASSWORD")
 	}

@@ -79,7 +79,7 @@ func (n *Node) startGateways(_ context.Context, o *config.Options) error {
 	m, err := gateway.New(gateway.Config{
 		ServerID: n.broker.ID(), ServerName: n.broker.Name(), Version: broker.NATSVersion,
 		Dispatcher: sessions.Dispatcher(), Network: sessions.Network(), Router: n.Router(), Log: n.log,
-		LoadAccount: n.jwtAccounts.Load,
+		Activation: n.gatewayActivation(),
 	}, gatewayOptions(o, n.gatewayTLS))
 	if err != nil {
 		return err

@@ -120,6 +120,7 @@ type Node struct {
 	plugins      *host.Plugins
 	auth         *host.Authentication
 	jwtAccounts  *accounts.Keeper
+	logins       *logins
 	broker       *broker.Broker
 	router       atomic.Pointer[routing.Router]  // nil without a cluster
 	gateways     atomic.Pointer[gateway.Manager] // nil without gateways

@@ -17,8 +17,14 @@ func (ms Modules) Resolve(o *config.Options, registry *host.Registry) error {
 	if err := ms.validate(o, nil); err != nil {
 		return err
 	}
-	_, err := ms.CheckDrivers(o, registry)
-	return err
+	if _, err := ms.CheckDrivers(o, registry); err != nil || o.LeafNodes == nil {
+		return err
+	}
+	plan, err := host.Inspect(registry).Plan(o)
+	if err != nil {
+		return err
+	}
+	return checkLeafAccounts(o, plan.ResolvesAccounts())
 }
 
 // validate refuses unsupported and contradictory options, and fills in implied ones. At a reload, active holds the
@@ -70,7 +76,7 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 	}
 	_, transformsErr := transforms.NewPlan(o, plugins)
 	settings := ms.checkSettings(o)
-	errs = append(errs, transformsErr, checkAccountNames(o, resolves), settings.Err())
+	errs = append(errs, transformsErr, transformcheck.Selection(o, resolves, o.Transforms...), settings.Err())
 	var all option.Report
 	for _, err := range errs {
 		var invalid *option.InvalidError

@@ -6,6 +6,10 @@
 // and other servers in the system account (accounts, resolvers and the claims protocol), and fetches missing documents
 // from other servers.
 //
+// A [Template] yields an account from its name alone. The configuration takes precedence over it, and it over a
+// document. Its accounts are forgotten while they are unused; those of documents stay, since their resolver may be down
+// when they are next needed. Loading a new account visits no other account but its exporters.
+//
 // Only the authenticator knows the format of documents.
 //
 // Drivers describe accounts as values, not JWTs, so accounts can come from any directory. They are compared by content,

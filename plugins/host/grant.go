@@ -98,17 +98,22 @@ func calloutRequirement(o *config.Options) *requirement {
 	t := settingsBuilder{o.Authorization.Written.PosOf("auth_callout")}
 	accounts := []string{config.DefaultAccount, systemAccount(o)}
 	for _, a := range o.Accounts {
-		accounts = append(accounts, a.Name)
+		if a.Template == "" {
+			accounts = append(accounts, a.Name)
+		}
+	}
+	settings := t.block(
+		t.field("issuer", t.text(c.Issuer)), t.field("account", t.text(c.Account)),
+		t.field("xkey", t.text(c.XKey)),
+		t.field("auth_users", texts(t, c.AuthUsers, asText)),
+		t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),
+		t.field("accounts", texts(t, accounts, asText)),
+	)
+	if len(o.Auth) > 0 && len(o.AccountTemplates) > 0 { // only an entry of auth has a scope that checks the patterns
+		settings.Fields = append(settings.Fields, t.field("account_patterns", texts(t, o.AccountPatterns(), asText)))
 	}
 	return &requirement{
-		driver: calloutDriver, what: "auth callout connections", pos: t.pos,
-		settings: t.block(
-			t.field("issuer", t.text(c.Issuer)), t.field("account", t.text(c.Account)),
-			t.field("xkey", t.text(c.XKey)),
-			t.field("auth_users", texts(t, c.AuthUsers, asText)),
-			t.field("allowed_accounts", texts(t, c.AllowedAccounts, asText)),
-			t.field("accounts", texts(t, accounts, asText)),
-		),
+		driver: calloutDriver, what: "auth callout connections", pos: t.pos, settings: settings,
 		grant: grant{subject: CalloutSubject, account: accountOrDefault(c.Account)},
 	}
 }

@@ -80,7 +80,11 @@ func (p *connsReporter) requestRemote(accountName string) {
 func (p *connsReporter) publishDue(now time.Time) time.Duration {
 	next := connsInterval
 	present := make(map[string]time.Time, len(p.published))
+	requested := make(map[string]bool) // without the accounts that have been removed
 	for _, a := range p.system.Broker.InspectAccounts() {
+		if p.requested[a.Name] {
+			requested[a.Name] = true
+		}
 		if a.Connections+a.LeafNodes == 0 || a.Name == account.Default {
 			continue
 		}
@@ -97,6 +101,6 @@ func (p *connsReporter) publishDue(now time.Time) time.Duration {
 		present[a.Name] = published
 		next = min(next, published.Add(connsInterval).Sub(now))
 	}
-	p.published = present
+	p.published, p.requested = present, requested
 	return max(next, minConnsPoll)
 }

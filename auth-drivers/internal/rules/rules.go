@@ -3,7 +3,6 @@ package rules
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/auth"
@@ -14,6 +13,7 @@ import (
 type Rule[C any] struct {
 	condition C // the zero value if the rule has none
 	terms     auth.Terms
+	account   pattern   // nil if the account contains no placeholder
 	template  *template // nil if the permissions contain no placeholder
 }
 
@@ -21,7 +21,7 @@ type Rule[C any] struct {
 type List[C any] []Rule[C]
 
 // Option returns the option "rules". Each rule has the condition and the user options of sdk/auth. Besides {{user()}},
-// its permissions may contain {{function(NAME)}}.
+// its account and its permissions may contain {{function(NAME)}}.
 func Option[C any](condition *option.Of[C], function string) *option.Of[List[C]] {
 	table := option.NewTable(append([]option.Row{condition}, auth.TermsRows()...)...).Strict()
 	return option.Custom("rules", option.TypeBlocks, func(n *option.Node) List[C] {
@@ -33,10 +33,11 @@ func Option[C any](condition *option.Of[C], function string) *option.Of[List[C]]
 		for _, item := range n.Items() {
 			settings := table.Read(item)
 			rule := Rule[C]{condition: condition.Get(settings), terms: auth.TermsOf(settings)}
-			if strings.Contains(rule.terms.Account, opening) {
-				item.Errorf("account %q: placeholders are allowed only in permissions", rule.terms.Account)
-			}
 			var err error
+			rule.account, err = parseAccount(rule.terms.Account, function)
+			if err != nil {
+				item.Errorf("account %q: %v", rule.terms.Account, err)
+			}
 			rule.template, err = parseTemplate(rule.terms.Permissions, function)
 			if err != nil {
 				item.Errorf("%v", err)
@@ -65,13 +66,9 @@ func (l List[C]) Admit(attempt *auth.Attempt, now time.Time, user User[C]) auth.
 	if at < 0 {
 		return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("no rule matches user %q", id.User)}
 	}
-	terms := l[at].terms
-	if t := l[at].template; t != nil {
-		var err error
-		terms.Permissions, err = t.expand(id.User, user.Values)
-		if err != nil {
-			return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("rule %d, user %q: %v", at+1, id.User, err)}
-		}
+	terms, err := l[at].termsFor(user)
+	if err != nil {
+		return auth.Verdict{Outcome: auth.Reject, Detail: fmt.Sprintf("rule %d, user %q: %v", at+1, id.User, err)}
 	}
 	verdict := terms.Admit(attempt, now, id)
 	// Terms.Admit has set Expires to the end of the rule's time range, if it has one.
@@ -82,10 +79,27 @@ func (l List[C]) Admit(attempt *auth.Attempt, now time.Time, user User[C]) auth.
 	return verdict
 }
 
+// termsFor returns the rule's terms with their placeholders filled in.
+func (r Rule[C]) termsFor(user User[C]) (terms auth.Terms, err error) {
+	terms = r.terms
+	if r.account != nil {
+		terms.Account, err = r.account.expandAccount(user.Identity.User, user.Values)
+	}
+	if r.template != nil && err == nil {
+		terms.Permissions, err = r.template.expand(user.Identity.User, user.Values)
+	}
+	return terms, err
+}
+
 // Names returns the arguments of all placeholders in the rules.
 func (l List[C]) Names() []string {
 	var names []string
 	for _, rule := range l {
+		for _, s := range rule.account {
+			if s.name != "" {
+				names = append(names, s.name)
+			}
+		}
 		if rule.template != nil {
 			names = append(names, rule.template.names...)
 		}

@@ -78,6 +78,22 @@ func TestPlaceholdersExpandInEveryList(t *testing.T) {
 	}
 }
 
+func TestAccountTakesExactlyOneValue(t *testing.T) {
+	t.Parallel()
+	const rules = `[{"account": "c-{{claim(org)}}"}]`
+	if v := admit(t, rules, auth.Identity{}, map[string][]string{"org": {"a.b"}}); v.Identity.Account != "c-a%2Eb" {
+		t.Errorf("account %q", v.Identity.Account)
+	}
+	for _, values := range [][]string{nil, {""}, {"a", "b"}} {
+		if v := admit(t, rules, auth.Identity{}, map[string][]string{"org": values}); v.Outcome != auth.Reject {
+			t.Errorf("with %q: %v", values, v.Outcome)
+		}
+	}
+	if list, _ := read(t, rules); !slices.Equal(list.Names(), []string{"org"}) {
+		t.Errorf("the provider is asked for %q", list.Names())
+	}
+}
+
 func TestMissingEmptyOrTooManyValuesRefuseTheLogin(t *testing.T) {
 	t.Parallel()
 	for _, values := range [][]string{nil, {""}, {"a", ""}, slices.Repeat([]string{"a"}, 33)} {
@@ -97,7 +113,7 @@ func TestInvalidRulesAreExplained(t *testing.T) {
 	for rules, want := range map[string]string{
 		`[]`:                               "at least one rule",
 		`[{"gruop": "a"}]`:                 "unknown field",
-		`[{"account": "{{user()}}"}]`:      "only in permissions",
+		`[{"account": "{{user()}}"}]`:      "fixed text",
 		publish("a.{{user}}"):              "expected {{user()}} or {{claim(NAME)}}",
 		publish("a.{{claim()}}"):           "unknown placeholder",
 		publish("a.{{user()"):              "{{ without }}",

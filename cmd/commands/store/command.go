@@ -60,6 +60,7 @@ func storeFlag() cli.Flag {
 // storeSet is a configuration and its open stores.
 type storeSet struct {
 	options   *config.Options
+	drivers   daemon.Drivers
 	plan      *store.Plan
 	catalogue *store.Catalogue
 	open      []*store.Store
@@ -102,7 +103,9 @@ func openStoreSet(file, storeDir string, drivers daemon.Drivers, complaints io.W
 	} else if err != nil {
 		return nil, err
 	}
-	return &storeSet{options: o, plan: plan.WithImplicit(catalogue), catalogue: catalogue, log: log}, nil
+	return &storeSet{
+		options: o, drivers: drivers, plan: plan.WithImplicit(catalogue), catalogue: catalogue, log: log,
+	}, nil
 }
 
 // store opens the named store, or the default one for "". It fails if the store lacks logs of the catalogue. A command

@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
@@ -29,12 +30,30 @@ func accountFlag() cli.Flag {
 func (s *storeSet) streams(
 	ctx context.Context, account string, in engine.Stores, target string, do func(*jetstream.UnservedAccount) error,
 ) error {
+	if !s.mayHaveAccount(account) {
+		return fmt.Errorf("JetStream is not enabled for account %q", account)
+	}
 	if err := s.openRest(ctx); err != nil {
 		return err
 	}
 	_, readOnly := in.(readOnlyStores)
 	options := engine.Options{Stores: in, Log: s.log, ReplicasAsStreams: readOnly}
 	return daemon.AtRest(ctx, s.options, options, account, target, do)
+}
+
+// mayHaveAccount reports false if the configuration lacks an account, and none of its authenticators defines any.
+func (s *storeSet) mayHaveAccount(name string) bool {
+	o := s.options
+	isWritten := name == config.DefaultAccount || o.Account(name) != nil || o.AccountTemplate(name) != nil
+	if isWritten || len(o.Auth) == 0 {
+		return true
+	}
+	registry, err := host.NewRegistry(s.drivers)
+	if err != nil {
+		return false
+	}
+	chain, err := host.Inspect(registry).Plan(o)
+	return err == nil && chain.ResolvesAccounts()
 }
 
 // exportStream writes a stream to a new folder, and removes the folder after a failure.

@@ -88,6 +88,15 @@ func (t *Table) Of(name string) *Account {
 	return account
 }
 
+// Forget drops the budget of an account that has been removed, unless memory is still charged to it.
+func (t *Table) Forget(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if account := t.accounts[name]; account != nil && account.memory.Load() == 0 {
+		delete(t.accounts, name)
+	}
+}
+
 // SetLimits replaces the limits of all accounts, present and future. Memory that is already reserved stays reserved.
 func (t *Table) SetLimits(limitsOf func(account string) Limits) {
 	t.mu.Lock()

@@ -62,6 +62,7 @@ func New(c Config, o Options) (*Manager, error) {
 		replyPrefix: delivery.ReplyPrefix(o.Name, c.ServerID),
 		links:       make(map[*link]struct{}), remotes: make(map[string]*remote), members: make(map[string]string),
 	}
+	m.host.Activate(c.Activation)
 	m.options.Store(&o)
 	m.outbound.Store(new(map[string]*delivery.Target))
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -112,9 +113,6 @@ func (m *Manager) Listen() {
 		}
 	}
 	m.active.Go(m.repeatGossip)
-	if m.config.Router != nil {
-		m.active.Go(m.activateAccounts)
-	}
 }
 
 // Close closes the listener and all connections. Queued output is still written, for which netio.Network.Close waits.

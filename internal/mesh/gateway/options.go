@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -27,8 +26,8 @@ type Config struct {
 	Network              *netio.Network
 	Router               *routing.Router // nil for a cluster of one server; it must not listen yet
 	Log                  logf.Logger
-	// LoadAccount defines an account that is fetched on demand. It may be nil.
-	LoadAccount func(ctx context.Context, name string) error
+	// Activation applies to the interest of other clusters.
+	Activation peer.Activation
 }
 
 // Options are the settings of a [Manager]. A reload can change the TLS settings and the limits.

@@ -2,7 +2,7 @@
 //
 // A [Conn] parses one connection, compresses it, pings it, delivers its messages, and exchanges interest over it. It
 // leaves the handshake to a [Role], such as that of package routing. A [Host] holds what the connections of one server
-// share.
+// share. Its [Activation] loads the accounts that only other servers have named.
 //
 // # Locks
 //

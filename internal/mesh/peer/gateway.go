@@ -84,30 +84,3 @@ func (x *interest) announces(a *delivery.Account) bool {
 	defer x.mu.Unlock()
 	return x.announcers[a] != nil
 }
-
-// InactiveAccounts returns the accounts that peers have interest in and that are not active here.
-func (h *Host) InactiveAccounts() map[string]bool {
-	names := make(map[string]bool)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for c := range h.mu.established {
-		c.interest.mu.Lock()
-		for name, r := range c.interest.remote {
-			if r.account == nil {
-				names[name] = true
-			}
-		}
-		c.interest.mu.Unlock()
-	}
-	return names
-}
-
-// InactiveAccountAdded returns a channel, for one receiver, that signals an addition to InactiveAccounts.
-func (h *Host) InactiveAccountAdded() <-chan struct{} { return h.inactiveAdded }
-
-func (h *Host) signalInactiveAccount() {
-	select {
-	case h.inactiveAdded <- struct{}{}:
-	default:
-	}
-}

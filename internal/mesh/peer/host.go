@@ -18,7 +18,7 @@ type Host struct {
 	accounts sync.Map      // name to *delivery.Account, for the active accounts
 	removals atomic.Uint64 // counts removed accounts
 
-	inactiveAdded chan struct{}
+	activator *activator // nil without an Activation
 
 	received    outbox.Counter
 	slow, stale atomic.Int64
@@ -38,14 +38,17 @@ type Totals struct {
 
 // NewHost starts tracking the accounts and the local interest of d.
 func NewHost(d *delivery.Dispatcher, log logf.Logger) *Host {
-	h := &Host{dispatcher: d, log: log, inactiveAdded: make(chan struct{}, 1)}
+	h := &Host{dispatcher: d, log: log}
 	h.mu.established = make(map[*Conn]struct{})
 	h.unwatch = d.WatchAccounts(h.accountChanged)
 	return h
 }
 
 // Close stops tracking. All connections must have been closed.
-func (h *Host) Close() { h.unwatch() }
+func (h *Host) Close() {
+	h.activator.close()
+	h.unwatch()
+}
 
 // Totals returns the statistics.
 func (h *Host) Totals() Totals {

@@ -151,9 +151,6 @@ func (x *interest) remoteLocked(op *peerproto.Op) *remoteAccount {
 		}
 		r = &remoteAccount{name: name, account: x.conn.host.account(name), entries: make(map[string]remoteEntry)}
 		x.remote[name] = r
-		if r.account == nil {
-			x.conn.host.signalInactiveAccount()
-		}
 	}
 	return r
 }
@@ -171,22 +168,24 @@ func (x *interest) addLocked(r *remoteAccount, op *peerproto.Op) {
 	case !x.policy.Permissions.CanSubscribe(name, queue):
 		x.conn.Debugf("Can not export %q, ignoring remote subscription request", name)
 	default:
-		x.subscribe(r.account, key, &e)
+		x.subscribe(r, key, &e)
 		r.entries[key] = e
 	}
 }
 
-// subscribe gives e its subscription in a, or none if a is nil.
-func (x *interest) subscribe(a *delivery.Account, key string, e *remoteEntry) {
+// subscribe gives e its subscription, or none if the account is not active.
+func (x *interest) subscribe(r *remoteAccount, key string, e *remoteEntry) {
 	e.sub = nil
-	if a != nil {
-		name, queue := e.names(key)
-		e.sub = delivery.NewSubscription(&x.conn.target, a, delivery.SubscriptionConfig{
-			Subject: name, Queue: queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
-			Cluster: x.clusterOf(key, e),
-		})
-		_ = e.sub.Insert() // the subject is valid and the subscription is new
+	name, queue := e.names(key)
+	if r.account == nil {
+		x.conn.host.activator.notice(r.name, name, queue)
+		return
 	}
+	e.sub = delivery.NewSubscription(&x.conn.target, r.account, delivery.SubscriptionConfig{
+		Subject: name, Queue: queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
+		Cluster: x.clusterOf(key, e),
+	})
+	_ = e.sub.Insert() // the subject is valid and the subscription is new
 }
 
 // clusterOf returns the cluster of the leaf node that has the interest, or "".
@@ -240,7 +239,7 @@ func (x *interest) accountChanged(a *delivery.Account, active bool) {
 		if e.sub != nil {
 			e.sub.Remove()
 		}
-		x.subscribe(r.account, key, &e)
+		x.subscribe(r, key, &e)
 		r.entries[key] = e
 	}
 }
