@@ -40,6 +40,7 @@ type options struct {
 	consumers bool
 	deploy    bool
 	memory    bool
+	tenants   bool
 	footprint bool
 	console   bool
 	migrate   bool
@@ -104,6 +105,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.BoolVar(&o.memory, "memory", false, "run the memory suite: what stays after churn, and the peak in a flood")
+	flags.BoolVar(&o.tenants, "tenants", false, "run the tenant suite: first logins and memory with an account template")
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
@@ -118,7 +120,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 		return options{}, err
 	}
 	o.open = o.open || o.mosquitto != ""
-	if o.deploy || o.console || o.memory {
+	if o.deploy || o.console || o.memory || o.tenants {
 		o.server = "trellis"
 	}
 	if o.cluster && !isSet(flags, "rounds") {
@@ -171,6 +173,8 @@ func (o options) check() error {
 		return errors.New("-deploy cannot be used with another suite, -futex, -open or -store")
 	case o.memory && (o.scale || o.futex || o.cluster || o.deploy || o.console || o.open || o.storage != ""):
 		return errors.New("-memory cannot be used with another suite, -futex, -open or -store")
+	case o.tenants && o.excludesTenants():
+		return errors.New("-tenants cannot be used with another suite, -futex, -open or -store")
 	case o.index && (o.scale || o.futex || o.cluster || o.consumers || o.transform || o.deploy || o.storage != ""):
 		return errors.New("-index cannot be used with another suite, -futex or -store")
 	case o.migrate && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.server != "both"):
@@ -303,6 +307,12 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.tenants {
+		for _, r := range o.tenantRows() {
+			names = append(names, r.name)
+		}
+		return names
+	}
 	if o.deploy {
 		for _, r := range o.deployRows() {
 			names = append(names, r.name)
@@ -378,6 +388,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.memory {
 		return benchMemory(ctx, o, programs[0], dir, out, log)
+	}
+	if o.tenants {
+		return benchTenants(ctx, o, programs[0], dir, out, log)
 	}
 	if o.deploy {
 		return benchDeployments(ctx, o, programs[0], dir, out, log)
