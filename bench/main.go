@@ -105,7 +105,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.StringVar(&o.compiled, "compiled", "", "binary of compiled/main.go for -transforms, instead of building it")
 	flags.BoolVar(&o.deploy, "deploy", false, "run the deployment suite: the cost and the time of plugin deploy")
 	flags.BoolVar(&o.memory, "memory", false, "run the memory suite: what stays after churn, and the peak in a flood")
-	flags.BoolVar(&o.tenants, "tenants", false, "run the tenant suite: first logins and memory with an account template")
+	flags.BoolVar(&o.tenants, "tenants", false, "run the tenant suite: first logins and memory with a template")
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")

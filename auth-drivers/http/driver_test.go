@@ -53,11 +53,12 @@ func answer(status int, body string) auth.Attempt {
 
 func TestAServiceCanSetEveryFieldOfAnIdentity(t *testing.T) {
 	t.Parallel()
-	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, serve(t, func(w http.ResponseWriter, r *http.Request) {
+	url := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		var posted credentials
 		_ = json.NewDecoder(r.Body).Decode(&posted) // an empty response fails the test
 		fmt.Fprint(w, posted.Client)
-	})))
+	})
+	a, _ := authtest.Open(t, Driver{}, fmt.Sprintf(`{"url": %q}`, url))
 	identities.CheckBackend(t, func(object string) (auth.Verdict, error) {
 		return a.Authenticate(t.Context(), &auth.Attempt{User: identities.User, Password: "the-password", Name: object})
 	})
