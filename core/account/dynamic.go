@@ -16,7 +16,7 @@ import (
 type dynamicAccounts struct {
 	mu     sync.RWMutex // also held while the set's roster is replaced
 	byName map[string]*Account
-	// importers maps the name of an account that is not configured, even an undefined one, to those that import from it.
+	// importers maps the name of a dynamic or undefined account to those that import from it.
 	importers map[string]map[string]bool
 }
 

@@ -78,8 +78,10 @@ func readAccountTemplate(n *option.Node) *AccountTemplate {
 	}
 	checkPlaceholders(n)
 	t := accountTemplateSchema.Read(option.NewNode(n.Key, n.Pos, withAccountName(n.Value, name), n.Report()))
-	t.Name, t.Pos, t.body = n.Key, n.Pos, n.Value
-	t.Example.Name, t.Example.Pos, t.Example.Template = name, n.Pos, n.Key
+	t.Name = n.Key
+	t.Pos = n.Pos
+	t.body = n.Value
+	t.label(&t.Example, name)
 	return t
 }
 
@@ -97,8 +99,15 @@ func (t *AccountTemplate) Account(name string) (*Account, error) {
 			return nil, fmt.Errorf("template %q: %w", t.Name, err)
 		}
 	}
-	a.Name, a.Pos, a.Template = name, t.Pos, t.Name
+	t.label(&a, name)
 	return &a, nil
+}
+
+// label sets the fields of an account that do not come from the template's body.
+func (t *AccountTemplate) label(a *Account, name string) {
+	a.Name = name
+	a.Pos = t.Pos
+	a.Template = t.Name
 }
 
 // accountPlaceholder allows the spellings that the functions of a mapping do.
@@ -113,7 +122,9 @@ func withAccountName(v *option.Value, name string) *option.Value {
 		return accountPlaceholder.ReplaceAllLiteralString(text, name)
 	}
 	filled := *v
-	filled.Text, filled.List, filled.Fields = fill(v.Text), slices.Clone(v.List), slices.Clone(v.Fields)
+	filled.Text = fill(v.Text)
+	filled.List = slices.Clone(v.List)
+	filled.Fields = slices.Clone(v.Fields)
 	if filled.Text != v.Text {
 		filled.Variable = nil // it has the text from before
 	}

@@ -102,6 +102,7 @@ var spelled = []struct {
 		modules = {}
 		deployments = {}
 		budgets = {}
+		account_templates = {}
 		console = {}
 		jetstream = {}
 		store_dir/storedir = d
@@ -484,6 +485,9 @@ var spelled = []struct {
 		max_memory = 1GB
 		max_cpu = 50
 		accounts = { A: { max_cpu: -1 } }`},
+	{"account_templates { T { match: \"c-*\", %s } }", `
+		match = "d-*"
+		max_accounts = 5`},
 	{"budgets { accounts { A { %s } } }", `
 		max_memory = 1GB
 		max_cpu = 50`},

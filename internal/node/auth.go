@@ -123,10 +123,7 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 		change.Abort()
 		return nil, errors.New("config reload not supported for TrustedOperators")
 	}
-	resolves := a.auth.ResolvesAccounts()
-	if prepared, ok := chain.(interface{ ResolvesAccounts() bool }); ok {
-		resolves = prepared.ResolvesAccounts()
-	}
+	resolves := a.auth.WillResolveAccounts(chain)
 	a.willResolveAccounts.Store(resolves)
 	if err := checkAccountNames(next, resolves); err != nil {
 		change.Abort()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -23,8 +24,13 @@ func (a *Authentication) Resolve(ctx context.Context, account string) (*auth.Acc
 // ResolvesAccounts reports whether an authenticator of the current chain defines accounts.
 func (a *Authentication) ResolvesAccounts() bool { return a.current.Load().resolvesAccounts() }
 
-// ResolvesAccounts is [Authentication.ResolvesAccounts] for the prepared chain.
-func (c *change) ResolvesAccounts() bool { return c.next.resolvesAccounts() }
+// WillResolveAccounts is ResolvesAccounts after the commit of a result of [Authentication.Prepare], which may be nil.
+func (a *Authentication) WillResolveAccounts(prepared config.Change) bool {
+	if c, changes := prepared.(*change); changes {
+		return c.next.resolvesAccounts()
+	}
+	return a.ResolvesAccounts()
+}
 
 // ResolvesAccounts reports whether an authenticator defines accounts. A plugin that was inspected, and has no manifest,
 // may.
