@@ -34,7 +34,8 @@ func (n *Node) newHost(m module.Module) *module.Host {
 			noteResource()
 			return func() (net.Conn, error) { return n.connectAccount(m.Name, account) }
 		},
-		TLS: n.clientTLS,
+		ForReader: func(caller uint64, subject string) module.Reader { return n.newReader(m.Name, caller, subject) },
+		TLS:       n.clientTLS,
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			noteResource()
 			return n.network.Listen(ctx, network, address)

@@ -98,17 +98,22 @@ func (n *Node) connectAccount(moduleName, account string) (net.Conn, error) {
 	if err := n.checkAccount(account); err != nil {
 		return nil, fmt.Errorf("module %s cannot connect: %w", moduleName, err)
 	}
+	allRights := new(auth.Permissions) // the account's default permissions are for its users
+	return n.servePipe(n.accountProtocol(moduleName, account, allRights), session.Origin{})
+}
+
+// accountProtocol logs a module's connections in to an account.
+func (n *Node) accountProtocol(moduleName, account string, permissions *auth.Permissions) session.Protocol {
 	protocol := n.broker.ClientProtocol().PipeProtocol(auth.Module)
 	protocol.Login = &session.Login{Authenticate: func(*auth.Attempt) auth.Verdict {
 		if n.accountExpired(account) {
 			return auth.Verdict{Outcome: auth.Reject, Reason: auth.AccountExpired}
 		}
 		return auth.Verdict{Outcome: auth.Accept, Identity: &auth.Identity{
-			User: "module:" + moduleName, Renamed: true, Account: account,
-			Permissions: new(auth.Permissions), // the account's default permissions are for its users
+			User: "module:" + moduleName, Renamed: true, Account: account, Permissions: permissions,
 		}}
 	}}
-	return n.servePipe(protocol, session.Origin{})
+	return protocol
 }
 
 // checkAccount loads an account if it has a JWT, and fails if there is no such account.

@@ -44,7 +44,11 @@ type client struct {
 }
 
 func connect(h *module.Host, who identity) (*client, error) {
-	conn, err := h.ForCaller(who.caller).InProcessConn()
+	return connectWith(h, h.ForCaller(who.caller), who)
+}
+
+func connectWith(h *module.Host, connector module.Connector, who identity) (*client, error) {
+	conn, err := connector.InProcessConn()
 	if err != nil {
 		return nil, err
 	}

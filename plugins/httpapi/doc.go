@@ -2,7 +2,8 @@
 // docs/reference/http-api.md.
 //
 // It uses only the public contract of modules, and so is also an example of one. Every request becomes NATS operations
-// on a connection that has logged in with the caller's credentials and address. The module has no rights of its own.
+// on a connection that has logged in with the caller's credentials and address. The module has no rights of its own,
+// except that a module.Reader reads a stream that has opted in for a user who may subscribe to its messages.
 //
 // # Design
 //

@@ -94,9 +94,14 @@ func (ls *logins) release(l *login) {
 	ls.trimLocked()
 }
 
-// connect opens a new connection. At a limit of connections, the caller's own idle logins make room for it.
+// connect opens a new connection.
 func (ls *logins) connect(who identity) (*client, error) {
-	c, err := connect(ls.host, who)
+	return ls.makeRoomFor(who, func() (*client, error) { return connect(ls.host, who) })
+}
+
+// makeRoomFor opens a connection. At a limit of connections, the caller's own idle logins make room for it.
+func (ls *logins) makeRoomFor(who identity, open func() (*client, error)) (*client, error) {
+	c, err := open()
 	if err == nil || !strings.Contains(err.Error(), "connections exceeded") {
 		return c, err
 	}
@@ -107,7 +112,7 @@ func (ls *logins) connect(who identity) (*client, error) {
 	for _, l := range closed {
 		l.client.awaitRemoval()
 	}
-	return connect(ls.host, who)
+	return open()
 }
 
 // setLimit closes the idle logins above a limit. Those in use are closed when their requests end.

@@ -41,13 +41,12 @@ func streamEvents(c *call, user *client) error {
 	if err != nil {
 		return err
 	}
-	defer r.close()
-	if err := r.open(c.r.Context()); err != nil {
-		return err
+	if !r.mayConsume() {
+		if err := c.readBySubject(*r); !errors.Is(err, errNotBySubject) {
+			return err
+		}
 	}
-	events := c.beginEvents()
-	events.end(r.copyTo(events))
-	return nil
+	return r.serve(c) // without the rights, the server says which one is missing
 }
 
 // streamReader reads a stream in order, through an ephemeral consumer that it replaces after a miss. With the ordered
@@ -55,6 +54,7 @@ func streamEvents(c *call, user *client) error {
 type streamReader struct {
 	client         *client
 	stream, filter string
+	view           *subjectView // nil if client is the user's own connection
 	position
 	misses int // how many consumers have missed a delivery since the latest complete message
 
@@ -84,6 +84,25 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 	return r, err
 }
 
+// serve returns an error only before it has begun the response.
+func (r *streamReader) serve(c *call) error {
+	defer r.close()
+	if err := r.open(c.r.Context()); err != nil {
+		return err
+	}
+	events := c.beginEvents()
+	events.end(r.copyTo(events))
+	return nil
+}
+
+func (r *streamReader) createOperation(consumer string) string {
+	return strings.TrimSuffix("CONSUMER.CREATE."+r.stream+"."+consumer+"."+r.filter, ".")
+}
+
+func (r *streamReader) pullOperation(consumer string) string {
+	return "CONSUMER.MSG.NEXT." + r.stream + "." + consumer
+}
+
 // open creates a consumer that begins at the reader's position, and sends its first pull request.
 func (r *streamReader) open(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, defaultTimeout, errTimeout)
@@ -92,10 +111,9 @@ func (r *streamReader) open(ctx context.Context) error {
 		return err
 	}
 	config := r.consumerConfig()
-	operation := strings.TrimSuffix("CONSUMER.CREATE."+r.stream+"."+config.Name+"."+r.filter, ".")
 	body := map[string]any{"stream_name": r.stream, "config": config}
 	created := new(nats.ConsumerInfo)
-	if err := r.client.callAPI(ctx, operation, body, created); err != nil {
+	if err := r.client.callAPI(ctx, r.createOperation(config.Name), body, created); err != nil {
 		return err
 	}
 	r.consumer = created
@@ -130,7 +148,9 @@ func (r *streamReader) consumerConfig() nats.ConsumerConfig {
 func (r *streamReader) checkStream(ctx context.Context) error {
 	info := new(nats.StreamInfo)
 	err := r.client.callAPI(ctx, "STREAM.INFO."+r.stream, nil, info)
-	if hasStatus(err, http.StatusForbidden) {
+	if r.view != nil {
+		err = r.view.admit(r.stream, info, err)
+	} else if hasStatus(err, http.StatusForbidden) {
 		r.info = nil
 		return nil
 	}
@@ -138,9 +158,8 @@ func (r *streamReader) checkStream(ctx context.Context) error {
 		return err
 	}
 	recreated := r.info != nil && !r.info.Created.Equal(info.Created)
-	hasLeader := info.Cluster == nil || info.Cluster.Leader != "" // otherwise the state may be old
 	switch {
-	case !hasLeader:
+	case !hasLeader(info):
 		return failure(http.StatusServiceUnavailable, "the stream %q has no leader", r.stream)
 	case recreated, r.after > info.State.LastSeq:
 		return errReplaced
@@ -149,6 +168,9 @@ func (r *streamReader) checkStream(ctx context.Context) error {
 	r.infoPull = r.pulls
 	return nil
 }
+
+// hasLeader reports whether an info is the leader's. Any other may be old.
+func hasLeader(info *nats.StreamInfo) bool { return info.Cluster == nil || info.Cluster.Leader != "" }
 
 // refreshInfo reads the stream's info again, unless it was read during this pull and already counts the sequence.
 func (r *streamReader) refreshInfo(ctx context.Context, sequence uint64) error {
@@ -188,7 +210,7 @@ func (r *streamReader) pull(ctx context.Context, messages, bytes int) error {
 	r.received = 0
 	body := map[string]any{"batch": messages, "max_bytes": bytes, "expires": pullExpiry, "idle_heartbeat": heartbeat}
 	return r.client.publish(ctx, &nats.Msg{
-		Subject: r.client.apiSubject("CONSUMER.MSG.NEXT." + r.stream + "." + r.consumer.Name),
+		Subject: r.client.apiSubject(r.pullOperation(r.consumer.Name)),
 		Reply:   replySubject(r.feed.subject, r.pulls), Data: encode(body),
 	})
 }
@@ -236,23 +258,26 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 	if !r.isNext(meta.Sequence) {
 		return r.noteMiss()
 	}
+	if err := r.recheck(events.ctx, meta.Sequence.Stream); err != nil {
+		return err
+	}
 	if r.split == 0 {
 		if err := r.advanceTo(events, meta.Sequence.Stream, meta.NumPending); err != nil {
 			return err
 		}
 	}
 	r.delivered = meta.Sequence.Consumer
-	e := eventOf(m)
-	e.Sequence = meta.Sequence.Stream
-	e.Time = meta.Timestamp.UTC()
-	if isContinued(m.Reply) {
-		r.split = e.Sequence
-		events.send(0, e) // without an ID, a caller who resumes here gets all parts again
+	continued := isContinued(m.Reply)
+	err = r.show(events.ctx, m, func(parts []*nats.Msg) { sendParts(events, parts, meta, continued) })
+	if err != nil {
+		return err
+	}
+	if continued {
+		r.split = meta.Sequence.Stream
 		return nil
 	}
-	events.send(e.Sequence, e)
 	r.anchor = atSequence
-	r.after = e.Sequence
+	r.after = meta.Sequence.Stream
 	r.misses = 0
 	r.split = 0
 	r.received++
@@ -260,6 +285,21 @@ func (r *streamReader) handle(events *eventStream, m *nats.Msg) error {
 		return nil
 	}
 	return r.pull(events.ctx, pullMessages, pullBytes)
+}
+
+// sendParts sends the events of a delivery. Only a message's last part has an ID, so that a caller who resumes after an
+// earlier one gets all parts again.
+func sendParts(events *eventStream, parts []*nats.Msg, meta *nats.MsgMetadata, continued bool) {
+	for i, part := range parts {
+		e := eventOf(part)
+		e.Sequence = meta.Sequence.Stream
+		e.Time = meta.Timestamp.UTC()
+		if continued || i < len(parts)-1 {
+			events.send(0, e)
+		} else {
+			events.send(e.Sequence, e)
+		}
+	}
 }
 
 // noteMiss returns errConsumerLost, unless new consumers do not help.
@@ -289,6 +329,9 @@ func (r *streamReader) handleStatus(events *eventStream, m *nats.Msg) error {
 	case m.Subject != replySubject(r.feed.subject, r.pulls): // an earlier pull's end
 		return nil
 	case code == "100":
+		if err := r.recheck(ctx, 0); err != nil {
+			return err
+		}
 		return r.handleHeartbeat(events, m)
 	case exceedsBytes && r.received == 0:
 		return r.pull(ctx, 1, 0)

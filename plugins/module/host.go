@@ -38,6 +38,9 @@ type Host struct {
 	// ForAccount returns connections to an account that need no credentials, and have all its rights. Take the name
 	// from the module's settings, never from a caller. They have the type MODULE and the user "module:NAME".
 	ForAccount func(account string) Connector
+	// ForReader returns a reader for a caller and a subject, which may have wildcards. caller is the client ID of a
+	// connection from ForCaller that has logged in.
+	ForReader func(caller uint64, subject string) Reader
 	// TLS returns the configuration of the server's tls block, or nil without one. Reloads replace it, so call it for
 	// each connection, from the stage BeforeClients on. The result must not be modified.
 	TLS func() *tls.Config

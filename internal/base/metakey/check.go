@@ -33,6 +33,8 @@ func (o Owner) Check(log *slog.Logger, name string, next, old map[string]string)
 			return fmt.Errorf("metadata key %.80q has no effect on a %s: %q belongs to a %s", key, o, near, owner)
 		case near != key:
 			return fmt.Errorf("unknown metadata key %.80q; did you mean %q?", key, near)
+		case isBoolean(key) && next[key] != "true" && next[key] != "false":
+			return fmt.Errorf(`metadata key %q takes "true" or "false", got %.80q`, key, next[key])
 		}
 	}
 	if len(unknown) > 0 {

@@ -9,6 +9,8 @@ const Prefix = "trellis."
 const (
 	// Store names a stream's store.
 	Store = Prefix + "store"
+	// ReadBySubject, if it is "true", lets the HTTP API show a stream's messages to those who may subscribe to them.
+	ReadBySubject = Prefix + "read_by_subject"
 	// Filter is the condition that the messages of a consumer must meet.
 	Filter = Prefix + "filter"
 	// Transform names the transform through which a consumer delivers.
@@ -47,10 +49,13 @@ type Key struct {
 	Owner Owner
 	// Internal means that only Trellis sets the key, so no other key counts as its misspelling.
 	Internal bool
+	// Boolean means that the value is "true" or "false".
+	Boolean bool
 }
 
 var table = []Key{
 	{Name: Store, Owner: Stream},
+	{Name: ReadBySubject, Owner: Stream, Boolean: true},
 	{Name: Filter, Owner: Consumer},
 	{Name: Transform, Owner: Consumer},
 	{Name: OrderBy, Owner: Consumer},
@@ -62,6 +67,10 @@ var table = []Key{
 
 // All returns the stored keys.
 func All() []Key { return slices.Clone(table) }
+
+func isBoolean(name string) bool {
+	return slices.ContainsFunc(table, func(k Key) bool { return k.Boolean && k.Name == name })
+}
 
 func isInternal(name string) bool {
 	return slices.ContainsFunc(table, func(k Key) bool { return k.Internal && k.Name == name })

@@ -1,5 +1,8 @@
 package reserved
 
+// ReaderInbox begins the reply subjects of the connections on which modules read streams for users.
+const ReaderInbox = "$JS._READER"
+
 // Rule is a column of the table.
 type Rule uint8
 

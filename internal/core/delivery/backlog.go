@@ -106,7 +106,7 @@ func (e *backlogEntry) holds(name []byte, m *Message) bool {
 // on after the transforms are removed, until the subscriber has its earlier messages.
 func (s *Source) defersTo(sub *Subscription) bool {
 	t := sub.target
-	if t.subscriber == nil || s.worker != nil || s.sender != nil && s.account == sub.account {
+	if t.subscriber == nil || t.readsOriginals || s.worker != nil || s.sender != nil && s.account == sub.account {
 		return false
 	}
 	return t.backlogged.Load() > 0 ||

@@ -28,14 +28,14 @@ type hop struct {
 // receiver returns what the target is to a verdict.
 func (t *Target) receiver() verdict.Receiver {
 	switch {
+	case t.readsOriginals:
+		return verdict.TrustedService
 	case t.subscriber != nil:
 		return verdict.Client
 	case t.leafLink() != nil:
 		return verdict.Leaf
 	case t.peer != nil:
 		return verdict.Route
-	case t.readsOriginals:
-		return verdict.TrustedService
 	case t.IsStream():
 		return verdict.Stream
 	}

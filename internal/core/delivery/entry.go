@@ -238,6 +238,9 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if s.own != nil && s.own.sendsNoRequests && reserved.Request.Covers(e.subject) {
 		return false
 	}
+	if IsReaderSubject(e.subject) && !carriesReaderTraffic(s, sub) {
+		return false
+	}
 	if sub.target.peer != nil {
 		return e.reachesPeer(s, sub)
 	}

@@ -48,8 +48,13 @@ func (d *destination) copyForLeaf(m *Message) *Message {
 }
 
 // withheldUnless returns a consumer's delivery, or an empty one if it is a copy whose original is not allowed. The
-// consumer would otherwise repeat it for ever.
+// consumer would otherwise repeat it for ever. A delivery for a reader counts as a copy of the stored message.
 func (m *Message) withheldUnless(allowed func(original []byte) bool) *Message {
+	if IsReaderSubject(m.Subject) && !allowed(m.StoredSubject) {
+		empty := m.withBlock(nil, nil)
+		empty.StoredSubject = []byte(withheldFromReader)
+		return empty
+	}
 	prefix, original, isCopy := mqttcopy.CutStream(m.StoredSubject)
 	if !isCopy || allowed(original) {
 		return m

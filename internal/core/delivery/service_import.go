@@ -49,6 +49,10 @@ func (e *matchEntry) findServices(s *Source, a *Account) {
 		if !subject.Matches(service.Local, e.subject) {
 			continue
 		}
+		if s.own.isReader() { // its user's permissions say nothing about the subjects of another account's streams
+			e.denied = true
+			return
+		}
 		scope := &importScope{account: service.exporter}
 		if e.scope != nil {
 			scope.exports = slices.Clone(e.scope.exports)

@@ -68,6 +68,9 @@ func (m *Manager) newConn(p *Protocol, t outbox.Transport, remote netip.AddrPort
 		Kind: delivery.KindClient, Transport: t, Framer: p.Framer, Limits: &m.settings.Load().Output,
 		Owner: (*receiver)(c), Subscriber: (*receiver)(c),
 	})
+	if p.ReadsForUser {
+		c.target.ReadForUser()
+	}
 	c.target.SetLogged(m.config.Log.Trace())
 	c.link.Outbox = c.target.Outbox()
 	c.publisher.Init(d, delivery.SourceConfig{Kind: delivery.KindClient, Own: &c.target, Type: p.Type, Link: &c.link},

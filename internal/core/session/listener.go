@@ -24,6 +24,8 @@ type Protocol struct {
 	Framer delivery.Framer
 	// Login overrides the server's login settings. It may be nil.
 	Login *Login
+	// ReadsForUser makes the connections readers, which get stored messages without deliver transforms.
+	ReadsForUser bool
 }
 
 // TLS configures TLS on a listener. core/broker.TLS, its public form, documents the fields.

@@ -33,6 +33,10 @@ type ConsumerInfo struct {
 // ReportPrefix starts the metadata keys with which a response describes a consumer's state. They are never stored.
 const ReportPrefix = metakey.ReportPrefix
 
+// ReadBySubjectKey is the metadata key with which a stream lets the HTTP API show its messages to those who may
+// subscribe to them. Its value is "true" or "false".
+const ReadBySubjectKey = metakey.ReadBySubject
+
 // SelectionInfo is the state of a consumer's filter, transform and order per key.
 type SelectionInfo struct {
 	PassedOver     uint64 // messages that the filter or the transform has left out
