@@ -33,12 +33,7 @@ type subjectView struct {
 
 // mayConsume reports whether the permissions of the reader's connection allow all that it needs.
 func (r *streamReader) mayConsume() bool {
-	conn, open := r.client.host.Broker().Client(r.client.id)
-	if !open {
-		return false
-	}
-	grant, _ := conn.Grant()
-	permissions, err := account.Compile(grant.Permissions)
+	permissions, err := account.Compile(r.client.grant().Permissions)
 	name := r.consumerConfig().Name
 	return err == nil && permissions.CanSubscribe(r.client.newInboxPattern(), "") &&
 		permissions.CanPublish([]byte(r.client.apiSubject(r.createOperation(name)))) &&

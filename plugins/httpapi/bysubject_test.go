@@ -87,8 +87,8 @@ func TestUserReadsWhatHisSubscriptionGets(t *testing.T) {
 				m, err = twins[user].NextMsg(natsgo.Patience)
 				s.check(err)
 			}
-			got, want := fmt.Sprint(e.name, e.Subject, e.Headers, e.Data), fmt.Sprint(m.Subject, m.Header, string(m.Data))
-			if got != want {
+			got := fmt.Sprint(e.name, e.Subject, e.Headers, e.Data)
+			if want := fmt.Sprint(m.Subject, m.Header, string(m.Data)); got != want {
 				t.Fatalf("%s reads %s, and the subscription gets %s", user, got, want)
 			}
 			hasCard := strings.Contains(e.Data, "card")
@@ -140,7 +140,7 @@ func TestReadingBySubjectNeedsTheKeyAndTheSubscription(t *testing.T) {
 		expectRefusal("bob", ordersPath+query)
 	}
 	expectRefusal("worker", bobsPath)
-	expectRefusal("worker", bobsPath+"&queue=workers")
+	s.do("worker", "GET "+bobsPath+"&queue=workers", "").expect(400, "queue")
 	s.do("bob", "POST /v1/publish/$JS.API.STREAM.INFO.ORDERS", "").expect(403, "")
 }
 
@@ -171,7 +171,8 @@ func TestOpenReaderBySubjectFollowsEachChangeOfRights(t *testing.T) {
 		"no user":           {reloadWith(""), 503}, // the server closes the connection without an error
 		"another password":  {reloadWith(strings.Replace(bob, "password: secret", "password: other", 1)), 401},
 		"no key": {func(s *site, js jetstream.JetStream) {
-			_, err := js.UpdateStream(s.t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
+			config := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}}
+			_, err := js.UpdateStream(s.t.Context(), config)
 			s.check(err)
 		}, 403},
 		"a new stream without the key": {func(s *site, js jetstream.JetStream) {
@@ -227,6 +228,47 @@ func TestFailingMaskEndsAReaderBySubject(t *testing.T) {
 	reader.expectEnd(502)
 }
 
+func TestMaskFollowsACopyToAReaderBySubject(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(bob)+`transforms: [{ name: mask, driver: rule, on: deliver, subjects: raw,
+		config: { rules: [{ payload: 'json.without("card")' }] } }]`)
+	js, _ := s.createStream(jetstream.StreamConfig{Metadata: optedIn})
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{
+		Name: "raw", RePublish: &jetstream.RePublish{Source: "raw", Destination: "orders.bob.copy"},
+	})
+	s.check(err)
+	s.store(js, "raw", `{"card":1}`)
+	s.events("bob", bobsPath).expect("1", "{}")
+}
+
+func TestReaderBySubjectOutlastsAChangeOfLeader(t *testing.T) {
+	t.Parallel()
+	sites, _ := startCluster(t, app(bob))
+	js := sites[0].jetStream()
+	config := jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}, Replicas: 3, Metadata: optedIn}
+	var readers []*events
+	for _, s := range sites {
+		poll.Until(t, func() error {
+			_, err := s.jetStream().CreateStream(t.Context(), config)
+			return err
+		})
+		readers = append(readers, s.events("bob", bobsPath))
+	}
+	for _, n := range numbers(1, 2) {
+		if n == "2" {
+			_, err := js.Conn().Request("$JS.API.STREAM.LEADER.STEPDOWN.ORDERS", nil, natsgo.Patience)
+			sites[0].check(err)
+		}
+		poll.Until(t, func() error {
+			_, err := js.Publish(t.Context(), "orders.bob.new", []byte(n), jetstream.WithMsgID(n))
+			return err
+		})
+		for _, reader := range readers {
+			reader.expect(n, n)
+		}
+	}
+}
+
 func TestTrafficOfAReaderIsClosedToClients(t *testing.T) {
 	t.Parallel()
 	s := start(t, app(bob))
@@ -279,7 +321,8 @@ func TestReaderBySubjectGetsOnlyWhatCrossesALeafConnection(t *testing.T) {
 	withDomain := func(domain, users string) string {
 		return strings.Replace(app(users), "store_dir: store", "store_dir: store, domain: "+domain, 1)
 	}
-	hub := start(t, withDomain("hub", bob)+fmt.Sprintf("leafnodes { listen: %q, authorization { timeout: 30 } }", address))
+	hub := start(t, withDomain("hub", bob)+
+		fmt.Sprintf("leafnodes { listen: %q, authorization { timeout: 30 } }", address))
 	leaf := start(t, withDomain("leaf", bob)+fmt.Sprintf(`leafnodes { remotes: [{ url: "nats://app:secret@%s",
 		account: APP, deny_imports: "orders.bob.local", deny_exports: "orders.bob.local" }] }`, address))
 	for domain, holder := range map[string]*site{"hub": hub, "leaf": leaf} {

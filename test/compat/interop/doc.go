@@ -8,7 +8,8 @@
 // a consumer, a bucket of keys and one of objects.
 //
 // nats.js also runs in headless Chromium, over WebSocket, and so does the console, against a cluster under load.
-// An EventSource there reads a stream from the HTTP API, which also has to tell listed pages from foreign ones.
+// An EventSource there reads a stream from the HTTP API, directly and behind nginx. The API also has to tell listed
+// pages from foreign ones.
 //
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
 // toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc

@@ -42,7 +42,8 @@ func startProxy(t *testing.T, address string, upstreams []string) string {
 	}
 	dir := t.TempDir()
 	config, log := filepath.Join(dir, "nginx.conf"), filepath.Join(dir, "error.log")
-	if err := os.WriteFile(config, fmt.Appendf(nil, nginxConfig, upstreams[0], upstreams[1], address), 0o600); err != nil {
+	text := fmt.Appendf(nil, nginxConfig, upstreams[0], upstreams[1], address)
+	if err := os.WriteFile(config, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), program, "-p", dir, "-c", config, "-e", log)

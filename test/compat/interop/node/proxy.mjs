@@ -1,5 +1,5 @@
-// Reads a stream with EventSource in headless Chromium, through nginx, while the Go test restarts servers. Arguments: the
-// browser's path, and as JSON the origins of nginx and of one server's API.
+// Reads a stream with EventSource in headless Chromium, through nginx, while the Go test restarts servers. Arguments:
+// the browser's path, and as JSON the origins of nginx and of one server's API.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -35,7 +35,7 @@ try {
   /** Waits until a listener has an expected number of messages or has given up, and compares them. */
   const expectData = async (name, want) => {
     await page.waitForFunction(
-      ([key, count]) => globalThis[key].data.length >= count || globalThis[key].source?.readyState === EventSource.CLOSED,
+      ([key, n]) => globalThis[key].data.length >= n || globalThis[key].source?.readyState === EventSource.CLOSED,
       [name, want.length],
     );
     assert.deepEqual(await page.evaluate((key) => globalThis[key].data, name), want);
