@@ -2,6 +2,7 @@ package accounts
 
 import (
 	"maps"
+	"runtime/debug"
 	"slices"
 	"time"
 )
@@ -9,6 +10,9 @@ import (
 // sweepInterval is the time between two searches for unused accounts of templates. An account is forgotten when two in
 // a row find it unused, so whoever has loaded it has at least this long to start using it.
 const sweepInterval = 10 * time.Second
+
+// worthReturning is the least number of forgotten accounts whose memory is worth a garbage collection.
+const worthReturning = 1000
 
 func (k *Keeper) scheduleSweepLocked() {
 	if !k.live.sweeping && len(k.live.byName) > 0 && k.ctx.Err() == nil {
@@ -37,10 +41,18 @@ func (k *Keeper) sweep() {
 		}
 	}
 	k.removeLocked(forgotten)
+	k.live.forgotten += len(forgotten)
+	hasShrunk := k.live.forgotten >= max(len(k.live.byName), worthReturning)
+	if hasShrunk {
+		k.live.forgotten = 0
+	}
 	k.live.sweeping = false
 	k.scheduleSweepLocked()
 	k.mu.Unlock()
 	k.report(forgotten...)
+	if hasShrunk {
+		debug.FreeOSMemory() // a quiet server would keep it for minutes
+	}
 }
 
 // markIdle marks all live accounts as idle, and returns for each whether it already was.

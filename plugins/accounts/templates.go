@@ -28,6 +28,7 @@ type instances struct {
 	byName    map[string]*instance
 	sweep     clock.Timer
 	sweeping  bool // a sweep is scheduled or running
+	forgotten int  // since memory was last returned to the operating system
 }
 
 type liveTemplate struct {
