@@ -144,7 +144,8 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 		}
 	}
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
-	deliveries, deadLetters := []byte(request.Config.DeliverSubject), []byte(request.Config.Metadata[metakey.DeadLetter])
+	deliveries := []byte(request.Config.DeliverSubject)
+	deadLetters := []byte(request.Config.Metadata[metakey.DeadLetter])
 	switch {
 	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries
