@@ -11,6 +11,8 @@
 // An EventSource there reads a stream from the HTTP API, directly and behind nginx. The API also has to tell listed
 // pages from foreign ones.
 //
+// The page of examples/shop runs there too, on three servers.
+//
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
 // toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc
 // run at full size only.

@@ -23,16 +23,20 @@ const nginxConfig = `
 	http {
 		access_log off;
 		client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
-		upstream api { server %s; server %s; }
-		server {
-			listen %s;
-			location / { default_type text/html; return 200 "<!doctype html>"; }
-			location /v1/ { proxy_pass http://api; }
-		}
+		%s
 	}`
 
-// startProxy starts nginx in front of two servers, and returns the path of its error log.
-func startProxy(t *testing.T, address string, upstreams []string) string {
+// eventsProxy serves an empty page, and the API of two servers.
+const eventsProxy = `
+	upstream api { server %s; server %s; }
+	server {
+		listen %s;
+		location / { default_type text/html; return 200 "<!doctype html>"; }
+		location /v1/ { proxy_pass http://api; }
+	}`
+
+// startNginx starts nginx with blocks that listen on an address, and returns the path of its error log.
+func startNginx(t *testing.T, address, blocks string) string {
 	program, err := exec.LookPath("nginx")
 	if err != nil {
 		program, err = exec.LookPath("/usr/sbin/nginx")
@@ -42,7 +46,7 @@ func startProxy(t *testing.T, address string, upstreams []string) string {
 	}
 	dir := t.TempDir()
 	config, log := filepath.Join(dir, "nginx.conf"), filepath.Join(dir, "error.log")
-	text := fmt.Appendf(nil, nginxConfig, upstreams[0], upstreams[1], address)
+	text := fmt.Appendf(nil, nginxConfig, blocks)
 	if err := os.WriteFile(config, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +72,7 @@ func TestEventSourceOutlastsOutagesBehindNginx(t *testing.T) {
 	proxy := freeport.Addr(t)
 	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
 	apis := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
-	log := startProxy(t, proxy, apis)
+	log := startNginx(t, proxy, fmt.Sprintf(eventsProxy, apis[0], apis[1], proxy))
 	options, servers := make(map[string]server.Options), make(map[string]*server.Server)
 	for i, route := range routes {
 		name := fmt.Sprint("n", i)

@@ -1,0 +1,91 @@
+package examples
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/shoptest"
+)
+
+// customer makes the requests of the shop's page.
+type customer struct {
+	t           *testing.T
+	client      *http.Client
+	origin, api string
+	news        *bufio.Scanner
+}
+
+func signUp(t *testing.T, site *shoptest.Site, api, name string) *customer {
+	jar, _ := cookiejar.New(nil) // never fails
+	c := &customer{t: t, client: &http.Client{Jar: jar, Timeout: 2 * timeout}, origin: site.Origin, api: api}
+	c.send(http.MethodPost, site.Origin+"/session", "name="+name, http.StatusCreated)
+	c.news = bufio.NewScanner(c.send(http.MethodGet, api+"/v1/streams/NEWS/events", "", http.StatusOK))
+	return c
+}
+
+func (c *customer) send(method, url, body string, status int) io.Reader {
+	c.t.Helper()
+	request, err := http.NewRequestWithContext(c.t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	request.Header.Set("Origin", c.origin)
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	response, err := c.client.Do(request)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { response.Body.Close() })
+	if response.StatusCode != status {
+		problem, _ := io.ReadAll(response.Body)
+		c.t.Fatalf("%s %s: got %s, want %d: %s", method, url, response.Status, status, problem)
+	}
+	return response.Body
+}
+
+// order places an order, and expects its result as the next event.
+func (c *customer) order(item, want string) {
+	c.t.Helper()
+	c.send(http.MethodPost, c.api+"/v1/store/orders.new", fmt.Sprintf(`{"item":%q}`, item), http.StatusOK)
+	for c.news.Scan() {
+		data, isData := strings.CutPrefix(c.news.Text(), "data: ")
+		if !isData {
+			continue
+		}
+		var event struct{ Data string }
+		if err := json.Unmarshal([]byte(data), &event); err != nil || event.Data != want {
+			c.t.Fatalf("got %s, want %s", data, want)
+		}
+		return
+	}
+	c.t.Fatalf("the events have ended: %v", c.news.Err())
+}
+
+func TestShopShowsEachCustomerHerOwnResultsUntilSheLeaves(t *testing.T) {
+	t.Parallel()
+	site, address := shoptest.New(t), freeport.Addr(t)
+	api := "http://" + address
+	shop := site.Launch(t, site.Config(t, address), "-api", api)
+	shop.WaitFor(shoptest.Ready)
+
+	ann, bob := signUp(t, site, api, "Ann"), signUp(t, site, api, "Bob")
+	ann.order("tea", `{"order":1,"item":"tea","paid":true,"cents":450}`)
+	bob.order("cake", `{"order":2,"item":"cake","paid":false,"cents":0}`)
+	ann.order("cocoa", `{"order":3,"item":"cocoa","paid":true,"cents":520}`)
+
+	ann.send(http.MethodDelete, site.Origin+"/session", "", http.StatusNoContent)
+	for ann.news.Scan() {
+	}
+	if err := ann.news.Err(); err != nil {
+		t.Errorf("the server has not ended the events of a removed customer: %v", err)
+	}
+	bob.order("coffee", `{"order":4,"item":"coffee","paid":true,"cents":700}`)
+	stop(t, shop)
+}

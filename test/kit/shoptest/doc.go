@@ -1,0 +1,2 @@
+// Package shoptest runs examples/shop on free ports.
+package shoptest
