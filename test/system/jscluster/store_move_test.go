@@ -81,7 +81,7 @@ func (c *swapCluster) moveStore(q storemove.Selection) (storemove.Result, error)
 		body, _ := json.Marshal(q)
 		ctx, cancel := context.WithTimeout(ctx, testcluster.Patience)
 		defer cancel()
-		subject := "$SYS.REQ.SERVER."+sys.nc.ConnectedServerId()+"."+storemove.Move.Name()
+		subject := "$SYS.REQ.SERVER." + sys.nc.ConnectedServerId() + "." + storemove.Move.Name()
 		m, err := sys.nc.RequestWithContext(ctx, subject, body)
 		if err != nil {
 			return nil, err
