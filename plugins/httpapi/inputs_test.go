@@ -162,6 +162,8 @@ func TestListedHeadersPassInTheSpellingOfTheOption(t *testing.T) {
 	s.do("app", line, "", "ce-id", "7", "Idempotency-Key", "attempt-2").expect(200, `"duplicate":true`)
 	s.do("app", line, "", "X-GitHub-Delivery", "7").expect(200, `"duplicate":true`)
 	s.do("app", line, "", "Idempotency-Key", "7").expect(200, `"duplicate":true`)
+	s.do("app", line, "", "ce-id", "7", "Nats-Header-Nats-Msg-Id", "7").expect(200, `"duplicate":true`)
+	s.do("app", line, "", "ce-id", "7", "Nats-Header-Nats-Msg-Id", "9").expect(400, "different values")
 	s.do("app", line, "", "ce-id", "8").expect(200, `"seq":2`)
 
 	for options, cause := range map[string]string{

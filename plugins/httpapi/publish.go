@@ -95,6 +95,9 @@ func store(c *call, from *client) error {
 		return err
 	}
 	if id != "" {
+		if err := checkSingle("header", nats.MsgIdHdr, append([]string{id}, m.Header[nats.MsgIdHdr]...)); err != nil {
+			return err
+		}
 		m.Header.Set(nats.MsgIdHdr, id)
 	}
 	ctx, cancel, err := c.withTimeout()
