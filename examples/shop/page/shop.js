@@ -84,8 +84,9 @@ async function report(response) {
 element("order").addEventListener("submit", async (event) => {
   event.preventDefault();
   const item = /** @type {HTMLButtonElement} */ (event.submitter).value;
-  // With this key, a repeated request stores the order once.
-  const headers = { "Content-Type": "application/json", "Idempotency-Key": crypto.randomUUID() };
+  // With this key, a repeated request stores the order once. Without TLS, a page has no crypto.randomUUID.
+  const key = crypto.getRandomValues(new Uint32Array(4)).join("-");
+  const headers = { "Content-Type": "application/json", "Idempotency-Key": key };
   const body = JSON.stringify({ item });
   await report(await persist(`${api}/v1/store/orders.new`, { method: "POST", credentials: "include", headers, body }));
 });

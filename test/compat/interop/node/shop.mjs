@@ -21,6 +21,7 @@ async function ask(command) {
 async function signUp(name) {
   const page = await browser.newPage({ viewport: { width: 560, height: 440 } }); // with cookies of its own
   page.setDefaultTimeout(120_000);
+  await page.addInitScript(() => delete Crypto.prototype.randomUUID); // as under a host name without TLS
   await page.goto(urls.page);
   await page.getByLabel("Your name").fill(name);
   await page.getByRole("button", { name: "Sign up" }).click();
