@@ -110,3 +110,57 @@ func TestBrowserWithoutOriginIsJudgedByRefererAndHost(t *testing.T) {
 		s.doAt("broker.example", "", key, program...).expect(200, "value")
 	}
 }
+
+func TestMadeUpCredentialsDoNotAdmitAReboundName(t *testing.T) {
+	t.Parallel()
+	r := realm.New(t)
+	account := r.Account("APP")
+	bearer := account.User(func(c *jwt.UserClaims) { c.BearerToken = true }).JWT
+	const timeout = "authorization { timeout: 30 }\n"
+	const empty, madeUp, right = "Basic Og==", "Basic eDp5", "Basic YXBwOnNlY3JldA==" // ":", "x:y", "app:secret"
+	for name, c := range map[string]struct {
+		config string
+		status map[string]int // by Authorization
+	}{
+		"no logins": {"", map[string]int{empty: 403, madeUp: 403, "Bearer x": 403, "Bearer " + bearer: 403}},
+		"no_auth_user": {
+			app("") + "no_auth_user: app",
+			map[string]int{empty: 403, madeUp: 401, "Bearer x": 401, "Bearer " + bearer: 403, right: 200},
+		},
+		"users": {app(""), map[string]int{madeUp: 401, right: 200}},
+		"token": {"authorization { timeout: 30, token: secret }", map[string]int{madeUp: 401, "Bearer secret": 200}},
+		"default_sentinel": {
+			timeout + r.Memory(account) + "\ndefault_sentinel: " + bearer,
+			map[string]int{empty: 403, madeUp: 403, "Bearer x": 403, "Bearer " + bearer: 200},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := start(t, c.config)
+			for authorization, want := range c.status {
+				header := chromium("Authorization", authorization, "Referer", "http://rebound.example/")
+				request := s.newRequest("", "GET /v1/subscribe/a", "", header...)
+				request.Host = "rebound.example"
+				events, err := s.http.Do(request)
+				s.check(err)
+				s.check(events.Body.Close())
+				if events.StatusCode != want {
+					t.Errorf("%.20s gets %d, want %d", authorization, events.StatusCode, want)
+				}
+				if want != 200 {
+					s.doAt("rebound.example", "", "GET /v1/kv/b/k", header...).expect(want, "")
+				}
+			}
+		})
+	}
+}
+
+func TestPrefetchIsNotTakenForATypedAddress(t *testing.T) {
+	t.Parallel()
+	s := start(t, "")
+	const jobs = "/v1/subscribe/jobs?queue=workers"
+	for _, purpose := range []string{"prefetch", "prefetch;prerender"} {
+		s.do("", "GET "+jobs, "", chromium("Sec-Fetch-Site", "none", "Sec-Purpose", purpose)...).expect(403, "origin")
+	}
+	s.events("", jobs, chromium("Sec-Fetch-Site", "none")...)
+}

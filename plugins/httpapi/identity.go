@@ -82,12 +82,28 @@ func credentialsOf(r *http.Request) (credentials, error) {
 	return credentials{token: token}, nil
 }
 
-// apply sets what a NATS client would send. A user JWT is a bearer token without a signature.
-func (c credentials) apply(o *nats.Options) {
+// asSent returns the credentials as a NATS client would send them. A user JWT is a bearer token without a signature.
+func (c credentials) asSent() credentials {
 	if _, err := jwt.DecodeUserClaims(c.token); err == nil {
 		c.jwt = cmp.Or(c.jwt, c.token)
 		c.token = ""
 	}
+	return c
+}
+
+// hasShownSecret reports whether the server is known to have checked a secret when the client logged in.
+func (c *client) hasShownSecret() bool {
+	o, sent := c.host.Options(), c.key.asSent()
+	if sent.jwt != "" {
+		return len(o.Operator.JWTs) > 0 || len(o.Operator.TrustedKeys) > 0
+	}
+	hasLogins := c.nc.AuthRequired() || o.System.NoAuthUser != "" // that option hides them from INFO
+	mayBeSentinel := o.Operator.DefaultSentinel != ""             // it logs in whoever has no JWT
+	return hasLogins && !mayBeSentinel && (sent.password != "" || sent.token != "")
+}
+
+func (c credentials) apply(o *nats.Options) {
+	c = c.asSent()
 	if c.jwt != "" {
 		o.UserJWT = func() (string, error) { return c.jwt, nil }
 		o.SignatureCB = func([]byte) ([]byte, error) { return nil, nil }

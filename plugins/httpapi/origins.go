@@ -40,12 +40,17 @@ const (
 	program source = iota
 	// allowedPage is a web page of the API's own origin, or of a listed one.
 	allowedPage
+	// unlistedName is a browser that addresses the API by a name which a stranger may have pointed at it. Only a secret
+	// tells its user from that stranger's page.
+	unlistedName
 )
 
 // admitOrigin sets the call's source. It refuses a request that a page of another origin has made, unless that origin
 // is listed.
 func (c *call) admitOrigin() error {
 	origin, site := c.r.Header.Get("Origin"), c.r.Header.Get("Sec-Fetch-Site")
+	// Chromium also says "none" for the prefetches that any page can order with speculation rules.
+	typedByUser := site == "none" && c.r.Header["Sec-Purpose"] == nil
 	switch {
 	case slices.Contains(c.settings.origins, origin):
 		h := c.w.Header()
@@ -56,7 +61,7 @@ func (c *call) admitOrigin() error {
 		c.source = allowedPage
 	case site == "same-origin", site == "" && isOwnOrigin(c.r, origin):
 		c.source = allowedPage
-	case site == "none": // an address that the user has typed
+	case typedByUser:
 		c.source = program
 	case origin != "":
 		return unlistedOrigin(origin)
@@ -80,23 +85,34 @@ func (c *call) admitByReferer() error {
 		c.source = allowedPage
 		return nil
 	}
-	authorization := c.r.Header.Get("Authorization")
-	_, _, basic := c.r.BasicAuth()
-	explicitLogin := authorization != "" && !basic // a browser adds only Basic credentials by itself
-	if !isBrowser(c.r) || explicitLogin || c.r.URL.Path == descriptionPath {
+	if !isBrowser(c.r) || c.r.URL.Path == descriptionPath {
 		return nil
 	}
-	// A browser has no saved password for a name that a stranger has pointed at this address.
-	trustedName := c.allows(target) || basic
+	if !c.allows(target) {
+		c.source = unlistedName
+	}
+	authorization := c.r.Header.Get("Authorization")
+	_, _, basic := c.r.BasicAuth()
 	switch {
+	case authorization != "" && !basic: // a browser adds only Basic credentials by itself
+		return nil
 	case page != "" && page != target:
 		return unlistedOrigin(page)
-	case !trustedName:
+	case c.source == unlistedName && authorization == "":
 		return unlistedOrigin(target)
 	case page == "" && routePrefix(c.r.URL.Path) == subscribePrefix:
 		// A foreign page cannot read the response, but its subscription would take messages from others.
 		return failure(http.StatusForbidden,
 			"without TLS, a browser must send Origin or Referer to subscribe; check the page's referrer policy")
+	}
+	return nil
+}
+
+// admitLogin refuses a browser under an unlisted name if its credentials prove nothing. A page can make some up, and a
+// server that ignores them lets it in.
+func (c *call) admitLogin(user *client) error {
+	if c.source == unlistedName && !user.hasShownSecret() {
+		return unlistedOrigin(targetOrigin(c.r))
 	}
 	return nil
 }

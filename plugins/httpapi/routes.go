@@ -155,6 +155,9 @@ func withLogin(serve func(*call, *client) error) handler {
 			return err
 		}
 		defer c.logins.release(l)
+		if err := c.admitLogin(l.client); err != nil {
+			return err
+		}
 		return serve(c, l.client)
 	}
 }
@@ -171,6 +174,9 @@ func withConnection(serve func(*call, *client) error) handler {
 			return c.retryableForEventSource(err)
 		}
 		defer own.close()
+		if err := c.admitLogin(own); err != nil {
+			return err
+		}
 		return c.retryableForEventSource(serve(c, own))
 	}
 }

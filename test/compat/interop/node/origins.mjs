@@ -66,6 +66,10 @@ async function reboundNameCannotReadAKey(page) {
     for (const referrerPolicy of policies) {
       const headers = { "User-Agent": "curl/8", "Accept-Language": "", "X-Forwarded-For": "127.0.0.1" };
       assert.equal(await page.evaluate(statusOf, ["/v1/kv/b/k", { referrerPolicy, headers }]), want, name);
+      for (const Authorization of ["Bearer x", `Basic ${btoa("x:y")}`]) {
+        const options = { referrerPolicy, headers: { Authorization } };
+        assert.equal(await page.evaluate(statusOf, ["/v1/kv/b/k", options]), want, `${name} with ${Authorization}`);
+      }
     }
   }
 }
