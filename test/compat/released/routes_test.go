@@ -22,7 +22,7 @@ func httpListeners(t *testing.T) map[string]listener {
 		Config: `admin_socket: admin.sock
 			streaming { cluster_id: routes }
 			modules { httpapi { listen: "127.0.0.1:-1" } }`,
-		Args:   append([]string{"--profile", "-1"}, web.AnyPort...),
+		Args: append([]string{"--profile", "-1"}, web.AnyPort...),
 	})
 	const profiling, resolver, httpAPI = "profiling port: ", "resolver: URL(http://", "HTTP API requests on "
 	_, apiAddress, _ := strings.Cut(broker.WaitFor(httpAPI).Text, httpAPI)
