@@ -87,7 +87,8 @@ type bucketCopy struct {
 	// settled is closed when the first load has ended, or look-ups have waited for it for long enough.
 	settled   chan struct{}
 	isSettled atomic.Bool
-	waiting   sync.Once // starts the time that they wait
+	waiting   sync.Once   // starts the time that they wait
+	asked     atomic.Bool // a look-up has found no table since the watcher last checked
 
 	mu    sync.RWMutex // guards all below, and the content of table
 	table *table       // nil if the bucket does not exist, or with err
@@ -107,6 +108,7 @@ func (c *bucketCopy) lookup(ctx context.Context, key string) (value []byte, foun
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if c.table == nil {
+		c.asked.Store(true)
 		return nil, false, c.err
 	}
 	if c.reporter != nil && !c.table.isCurrent() {

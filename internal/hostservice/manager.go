@@ -25,6 +25,8 @@ type Manager struct {
 
 	jetStream atomic.Bool // this server runs JetStream
 	clustered atomic.Bool
+	// configured has the accounts that always exist. It is nil if no authenticator can bring others.
+	configured atomic.Pointer[map[string]bool]
 
 	mu       sync.Mutex // guards all below, and the number of users of each element
 	buckets  map[bucketSetKey]*bucketSet
@@ -44,6 +46,26 @@ func NewManager(broker func() *broker.Broker, now func() time.Time, log *slog.Lo
 func (m *Manager) Configure(o *config.Options) {
 	m.jetStream.Store(o.JetStream != nil && o.JetStream.Enabled)
 	m.clustered.Store(o.Cluster != nil)
+	if len(o.Auth) == 0 {
+		m.configured.Store(nil)
+		return
+	}
+	names := map[string]bool{config.DefaultAccount: true, config.SystemAccount: true}
+	for _, a := range o.Accounts {
+		names[a.Name] = true
+	}
+	m.configured.Store(&names)
+}
+
+// isOnDemand reports whether an account comes from a template or a resolver, so that the server may not have it yet.
+func (m *Manager) isOnDemand(account string) bool {
+	names := m.configured.Load()
+	return names != nil && !(*names)[account]
+}
+
+func (m *Manager) hasConnections(account string) bool {
+	a := m.broker().Sessions().Dispatcher().ActiveAccount(account)
+	return a != nil && a.Connections() > 0
 }
 
 func (m *Manager) servesLogins() bool { return m.changes != nil }

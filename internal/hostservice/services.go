@@ -68,7 +68,7 @@ func (m *Manager) Open(transform string, grants *config.Grants, shadow bool, pay
 	return s
 }
 
-// Preload starts to copy the granted buckets of the accounts, once for each, and reports whether a look-up would still
+// Preload starts to copy the granted buckets of the accounts, once for each, and reports whether a look-up may still
 // wait for one of them. It calls loaded on another goroutine when the copies that it has started are ready.
 func (s *Services) Preload(accounts []string, loaded func()) (loading bool) {
 	s.mu.Lock()
@@ -79,7 +79,8 @@ func (s *Services) Preload(accounts []string, loaded func()) (loading bool) {
 			s.preloaded[account] = s.copiesFor(account)
 			started = append(started, s.preloaded[account]...)
 		}
-		loading = loading || slices.ContainsFunc(s.preloaded[account], (*bucketCopy).isLoading)
+		mayStartLater := len(s.buckets) > 0 && s.manager.isOnDemand(account)
+		loading = loading || mayStartLater || slices.ContainsFunc(s.preloaded[account], (*bucketCopy).isLoading)
 	}
 	if loading && len(started) > 0 {
 		go func() {

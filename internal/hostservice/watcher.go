@@ -47,19 +47,21 @@ type watcher struct {
 	loaded    bool             // the copy has had a table since the bucket was last missing
 	failing   time.Time        // since when the copy is out of date; zero while it is not
 	warned    bool             // of that
+	lastAsked time.Time        // when a look-up was last seen to have found no table, or else the start
 	oversized *api.StreamState // the state at which the bucket did not fit, or nil
 }
 
 func newWatcher(set *bucketSet, account string, c *bucketCopy) *watcher {
 	return &watcher{
 		set: set, account: account, stream: "KV_" + set.bucket, copy: c,
-		log:      set.manager.log.With("bucket", set.bucket, "account", account),
-		requests: set.manager.newRequester("bucket " + set.bucket),
-		advised:  make(chan struct{}, 1),
+		log:       set.manager.log.With("bucket", set.bucket, "account", account),
+		requests:  set.manager.newRequester("bucket " + set.bucket),
+		advised:   make(chan struct{}, 1),
+		lastAsked: time.Now(),
 	}
 }
 
-// run returns when ctx ends or the account is gone.
+// run returns when ctx ends, the account is gone, or the copy is unused.
 func (w *watcher) run(ctx context.Context) {
 	defer w.requests.Close()
 	advisories, err := w.set.manager.broker().NewService(broker.ServiceOptions{
@@ -75,7 +77,7 @@ func (w *watcher) run(ctx context.Context) {
 		defer cancel()
 		return w.requests.Request(ctx, &host.Request{Account: w.account, Subject: subject, Body: body})
 	}
-	for backoff := minPause; ctx.Err() == nil; {
+	for backoff := minPause; ctx.Err() == nil && !w.isUnused(); {
 		// Subscribing again follows an account that has been removed and added.
 		err := advisories.Subscribe(w.account, "$JS.EVENT.ADVISORY.STREAM.*."+w.stream, "")
 		if err != nil {
@@ -100,6 +102,18 @@ func (w *watcher) run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// isUnused reports whether a transform's copy has no bucket, no look-ups and no connections in its account. The
+// watcher then ends, because its subscription would keep the account of a template live. A look-up starts another.
+func (w *watcher) isUnused() bool {
+	asked := w.copy.asked.Swap(false)
+	if asked {
+		w.lastAsked = time.Now()
+	}
+	m := w.set.manager
+	isIdle := !w.loaded && time.Since(w.lastAsked) >= checkInterval
+	return isIdle && m.isOnDemand(w.account) && !m.servesLogins() && !m.hasConnections(w.account)
 }
 
 func (w *watcher) advise(*broker.Message) {
