@@ -30,7 +30,8 @@ const (
 type account struct {
 	manager   *Manager
 	name      string
-	sessions  string // prefix of the subjects of session records
+	routing   *delivery.Account // what the broker had under the name when this state was made
+	sessions  string            // prefix of the subjects of session records
 	service   *broker.Service
 	requester requester
 	js        jsclient.Client // sends through requester
@@ -73,6 +74,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 	a := &account{
 		manager: m, name: name, sessions: sessionPrefix, preparing: make(semaphore, 1), shareChange: make(semaphore, 1),
 	}
+	a.routing = m.dispatcher.ActiveAccount(name)
 	a.js.Transport = a.transport
 	if m.config.Domain != nil {
 		var sessions string
@@ -99,6 +101,7 @@ func newAccount(m *Manager, name string) (*account, error) {
 		return a, err
 	}
 	a.delegate().ReadOriginals((*delivery.Target)(a.service.Target()))
+	a.sweeper.repeat()
 	return a, nil
 }
 

@@ -73,7 +73,7 @@ func (m *Manager) Reload(s Settings) {
 // longer permits to publish their subject.
 func (m *Manager) PruneRetained(allowed func(account, user, subject string) bool) {
 	for _, a := range m.accounts() {
-		if a.ready.Load() {
+		if a.ready.Load() && !a.isOutdated() {
 			go a.retained.prune(func(user, subject string) bool { return allowed(a.name, user, subject) })
 		}
 	}
@@ -118,6 +118,9 @@ func (m *Manager) accounts() []*account {
 // account returns the state of an account, with its streams in place. It blocks.
 func (m *Manager) account(name string) (*account, error) {
 	m.mu.Lock()
+	if old := m.mu.accounts[name]; old != nil && old.isOutdated() {
+		m.releaseLocked(old)
+	}
 	a, err := m.mu.accounts[name], error(nil)
 	if m.closing.Load() {
 		err = errShutdown

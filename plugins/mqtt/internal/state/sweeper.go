@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,14 @@ type recordTimer struct {
 
 func (w *sweeper) sweep() {
 	a := w.account
+	if !a.manager.holds(a) {
+		return
+	}
+	defer w.repeat()
+	if !a.ready.Load() || a.isOutdated() {
+		a.manager.releaseIfUnused(a)
+		return
+	}
 	a.forgetOldTakeovers()
 	err := a.js.Walk(sessionStream, a.sessions+"*", w.next.Load(), func(m *api.StoredMsg) bool {
 		w.next.Store(m.Seq + 1)
@@ -41,11 +50,18 @@ func (w *sweeper) sweep() {
 		}
 		return true
 	})
+	if errors.Is(err, api.ErrStreamNotFound) {
+		a.manager.releaseIfUnused(a)
+	}
 	a.refreshShares()
 	if err = cmp.Or(err, a.sweepReceipts()); err != nil {
 		a.manager.config.Log.Debugf("Unable to read the MQTT sessions of account %q: %v", a.name, err)
 	}
-	a.manager.wheel.Arm(&w.timer, sweepInterval, func(time.Time) { go w.sweep() })
+}
+
+// repeat schedules the next sweep.
+func (w *sweeper) repeat() {
+	w.account.manager.wheel.Arm(&w.timer, sweepInterval, func(time.Time) { go w.sweep() })
 }
 
 func (w *sweeper) inspect(r *record, seq uint64) {
@@ -108,6 +124,9 @@ func (w *sweeper) cancel(hash string) {
 // expire does what is due for the current record with a hash.
 func (w *sweeper) expire(hash string) error {
 	a := w.account
+	if !a.manager.holds(a) {
+		return nil // the state that replaces it reads all records again
+	}
 	release, ok := a.claim(hash, a.requester.timeout())
 	if !ok {
 		return ErrBusy
