@@ -34,7 +34,11 @@ func (in *inbox) dispatch(alive context.Context, m *nats.Msg) {
 		return
 	}
 	reply := m.Subject
-	if !strings.HasPrefix(reply, strings.TrimSuffix(in.subscription.subject, "*")) {
+	addressed := strings.HasPrefix(reply, strings.TrimSuffix(in.subscription.subject, "*"))
+	if addressed && isHeartbeat(m) {
+		return
+	}
+	if !addressed {
 		if len(in.waiting) == 1 && !in.expectsStrays {
 			reply = slices.Collect(maps.Keys(in.waiting))[0]
 		}
@@ -177,6 +181,12 @@ func refusalIn(m *nats.Msg) error {
 		return failure(http.StatusForbidden, "%s", text)
 	}
 	return nil
+}
+
+// isHeartbeat reports whether a response only says that a pull request is still waiting.
+func isHeartbeat(m *nats.Msg) bool {
+	code, text := statusOf(m)
+	return code == "100" && text == "Idle Heartbeat" && len(m.Data) == 0 && !isStored(m)
 }
 
 // isStored reports whether a response is a message of a stream, whose headers are its publisher's.

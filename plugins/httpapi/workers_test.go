@@ -64,6 +64,25 @@ func TestConcurrentPullsGetOneJobEachAndCanAcknowledgeIt(t *testing.T) {
 	}
 }
 
+func TestPullWaitsThroughItsHeartbeats(t *testing.T) {
+	t.Parallel()
+	s := start(t, strings.Replace(app(""), "jetstream: enabled",
+		`jetstream: enabled, mappings { next: "$JS.API.CONSUMER.MSG.NEXT.ORDERS.C" }`, 1))
+	js, _ := s.withConsumer()
+	const pull = `{"expires":1000000000,"idle_heartbeat":100000000}`
+	for _, line := range []string{pullLine, "POST /v1/request/next"} {
+		if r := s.do("app", line, pull).expect(200, ""); r.Header.Get("Nats-Header-Status") != "408" {
+			t.Errorf("%s ends before it expires, with %v", line, r.Header)
+		}
+	}
+	lookalike := nats.Header{"Status": {"100"}, "Description": {"Idle Heartbeat"}}
+	_, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders.new", Header: lookalike})
+	s.check(err)
+	if r := s.do("app", pullLine, "").expect(200, ""); r.Header.Get("Nats-Subject") != "orders.new" {
+		t.Errorf("a job with the headers of a heartbeat gives %v", r.Header)
+	}
+}
+
 func TestPullUnderAnotherNameGetsItsJob(t *testing.T) {
 	t.Parallel()
 	s := start(t, strings.Replace(app(""), "jetstream: enabled",
