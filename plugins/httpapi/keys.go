@@ -85,7 +85,7 @@ func putKey(c *call, user *client) error {
 		return failure(http.StatusBadRequest, "these headers would delete the key; use DELETE")
 	}
 	return c.onKey(user, func(ctx context.Context, b *bucket, key string) error {
-		revision, err := writeIf(ctx, b, key, m, preconditionsOf(c.r))
+		revision, err := c.writeKey(ctx, b, key, m)
 		if err != nil {
 			return err
 		}
@@ -109,12 +109,21 @@ func deleteKey(c *call, user *client) error {
 		return failure(http.StatusBadRequest, "%s must be DEL or PURGE, got %q", operationHeader, operation)
 	}
 	return c.onKey(user, func(ctx context.Context, b *bucket, key string) error {
-		_, err := writeIf(ctx, b, key, &nats.Msg{Header: header}, preconditionsOf(c.r))
+		_, err := c.writeKey(ctx, b, key, &nats.Msg{Header: header})
 		if err == nil {
 			c.w.WriteHeader(http.StatusNoContent)
 		}
 		return err
 	})
+}
+
+// writeKey writes a message with the request's ID and preconditions. A bucket compares the IDs of all its keys, so the
+// ID also names the operation and the key: a job that writes several keys with one ID must lose none.
+func (c *call) writeKey(ctx context.Context, b *bucket, key string, m *nats.Msg) (uint64, error) {
+	if err := c.applyMessageID(m.Header, c.r.Method+" "+c.name+" "); err != nil {
+		return 0, err
+	}
+	return writeIf(ctx, b, key, m, preconditionsOf(c.r))
 }
 
 // writeIf writes a message if the key meets the preconditions. The stream checks the revision, so no other write can

@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-
-	"github.com/nats-io/nats.go"
 )
 
 // pullOperation is in the subject of a pull request, under any prefix of the JetStream API.
@@ -90,15 +88,8 @@ func store(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	id, err := c.settings.messageID(c.r.Header)
-	if err != nil {
+	if err := c.applyMessageID(m.Header, ""); err != nil {
 		return err
-	}
-	if id != "" {
-		if err := checkSingle("header", nats.MsgIdHdr, append([]string{id}, m.Header[nats.MsgIdHdr]...)); err != nil {
-			return err
-		}
-		m.Header.Set(nats.MsgIdHdr, id)
 	}
 	ctx, cancel, err := c.withTimeout()
 	if err != nil {
