@@ -86,9 +86,12 @@ func TestBrowserWithoutOriginIsJudgedByRefererAndHost(t *testing.T) {
 	const key, jobs = "GET /v1/kv/b/k", "GET /v1/subscribe/jobs?queue=workers"
 	const rebound = "rebound.example:8080"
 	firefox := []string{"User-Agent", "curl/8", "Accept-Language", "", "Priority", "u=4"}
-	for _, line := range []string{key, jobs, "GET " + ordersPath} {
+	for _, line := range []string{jobs, "GET /v1/subscribe/jobs", publishLine, "DELETE /v1/kv/b/k"} {
 		s.do("", line, "", chromium("Referer", "http://other.example/")...).expect(403, "other.example")
 		s.do("app", line, "", chromium("Referer", "http://other.example/")...).expect(403, "other.example")
+	}
+	for _, line := range []string{key, jobs, "GET " + ordersPath} {
+		s.doAt(rebound, "", line, chromium("Referer", "http://other.example/")...).expect(403, "other.example")
 		s.doAt(rebound, "", line, chromium("Referer", "http://"+rebound+"/")...).expect(403, rebound)
 		s.doAt(rebound, "", line, chromium()...).expect(403, rebound)
 		s.doAt(rebound, "", line, chromium("X-Forwarded-For", "127.0.0.1")...).expect(403, rebound)
@@ -109,6 +112,25 @@ func TestBrowserWithoutOriginIsJudgedByRefererAndHost(t *testing.T) {
 	} {
 		s.doAt("broker.example", "", key, program...).expect(200, "value")
 	}
+}
+
+// nginx sends the upstream's address as Host, or with $host the page's name without its port.
+func TestPageBehindAProxyThatChangesHostReadsKeysAndStreams(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, app("")+"no_auth_user: app", "user_cookie: u, pass_cookie: p")
+	s.store(s.withData(), "orders.new", "order")
+	s.do("", "PUT /v1/kv/b/k", "value").expect(200, "")
+	const key, referer = "GET /v1/kv/b/k", "http://dashboard.example:8000/"
+	page := chromium("Referer", referer)
+	for _, user := range []string{"", "app"} {
+		if r := s.do(user, key, "", page...).expect(200, "value"); r.Header["Access-Control-Allow-Origin"] != nil {
+			t.Errorf("a foreign page may read the response: %v", r.Header)
+		}
+		s.events(user, ordersPath, page...).expect("1", "order")
+	}
+	s.doAt("dashboard.example", "app", key, page...).expect(200, "value")
+	s.doAt("dashboard.example", "", key, page...).expect(403, "dashboard.example:8000")
+	s.do("", key, "", chromium("Referer", referer, "Cookie", "u=app; p=secret")...).expect(401, "cookie")
 }
 
 func TestMadeUpCredentialsDoNotAdmitAReboundName(t *testing.T) {

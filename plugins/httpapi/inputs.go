@@ -57,9 +57,11 @@ func checkSingle(kind, name string, values []string) error {
 	return nil
 }
 
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
+
 // checkConditions refuses the preconditions that cannot be evaluated. Only keys have revisions, and nothing has a date.
 func (c *call) checkConditions(route string) error {
-	reads := c.r.Method == http.MethodGet || c.r.Method == http.MethodHead
+	reads := isRead(c.r)
 	wanted := preconditionsOf(c.r)
 	dated := c.r.Header["If-Unmodified-Since"] != nil && wanted.match == nil // If-Match overrides it
 	switch {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -93,15 +94,18 @@ func (c *call) admitByReferer() error {
 	}
 	authorization := c.r.Header.Get("Authorization")
 	_, _, basic := c.r.BasicAuth()
+	// A foreign page cannot read a response, but its subscription would take messages from others. Its other reads do
+	// no harm, and look like those of the own page behind a proxy that changes Host.
+	subscribes := routePrefix(c.r.URL.Path) == subscribePrefix
+	harmless := isRead(c.r) && !subscribes
 	switch {
 	case authorization != "" && !basic: // a browser adds only Basic credentials by itself
 		return nil
-	case page != "" && page != target:
+	case page != "" && page != target && !harmless:
 		return unlistedOrigin(page)
 	case c.source == unlistedName && authorization == "":
-		return unlistedOrigin(target)
-	case page == "" && routePrefix(c.r.URL.Path) == subscribePrefix:
-		// A foreign page cannot read the response, but its subscription would take messages from others.
+		return unlistedOrigin(cmp.Or(page, target))
+	case page == "" && subscribes:
 		return failure(http.StatusForbidden,
 			"without TLS, a browser must send Origin or Referer to subscribe; check the page's referrer policy")
 	}
