@@ -195,9 +195,9 @@ func (s *stream) flushHubs() {
 
 // holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
 func (s *stream) holdMessages() (release func()) {
-	request := delivery.HoldRequest{
+	request := s.dispatcher().WithImports(delivery.HoldRequest{
 		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
-	}
+	})
 	s.sendHold(request)
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup

@@ -32,6 +32,8 @@ type HoldRequest struct {
 	// Leaf names the leaf cluster for which a hub holds the subjects. Except has those that it may not receive.
 	Leaf   string   `json:"leaf,omitempty"`
 	Except []string `json:"except,omitempty"`
+	// Imports is what a server holds if the account is inactive there; see [Dispatcher.WithImports].
+	Imports []HeldImport `json:"imports,omitempty"`
 }
 
 // holdKind says whom a hold stops.
@@ -79,7 +81,7 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 	if r.ID == "" {
 		return nil, errors.New("the hold has no ID")
 	}
-	a := d.ActiveAccount(r.Account) // an inactive one has no publishers
+	scopes := d.scopesOf(r)
 	t := &d.holds
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,29 +95,30 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 		default:
 		}
 		return h, nil
-	case a != nil && !r.Release:
-		return d.startHoldLocked(a, r, kind)
+	case len(scopes) > 0 && !r.Release:
+		return d.startHoldLocked(scopes, r, kind)
 	}
 	return nil, nil
 }
 
-func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest, kind holdKind) (*hold, error) {
+func (d *Dispatcher) startHoldLocked(scopes []holdScope, r HoldRequest, kind holdKind) (*hold, error) {
 	d.holds.started++
 	h := &hold{
-		kind: kind, number: d.holds.started, patterns: r.Subjects,
+		kind: kind, number: d.holds.started,
 		renewed: make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if kind == holdForLeaf {
-		h.leaf = newLeafHoldLocked(a, r, d.config.Clock.Now())
+		h.leaf = newLeafHoldLocked(scopes, r.Leaf, d.config.Clock.Now())
 	}
 	h.target = Target{kind: KindService, sweeper: &d.sweeper, hold: h}
-	for _, pattern := range r.Subjects {
-		sub := NewSubscription(&h.target, a, SubscriptionConfig{Subject: pattern, LocalOnly: kind == holdForLeaf})
-		if err := sub.Insert(); err != nil {
+	for _, scope := range scopes { // before a publisher can find the hold
+		h.patterns = append(h.patterns, scope.subjects...)
+	}
+	for _, scope := range scopes {
+		if err := h.subscribe(scope); err != nil {
 			go h.end(d)
-			return nil, fmt.Errorf("holding %.256q: %w", pattern, err)
+			return nil, err
 		}
-		h.subs = append(h.subs, sub)
 	}
 	if d.holds.byID == nil {
 		d.holds.byID = make(map[string]*hold)
@@ -123,6 +126,18 @@ func (d *Dispatcher) startHoldLocked(a *Account, r HoldRequest, kind holdKind) (
 	d.holds.byID[r.ID] = h
 	go d.runHold(r.ID, h)
 	return h, nil
+}
+
+func (h *hold) subscribe(scope holdScope) error {
+	for _, pattern := range scope.subjects {
+		config := SubscriptionConfig{Subject: pattern, LocalOnly: h.kind == holdForLeaf}
+		sub := NewSubscription(&h.target, scope.account, config)
+		if err := sub.Insert(); err != nil {
+			return fmt.Errorf("holding %.256q: %w", pattern, err)
+		}
+		h.subs = append(h.subs, sub)
+	}
+	return nil
 }
 
 // runHold ends a hold when it is released or has expired.

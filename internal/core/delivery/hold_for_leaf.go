@@ -40,16 +40,21 @@ func (b *holdBudget) spend(start, end time.Time) {
 
 // leafHold is what only a hold for a leaf cluster has. It is immutable.
 type leafHold struct {
-	account        *Account
+	account        *Account // whose deferralBudget pays
 	cluster        string
-	except         []string
+	except         map[*Account][]string
 	start          time.Time
 	defersServices bool
 }
 
-func newLeafHoldLocked(a *Account, r HoldRequest, now time.Time) *leafHold {
+func newLeafHoldLocked(scopes []holdScope, cluster string, now time.Time) *leafHold {
+	except := make(map[*Account][]string)
+	for _, scope := range scopes {
+		except[scope.account] = append(except[scope.account], scope.except...)
+	}
+	a := scopes[0].account
 	return &leafHold{
-		account: a, cluster: r.Leaf, except: r.Except, start: now, defersServices: a.deferralBudget.allows(now),
+		account: a, cluster: cluster, except: except, start: now, defersServices: a.deferralBudget.allows(now),
 	}
 }
 
@@ -57,9 +62,11 @@ func newLeafHoldLocked(a *Account, r HoldRequest, now time.Time) *leafHold {
 func (h *leafHold) stops(s *Source, sub *Subscription, name []byte) bool {
 	if sub.shadowOf != nil {
 		name = sub.shadowOf.stream.AppendLocal(nil, name)
+		sub = sub.shadowOf.parent
 	}
+	except := h.except[sub.account]
 	switch {
-	case slices.ContainsFunc(h.except, func(pattern string) bool { return subject.Matches(pattern, name) }):
+	case slices.ContainsFunc(except, func(pattern string) bool { return subject.Matches(pattern, name) }):
 		return false
 	case s.leaf != nil && s.leaf.Cluster == h.cluster: // the release comes on this connection
 		return false
@@ -89,7 +96,7 @@ func (d *Dispatcher) HoldForLeaf(
 	if h == nil {
 		return nil, cmp.Or(err, errors.New("the account has been removed"))
 	}
-	d.broadcastHold(r)
+	d.broadcastHold(d.WithImports(r))
 	return h.ended, nil
 }
 
