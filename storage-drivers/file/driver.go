@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
+	"github.com/trellismq/trellis/internal/base/storedir"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -53,7 +51,7 @@ func (d Driver) Open(
 		space = func() (capacity, free int64) { return 0, 0 }
 	}
 	if medium == nil {
-		if dir := dirOption.Get(settings); storage.ExistingRequired(ctx) && lacksStore(dir) {
+		if dir := dirOption.Get(settings); storage.ExistingRequired(ctx) && storedir.LacksFileStore(dir) {
 			return nil, storage.Opening{}, fmt.Errorf("%w in %s", storage.ErrNoStore, dir)
 		}
 		directory, err := disk.At(dirOption.Get(settings))
@@ -90,11 +88,4 @@ func (d Driver) Open(
 		opening.BatchBytes = int(min(initial.overhead/16, int64(limits.Batch)))
 	}
 	return s, opening, nil
-}
-
-// lacksStore reports whether a directory has neither of the two folders that every store has.
-func lacksStore(dir string) bool {
-	_, journal := os.Stat(filepath.Join(dir, journalDir))
-	_, segments := os.Stat(filepath.Join(dir, segmentsDir))
-	return errors.Is(journal, fs.ErrNotExist) && errors.Is(segments, fs.ErrNotExist)
 }

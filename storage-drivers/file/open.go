@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 	"sync"
 
@@ -21,6 +22,8 @@ func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 	_, _, err := s.slots.Read()
 	if errors.Is(err, checkpoint.ErrNone) || errors.Is(err, checkpoint.ErrDamaged) {
 		err = s.create(err)
+	} else if err == nil {
+		err = s.restoreFolders()
 	}
 	if err != nil {
 		return storage.Opening{}, diskError(err)
@@ -33,6 +36,23 @@ func (s *Store) start(ctx context.Context) (storage.Opening, error) {
 	s.activate(found.image, opening.Epoch, err)
 	opening.Unwritable = err
 	return opening, nil
+}
+
+// restoreFolders creates the folders that a copy has skipped because they were empty. If one had files, the recovery
+// reports those as missing.
+func (s *Store) restoreFolders() error {
+	for _, dir := range []string{journalDir, segmentsDir} {
+		if _, err := s.disk.List(dir); !errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := s.disk.MakeDir(dir); err != nil {
+			return err
+		}
+		if err := s.disk.SyncDir(""); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // create writes the first checkpoint of a store, if the directory is new or its creation was interrupted. cause says

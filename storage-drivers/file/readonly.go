@@ -2,6 +2,8 @@ package file
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 
 	"github.com/trellismq/trellis/sdk/storage/readonly"
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
@@ -22,8 +24,18 @@ func (d readOnlyDisk) Open(name string, mode disk.Mode) (disk.File, error) {
 	return nil, cmp.Or(file.Close(), readonly.ErrRequested)
 }
 
+// List treats a missing folder of the store as the empty one that a writer would create.
+func (d readOnlyDisk) List(dir string) ([]disk.Entry, error) {
+	entries, err := d.Disk.List(dir)
+	ofStore := dir == journalDir || dir == segmentsDir
+	if ofStore && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return entries, err
+}
+
 func (d readOnlyDisk) MakeDir(dir string) error {
-	if _, err := d.List(dir); err != nil {
+	if _, err := d.Disk.List(dir); err != nil {
 		return readonly.ErrRequested
 	}
 	return nil

@@ -113,7 +113,7 @@ func TestRemovalsFreeObjects(t *testing.T) {
 		r.restart()
 		r.verify()
 		r.apply(storage.Op{Kind: storage.Drop, Log: logA}, remove(logB, 1, 300))
-		r.await("an empty bucket", func() bool { return len(r.objects.snapshot()) == 0 })
+		r.await("only the owner object", func() bool { return len(r.objects.snapshot()) == 1 })
 		r.fill(logB, 200)
 		r.awaitUploads()
 		r.restart()

@@ -134,8 +134,5 @@ func (w *worker) collect(ctx context.Context, garbage []*remoteObject) (bool, er
 		w.leaseDue = time.Time{}
 		w.maintainLeases(ctx)
 	}
-	if _, objects := w.owner(); err == nil && objects == 0 {
-		w.probed = time.Time{} // the next probe releases the prefix
-	}
 	return err == nil, cmp.Or(failure, err)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/trellismq/trellis/storage-drivers/tiered/internal/format"
 )
 
-// A store writes its owner object before its first upload, and deletes it after its last object. So a bucket without
-// it is another bucket, and what is absent there says nothing about the store's objects.
+// A store writes its owner object before its first upload, and never deletes it. So a bucket without it is another
+// bucket, also to an older copy of the store, and what is absent there says nothing about the store's objects.
 
 const (
 	// acceptToken is what an operator writes into the owner object to declare that this is the store's bucket.

@@ -53,12 +53,8 @@ func (w *worker) probe(ctx context.Context) error {
 	if time.Since(w.probed) < probeTicks*w.tick && !w.bucket.readsFail() {
 		return nil
 	}
-	owner, objects := w.owner()
-	if objects > 0 {
+	if owner, _ := w.owner(); owner.Prefix != "" {
 		return w.checkOwner(ctx, w.rotated.IsZero())
-	}
-	if owner.Prefix != "" {
-		return w.release(ctx)
 	}
 	return w.ping(ctx)
 }
@@ -159,18 +155,4 @@ func (w *worker) fork(ctx context.Context, old format.Owner, reason string) erro
 		w.log.Info("The store takes a prefix for its objects", "prefix", owner.Prefix)
 	}
 	return w.writeToken(ctx, owner)
-}
-
-// release gives up the prefix of a store that has no objects.
-func (w *worker) release(ctx context.Context) error {
-	owner, _ := w.owner()
-	_, reason, err := w.disowned(ctx, owner)
-	if err == nil && reason == "" {
-		err = w.bucket.delete(ctx, owner.Prefix+ownerName)
-	}
-	if err != nil {
-		return err
-	}
-	w.announced = time.Time{}
-	return w.setOwner(ctx, format.Owner{})
 }

@@ -23,8 +23,7 @@
 //   - A cluster keeps its consumers, also those of a stream that has lost its memory. A deleted one stays deleted.
 //   - Messages are redelivered and expire, whatever the servers' clocks have said.
 //   - The updates of a key-value bucket are linearizable.
-//   - A server exits or refuses to start only with a full or failing disk, a damaged store, the wrong bucket, or a
-//     snapshot whose objects are all gone.
+//   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
 // Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory

@@ -3,7 +3,6 @@
 package simulation
 
 import (
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk/faulty"
@@ -44,19 +43,8 @@ func restore(w *world, d dice) {
 	w.await("all servers to be healthy before a restore", w.healthy)
 	if w.copies.dispensable(s) {
 		defer w.fault("restore", "%s", s)()
-		s.restoring.Store(true)
-		defer s.restoring.Store(false)
 		s.replaceFiles(backup)
 	}
-}
-
-const missingOwner = "lacks the owner object"
-
-// refusesBucket reports whether a restored server's tiered store has deleted all its objects since the snapshot. That
-// server cannot tell its bucket from a wrong one, and so refuses to start.
-func (s *server) refusesBucket() bool {
-	problem, _ := s.lastProblem.Load().(string)
-	return strings.Contains(problem, missingOwner) && s.restoring.Load()
 }
 
 func (s *server) replaceFiles(files image) {

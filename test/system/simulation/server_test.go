@@ -43,7 +43,6 @@ type server struct {
 
 	lastProblem atomic.Value // the latest warning or error in its log
 	wrongBucket atomic.Bool  // for the next start
-	restoring   atomic.Bool
 	diskState   atomic.Int32
 	powerLosses atomic.Int32
 }
@@ -79,9 +78,6 @@ func (s *server) supervise() {
 			Environment: func(string) (string, bool) { return "", false },
 		}, p.drivers())
 		s.reap(p, code)
-		if s.refusesBucket() {
-			s.acceptOffline(missingOwner)
-		}
 		if !p.stopping.Load() {
 			time.Sleep(time.Second)
 		}
@@ -107,7 +103,7 @@ func (s *server) newProcess() (context.Context, *process) {
 func (s *server) reap(p *process, code int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	excused := s.refusesBucket() || p.killed.Load() || p.mayExit.Load()
+	excused := p.killed.Load() || p.mayExit.Load()
 	if !excused && (code != 0 || !p.stopping.Load()) {
 		s.w.violate(exited, "%s, with code %d: %v", s, code, s.lastProblem.Load())
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -33,8 +32,8 @@ func (s *stoppedServer) giveUpMembership(apply bool) (none doctor.Outcome, err e
 	if err := s.load(); err != nil {
 		return none, err
 	}
-	if _, err := os.Stat(filepath.Join(s.metadata().Dir, "journal")); err != nil {
-		return none, fmt.Errorf("the server has no store for a cluster's metadata alone: %w", err)
+	if dir := s.metadata().Dir; storedir.LacksFileStore(dir) {
+		return none, fmt.Errorf("the server has no store for a cluster's metadata alone in %s", dir)
 	}
 	if apply {
 		err = s.moveAway(s.metadata())

@@ -135,7 +135,7 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 	for name, logs := range unconfigured {
 		add(doctor.StoreName(name), doctor.NotConfigured(logs), nil)
 	}
-	if _, err := os.Stat(filepath.Join(s.metadata().Dir, "journal")); err == nil {
+	if !storedir.LacksFileStore(s.metadata().Dir) {
 		c, giveUp := s.examineMetadata(ctx)
 		add(doctor.Metadata, c, giveUp)
 	}
