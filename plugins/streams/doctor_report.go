@@ -89,6 +89,11 @@ func (s *doctorService) membership(m *meta.Cluster) doctor.Finding {
 	case m.Status().Err != nil:
 		return s.finding(doctor.Metadata, diagnosis.Of(m.Status().Err))
 	case leader == "":
+		if missing := m.MetadataWait(); missing != nil {
+			return s.finding(doctor.Metadata, diagnosis.Wait("the other servers",
+				"is on no connected server, and a new cluster needs all servers: "+missing.Error(),
+				"Start the servers in its routes, with an empty directory if their data is lost."))
+		}
 		if obstacle := m.Obstacle(); obstacle != nil {
 			return s.finding(doctor.Metadata, *obstacle)
 		}

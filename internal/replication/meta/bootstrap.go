@@ -65,24 +65,16 @@ type bootstrap struct {
 func (b *bootstrap) advance(ctx context.Context) {
 	topology := b.topology()
 	linked := b.network.Peers()
-	b.Cluster.mu.Lock()
-	id, self := b.identity, b.peers[b.name]
-	if id.Cluster == (ID{}) && !reflect.DeepEqual(self.Topology, &topology) {
-		self.Topology = &topology
-		signal(b.wake)
+	id := b.currentIdentity()
+	if id.Cluster == (ID{}) {
+		b.shareTopology(&topology)
 	}
-	statuses := make(map[string]status)
-	for name, p := range b.peers {
-		if p.known {
-			statuses[name] = p.status
-		}
-	}
-	b.Cluster.mu.Unlock()
+	statuses := b.knownStatuses()
 
 	var err error
 	all := statuses
 	statuses, linked = withoutObservers(b.name, statuses, linked)
-	switch existing := existingCluster(statuses, id.Promise.Cluster); {
+	switch existing := clusterToJoin(statuses, linked, id.Promise.Cluster); {
 	case id.Cluster != ID{}:
 	case topology.Extends && id.Promise.Cluster == ID{}:
 		err = b.extend(ctx, &topology, all)
@@ -110,6 +102,29 @@ func (b *bootstrap) advance(ctx context.Context) {
 		b.reported = time.Now()
 		b.log.Warn("JetStream is waiting for its cluster", "reason", err)
 	}
+}
+
+// shareTopology puts a topology into this server's status, which says that it has no metadata. nil takes it out.
+func (c *Cluster) shareTopology(topology *Topology) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if self := c.peers[c.name]; !reflect.DeepEqual(self.Topology, topology) {
+		self.Topology = topology
+		signal(c.wake)
+	}
+}
+
+// knownStatuses returns those of this server and the connected ones.
+func (c *Cluster) knownStatuses() map[string]status {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	statuses := make(map[string]status)
+	for name, p := range c.peers {
+		if p.known {
+			statuses[name] = p.status
+		}
+	}
+	return statuses
 }
 
 // BootstrapWait says why a server without a cluster ID has none yet.
@@ -150,7 +165,7 @@ func existingCluster(statuses map[string]status, promised ID) (best ID) {
 }
 
 // chooseFounders returns the servers that can found a cluster, in the order of their names, or says what is missing.
-// None of the statuses has a cluster ID.
+// None of the servers has metadata. One that still has a cluster ID refuses the proposal.
 func chooseFounders(statuses map[string]status, linked []string, majorityWillDo bool) ([]consensus.Member, error) {
 	names := slices.Sorted(maps.Keys(statuses))
 	clusters := make(map[string]bool)

@@ -30,7 +30,7 @@ type Options struct {
 	// HasStreams is set if the server may hold streams. A cluster that it founds creates no stream before
 	// [Cluster.Offered].
 	HasStreams bool
-	// Topology is polled until the server has a cluster ID.
+	// Topology is polled until the server has metadata.
 	Topology func() Topology
 	// Disconnected, if set, is polled for the accounts whose streams this server should not lead.
 	Disconnected func() []string
@@ -59,6 +59,7 @@ type Cluster struct {
 	disconnected func() []string // may be nil
 	level        int             // the highest format that this server knows
 	random       func() uint64
+	hasStreams   bool // see Options
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -71,7 +72,7 @@ type Cluster struct {
 	deciding chan struct{}
 	// rescuing is a lock that is held while a replica of this server restarts its group.
 	rescuing chan struct{}
-	// moving is held while MoveTo replaces store, reader, writer and group.
+	// moving is held while store, reader, writer or group are replaced.
 	moving wait.Mutex
 
 	mu           sync.Mutex
@@ -105,7 +106,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 		wake: make(chan struct{}, 1), work: make(chan struct{}, 1), deciding: make(chan struct{}, 1),
 		rescuing: make(chan struct{}, 1), released: make(map[ID]uint64), watchers: make(map[*watcher]struct{}),
 		changed: make(chan struct{}), disconnected: o.Disconnected, level: cmp.Or(o.Level, FormatLevel),
-		random: o.Random, consumersQueued: make(chan struct{}, 1),
+		random: o.Random, consumersQueued: make(chan struct{}, 1), hasStreams: o.HasStreams,
 	}
 	c.state = newState(c.level)
 	if c.random == nil {

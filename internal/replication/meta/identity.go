@@ -12,7 +12,7 @@ import (
 
 const identityKey = "meta-identity"
 
-// identity is this server's place in a cluster. Once it has a cluster ID, only [Cluster.Rejoin] changes that.
+// identity is this server's place in a cluster. Once it has metadata, only [Cluster.Rejoin] changes its cluster ID.
 type identity struct {
 	Server  string `json:"server"`
 	Cluster ID     `json:"cluster_id,omitzero"`

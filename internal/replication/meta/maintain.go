@@ -24,6 +24,11 @@ func (c *Cluster) maintain() {
 	for {
 		ctx, cancel := context.WithTimeout(c.ctx, maintenanceTimeout)
 		var poll <-chan time.Time
+		if c.group.Load() != nil {
+			if err := c.bootstrap.leaveIfMetadataLost(ctx); err != nil && ctx.Err() == nil {
+				c.log.Error("Cannot leave the JetStream cluster whose metadata is lost", "error", err)
+			}
+		}
 		if c.group.Load() == nil {
 			c.bootstrap.advance(ctx)
 			if err := c.openGroup(ctx); err != nil && ctx.Err() == nil {

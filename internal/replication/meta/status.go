@@ -21,7 +21,7 @@ const (
 type status struct {
 	ClusterID ID         `json:"cluster_id,omitzero"`
 	Info      ServerInfo `json:"info"`
-	// Promised and Topology are set only without a cluster ID. Promised is the ID in the proposal.
+	// Promised, the ID in the proposal, is set only without a cluster ID. Topology is set only without metadata.
 	Promised ID        `json:"promised,omitzero"`
 	Topology *Topology `json:"topology,omitempty"`
 	// Offering is set while a founder has streams that it has not offered for adoption yet.
