@@ -42,6 +42,8 @@ type JetStream struct {
 	IndexCache int64
 	// FoundWithAll makes a new cluster wait for every configured route, where a majority would do.
 	FoundWithAll bool
+	// LostVolume is wait, resume or empty: what streams do whose only copies were on a volume that is now empty.
+	LostVolume string
 	// Written knows what was written; nil for what flags switched on.
 	Written *option.Settings
 }
@@ -140,6 +142,10 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 	option.Into(option.Switch("found_with_all").
 		Doc("Found a new cluster only when all configured routes answer, not a majority of them."),
 		func(j *JetStream) *bool { return &j.FoundWithAll }),
+	option.Into(option.Custom("lost_volume", option.TypeText, readLostVolume).
+		Doc("wait or resume: what a cluster's streams do if no copy is left. "+
+			"Default: resume if store_dir is not set or is in memory, otherwise wait."),
+		func(j *JetStream) *string { return &j.LostVolume }),
 	option.Into(option.Switch("strict").Default(true).
 		Refused("NoJetStreamStrict").
 		Otherwise("Expected 'true' or 'false' for bool value, got '{value}'").
@@ -241,6 +247,15 @@ func readCipher(n *option.Node) Cipher {
 	}
 	n.Errorf("Unknown cipher type: %q", n)
 	return ""
+}
+
+func readLostVolume(n *option.Node) string {
+	value := strings.ToLower(n.String())
+	if value != "wait" && value != "resume" {
+		n.Errorf("lost_volume must be wait or resume, not %q", n)
+		return ""
+	}
+	return value
 }
 
 func readSync(n *option.Node) Sync {

@@ -355,6 +355,7 @@ var spelled = []struct {
 		max_file_store/max_file = "1G"
 		domain = d
 		found_with_all = true
+		lost_volume = resume
 		key/ek/encryption_key = k
 		prev_key/prev_ek/prev_encryption_key = k
 		cipher = aes

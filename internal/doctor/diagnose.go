@@ -136,11 +136,16 @@ func (e *Evidence) removalLoss(server string) string {
 	if len(onlyCopies) == 0 {
 		return loss + " (no stream has its only copy there)"
 	}
-	slices.Sort(onlyCopies)
-	if more := len(onlyCopies) - maxNamed; more > 0 {
-		onlyCopies = append(onlyCopies[:maxNamed], fmt.Sprintf("and %d more", more))
+	return loss + " (streams with their only copy there stay offline: " + shortList(onlyCopies) + ")"
+}
+
+// shortList sorts names, and lists the first of them.
+func shortList(names []string) string {
+	names = slices.Sorted(slices.Values(names))
+	if more := len(names) - maxNamed; more > 0 {
+		names = append(names[:maxNamed], fmt.Sprintf("and %d more", more))
 	}
-	return loss + " (streams with their only copy there stay offline: " + list(onlyCopies) + ")"
+	return list(names)
 }
 
 func (e *Evidence) metadata() []Finding {

@@ -62,6 +62,7 @@ type Action string
 const (
 	RescueMeta      Action = "rescue_metadata"
 	RescueStream    Action = "rescue_stream"
+	GiveUpVolume    Action = "give_up_volume"
 	RescueStreaming Action = "rescue_streaming"
 	RemoveServer    Action = "remove_server"
 	DeleteStream    Action = "delete_stream"
@@ -80,6 +81,8 @@ type Remedy struct {
 	Action  Action   `json:"action"`
 	Servers []string `json:"servers,omitempty"`
 	ID      meta.ID  `json:"id,omitzero"` // of the stream, or of the cluster to join
+	// Streams are those that wait for a volume.
+	Streams []meta.ID `json:"streams,omitempty"`
 }
 
 // Finding is the condition of one thing: a stream or one copy of it, a store, a server or the metadata.

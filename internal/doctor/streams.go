@@ -29,7 +29,7 @@ func (e *Evidence) streams() (findings []Finding) {
 	for _, group := range copies {
 		findings = append(findings, preferGoodCopy(group)...)
 	}
-	return findings
+	return append(findings, volumes(findings, plans)...)
 }
 
 // assigned returns the findings about one stream of a cluster. The plan is zero unless it needs a rescue.

@@ -1,2 +1,2 @@
-// Package machine asks the operating system for the size of the memory and the free space of a file system.
+// Package machine asks the operating system for the size of the memory, and about file systems.
 package machine

@@ -85,9 +85,11 @@ func (r *Replication) awaitsVolume(s *store.Store) bool {
 		a := r.Meta.Get(meta.ID(id))
 		return a != nil && !a.Deleted && slices.Contains(a.Holders(), r.Meta.Name())
 	}
-	if !slices.ContainsFunc(r.Stores.Catalogue().SetAside(s.Name()), isAssigned) {
-		return false
-	}
+	return slices.ContainsFunc(r.Stores.Catalogue().SetAside(s.Name()), isAssigned) && !HasDamagedFiles(s)
+}
+
+// HasDamagedFiles reports whether a store has replaced a damaged one, whose files are still beside it.
+func HasDamagedFiles(s *store.Store) bool {
 	damaged, _ := os.ReadDir(s.SetAside()) // there may be no such folder
-	return len(damaged) == 0
+	return len(damaged) > 0
 }

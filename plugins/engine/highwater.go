@@ -3,10 +3,15 @@ package engine
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/highwater"
 	"github.com/trellismq/trellis/sdk/storage"
 )
+
+// drainedAfter is how long an empty stream must have had no new message before its mark says that it is drained. The
+// next message then has the marks saved at once, which a busy queue must not cause each time.
+const drainedAfter = 2 * time.Second
 
 // sampleMarks implements highwater.Tracker.Sample. It does not lock a stream that is at its mark.
 func (e *Engine) sampleMarks() {
@@ -17,7 +22,9 @@ func (e *Engine) sampleMarks() {
 	}
 	e.mu.Unlock()
 	for _, s := range all {
-		if s.State().Last == s.mark().Last {
+		state, mark := s.State(), s.mark()
+		mayHaveDrained := state.Messages == 0 && state.Last > 0 && !mark.Drained
+		if state.Last == mark.Last && !mayHaveDrained {
 			continue
 		}
 		s.mu.Lock()
@@ -54,7 +61,29 @@ func (s *Stream) raiseMarkLocked() {
 		marks.Forget(s.id)
 		return
 	}
-	marks.Raise(s.id, highwater.Mark{Last: state.Last, Time: max(state.LastTime, s.engine.wallTime())})
+	marks.Raise(s.id, highwater.Mark{
+		Last: state.Last, Time: max(state.LastTime, s.engine.wallTime()), Drained: s.isDrainedLocked(state),
+	})
+}
+
+// isDrainedLocked reports whether a committed state is empty, and likely to stay so. A replica that does not lead may
+// be empty only because it has not copied the messages yet.
+func (s *Stream) isDrainedLocked(committed State) bool {
+	empty := committed.Messages == 0 && committed.Last == s.state.Last
+	if !empty || s.frontend == nil || s.settings.Importing {
+		return false
+	}
+	if s.stopped != nil {
+		return s.stopped == ErrClosed && s.replica == nil
+	}
+	return s.engine.wallTime()-committed.LastTime >= int64(drainedAfter)
+}
+
+// noteRefilled has a drained mark replaced at once, since other servers take it to mean that nothing can be lost.
+func (s *Stream) noteRefilled() {
+	if s.mark().Drained {
+		s.engine.marks.Wake()
+	}
 }
 
 // saveMark records the committed state before it leaves memory, because the store has failed or is closed.
@@ -69,9 +98,11 @@ func (s *Stream) saveMark() {
 }
 
 // skipToMarkLocked makes a writable stream that ends below its mark continue after it, and reports the gap as lost.
-// A replica is writable only as the leader, so no other replica has those messages.
+// A replica is writable only as the leader, so no other replica has those messages. A drained stream that starts anew
+// has lost none.
 func (s *Stream) skipToMarkLocked() {
-	lost := storage.Range{First: s.state.Last + 1, Last: s.mark().Last}
+	mark := s.mark()
+	lost := storage.Range{First: s.state.Last + 1, Last: mark.Last}
 	writable := s.stopped == nil && s.frontend != nil
 	if lost.Last < lost.First || !writable || checkSequence(lost.Last) != nil {
 		return
@@ -82,6 +113,11 @@ func (s *Stream) skipToMarkLocked() {
 	wb := s.writer.batchLocked()
 	s.skipSequence(lost.Last, s.state.LastTime)
 	s.lastID = nil
+	if mark.Drained && lost.First == 1 {
+		s.saveDocumentLocked(wb)
+		s.writer.submitLocked()
+		return
+	}
 	s.addDroppedLocked(lost)
 	s.saveDocumentLocked(wb)
 	log := s.logger().With("store", s.store.name, "first", lost.First, "last", lost.Last)

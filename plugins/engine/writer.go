@@ -183,6 +183,9 @@ func (w *writer) complete(group commitGroup) {
 	if group.After.Last != group.Before.Last && s.consumers.listening() {
 		s.reader.extendTail(group)
 	}
+	if group.Before.Messages == 0 && group.After.Last != group.Before.Last {
+		s.noteRefilled()
+	}
 	w.queue.Detach()
 	var appends []*Batch
 	for _, e := range group.Entries {

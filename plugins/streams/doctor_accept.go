@@ -41,6 +41,8 @@ func (s *doctorService) accept(q doctor.AcceptRequest) (doctor.Outcome, error) {
 	switch f.Remedy.Action {
 	case doctor.RescueMeta, doctor.RescueStream, doctor.RescueStreaming, doctor.RemoveServer, doctor.DeleteStream:
 		actors = []string{s.Broker().Name()}
+	case doctor.GiveUpVolume:
+		actors = []string{s.Broker().Name()}
 	case doctor.Rejoin:
 		outcome.Next = "Restart " + strings.Join(actors, ", ") + "."
 	}
@@ -84,6 +86,8 @@ func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replic
 		if a := r.Meta.Get(remedy.ID); a != nil && !a.Deleted {
 			return rescueError(r.Meta.RescueOne(ctx, a.Account, a.Name, true))
 		}
+	case doctor.GiveUpVolume:
+		return rescueError(r.Meta.ResumeWithoutVolumes(ctx, remedy.Streams))
 	case doctor.DeleteStream:
 		_, err := r.Meta.Delete(ctx, remedy.ID)
 		return err

@@ -24,9 +24,13 @@ func findingName(n engine.Name) string { return diagnosis.Name(n.Kind, n.Account
 
 func strayName(server, stream string) string { return "stray:" + server + ":" + stream }
 
-// jetStreamController returns nil unless clustered JetStream runs.
 func (s *doctorService) jetStreamController() *controller.Controller {
-	if js, found := module.Find[streamhost.JetStream](s.Contract()); found {
+	return jetStreamController(s.Host)
+}
+
+// jetStreamController returns nil unless clustered JetStream runs.
+func jetStreamController(h streamhost.Host) *controller.Controller {
+	if js, found := module.Find[streamhost.JetStream](h.Contract()); found {
 		return js.Controller()
 	}
 	return nil

@@ -23,6 +23,7 @@ const (
 
 // markKeeper saves the high-water marks of the streams, and shares them in a cluster. See package highwater.
 type markKeeper struct {
+	host     streamhost.Host
 	tracker  highwater.Tracker
 	log      *slog.Logger
 	exchange *markExchange // nil on a single server
@@ -39,7 +40,9 @@ func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
 	if err != nil {
 		h.Log.Warn("Some high-water marks are unknown, so an old copy of a store may go unnoticed", "error", err)
 	}
-	k := &markKeeper{log: h.Log, wake: make(chan struct{}, 1), stores: h.Stores(), reopened: make(map[string]uint64)}
+	k := &markKeeper{
+		host: h, log: h.Log, wake: make(chan struct{}, 1), stores: h.Stores(), reopened: make(map[string]uint64),
+	}
 	k.tracker = highwater.Tracker{Table: table, Applies: assignsSequences, Wake: k.signal, Sample: func() {}}
 	k.tracker.Probe = func(string) {}
 	if r := h.Replication(); r != nil {
@@ -77,6 +80,8 @@ func (k *markKeeper) start() {
 	k.cancel = cancel
 	if k.exchange != nil {
 		k.exchange.start()
+		k.exchange.cluster.Transport.Handle(resumableMethod, k.handleResumable)
+		k.running.Go(func() { k.resumeWaiting(ctx) })
 	}
 	k.running.Go(func() { k.run(ctx) })
 }

@@ -13,11 +13,13 @@ type retentionConfig struct {
 		Name     string    `json:"name"`
 		External *struct{} `json:"external"`
 	} `json:"mirror"`
-	Retention     string `json:"retention"`
-	MaxAge        int64  `json:"max_age"`
-	MaxBytes      int64  `json:"max_bytes"`
-	MaxMessages   int64  `json:"max_msgs"`
-	MaxPerSubject int64  `json:"max_msgs_per_subject"`
+	Sources       []struct{} `json:"sources"`
+	MessageTTL    bool       `json:"allow_msg_ttl"`
+	Retention     string     `json:"retention"`
+	MaxAge        int64      `json:"max_age"`
+	MaxBytes      int64      `json:"max_bytes"`
+	MaxMessages   int64      `json:"max_msgs"`
+	MaxPerSubject int64      `json:"max_msgs_per_subject"`
 }
 
 func retentionOf(a *meta.Assignment) (c retentionConfig, err error) {

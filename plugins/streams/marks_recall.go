@@ -115,6 +115,12 @@ func (k *markKeeper) setAside(a *meta.Assignment, storeName string, mark highwat
 	if in == nil || in.Description().Capabilities&storage.Persistent == 0 {
 		return false, nil
 	}
+	mark = k.withExpiry(a, mark)
+	if !a.Replicated() && k.mayResume(a, in, mark) { // the servers of a replicated one must agree first
+		k.tracker.Raise(a.ID, mark)
+		k.logResumed(a, mark)
+		return false, nil
+	}
 	k.log.Error("No copy of a stream is left, so it stays offline. If its volume is not mounted, mount it "+
 		"and restart the server", "account", a.Account, "stream", a.Name, "store", in.Name(), "last", mark.Last)
 	note := storage.LogID(append(a.ID[:], setaside.LogNumber))
@@ -141,7 +147,7 @@ func (x *markExchange) fetch(ctx context.Context) (highwater.Marks, error) {
 	for _, body := range bodies {
 		marks, _ := highwater.Decode(body)
 		for id, m := range marks {
-			if m.Last > highest[id].Last {
+			if m.Above(highest[id]) {
 				highest[id] = m
 			}
 		}

@@ -61,7 +61,7 @@ jetstream:
   config: ""
 
 persistence:
-  # With false, /data is lost with the pod.
+  # With false, /data is lost with the pod, and streams that had no other copy resume empty.
   enabled: true
   # A pod's claim is named CLAIMTEMPLATENAME-PODNAME. If one of that name exists, the pod uses it.
   claimTemplateName: data

@@ -17,7 +17,9 @@ func TestMarksSurviveEncodingAndDamageInventsNone(t *testing.T) {
 	proptest.Check(t, func(t *rapid.T) {
 		want := make(Marks)
 		for _, id := range rapid.SliceOfN(rapid.Byte(), 1, 5).Draw(t, "ids") {
-			want[ID{3: id}] = Mark{rapid.Uint64Min(1).Draw(t, "last"), rapid.Int64().Draw(t, "time")}
+			want[ID{3: id}] = Mark{
+				rapid.Uint64Min(1).Draw(t, "last"), rapid.Int64().Draw(t, "time"), rapid.Bool().Draw(t, "drained"),
+			}
 		}
 		text := want.Encode()
 		edited := append([]byte("\ufeff"), bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))...)
@@ -35,7 +37,7 @@ func TestMarksSurviveEncodingAndDamageInventsNone(t *testing.T) {
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(Append(nil, ID{1}, Mark{2, 3}))
+	f.Add(Append(nil, ID{1}, Mark{2, 3, true}))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		marks, _ := Decode(text)
 		if again, invalid := Decode(marks.Encode()); invalid > 0 || !maps.Equal(again, marks) {

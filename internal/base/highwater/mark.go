@@ -13,7 +13,20 @@ type ID = [15]byte
 type Mark struct {
 	Last uint64 // a committed sequence
 	Time int64  // no message up to Last is newer, in Unix nanoseconds
+	// Drained is set if the stream holds no message up to Last any more.
+	Drained bool
 }
+
+// Above reports whether a mark describes a later state of its stream than another.
+func (m Mark) Above(other Mark) bool {
+	if m.Last != other.Last {
+		return m.Last > other.Last
+	}
+	return m.Last > 0 && m.Drained && !other.Drained
+}
+
+// drainedSuffix ends the line of a drained mark. Earlier releases ignore it.
+const drainedSuffix = " drained"
 
 // Marks holds the marks of some streams.
 type Marks map[ID]Mark
@@ -21,6 +34,9 @@ type Marks map[ID]Mark
 // Append appends the line of one mark to text.
 func Append(text []byte, id ID, m Mark) []byte {
 	fields := fmt.Appendf(nil, "%x %d %d", id, m.Last, m.Time)
+	if m.Drained {
+		fields = append(fields, drainedSuffix...)
+	}
 	return fmt.Appendf(text, "%08x %s\n", crc32.ChecksumIEEE(fields), fields)
 }
 
@@ -57,5 +73,6 @@ func decodeLine(line []byte) (id ID, m Mark, valid bool) {
 	if err != nil || len(rawID) != len(id) || sum != crc32.ChecksumIEEE(fields) {
 		return ID{}, Mark{}, false
 	}
+	m.Drained = bytes.HasSuffix(fields, []byte(drainedSuffix))
 	return ID(rawID), m, true
 }

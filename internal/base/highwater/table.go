@@ -72,7 +72,7 @@ func (t *Table) Unsaved() Marks {
 func (t *Table) Raise(id ID, m Mark) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if m.Last > t.marks[id].Last {
+	if m.Above(t.marks[id]) {
 		t.marks[id] = m
 		t.unsaved[id] = m
 	}

@@ -34,6 +34,8 @@ type Rescue struct {
 	Loss string `json:"loss,omitempty"`
 	// Warnings name what is lost besides the changes that only the offline servers had.
 	Warnings []string `json:"warnings,omitempty"`
+	// Volumes are the servers whose missing or set-aside stores are all that the group waits for.
+	Volumes []string `json:"-"`
 }
 
 // Surveyed is a group, and its replicas on the servers that are online.
@@ -41,6 +43,8 @@ type Surveyed struct {
 	ID              ID
 	Account, Stream string
 	Replicas        []consensus.ReplicaState
+
+	holders int // how many servers may have a replica; set only for a stream of this cluster
 }
 
 // Restarter restarts a group from its replica on a server, and returns when that leads.
@@ -56,7 +60,7 @@ func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (foun
 		}
 		r := Rescue{
 			Account: g.Account, Stream: g.Stream, From: plan.From, Offline: plan.Offline,
-			Loss: plan.Condition.Loss, Warnings: plan.Warnings,
+			Loss: plan.Condition.Loss, Warnings: plan.Warnings, Volumes: g.awaitedVolumes(plan),
 		}
 		needsReason := plan.From != "" || restart != nil // a report without a source speaks for itself
 		if plan.Action == recovery.Wait && needsReason {
@@ -129,13 +133,11 @@ func (c *Cluster) RescueOne(ctx context.Context, account, stream string, apply b
 	if apply {
 		restart = c.restart
 	}
-	metaGroup := []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}
 	if account == "" && stream == "" {
-		return RescueLost(ctx, metaGroup, restart), nil
+		return RescueLost(ctx, []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}, restart), nil
 	}
-	// A server that has started without a meta leader has not opened its replicas, so the survey may miss the best one.
-	if len(RescueLost(ctx, metaGroup, nil)) > 0 {
-		return nil, fmt.Errorf("%w: start its servers or rescue it first", ErrNoLeader)
+	if err := c.checkSurvey(ctx, survey); err != nil {
+		return nil, err
 	}
 	a := c.Lookup(account, stream)
 	if a == nil {
@@ -144,12 +146,21 @@ func (c *Cluster) RescueOne(ctx context.Context, account, stream string, apply b
 	return RescueLost(ctx, groupsOf([]*Assignment{a}, survey), restart), nil
 }
 
+// checkSurvey fails if the meta group has lost its majority. A server that has started without a meta leader has not
+// opened its replicas, so the survey may miss the best one of a stream.
+func (c *Cluster) checkSurvey(ctx context.Context, survey map[ID][]consensus.ReplicaState) error {
+	if len(RescueLost(ctx, []Surveyed{{ID: c.ID(), Replicas: survey[c.ID()]}}, nil)) > 0 {
+		return fmt.Errorf("%w: start its servers or rescue it first", ErrNoLeader)
+	}
+	return nil
+}
+
 // groupsOf returns the groups of those streams that have one, ordered by name.
 func groupsOf(assignments []*Assignment, survey map[ID][]consensus.ReplicaState) (streams []Surveyed) {
 	setAside := func(r consensus.ReplicaState) bool { return r.SetAside }
 	for _, a := range assignments {
 		if !a.Deleted && (a.Replicated() || slices.ContainsFunc(survey[a.ID], setAside)) {
-			streams = append(streams, Surveyed{a.ID, a.Account, a.Name, replicasOf(a, survey)})
+			streams = append(streams, Surveyed{a.ID, a.Account, a.Name, replicasOf(a, survey), len(a.Holders())})
 		}
 	}
 	slices.SortFunc(streams, func(a, b Surveyed) int {

@@ -222,6 +222,21 @@ func TestChartRefusesBadValues(t *testing.T) {
 	}
 }
 
+func TestChartResumesStreamsOnlyWithoutPersistence(t *testing.T) {
+	need(t, "helm")
+	t.Parallel()
+	for values, want := range map[string]bool{
+		"persistence.enabled=true":                                     false,
+		"persistence.enabled=false":                                    true,
+		"persistence.enabled=false,jetstream.config=lost_volume: wait": false,
+	} {
+		text := render(t, "--set", values)["ConfigMap/trellis"].Data["trellis.conf"]
+		if strings.Contains(text, "lost_volume: resume") != want {
+			t.Errorf("with %s, the configuration is:\n%s", values, text)
+		}
+	}
+}
+
 func TestChartPodsFoundNoClusterWithoutThePodThatMayHaveTheStreams(t *testing.T) {
 	need(t, "helm")
 	t.Parallel()

@@ -62,6 +62,7 @@ type cluster struct {
 }
 
 // reserveCluster returns configured servers that are not started. extra is added to each configuration.
+// Their directories stand for persistent volumes, even if they are in memory.
 func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 	t.Helper()
 	dir := t.TempDir() // removed after the servers have stopped
@@ -73,7 +74,7 @@ func reserveCluster(t *testing.T, size int, extra ...string) *cluster {
 	for _, s := range c.Servers {
 		s.Drivers = new(testcluster.Drivers(sqlite.Driver{}, postgres.Driver{}, mysql.Driver{}))
 		s.Settings = testcluster.Settings{Routes: routes, Config: fmt.Sprintf(
-			"jetstream { store_dir: %q }\nserver_tags: [%q]\n%s%s",
+			"jetstream { store_dir: %q, lost_volume: wait }\nserver_tags: [%q]\n%s%s",
 			dir+"/"+s.Name, "at:"+s.Name, accounts, strings.Join(extra, "\n"))}
 	}
 	return c

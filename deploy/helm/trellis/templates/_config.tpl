@@ -56,6 +56,9 @@ jetstream {
   max_memory_store: {{ .Values.jetstream.maxMemoryStore }}
   {{- if include "trellis.clustered" . }}
   found_with_all: true # new pods must not form a cluster without one that has the streams
+  {{- if not (or .Values.persistence.enabled (regexMatch "(?m)^[^#]*lost_volume" .Values.jetstream.config)) }}
+  lost_volume: resume # a pod's data ends with the pod
+  {{- end }}
   {{- end }}
 }
 {{- end }}
