@@ -47,6 +47,7 @@ func Diagnose(e Evidence) Result {
 			}
 		}
 	}
+	shareReplicasRemedy(findings)
 	for i := range findings {
 		f := &findings[i]
 		if f.Remedy.Action == "" {
@@ -170,7 +171,7 @@ func (e *Evidence) metadata() []Finding {
 	c := diagnosis.Wait("a server with the metadata",
 		"is damaged on "+servers(setAside)+", and no connected server has a copy",
 		"Start a server that has one, or one from a snapshot of its volume.")
-	c.Loss = "the old cluster; a new one takes over the streams with one replica, and the others stay offline"
+	c.Loss = "the old cluster; a new one takes over the streams on disk, each from its best copy"
 	return []Finding{{Name: Metadata, Condition: c, Remedy: Remedy{Action: GiveUpSetAside, Servers: setAside}}}
 }
 

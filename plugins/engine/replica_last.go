@@ -66,19 +66,25 @@ func (r *Replica) LastSequences(
 		if err != nil {
 			return 0, 0, err
 		}
-		for _, record := range r.appendedAfter(ops, logged) {
-			if !contiguous || record.Seq == logged+1 {
-				logged = record.Seq
-			}
-		}
+		logged = lastAfter(r.stream.id, ops, logged, contiguous)
 	}
 	return messages.Last, logged, nil
 }
 
+// lastAfter returns the last sequence of a stream after a batch. With contiguous, it stops at the first gap.
+func lastAfter(id layout.StreamID, ops []storage.Op, last uint64, contiguous bool) uint64 {
+	for _, record := range appendedAfter(id, ops, last) {
+		if !contiguous || record.Seq == last+1 {
+			last = record.Seq
+		}
+	}
+	return last
+}
+
 // appendedAfter returns the messages of a batch whose sequences are above last.
-func (r *Replica) appendedAfter(ops []storage.Op, last uint64) (records []storage.Record) {
+func appendedAfter(id layout.StreamID, ops []storage.Op, last uint64) (records []storage.Record) {
 	for i := range ops {
-		if op := &ops[i]; op.Kind == storage.Append && op.Log == r.stream.id.Log(layout.Messages) {
+		if op := &ops[i]; op.Kind == storage.Append && op.Log == id.Log(layout.Messages) {
 			records = append(records, op.Records...)
 		}
 	}
@@ -150,7 +156,7 @@ func (r *Replica) keepMessages(ctx context.Context, batches iter.Seq2[[]storage.
 		if err != nil {
 			return err
 		}
-		records := r.appendedAfter(ops, last)
+		records := appendedAfter(r.stream.id, ops, last)
 		if len(records) == 0 {
 			continue
 		}

@@ -96,6 +96,11 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	c.feed.Prepare = c.prepare
+	if js.deletions != nil {
+		c.feed.Foreign = &controller.Foreign{
+			Transport: parts.Transport, Deletions: js.deletions, Describe: describeConfig,
+		}
+	}
 	c.clocks.readings = make(map[string]clockReading)
 	c.calls = c.newCalls()
 	c.storage.Store(new(meta.ServerInfo))

@@ -26,17 +26,25 @@ func describeStored(e *engine.Stream) (meta.Spec, error) {
 	if incomplete(e) {
 		return meta.Spec{}, controller.ErrUnfinished
 	}
-	config, err := decodeStreamConfig(e.Config())
+	return describeConfig(e.Name().Account, e.Config())
+}
+
+// describeConfig returns the specification of a stream with a stored configuration.
+func describeConfig(account string, stored []byte) (meta.Spec, error) {
+	config, err := decodeStreamConfig(stored)
 	if err != nil {
 		return meta.Spec{}, err
 	}
-	return specOf(e.Name().Account, config, e.Config()), nil
+	return specOf(account, config, stored), nil
 }
 
 // lacksReplicas reports whether a stream was adopted with a configuration that asks for several replicas, and has not
-// been updated since. Such streams come from a cluster of nats-server.
+// been updated since. Such streams come from a cluster of nats-server, or from the backups of another cluster.
 func (c *cluster) lacksReplicas(a *meta.Assignment) bool {
-	if a == nil || a.Deleted || a.Replicas != 1 || document.Version(a.Config) != 0 {
+	if a == nil || a.Deleted || a.Replicas != 1 {
+		return false
+	}
+	if a.Adoption == nil && document.Version(a.Config) != 0 {
 		return false
 	}
 	config, err := c.configOf(a)

@@ -100,9 +100,13 @@ func (a *account) empty() bool {
 }
 
 func (a *account) health(stream, consumer string) (issues []HealthIssue) {
-	for _, name := range slices.Sorted(maps.Keys(a.offlineReasons())) {
+	offline := a.offlineReasons()
+	for _, name := range slices.Sorted(maps.Keys(offline)) {
 		if stream == "" || stream == name {
 			text := fmt.Sprintf("JetStream stream '%s > %s' could not be recovered", a.name, name)
+			if offline[name] == loneReason {
+				text += ": " + loneReason
+			}
 			issues = append(issues, HealthIssue{Account: a.name, Stream: name, Text: text})
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/replication/deletions"
 	"github.com/trellismq/trellis/internal/timebase"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -48,6 +49,8 @@ type Options struct {
 	withdrawn *sync.Map
 	// unreachable names the accounts that the resolver failed to answer for when it was last asked. It may be nil.
 	unreachable *sync.Map
+	// deletions are the streams that a cluster is known to have deleted. It may be nil.
+	deletions *deletions.Record
 	// Cluster is nil on a single server.
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
@@ -163,9 +166,6 @@ func (js *JetStream) findStored() {
 			js.unserved[name.Account] = append(js.unserved[name.Account], s)
 		}
 	}
-	if n := len(js.Engine.Replicas()); n > 0 {
-		js.Log.Warn("Replicated streams are stored here, and are served only in their cluster", "streams", n)
-	}
 }
 
 // Configure replaces the settings.
@@ -232,6 +232,11 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 	defer js.mu.Unlock()
 	a := newAccount(js, name, &l)
 	a.streams.serverReserved = &js.reserved
+	for _, r := range (loneReplicas{js}).list() {
+		if r.Name.Account == name {
+			a.offline[r.Name.Stream] = offlineStream{reason: loneReason}
+		}
+	}
 	js.accounts[name] = a
 	for _, e := range js.dropShadowed(js.unserved[name]) {
 		if err := a.recoverStream(e); err != nil {

@@ -60,18 +60,22 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	if r := s.Replication(); r != nil {
 		replica.ExpectStored(r.Node, s.Engine())
 	}
-	settings := s.settings(o)
+	settings, dir := s.settings(o), streamhost.StateDirectory(o)
 	js, err := Start(Options{
 		Broker: s.Broker(), Engine: s.Engine(), Clock: s.Clock, Log: s.Log,
 		Domain: o.JetStream.Domain, Settings: settings, LongReplies: o.Identity.FeatureFlags["js_ack_fc_v2"],
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
-		withdrawn: &s.withdrawn, unreachable: &s.unreachable,
+		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
 	}
+	lone := loneReplicas{js}
+	lone.followOrder(ctx, dir)
+	lone.logRemaining()
 	s.running.Store(js)
+	module.Provide[streamhost.LoneReplicas](s.Contract(), lone)
 	module.Provide(s.Contract(), js)
 	module.Provide[streamhost.JetStream](s.Contract(), js)
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/trellismq/trellis/internal/replication/deletions"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/store/transfer"
@@ -39,7 +40,11 @@ func (m *storeManager) backup(ctx context.Context, name string, to http.Response
 	if err != nil {
 		return err
 	}
+	content, err := deletions.ForBackup(snapshot, streamhost.StateDirectory(m.Options()))
+	if err != nil {
+		return err
+	}
 	to.Header().Set(wiring.BackupRecords, strconv.FormatUint(records, 10))
-	_, err = transfer.Backup(ctx, snapshot, nil, to, nil)
+	_, err = transfer.Backup(ctx, content, nil, to, nil)
 	return err
 }

@@ -53,7 +53,9 @@ func (s *doctorService) addCopies(ctx context.Context, r *doctor.Report) {
 	if c := s.jetStreamController(); c != nil {
 		r.Copies = s.assignedCopies(ctx, jetStreamKind, c)
 		r.Findings = append(r.Findings, s.strays(c)...)
+		r.Findings = append(r.Findings, s.unassignedReplicas(c)...)
 	} else if r.Cluster == nil {
+		s.addLoneReplicas(r)
 		plain = s.openStreams(jetStreamKind)
 	}
 	if node := s.StreamingNode(); node != nil {
@@ -154,7 +156,9 @@ func (s *doctorService) strays(c *controller.Controller) (findings []doctor.Find
 		}
 		passing := errors.Is(stray.Err, meta.ErrNoLeader) || errors.Is(stray.Err, meta.ErrUnknown) ||
 			errors.Is(stray.Err, meta.ErrUnknownServer)
-		if !passing {
+		if errors.Is(stray.Err, controller.ErrAwaitsCopies) {
+			f.Advice = ""
+		} else if !passing {
 			f.Loss = "this copy, which is deleted"
 			f.Remedy = s.remedy(doctor.DiscardStray, stray.ID)
 		}

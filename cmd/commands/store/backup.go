@@ -14,6 +14,8 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/replication/deletions"
+	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -38,10 +40,14 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 				return err
 			}
 			session, _ := opened.Session()
+			content, err := deletions.ForBackup(session, streamhost.StateDirectory(s.options))
+			if err != nil {
+				return err
+			}
 			progress := newBar(cmd.Root().ErrWriter)
 			defer progress.end()
 			return writeAtomically(cmd.String("out"), func(file io.Writer) error {
-				report, err := transfer.Backup(ctx, session, nil, file, progress.show)
+				report, err := transfer.Backup(ctx, content, nil, file, progress.show)
 				if err == nil {
 					progress.end()
 					printReport(cmd, "backed up", report)

@@ -87,15 +87,20 @@ func (g *Group) readSteps(ctx context.Context, log *raftLog, index uint64, at *p
 	if _, err := log.fill(ctx, []*raft.Log{&e}, applyBytes); err != nil {
 		return nil, err
 	}
-	decoded, err := decodeEntry(g.id, e.Data)
+	return at.stepsOf(g.id, &e)
+}
+
+// stepsOf returns the steps of a command if it continues the position's leader epoch, which it advances.
+func (p *position) stepsOf(id GroupID, e *raft.Log) ([][]storage.Op, error) {
+	decoded, err := decodeEntry(id, e.Data)
 	switch {
 	case err != nil:
 		return nil, err
 	case decoded.leaderEpoch == 0:
-		at.leaderEpoch = index
-		at.number = 0
-	case decoded.leaderEpoch == at.leaderEpoch && decoded.number == at.number+1:
-		at.number++
+		p.leaderEpoch = e.Index
+		p.number = 0
+	case decoded.leaderEpoch == p.leaderEpoch && decoded.number == p.number+1:
+		p.number++
 		return decoded.steps, nil
 	}
 	return nil, nil

@@ -16,6 +16,13 @@
 //  3. It deletes data only when a committed change says so. Data without an assignment is a [Stray]: it is deleted if
 //     the cluster has disowned it, adopted if the cluster has never had it, and otherwise kept offline.
 //
+// # Restored clusters
+//
+// A cluster that is founded on backups has no assignment for their replicas. The servers compare their copies, and the
+// one with the best has the stream adopted, in a lineage above all of theirs. It ends its old group as after a
+// scale-down, which applies its log, and founds a new one. The old members' names therefore do not matter. A copy that
+// turns up later with more messages becomes a stray, and is not overwritten.
+//
 // # Moves between stores
 //
 // When an assignment names another store, the stream's leader gives one member at a time its turn, and itself the last;

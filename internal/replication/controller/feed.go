@@ -3,6 +3,8 @@ package controller
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/wait"
@@ -31,6 +33,8 @@ type Feed struct {
 	// Prepare, if set before Start, is called when the meta group's replica is up to date, before streams are served.
 	// After an error it is called again.
 	Prepare func(context.Context) error
+	// Foreign, if set before Start, lets the replicas of another cluster be adopted.
+	Foreign *Foreign
 
 	controller *Controller
 	meta       *meta.Cluster
@@ -38,18 +42,31 @@ type Feed struct {
 	wake       chan struct{}
 	stop       []func()
 
+	settled atomic.Bool // each stray has been looked at
+
+	// Only run uses these.
+	restored   map[meta.ID]bool // the strays that a backup has brought before this start
+	withheld   map[meta.ID]bool // the streams whose replica must not overwrite a stray
+	loggedWait bool
+
 	mu         wait.Mutex // held from reading the meta group's state until the controller has it
 	generation uint64     // of the meta group, when the assignments were last read
 }
 
 // NewFeed returns the feed of a controller, whose catalog must be the same meta group.
 func NewFeed(c *Controller, m *meta.Cluster, describe Describer) *Feed {
-	return &Feed{controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation()}
+	return &Feed{
+		controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation(),
+		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool),
+	}
 }
 
 // Start begins to pass assignments on. Close the feed before the controller.
 func (f *Feed) Start() {
-	f.stop = []func(){f.meta.Watch(f.changed), f.meta.Observe(f.poke)}
+	if f.Foreign != nil {
+		f.startForeign()
+	}
+	f.stop = append(f.stop, f.meta.Watch(f.changed), f.meta.Observe(f.poke))
 	f.controller.spawn(f.run)
 }
 
@@ -78,6 +95,10 @@ func (f *Feed) assignLocked(known *meta.Assignment) {
 	latest := f.meta.Get(known.ID)
 	if latest == nil {
 		latest = &meta.Assignment{Spec: known.Spec, ID: known.ID, Deleted: true, SharedStore: known.SharedStore}
+	}
+	wasOnDisk := latest.Deleted && !latest.Memory
+	if f.Foreign != nil && wasOnDisk && f.meta.Disowns(known.ID) { // a rescue may only have lost its assignment
+		f.noteDeletion(known.ID)
 	}
 	f.checkGenerationLocked()
 	f.controller.Assign(latest)
@@ -117,6 +138,8 @@ func (f *Feed) advance(uptime time.Duration) {
 	if confirmed {
 		f.settleStrays()
 		f.settleUnusedLogs()
+		f.resumeWithheld()
+		f.logAwaitedCopies(uptime)
 	} else if uptime >= hubWait {
 		f.serveWithoutHub()
 	}
@@ -171,9 +194,11 @@ func (f *Feed) serveWithoutHub() {
 func (f *Feed) settleStrays() {
 	c := f.controller
 	answered := true
+	compare := sync.OnceValue(f.compare)
+	defer f.settled.Store(true)
 	for _, s := range c.claimStrays() {
-		err := f.settle(s)
-		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer} {
+		err := f.settle(s, compare)
+		for _, passing := range []error{meta.ErrNoLeader, meta.ErrUnknown, meta.ErrUnknownServer, ErrAwaitsCopies} {
 			answered = answered && !errors.Is(err, passing)
 		}
 		first := c.unclaim(s, err)
@@ -186,13 +211,21 @@ func (f *Feed) settleStrays() {
 	}
 }
 
-func (f *Feed) settle(s *Stray) error {
+func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 	c := f.controller
 	discarded := f.discardIfDisowned(s)
 	if discarded {
 		return nil
 	}
 	a := f.meta.Get(s.ID)
+	if a == nil && f.mayHaveRivals(s) {
+		return f.adoptBest(s, compare)
+	}
+	if a != nil && a.Adoption != nil {
+		if isRival, err := f.settleRival(s, a); isRival {
+			return err
+		}
+	}
 	if a != nil && a.Role(c.server) != meta.Unrelated {
 		return nil // its copy is about to start
 	}

@@ -31,7 +31,7 @@ func (f *Feed) Health() error {
 	case !f.meta.Observer() && !f.controller.votes(&status):
 		return healing(f.meta.Leader(), "is not yet a voter of the meta group")
 	}
-	return nil
+	return f.awaitedCopies()
 }
 
 // Health returns why the copy is not a working one, or nil.

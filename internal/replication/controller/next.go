@@ -61,6 +61,8 @@ type LocalState struct {
 	Lineage uint64 // of a stored or running replica
 	// SetAside says that the last copy is in a damaged store, so an empty one must not take its place.
 	SetAside bool
+	// Better says that a stored replica has messages that the copy from which the stream was restored lacked.
+	Better bool
 	// The rest describes a running replica whose group must end.
 	LeadsAlone bool // it is the leader and the only member
 	Stuck      bool // it has waited in vain to become the leader
@@ -113,7 +115,7 @@ func Next(want Assignment, have LocalState) Action {
 		return nextForObsolete(want, have)
 	case want.Removed:
 		return Close
-	case want.Role == meta.Unrelated:
+	case want.Role == meta.Unrelated, have.Better:
 		return Abandon
 	case have.Data == Stored && want.supersedes(have.Lineage):
 		return Join

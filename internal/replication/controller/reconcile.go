@@ -33,6 +33,13 @@ func (c *Copy) converge(ctx context.Context) error {
 		}
 		want := c.wanted(a)
 		action := Next(want, have)
+		if action == Join {
+			have.Better, err = c.holdsBetterCopy(ctx, a, have)
+			if err != nil {
+				return err
+			}
+			action = Next(want, have)
+		}
 		invariant.Check(action != Delete || a.Role(c.controller.server) == meta.Obsolete ||
 			c.controller.options.Mistakes.Has(DeletesLeaving), "only an obsolete copy is deleted")
 		if action != Shrink {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -17,7 +18,9 @@ type Stray struct {
 	Err         error          // why it stays offline; nil until that is known
 
 	replicaStore string
-	claimed      bool // its fate is being decided
+	claimed      bool       // its fate is being decided
+	ordered      bool       // an operator has asked for its adoption
+	inspected    *candidate // nil until it has been read
 }
 
 // findStrays lists the frontend's streams in the engine.
@@ -56,6 +59,19 @@ func (c *Controller) Strays() (strays []Stray) {
 	return strays
 }
 
+func (c *Controller) listStrays() []*Stray {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Values(c.strays))
+}
+
+// hasData reports whether this server has a copy or a stray of a stream.
+func (c *Controller) hasData(id meta.ID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copies[id] != nil || c.strays[id] != nil
+}
+
 // claimStrays returns the strays that no other caller is working on. Each must be passed to unclaim.
 func (c *Controller) claimStrays() []*Stray {
 	c.mu.Lock()
@@ -71,7 +87,8 @@ func (c *Controller) claimStrays() []*Stray {
 func (c *Controller) unclaim(s *Stray, err error) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	first = s.Err == nil && err != nil
+	isReason := func(err error) bool { return err != nil && !errors.Is(err, ErrAwaitsCopies) }
+	first = !isReason(s.Err) && isReason(err)
 	s.claimed = false
 	s.Err = err
 	return first

@@ -106,6 +106,8 @@ type Assignment struct {
 	Lineage uint64 `json:"lineage,omitempty"`
 	// SharedStore names the store that holds the stream if several servers can open it. Its owner is the only member.
 	SharedStore string `json:"shared_store,omitempty"`
+	// Adoption is set if the stream comes from the copies of another cluster.
+	Adoption *Adoption `json:"adoption,omitempty"`
 }
 
 // Change describes a change of members in progress, and what [Cluster.CancelChange] restores.

@@ -18,6 +18,7 @@ type operation string
 const (
 	opCreate       operation = "create"
 	opAdopt        operation = "adopt"
+	opAdoptCopy    operation = "adopt_copy"
 	opUpdate       operation = "update"
 	opPlace        operation = "place"
 	opDelete       operation = "delete"
@@ -52,6 +53,7 @@ type request struct {
 
 	Deployment *Deployment `json:"deployment,omitempty"`
 	StoreMove  *StoreMove  `json:"store_move,omitempty"`
+	Adoption   *Adoption   `json:"adoption,omitempty"`
 
 	Consumers []ConsumerChange `json:"consumers,omitempty"`
 
@@ -257,6 +259,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return s.create(q.Spec, q.Name)
 	case opAdopt:
 		return s.adopt(from, q.Spec, q.ID, q.Created, q.Name)
+	case opAdoptCopy:
+		return s.adoptCopy(from, q)
 	case opUpdate:
 		return s.update(q.ID, q.Spec, q.Name)
 	case opPlace:

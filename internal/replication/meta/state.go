@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/nameindex"
 	"github.com/trellismq/trellis/internal/base/subjectindex"
@@ -31,6 +32,8 @@ type clusterRecord struct {
 	Series []series `json:"series,omitempty"`
 	// Awaited are the founders whose streams must be adopted before any is created.
 	Awaited []string `json:"awaited,omitempty"`
+	// Founded is the time of the first step. It is zero once a release that does not know it has led the cluster.
+	Founded time.Time `json:"founded,omitzero"`
 }
 
 // Ownership names the server that has a shared store open.

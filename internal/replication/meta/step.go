@@ -166,7 +166,13 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	if len(s.ops) > 0 || err == nil && changed {
 		ops := s.ops
 		s.ops = nil
-		s.put(clusterKey, clusterRecord{Level: s.level, Revision: s.revision, Series: s.series, Awaited: s.awaited})
+		record := clusterRecord{
+			Level: s.level, Revision: s.revision, Series: s.series, Awaited: s.awaited, Founded: s.cluster.Founded,
+		}
+		if s.cluster.Revision == 0 {
+			record.Founded = s.now.UTC()
+		}
+		s.put(clusterKey, record)
 		s.ops = append(s.ops, ops...)
 	}
 	return s, err

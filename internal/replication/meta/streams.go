@@ -58,26 +58,37 @@ func (s *step) create(spec Spec, cluster string) (*Assignment, error) {
 }
 
 func (s *step) adopt(server string, spec Spec, id ID, created time.Time, sharedStore string) (*Assignment, error) {
+	a, isNew, err := s.adoptedAssignment(server, spec, id, created, sharedStore)
+	if !isNew {
+		return a, err
+	}
+	return a, s.putSpec(a)
+}
+
+// adoptedAssignment returns the assignment of a stream that one server holds alone. The caller writes a new one.
+func (s *step) adoptedAssignment(
+	server string, spec Spec, id ID, created time.Time, sharedStore string,
+) (a *Assignment, isNew bool, err error) {
 	if known := s.streams[id]; known != nil {
-		return known, nil
+		return known, false, nil
 	}
 	record := s.member(server)
 	if record == nil {
-		return nil, ErrUnknownServer
+		return nil, false, ErrUnknownServer
 	}
 	if sharedStore != "" && s.stores[sharedStore].Owner != server {
-		return nil, ErrSharedStore
+		return nil, false, ErrSharedStore
 	}
 	spec.Replicas = 1
 	if existing, err := s.check(&spec, id); err != nil {
-		return existing, err
+		return existing, false, err
 	}
-	a := &Assignment{
+	a = &Assignment{
 		Spec: spec, ID: id, Created: created, Cluster: record.Cluster, Members: []string{server},
 		Founders: []consensus.Member{record.member(&spec)}, SharedStore: sharedStore,
 	}
 	s.note("A stream has joined the cluster", "account", a.Account, "stream", a.Name, "server", server)
-	return a, s.putSpec(a)
+	return a, true, nil
 }
 
 func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {

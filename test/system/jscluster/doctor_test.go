@@ -249,7 +249,8 @@ func TestDoctorFoundsANewClusterWhenAllMetadataIsDamaged(t *testing.T) {
 		d := doctorOf(t, c.Servers[0])
 		d.accept(d.await("metadata is damaged on servers n1, n2, n3").Name)
 		c.awaitVoters()
-		d.await("stray:n2:APP/S", "trellis store export")
+		d.awaitWell()
+		connect(t, c.Servers[1], "app").expectMessages("S", 5)
 	})
 }
 

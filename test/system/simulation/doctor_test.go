@@ -35,7 +35,7 @@ func (w *world) well() error {
 }
 
 // acceptLosses ends the waits of the metadata and the streams. The operator means to bring every server back, and so
-// gives up neither a server nor a whole stream.
+// gives up neither a server nor a whole stream, and revives no stream that the metadata lacks.
 func (w *world) acceptLosses(s *server) error {
 	_, unwell := w.command(s, "doctor", "--json")
 	if unwell == nil {
@@ -43,7 +43,8 @@ func (w *world) acceptLosses(s *server) error {
 	}
 	found, err := findings(unwell.Error())
 	for _, f := range found {
-		if f.Accept == nil || strings.HasPrefix(f.Name, "server:") || strings.Contains(f.Loss, "the whole stream") {
+		keeps := strings.HasPrefix(f.Name, "server:") || strings.Contains(f.Loss, "the whole stream")
+		if f.Accept == nil || keeps || f.Name == doctor.Replicas {
 			continue
 		}
 		out, failure := w.command(s, append(f.Accept[1:], "--yes")...)

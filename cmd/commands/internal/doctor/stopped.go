@@ -31,6 +31,7 @@ type stoppedServer struct {
 	options  *config.Options
 	plan     *store.Plan
 	remedies map[string]remedy // by the name of the finding
+	streams  storedStreams
 }
 
 // remedy gives up the loss of a condition.
@@ -132,6 +133,9 @@ func (s *stoppedServer) examineAll(ctx context.Context, catalogue *store.Catalog
 		c, giveUp := storeCheck{s, p, catalogue}.examine(ctx)
 		add(doctor.StoreName(p.Name), c, giveUp)
 	}
+	if c, serve, found := s.examineReplicas(); found {
+		add(doctor.Replicas, c, serve)
+	}
 	for name, logs := range unconfigured {
 		add(doctor.StoreName(name), doctor.NotConfigured(logs), nil)
 	}
@@ -154,7 +158,11 @@ func (s *stoppedServer) accept(ctx context.Context, q doctor.AcceptRequest) (non
 	if err == nil && q.Apply {
 		err = s.remedies[f.Name](ctx)
 	}
-	return doctor.Outcome{Name: f.Name, Loss: f.Loss, Done: q.Apply}, err
+	outcome := doctor.Outcome{Name: f.Name, Loss: f.Loss, Done: q.Apply}
+	if f.Name == doctor.Replicas {
+		outcome.Next = "Start the server."
+	}
+	return outcome, err
 }
 
 // repair runs `trellis store repair --yes`.

@@ -78,6 +78,9 @@ func (k storeCheck) examine(ctx context.Context) (diagnosis.Condition, remedy) {
 	case found.Damaged():
 		return k.damaged(found)
 	}
+	if err := k.server.noteStreams(ctx, opened); err != nil {
+		return diagnosis.Unavailable(err, false), nil
+	}
 	_, opening := opened.Session()
 	if opening.Unwritable != nil && !errors.Is(opening.Unwritable, readonly.ErrRequested) {
 		return diagnosis.Wait("its disk or database", "cannot be written: "+opening.Unwritable.Error(),

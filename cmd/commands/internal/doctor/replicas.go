@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/doctor"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// The first letters of the keys of the documents that describe streams; see the engine's package layout.
+const (
+	replicaKeyLetter = 'r'
+	streamKeyLetter  = 's'
+)
+
+// storedStreams are the names of JetStream's streams in the stores that were examined.
+type storedStreams struct{ replicas, plain []string }
+
+// noteStreams adds the streams of a single server's store.
+func (s *stoppedServer) noteStreams(ctx context.Context, opened *store.Store) error {
+	if configured.Replicated(s.options) || !configured.JetStream(s.options) {
+		return nil
+	}
+	lists := map[byte]*[]string{replicaKeyLetter: &s.streams.replicas, streamKeyLetter: &s.streams.plain}
+	session, _ := opened.Session()
+	return storage.EachDocument(ctx, session, func(d *storage.Document) error {
+		if _, ofStream := store.StreamOfDocument(d.Key); !ofStream || lists[d.Key[0]] == nil {
+			return nil
+		}
+		var stream struct{ Name engine.Name }
+		if err := json.Unmarshal(d.Value, &stream); err != nil || stream.Name.Kind != "js" {
+			return err
+		}
+		list := lists[d.Key[0]]
+		*list = append(*list, diagnosis.StreamName(stream.Name.Account, stream.Name.Stream))
+		return nil
+	})
+}
+
+// examineReplicas describes the replicas that a single server would not serve. It reports false if there are none.
+func (s *stoppedServer) examineReplicas() (c diagnosis.Condition, serve remedy, found bool) {
+	lone := slices.DeleteFunc(s.streams.replicas, func(name string) bool {
+		return slices.Contains(s.streams.plain, name)
+	})
+	if len(lone) == 0 {
+		return c, nil, false
+	}
+	c = doctor.WithoutCluster(lone)
+	dir := streamhost.StateDirectory(s.options)
+	if dir == "" {
+		c.Advice += " For that, run `trellis doctor` while the server runs."
+		c.Loss = ""
+		return c, nil, true
+	}
+	order := filepath.Join(dir, storedir.ServeReplicas)
+	if _, err := os.Stat(order); !errors.Is(err, fs.ErrNotExist) {
+		return diagnosis.Wait("its start", "are served at the next start", "Start the server."), nil, true
+	}
+	return c, func(context.Context) error { return fsync.WriteFile(order, nil, 0o600) }, true
+}
