@@ -20,7 +20,7 @@ server_name: NAME
 listen: "NAME:4222"
 http: "NAME:8222"
 logtime: false
-jetstream { store_dir: "DIR/state", max_mem: 1GB, max_file: 1GB }
+jetstream { store_dir: "DIR/state", max_mem: 1GB, max_file: 1GB, lost_volume: LOST }
 accounts {
   APP { jetstream: enabled, users: [{user: app, password: app}] }
   SYS { users: [{user: admin, password: admin}] }
@@ -53,7 +53,11 @@ func (s *server) writeConfig(lines ...string) string {
 			lines = append(lines, f.config(w))
 		}
 	}
-	text := strings.NewReplacer("NAME", s.name, "DIR", s.dir).Replace(strings.Join(lines, "\n"))
+	lostVolume := "wait"
+	if w.disposable.Load() {
+		lostVolume = "resume"
+	}
+	text := strings.NewReplacer("NAME", s.name, "DIR", s.dir, "LOST", lostVolume).Replace(strings.Join(lines, "\n"))
 	must(fsync.WriteFile(s.dir+".conf", []byte(text), 0o600))
 	return s.dir + ".conf"
 }

@@ -26,11 +26,12 @@
 //   - A server exits or refuses to start only with a full or failing disk, a damaged store, or the wrong bucket.
 //   - When /healthz passes everywhere, any server may be stopped or wiped. When the faults end, everything serves.
 //
-// Faults leave a good copy of everything (see copies), so no loss is excused, with two exceptions. A stream in memory
+// Faults leave a good copy of everything (see copies), so no loss is excused, with these exceptions. A stream in memory
 // is forfeited when too many of its servers restart. After the loss of a majority, a stream that lives only on the
 // survivor owes everything, and one with a replica there owes the messages in that replica. Its consumers, MQTT
 // sessions, and a stream that was being scaled or moved to other servers are not judged then. When all servers are
 // restored from backups on empty directories, only the streams in memory are lost.
+// When all restart on empty volumes, everything is forfeited, but the cluster must serve again.
 //
 // # Seeds
 //

@@ -48,6 +48,7 @@ type world struct {
 	wiping       atomic.Bool // a wiped server is catching up
 
 	lostMajority atomic.Bool
+	disposable   atomic.Bool // servers start with `lost_volume: resume`
 	repairing    atomic.Bool // the operator is busy with a damaged store, and begins no operation
 	paused       atomic.Bool // no further fault begins
 }
