@@ -77,3 +77,21 @@ func TestTableSavesOnlyChangesAndOutlastsATornLine(t *testing.T) {
 		t.Errorf("got %v: %v", table.All(), err)
 	}
 }
+
+func TestMarkStaysDrainedUntilItsStreamHasANewMessage(t *testing.T) {
+	t.Parallel()
+	table, _ := Open("")
+	for _, step := range []struct{ raised, want Mark }{
+		{Mark{Drained: true}, Mark{}},
+		{Mark{Last: 3}, Mark{Last: 3}},
+		{Mark{Last: 2, Drained: true}, Mark{Last: 3}},
+		{Mark{Last: 3, Drained: true}, Mark{Last: 3, Drained: true}},
+		{Mark{Last: 3}, Mark{Last: 3, Drained: true}},
+		{Mark{Last: 4}, Mark{Last: 4}},
+	} {
+		table.Raise(ID{1}, step.raised)
+		if got := table.Get(ID{1}); got != step.want {
+			t.Errorf("after %+v the mark is %+v, want %+v", step.raised, got, step.want)
+		}
+	}
+}
