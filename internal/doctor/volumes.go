@@ -38,7 +38,8 @@ func volume(server string, waiting []Finding, plans map[string]meta.Rescue) Find
 		}
 	}
 	f.Condition = diagnosis.Wait("the volume of server "+server,
-		fmt.Sprintf("lacks data; streams that wait for it: %d", len(waiting)), "Bring the data back, as advised for each.")
+		fmt.Sprintf("lacks data; streams that wait for it: %d", len(waiting)),
+		"Bring the data back, as advised for each.")
 	f.Loss = "what it held of " + shortList(names)
 	if len(shared) > 0 {
 		f.Loss += " (and what the missing volumes of other servers held of " + shortList(shared) + ")"

@@ -20,7 +20,7 @@ import (
 // lacksMetadata reports whether a server has nothing of any cluster's metadata.
 func (s *status) lacksMetadata() bool { return s.Topology != nil }
 
-// checkMetadataLost returns nil if all servers are present and none has metadata. Otherwise it says what may be missing.
+// checkMetadataLost returns nil if all servers are present and none has metadata. Otherwise it names the obstacle.
 func checkMetadataLost(statuses map[string]status, linked []string) error {
 	for _, name := range slices.Sorted(maps.Keys(statuses)) {
 		if s := statuses[name]; !s.lacksMetadata() {

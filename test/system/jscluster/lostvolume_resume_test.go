@@ -86,7 +86,8 @@ func TestDrainedQueueWaitsForItsVolumeRightAfterANewMessage(t *testing.T) {
 func TestStreamResumesWithoutItsVolumeOnceAllMessagesHaveExpired(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
-		app, s, d := connect(t, c.Servers[0], "app"), c.named("n3"), doctorOf(t, c.Servers[0])
+		app, s := connect(t, c.Servers[0], "app"), c.named("n3")
+		d := doctorOf(t, c.Servers[0])
 		app.create("OLD", 1, minuteTTL+on("n3"))
 		app.publish("OLD", 1, 2)
 		time.Sleep(50 * time.Second)
@@ -147,6 +148,18 @@ func TestReplicatedStreamResumesOnlyIfAllItsServersGiveUpTheirVolumes(t *testing
 		app := connect(t, third, "app")
 		app.expectLostRange("S", 1, 3)
 		app.acknowledge("S", "worker", 3, 4)
+	})
+}
+
+func TestDamagedStoreIsNoLostVolume(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, _, s := startWithOneReplica(t)
+		s.Stop()
+		damageCheckpoints(t, storeOf(t, s))
+		setLostVolume(s, "resume")
+		s.Start()
+		time.Sleep(20 * time.Second)
+		doctorOf(t, c.Servers[0]).await("APP/S", "put-back")
 	})
 }
 
