@@ -102,7 +102,7 @@ var mqttSchema = option.NewSchema([]option.Binding[*MQTT]{
 	option.Into(option.Switch("strict_client_id").
 		Doc("Refuse client IDs with a blank, a dot, * or >."),
 		func(m *MQTT) *bool { return &m.StrictClientID }),
-	option.Into(option.Switch("share_level4").
+	option.Into(option.Switch("share_level4").Default(true).
 		Doc("Treat $share/ filters of MQTT 3.1.1 clients as shared subscriptions."),
 		func(m *MQTT) *bool { return &m.ShareLevel4 }),
 	option.Into(option.Switch("suback_generic_failure").

@@ -174,7 +174,7 @@ func testAuthentication(t *testing.T) {
 			B { users: [{user: bob, password: pw}] }
 			C { jetstream: enabled, limits { max_connections: 1 }, users: [{user: cat, password: pw}] } }`)
 		t.Run("spec 09 #58 codes for refused credentials", func(t *testing.T) {
-			equal(t, "response", b.answer(t, 4, connectFrame("MQTT", 4, 0x82, Field("a")+Field(""))), "\x20\x02\x00\x04")
+			equal(t, "response", b.answer(t, 4, connectFrame("MQTT", 4, 0x82, Field("a")+Field(""))), "\x20\x02\x00\x05")
 			for _, connect := range []Connect{{User: "ann", Password: "no"}, {User: "tcp", Password: "pw"}, {}} {
 				equal(t, connect.User, b.returnCode(t, 4, connect), 5)
 			}

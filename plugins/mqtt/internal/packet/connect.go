@@ -207,8 +207,6 @@ func (c *Connect) checkNames(flags byte, id, user []byte) *Error {
 		return Errorf(InvalidClientID, "invalid utf8 or null character in client ID %.100q", id)
 	case bytes.ContainsAny(id, "\t\r\n\f"):
 		return Errorf(InvalidClientID, "invalid character in client ID %.100q", id)
-	case flags&flagUser != 0 && len(user) == 0 && c.Version == V311:
-		return Errorf(BadCredentials, "empty user name not allowed")
 	case !property.ValidString(user):
 		return Errorf(BadCredentials, "invalid utf8 or null character in user name %.100q", user)
 	}

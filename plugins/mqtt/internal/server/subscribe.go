@@ -101,6 +101,20 @@ func (c *codec) parseFilter(filter string) (sub state.Subscription, err error) {
 	return sub, err
 }
 
+// parseSubscribedFilter is parseFilter for UNSUBSCRIBE. A session that was stored without share_level4 may have a
+// filter that begins with $share as an ordinary one, unless the client has subscribed to it again since.
+func (c *codec) parseSubscribedFilter(filter string) (state.Subscription, error) {
+	sub, err := c.parseFilter(filter)
+	if err == nil && c.filters.has(sub) {
+		return sub, nil
+	}
+	subject, invalid := topic.FilterSubject(filter)
+	if ordinary := (state.Subscription{Subject: subject}); invalid == nil && c.filters.has(ordinary) {
+		return ordinary, nil
+	}
+	return sub, err
+}
+
 func (c *codec) newSubscription(f packet.Filter, id uint32) (state.Subscription, packet.Code) {
 	sub, err := c.parseFilter(f.Topic)
 	if limit := c.server.settings.MaxShareName; err == nil && len(sub.Share) > limit {
@@ -187,7 +201,7 @@ func (c *codec) unsubscribe(body []byte) netio.Status {
 	return c.offload(func() {
 		var removed []state.Subscription
 		for i, filter := range filters {
-			switch sub, err := c.parseFilter(filter); {
+			switch sub, err := c.parseSubscribedFilter(filter); {
 			case err != nil:
 				codes[i] = byte(packet.InvalidFilter)
 			case !c.filters.has(sub):
