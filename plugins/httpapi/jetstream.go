@@ -25,6 +25,7 @@ var statusByErrCode = map[int]int{
 	10164: http.StatusPreconditionFailed,    // the same, while another write is being replicated
 
 	10007: http.StatusServiceUnavailable, // the server has no assignment yet
+	10008: http.StatusServiceUnavailable, // there is no leader, or the outcome is unknown
 	10009: http.StatusServiceUnavailable, // the server is not the leader
 	10118: http.StatusServiceUnavailable, // the stream is offline
 	10119: http.StatusServiceUnavailable, // the consumer is offline

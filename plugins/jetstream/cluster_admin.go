@@ -161,7 +161,7 @@ func (r *request) cancelChange(account, name string, response *api.StreamRespons
 		return err
 	}
 	response.StreamInfo, _, err = c.awaitStream(r, a)
-	return err
+	return afterChange(err)
 }
 
 // revertAssignment commits the cancellation of a stream's change of members or store.
@@ -217,7 +217,7 @@ func (r *request) moveStream(response *api.StreamResponse) error {
 		return metaError(err, api.ErrStreamUpdate)
 	}
 	response.StreamInfo, _, err = c.awaitStream(r, a)
-	return err
+	return afterChange(err)
 }
 
 // stepDownMeta handles META.LEADER.STEPDOWN.

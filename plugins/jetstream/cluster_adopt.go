@@ -150,7 +150,7 @@ func (c *cluster) restore(
 	}
 	info, interest, err := c.awaitStream(ctx, assignment)
 	if err != nil {
-		return nil, fmt.Errorf("the stream was restored, but has not started: %w", err)
+		return nil, fmt.Errorf("the stream was restored, but has not started: %w", afterChange(err))
 	}
 	c.awaitInterest(ctx, a.name, interest)
 	adviseStreamAction(c.js.env.ForStream(a.name, config.Name), "CREATED", "create")

@@ -51,6 +51,7 @@ func (r *request) assignStream(response *api.StreamResponse) error {
 	}
 	if created {
 		adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "CREATED", "create")
+		err = afterChange(err)
 	}
 	response.DidCreate = true
 	return err
@@ -97,10 +98,11 @@ func (a *account) stillValid(config *api.StreamConfig, isNew bool) meta.Precondi
 	}
 }
 
-// undoCreate deletes a stream whose creation could not be completed, and returns the cause.
+// undoCreate deletes a stream whose creation could not be completed. It returns the cause if the stream is gone.
 func (c *cluster) undoCreate(ctx context.Context, a *meta.Assignment, cause error) error {
-	if _, err := c.Meta.Delete(ctx, a.ID); err != nil {
+	if _, err := c.Meta.Delete(ctx, a.ID); err != nil && !errors.Is(err, meta.ErrNotFound) {
 		c.js.Log.Warn("Failed to delete an incomplete stream", "account", a.Account, "stream", a.Name, "error", err)
+		return wire.ErrOutcomeUnknown
 	}
 	return cause
 }
@@ -190,15 +192,15 @@ func (r *request) reassignStream(response *api.StreamResponse) error {
 	}
 	response.StreamInfo, r.interest, err = c.awaitStream(r, a)
 	if errors.Is(err, api.ErrStreamUpdate) {
-		c.undoUpdate(r, a, old)
-		return err
+		return c.undoUpdate(r, a, old, err)
 	}
 	adviseStreamAction(r.js.env.ForStream(a.Account, a.Name), "UPDATED", "modify")
-	return err
+	return afterChange(err)
 }
 
 // undoUpdate restores the configuration after the stream's leader has refused the one in a, unless a later one exists.
-func (c *cluster) undoUpdate(ctx context.Context, a *meta.Assignment, old *api.StreamConfig) {
+// It returns the refusal if the refused configuration is gone.
+func (c *cluster) undoUpdate(ctx context.Context, a *meta.Assignment, old *api.StreamConfig, refusal error) error {
 	spec, unchanged := specOf(a.Account, old, nextDocument(a, old)), c.unchanged(a)
 	_, err := c.Meta.Update(ctx, a.ID, spec, c.knownLeader(a), unchanged)
 	if errors.Is(err, meta.ErrNotLeader) && unchanged() == nil { // nobody else knows of the refusal
@@ -206,7 +208,9 @@ func (c *cluster) undoUpdate(ctx context.Context, a *meta.Assignment, old *api.S
 	}
 	if err != nil && !errors.Is(err, errConcurrentUpdate) {
 		c.js.Log.Warn("Failed to undo a refused update", "account", a.Account, "stream", a.Name, "error", err)
+		return wire.ErrOutcomeUnknown
 	}
+	return refusal
 }
 
 // errConcurrentUpdate means that a stream has changed since a change of it was prepared.
@@ -374,7 +378,7 @@ var metaErrors = []struct {
 }{
 	{meta.ErrNoLeader, api.ErrClusterNotAvailable},
 	{meta.ErrNotLeader, api.ErrClusterNotAvailable},
-	{meta.ErrUnknown, api.ErrClusterNotAvailable},
+	{meta.ErrUnknown, wire.ErrOutcomeUnknown},
 	{meta.ErrNotFound, api.ErrStreamNotFound},
 	{meta.ErrNameInUse, api.ErrStreamNameExist},
 	{meta.ErrSubjectOverlap, api.ErrStreamSubjectOverlap},

@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/roster"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
 // This file connects a stream to the meta group's record of its consumers; see package roster.
@@ -118,7 +119,7 @@ func (s *stream) deleteConsumer(ctx context.Context, name string) error {
 		return err
 	}
 	if flushing := s.recorder.Flush(ctx); flushing != nil {
-		return api.ErrClusterNotAvailable
+		return wire.ErrOutcomeUnknown
 	}
 	return err
 }

@@ -47,6 +47,9 @@ type forwardedRequest struct {
 	Internal bool `json:"internal,omitempty"`
 	// Stream is the stream whose leader is wanted. If it is zero, the meta leader is.
 	Stream meta.ID `json:"stream,omitzero"`
+
+	// inDoubt is set once an attempt may have changed something. Only the sender knows it.
+	inDoubt bool
 }
 
 // forwardedResponse is the result of a request, or the reason why the server did not execute it.
@@ -57,6 +60,8 @@ type forwardedResponse struct {
 	Offline  string `json:"offline,omitempty"` // if declined: why its copy does not run
 	// AwaitsStores is set with Offline if no other copy can run either; see controller.Copy.AwaitsStores.
 	AwaitsStores bool `json:"awaits_stores,omitempty"`
+	// Attempted is set if the server has declined after it began to execute the request.
+	Attempted bool `json:"attempted,omitempty"`
 }
 
 // subscriptionRef names a subscription that a client may use as soon as it has a response.
@@ -89,6 +94,7 @@ func (c *cluster) route(r *request, e *endpoint) outcome {
 	case placedServer:
 		result, r.unavailable = c.toPlacedServer(r, f, e)
 	}
+	r.unavailable = f.finalError(result, r.unavailable)
 	if r.unavailable != nil {
 		return r.execute(e) // which puts the error into the endpoint's type of response
 	}
@@ -120,13 +126,17 @@ func (c *cluster) send(
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	response, err := c.calls.request.Call(ctx, server, f)
+	unanswered := err != nil && !errors.Is(err, transport.ErrNotSent)
+	if (unanswered || response.Attempted) && !e.reads() {
+		f.inDoubt = true
+	}
 	switch {
 	case err == nil:
 		return response, nil
-	case e.repeatable() || errors.Is(err, transport.ErrNotSent):
+	case e.repeatable() || !unanswered:
 		return forwardedResponse{Declined: true}, nil
 	}
-	return response, api.ErrClusterNotAvailable
+	return response, wire.ErrOutcomeUnknown
 }
 
 func (c *cluster) toMetaLeader(ctx context.Context, f *forwardedRequest, e *endpoint) (outcome, error) {
@@ -272,6 +282,7 @@ func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedRes
 	if e.servedBy == streamLeader {
 		onward := *f
 		result, err := c.toStreamLeader(ctx, &onward, e, r.arg(0), true)
+		err = onward.finalError(result, err)
 		if err == nil {
 			return forwardedResponse{outcome: result}
 		}
@@ -279,7 +290,7 @@ func (c *cluster) execute(ctx context.Context, f *forwardedRequest) forwardedRes
 	}
 	result := r.execute(e)
 	if result.Failed && !c.Meta.IsLeader() && e.repeatable() {
-		return forwardedResponse{Declined: true}
+		return forwardedResponse{Declined: true, Attempted: true}
 	}
 	return forwardedResponse{outcome: result}
 }
@@ -309,9 +320,11 @@ func (c *cluster) executeOnStream(r *request, e *endpoint, id meta.ID) forwarded
 	// A frontend that is closing has lost its consumers, so its errors and listings mean nothing.
 	if result.unavailable || !s.ready.Load() && (result.Failed || result.Body == nil || e.reads()) {
 		if e.repeatable() {
-			return l.decline()
+			response := l.decline()
+			response.Attempted = true
+			return response
 		}
-		r.unavailable = api.ErrClusterNotAvailable
+		r.unavailable = wire.ErrOutcomeUnknown
 		r.target = nil
 		result = r.execute(e)
 	}

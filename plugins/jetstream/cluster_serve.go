@@ -125,7 +125,7 @@ func (l *localCopy) applyConfigLocked(a *meta.Assignment) error {
 		err = s.update(l.cluster.js.ctx, config, a.Config)
 	}
 	if err != nil {
-		if public := wire.ClientError(err, api.ErrStreamUpdate); public != api.ErrClusterNotAvailable {
+		if public := wire.ClientError(err, api.ErrStreamUpdate); !public.Is(api.ErrClusterNotAvailable) {
 			l.refused.Store(&refusedConfig{version, public})
 		}
 		return err

@@ -186,7 +186,7 @@ func (r *request) encode(response api.Answer) outcome {
 	failure := response.Head().Error
 	return outcome{
 		Header: r.responseHeader, Mark: r.responseMark, Body: text, Failed: failure != nil, Interest: r.interest,
-		unavailable: failure == api.ErrClusterNotAvailable,
+		unavailable: failure == api.ErrClusterNotAvailable || failure == wire.ErrOutcomeUnknown,
 	}
 }
 

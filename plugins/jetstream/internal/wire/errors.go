@@ -3,12 +3,21 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"net/http"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/storage"
 )
+
+// ErrOutcomeUnknown answers a request that has taken effect, or still may. It has the number of
+// api.ErrClusterNotAvailable, after which clients repeat a request, but the status of a timeout.
+var ErrOutcomeUnknown = &api.Error{
+	Status:      http.StatusGatewayTimeout,
+	Code:        api.ErrClusterNotAvailable.Code,
+	Description: "the outcome is unknown: the request may have taken effect, or may do so later",
+}
 
 // ClientError converts any error to the API error that a client receives. An error that is not an API error becomes
 // the description of fallback.
@@ -62,6 +71,8 @@ func DescribeUnavailable(err error) string {
 func Redact(err error) error {
 	var damage *storage.DamageError
 	switch {
+	case errors.Is(err, engine.ErrUnknown):
+		return ErrOutcomeUnknown
 	case LeadershipEnded(err):
 		return api.ErrClusterNotAvailable
 	case errors.Is(err, engine.ErrSealed):
