@@ -177,6 +177,9 @@ func (e *Evidence) metadata() []Finding {
 
 // rescueFinding describes a group that cannot elect a leader, and that has a replica to restart from.
 func rescueFinding(name string, plan meta.Rescue, remedy Remedy) Finding {
+	if plan.Repair != nil {
+		return Finding{Name: name, Condition: *plan.Repair}
+	}
 	loss := cmp.Or(plan.Loss, "messages that "+plan.From+" lacks")
 	c := diagnosis.Wait("a leader", "cannot elect a leader; the best copy is on "+plan.From,
 		"If a server has just started, ask again in a minute.")
@@ -209,6 +212,7 @@ func (e *Evidence) streaming() (findings []Finding) {
 	all := meta.Rescue{Loss: "the latest messages, subscriptions and acknowledgements"}
 	for _, plan := range e.StreamingRescues {
 		all.From = cmp.Or(plan.From, all.From)
+		all.Repair = cmp.Or(all.Repair, plan.Repair)
 		all.Offline = append(all.Offline, plan.Offline...)
 	}
 	if all.From == "" {

@@ -2,12 +2,14 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/recovery"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // ReplicaState is what [recovery.Decide] needs to know of a replica.
@@ -22,6 +24,7 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	r.LastTerm = s.LastTerm
 	r.LastIndex = max(s.LastIndex, s.Applied)
 	r.Unverified = s.Unverified != nil
+	r.Unwritable = g.unwritable()
 	if g.leadsProvisionally() {
 		r.HasLeader = true
 		r.Awaited = g.awaitedForMajority(up)
@@ -48,6 +51,16 @@ func (g *Group) ReplicaState(up func(server string) bool) ReplicaState {
 	return r
 }
 
+// unwritable returns why the replica's store takes no writes, or "". Damage does not count: freeing space or bringing
+// the disk back does not end it.
+func (g *Group) unwritable() string {
+	err := g.disk.Load().writer.failure()
+	if err == nil || errors.As(err, new(*storage.DamageError)) {
+		return ""
+	}
+	return err.Error()
+}
+
 func (g *Group) leadsProvisionally() bool { return g.state().Provisional && g.currentProposer() != nil }
 
 // awaitedForMajority returns the wanted voters that are down, unless the others are a majority.
@@ -65,6 +78,9 @@ func (g *Group) awaitedForMajority(up func(server string) bool) []string {
 func (g *Group) Obstacle() *diagnosis.Condition {
 	if g.leadsProvisionally() {
 		return new(recovery.WhileProvisional(g.node.server, g.awaitedForMajority(g.node.Up)))
+	}
+	if cause := g.unwritable(); cause != "" {
+		return new(recovery.WhileUnwritable(cause, g.node.server))
 	}
 	var stores []string
 	g.mu.Lock()

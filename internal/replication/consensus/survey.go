@@ -184,10 +184,14 @@ func (s *supervisor) awaitsData() bool {
 func (s *supervisor) publishPlan(plan recovery.Plan) {
 	s.plan.Store(&plan)
 	lasts := !s.leaderless.IsZero() && time.Since(s.leaderless) >= waitingInterval
-	if plan.Action == recovery.Wait && lasts && plan.Condition.On != s.survey.logged {
-		s.survey.logged = plan.Condition.On
+	condition := plan.Condition
+	if cause := s.unwritable(); cause != "" {
+		condition = recovery.WhileUnwritable(cause, s.node.server)
+	}
+	if plan.Action == recovery.Wait && lasts && condition.On != s.survey.logged {
+		s.survey.logged = condition.On
 		s.logger.Error("The group has lost its majority, and is not restarted",
-			"reason", diagnosis.Explain(s.options.DoctorName, &plan.Condition))
+			"reason", diagnosis.Explain(s.options.DoctorName, &condition))
 	}
 }
 

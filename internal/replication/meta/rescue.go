@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/recovery"
 )
@@ -36,6 +37,8 @@ type Rescue struct {
 	Warnings []string `json:"warnings,omitempty"`
 	// Volumes are the servers whose missing or set-aside stores are all that the group waits for.
 	Volumes []string `json:"-"`
+	// Repair is set, with Error, if the group waits for a store that takes no writes.
+	Repair *diagnosis.Condition `json:"repair,omitempty"`
 }
 
 // Surveyed is a group, and its replicas on the servers that are online.
@@ -65,6 +68,9 @@ func RescueLost(ctx context.Context, groups []Surveyed, restart Restarter) (foun
 		needsReason := plan.From != "" || restart != nil // a report without a source speaks for itself
 		if plan.Action == recovery.Wait && needsReason {
 			r.Error = plan.Condition.Error()
+		}
+		if len(plan.Unwritable) > 0 {
+			r.Repair = &plan.Condition
 		}
 		if restart != nil && r.Error == "" {
 			r.apply(ctx, g.ID, restart)

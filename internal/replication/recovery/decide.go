@@ -42,7 +42,7 @@ func Decide(replicas []Replica, by Trigger) Plan {
 	case Survey:
 		return g.afterSurvey()
 	case Operator:
-		return g.forOperator()
+		return g.unlessRepairable(g.forOperator())
 	case PartnerDropped:
 		return g.withoutPartner()
 	}
@@ -160,6 +160,18 @@ func (g *group) forOperator() Plan {
 		}
 	}
 	return g.restart()
+}
+
+// unlessRepairable replaces a plan while a replica cannot write. The group may elect a leader once it can.
+func (g *group) unlessRepairable(plan Plan) Plan {
+	unwritable := func(r Replica) bool { return r.Unwritable != "" }
+	first := slices.IndexFunc(g.online, unwritable)
+	if plan.Action == None || first < 0 {
+		return plan
+	}
+	servers := g.servers(unwritable)
+	condition := WhileUnwritable(g.online[first].Unwritable, servers...)
+	return Plan{Action: Wait, From: g.survivor.Server, Unwritable: servers, Condition: condition}
 }
 
 // withoutPartner restarts a group of two from its verified voter, without which nothing was committed.

@@ -44,5 +44,6 @@
 //	                aside may hold more; the group is then provisional
 //	PartnerDropped  the survivor is one of two voters, is whole, was not put back, and has read all its data
 //	LastHolder      the replica is no stand-in
-//	Operator        the online replicas cannot elect a leader, or a provisional one cannot regain a majority
+//	Operator        the online replicas cannot elect a leader, or a provisional one cannot regain a majority;
+//	                but not while the leaderless group has a replica that cannot write
 package recovery

@@ -29,6 +29,8 @@ type Plan struct {
 	Warnings []string
 	// AwaitedStores are the servers whose missing or set-aside stores are all that the group waits for.
 	AwaitedStores []string
+	// Unwritable are the servers whose stores must be repaired before anything is given up.
+	Unwritable []string
 	// Doubtful is set if an older membership might still elect a leader, so the plan must hold for longer.
 	Doubtful bool
 	// Condition has the reason, the advice, and what a restart loses. It is empty if Action is None.
@@ -92,6 +94,7 @@ func (g *group) waitForServers(absence Presence) Plan {
 	switch absence {
 	case Silent:
 		p = g.wait(on, detail, "The replica on "+list+" does not answer: resolve what is reported there.")
+		p.Condition.Loss = "" // its store may only need a repair
 	case Removed:
 		p = g.wait("the removed "+on, detail, "")
 	}
@@ -165,6 +168,12 @@ func WhilePutBack(awaited []string) diagnosis.Condition {
 	list := strings.Join(awaited, ", ")
 	return waiting("the stores of "+list, ", since its own was put back and may be a backup",
 		"Start "+list+", with the data restored if it was set aside.", "what only those stores hold")
+}
+
+// WhileUnwritable describes a group whose replicas on some servers cannot write. It has nothing to give up.
+func WhileUnwritable(cause string, servers ...string) diagnosis.Condition {
+	return waiting("the disk of "+nameServers(servers...), ", where writes fail: "+cause,
+		"Free space there, or repair the disk. If that is impossible, stop the server.", "")
 }
 
 func nameServers(servers ...string) string {

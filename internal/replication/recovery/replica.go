@@ -48,6 +48,8 @@ type Replica struct {
 	Extent *Extent `json:"extent,omitempty"`
 	// Unmeasured is why the replica cannot tell its Extent now.
 	Unmeasured string `json:"unmeasured,omitempty"`
+	// Unwritable is why the replica cannot write now, such as a full disk. A repair of its store ends that.
+	Unwritable string `json:"unwritable,omitempty"`
 	// Unverified is set if other servers are about to delete their replicas, and this one has not read all its data.
 	Unverified bool `json:"unverified,omitempty"`
 	// CannotVote is set if the replica is no voter, or waits without a limit for one that has not answered.
