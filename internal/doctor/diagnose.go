@@ -17,6 +17,8 @@ type Evidence struct {
 	Reports     []Report
 	Assignments []*meta.Assignment
 	Retired     int // servers that were removed from the cluster, and whose routes may remain
+	// RemovedWithStreams are those of them whose only copies of streams were not given up.
+	RemovedWithStreams []string
 	// Rescues and StreamingRescues are the groups that cannot elect a leader.
 	Rescues, StreamingRescues []meta.Rescue
 }
@@ -108,6 +110,7 @@ func (e *Evidence) absentServers() (findings []Finding) {
 		}
 		findings = append(findings, f)
 	}
+	findings = append(findings, e.removedServers()...)
 	if own := e.Reports[0]; len(findings) == 0 && own.UnansweredRoutes > e.Retired {
 		// Such a server may have the data of an earlier cluster.
 		findings = append(findings, Finding{Name: ServerName(own.Server), Condition: diagnosis.Wait("its routes",
@@ -119,26 +122,6 @@ func (e *Evidence) absentServers() (findings []Finding) {
 
 // maxNamed is how many streams a loss names.
 const maxNamed = 10
-
-// removalLoss says what the removal of a server gives up.
-func (e *Evidence) removalLoss(server string) string {
-	var onlyCopies []string
-	replicas := 0
-	for _, a := range e.Assignments {
-		switch holders := a.Holders(); {
-		case a.SharedStore != "" || !slices.Contains(holders, server):
-		case len(holders) == 1:
-			onlyCopies = append(onlyCopies, diagnosis.StreamName(a.Account, a.Name))
-		default:
-			replicas++
-		}
-	}
-	loss := fmt.Sprintf("its place in the cluster and in %d of the replicated streams", replicas)
-	if len(onlyCopies) == 0 {
-		return loss + " (no stream has its only copy there)"
-	}
-	return loss + " (streams with their only copy there stay offline: " + shortList(onlyCopies) + ")"
-}
 
 // shortList sorts names, and lists the first of them.
 func shortList(names []string) string {

@@ -72,7 +72,7 @@ func (e *Evidence) withoutServers(name string, a *meta.Assignment) Finding {
 	on, advice := servers(a.Holders()), "Start "+list(e.members(a.Holders()))+"."
 	if len(e.members(a.Holders())) == 0 {
 		on = "the removed " + on
-		advice = adviceAfterRemoval(a)
+		advice = e.adviceAfterRemoval(a)
 	}
 	c := diagnosis.Wait(on, "waits for "+on+"; no other has a copy", advice)
 	c.Loss = "the whole stream with its consumers, which is deleted"
@@ -85,14 +85,18 @@ func (e *Evidence) members(servers []string) []string {
 	return slices.DeleteFunc(slices.Clone(servers), removed)
 }
 
-// adviceAfterRemoval says how to keep a stream whose servers were all removed. A start alone leaves them outside.
-func adviceAfterRemoval(a *meta.Assignment) string {
-	names := list(a.Holders())
+// adviceAfterRemoval says how to keep a stream whose servers were all removed.
+func (e *Evidence) adviceAfterRemoval(a *meta.Assignment) string {
+	holders := a.Holders()
+	advice := "To keep the stream, start " + list(holders) + " with its data."
 	if a.Memory { // the directory may have the only copy of another stream
-		return "Its messages were in memory, and are lost. To keep the stream and its consumers, start " + names +
-			", with an empty directory only if its data is lost, and run `trellis doctor` again."
+		advice = "Its messages were in memory, and are lost. To keep the stream and its consumers, start " +
+			list(holders) + ", with an empty directory only if its data is lost."
 	}
-	return "To keep the stream, start " + names + " with its data, and run `trellis doctor` again to let it rejoin."
+	if len(holders) == 1 && !slices.Contains(e.RemovedWithStreams, holders[0]) {
+		advice += " It restarts empty as soon as another server suits its placement and size."
+	}
+	return advice
 }
 
 // needingRescue uses the words of a replica that knows what it waits for, since the log and /healthz have those.

@@ -32,6 +32,9 @@ type Replication struct {
 // the streams wait whose only copy is missing. It runs once the assignments are current, before any stream is served.
 type MarkRecall func(context.Context) error
 
+// RestartMarkRecall fetches from the other servers the high-water mark of a stream that restarts empty on this one.
+type RestartMarkRecall func(context.Context, *meta.Assignment) error
+
 // MarkCheck is called for an empty replica in a store, if all other replicas are empty too. It reports whether the
 // stream must wait for its data, and then records the replica as set aside.
 type MarkCheck func(a *meta.Assignment, store string) bool

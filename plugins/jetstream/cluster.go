@@ -39,6 +39,8 @@ type Cluster struct {
 
 	recallMarks func(context.Context) error         // a streamhost.MarkRecall, or nil
 	checkMark   func(*meta.Assignment, string) bool // a streamhost.MarkCheck, or nil
+	// recallRestartMark is a streamhost.RestartMarkRecall, or nil.
+	recallRestartMark func(context.Context, *meta.Assignment) error
 }
 
 const (
@@ -93,6 +95,7 @@ func newCluster(js *JetStream, parts Cluster) *cluster {
 	c.controller = controller.New(js.ctx, controller.Options{
 		Engine: js.Engine, Node: parts.Node, Catalog: parts.Meta, Moves: parts.Meta, Log: js.Log,
 		Kind: frontendKind, Incarnation: parts.Incarnation, NewService: c.newLocalCopy, AwaitsData: parts.checkMark,
+		RecallMark: parts.recallRestartMark,
 	})
 	c.feed = controller.NewFeed(c.controller, parts.Meta, describeStored)
 	c.feed.Prepare = c.prepare

@@ -96,6 +96,7 @@ func (s *moduleService) cluster() *Cluster {
 	c := &Cluster{Meta: r.Meta, Node: r.Node, Transport: r.Transport, Incarnation: r.Incarnation}
 	c.Stores = r.LocalStores
 	c.recallMarks, _ = module.Find[streamhost.MarkRecall](s.Contract())
+	c.recallRestartMark, _ = module.Find[streamhost.RestartMarkRecall](s.Contract())
 	c.checkMark, _ = module.Find[streamhost.MarkCheck](s.Contract())
 	if deployments, found := module.Find[wiring.Deployments](s.Contract()); found {
 		c.LoadTransforms = deployments.Load

@@ -108,6 +108,7 @@ func (s *doctorService) planRescues(ctx context.Context, e *doctor.Evidence) err
 	if r := s.Replication(); r != nil && r.Meta.ID() != (meta.ID{}) && !r.Meta.Removed() {
 		e.Assignments = r.Meta.All()
 		e.Retired = r.Meta.RemovedServers()
+		e.RemovedWithStreams = r.Meta.RemovedWithStreams()
 		e.Rescues, jetStreamErr = r.Meta.Rescue(ctx, false)
 	}
 	if node := s.StreamingNode(); node != nil {

@@ -79,10 +79,11 @@ func (s *doctorService) membership(m *meta.Cluster) doctor.Finding {
 		return s.aboutServer(diagnosis.Wait("a restart", "joins as a new member at its next start",
 			"Restart "+m.Name()+"."))
 	case m.Removed():
-		f := s.aboutServer(diagnosis.Wait("an operator", "was removed from the cluster", "Stop it, if it is retired."))
-		f.Loss = "its copy of the metadata, so that it joins again"
-		f.Remedy = s.remedy(doctor.Rejoin, m.ID())
-		return f
+		return s.aboutServer(diagnosis.Wait("an operator", "was removed from the cluster",
+			"Stop it if it is retired, or restart it to let it join again."))
+	case m.Returning():
+		return s.aboutServer(diagnosis.Wait("the meta leader", "was removed, and waits to join again",
+			"Start a majority of the servers, and upgrade those that run an older release."))
 	case m.ID() == meta.ID{}:
 		return s.finding(doctor.Metadata, diagnosis.Wait("the other servers",
 			"waits for a cluster to form: "+m.BootstrapWait(), "Start the servers in its routes."))

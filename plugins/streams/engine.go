@@ -56,6 +56,7 @@ func (s *engineService) start(ctx context.Context, o *config.Options) error {
 	s.warnOfUnservedStreams(e)
 	module.Provide(s.Contract(), e)
 	module.Provide[streamhost.MarkRecall](s.Contract(), s.marks.recall)
+	module.Provide[streamhost.RestartMarkRecall](s.Contract(), (&restartMarks{keeper: s.marks}).recall)
 	module.Provide[streamhost.MarkCheck](s.Contract(), s.marks.awaitsData)
 	module.Provide(s.Contract(), streamhost.EngineLoadTime(time.Since(began)))
 	return nil

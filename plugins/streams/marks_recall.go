@@ -84,7 +84,7 @@ func (k *markKeeper) recall(ctx context.Context) error {
 
 // setAsideIfLost keeps a stream from starting empty if this server has no trace of its only copy.
 func (k *markKeeper) setAsideIfLost(a *meta.Assignment, mark highwater.Mark) error {
-	if k.isListed(a) || a.Replicated() {
+	if k.isListed(a) || a.Replicated() || a.Restarting {
 		return nil
 	}
 	_, err := k.setAside(a, cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)), mark)

@@ -74,6 +74,8 @@ type Options struct {
 	Incarnation func(store string) uint64
 	// AwaitsData, if set, implements the option of that name for a stream's empty replica in a store.
 	AwaitsData func(a *meta.Assignment, store string) bool
+	// RecallMark, if set, obtains the high-water mark of a stream that restarts on this server.
+	RecallMark func(context.Context, *meta.Assignment) error
 	// NewService returns the service of a new copy. It must not block, or call the controller.
 	NewService func(*Copy) Service
 

@@ -20,6 +20,11 @@ func (c *Copy) create(ctx context.Context, a *meta.Assignment) error {
 	if err != nil {
 		return err
 	}
+	if a.Restarting {
+		if err := c.prepareRestart(ctx, a); err != nil {
+			return err
+		}
+	}
 	settings.Created = a.Created
 	settings.Store = cmp.Or(a.SharedStore, settings.Store)
 	plain, err := c.controller.options.Engine.CreateWithID(ctx, a.ID, c.name, settings, a.Config, Offline{})

@@ -51,6 +51,8 @@ type Feed struct {
 
 	mu         wait.Mutex // held from reading the meta group's state until the controller has it
 	generation uint64     // of the meta group, when the assignments were last read
+	// restarts has the assignments for which this server must call meta.Cluster.SettleRestart.
+	restarts map[meta.ID]*meta.Assignment
 }
 
 // NewFeed returns the feed of a controller, whose catalog must be the same meta group.
@@ -58,6 +60,7 @@ func NewFeed(c *Controller, m *meta.Cluster, describe Describer) *Feed {
 	return &Feed{
 		controller: c, meta: m, describe: describe, wake: make(chan struct{}, 1), generation: m.Generation(),
 		restored: make(map[meta.ID]bool), withheld: make(map[meta.ID]bool),
+		restarts: make(map[meta.ID]*meta.Assignment),
 	}
 }
 
@@ -102,6 +105,7 @@ func (f *Feed) assignLocked(known *meta.Assignment) {
 	}
 	f.checkGenerationLocked()
 	f.controller.Assign(latest)
+	f.noteRestartLocked(latest)
 }
 
 // checkGenerationLocked withdraws the confirmation after a rescue of the meta group. The rescue may have brought back
@@ -140,6 +144,7 @@ func (f *Feed) advance(uptime time.Duration) {
 		f.settleUnusedLogs()
 		f.resumeWithheld()
 		f.logAwaitedCopies(uptime)
+		f.settleRestarts()
 	} else if uptime >= hubWait {
 		f.serveWithoutHub()
 	}
@@ -220,6 +225,9 @@ func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 	a := f.meta.Get(s.ID)
 	if a == nil && f.mayHaveRivals(s) {
 		return f.adoptBest(s, compare)
+	}
+	if a != nil && a.Role(c.server) == meta.Unrelated && a.AwaitsRestartOn(c.server) {
+		return errAbandoned
 	}
 	if a != nil && a.Adoption != nil {
 		if isRival, err := f.settleRival(s, a); isRival {

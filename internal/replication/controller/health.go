@@ -19,7 +19,7 @@ func (f *Feed) Health() error {
 	status := f.meta.Status()
 	switch {
 	case f.meta.Removed():
-		return errors.New("is disabled: this server was removed from the cluster; `trellis doctor` can undo that")
+		return errors.New("is disabled: this server was removed from the cluster; restart it to join again")
 	case f.meta.Leader() == "":
 		const text = "has not established contact with a meta leader"
 		if obstacle := f.meta.Obstacle(); obstacle != nil {

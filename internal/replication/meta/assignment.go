@@ -88,6 +88,10 @@ type Assignment struct {
 	Released map[string]uint64 `json:"released,omitempty"`
 	// Evacuated is the server that must not fill the place that it has left, while that place is empty.
 	Evacuated string `json:"evacuated,omitempty"`
+	// Restarting is set from the loss of the stream's only copy until the new member has started it empty.
+	Restarting bool `json:"restarting,omitempty"`
+	// Abandoned are the removed servers that may still have such a copy. They get no replica until it is gone.
+	Abandoned []string `json:"abandoned,omitempty"`
 	// Change is set from a change of the members until [Cluster.Converged].
 	Change *Change `json:"change,omitempty"`
 	// StoreMove is set from a change of Store until all members have their copies there.
@@ -181,6 +185,7 @@ func (a *Assignment) clone() *Assignment {
 	b.Members = slices.Clone(a.Members)
 	b.Leaving = slices.Clone(a.Leaving)
 	b.Retired = slices.Clone(a.Retired)
+	b.Abandoned = slices.Clone(a.Abandoned)
 	b.Obsolete = maps.Clone(a.Obsolete)
 	b.Released = maps.Clone(a.Released)
 	return &b

@@ -84,6 +84,7 @@ type Cluster struct {
 	leader       string
 	current      bool
 	removed      bool
+	joinedAt     uint64        // the revision at which this process was first known to be a member
 	offering     bool          // the server may be awaited, and has not offered its streams since its start
 	released     map[ID]uint64 // not yet reported to the leader
 	usage        usageReports
@@ -119,6 +120,7 @@ func Open(ctx context.Context, o Options) (*Cluster, error) {
 	o.Self.Level = c.level
 	o.Self.Incarnation = incarnation
 	c.peers = map[string]*peer{c.name: {status: status{Info: o.Self.normalized()}, known: true}}
+	c.peers[c.name].Start = rand.Uint64() | 1
 	if err = c.loadIdentity(ctx); err == nil {
 		c.setOffering(o.HasStreams && c.identity.mayBringStreams())
 		err = c.openGroup(ctx)

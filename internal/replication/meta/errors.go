@@ -50,6 +50,7 @@ type PlacementError struct {
 	NoServers    bool     `json:"no_servers,omitempty"`
 	Shared       bool     `json:"shared,omitempty"`
 	NoVolume     bool     `json:"no_volume,omitempty"`
+	Abandoned    bool     `json:"abandoned,omitempty"` // Assignment.Abandoned
 	MissingTags  []string `json:"missing_tags,omitempty"`
 	ExcludedTags []string `json:"excluded_tags,omitempty"`
 	// Store is the store that the stream names, if the servers in NoStore lack it, or those in Volatile have a volatile
@@ -73,6 +74,7 @@ func (e *PlacementError) Error() string {
 		{e.TooMany, "miscellaneous issue"},
 		{e.NoServers, "jetstream not enabled in cluster"},
 		{e.NoVolume, "a store waits for its volume"},
+		{e.Abandoned, "a server keeps the copy from before its removal; run `trellis doctor`"},
 		{e.Shared, "a shared store takes no replicas"},
 		{len(e.MissingTags) > 0, fmt.Sprintf("tags not matched ['%s']", strings.Join(e.MissingTags, "', '"))},
 		{len(e.ExcludedTags) > 0, fmt.Sprintf("tags excluded ['%s']", strings.Join(e.ExcludedTags, "', '"))},

@@ -75,7 +75,10 @@ func (c *Cluster) lead(ctx context.Context, last *repair) error {
 		maps.Equal(last.stores, next.stores) {
 		return nil
 	}
-	for _, decide := range []func(*step) error{(*step).followStores, (*step).replaceRemoved, (*step).forgetConsumers} {
+	repairs := []func(*step) error{
+		(*step).followStores, (*step).replaceRemoved, (*step).restartLost, (*step).forgetConsumers,
+	}
+	for _, decide := range repairs {
 		if _, err := c.commitAll(ctx, false, decide); err != nil {
 			return err
 		}

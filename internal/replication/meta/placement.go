@@ -116,6 +116,8 @@ func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
 	switch spec := q.spec; {
 	case c.holds:
 		return true
+	case s.keepsAbandoned(c.Name, spec):
+		why.Abandoned = true
 	case (spec.Replicas > 1 || !q.isNew) && s.sharedStore(spec, &c.ServerInfo) != "":
 		why.Shared = true
 	case spec.Replicas == 1 && c.awaitsVolume(spec):

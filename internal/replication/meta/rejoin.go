@@ -5,9 +5,8 @@ import (
 	"fmt"
 )
 
-// Rejoin makes the next start discard this server's replica, and join a cluster as a new member. That may be its own
-// cluster, if the server was removed from it. The cluster is named because the servers that have not restarted yet
-// still offer the old one.
+// Rejoin makes the next start discard this server's replica, and join a cluster as a new member. The cluster is named
+// because the servers that have not restarted yet still offer the old one.
 func (c *Cluster) Rejoin(ctx context.Context, cluster ID) error {
 	c.bootstrap.mu.Lock()
 	defer c.bootstrap.mu.Unlock()

@@ -36,6 +36,8 @@ const (
 	opConsumers    operation = "consumers"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
+
+	opSettleRestart operation = "settle_restart"
 )
 
 // request is sent to the leader. The operation says which fields count.
@@ -125,8 +127,9 @@ func (c *Cluster) CancelChange(
 	return c.ask(ctx, request{Op: opCancelChange, ID: a.ID, Spec: spec, checks: checks})
 }
 
-// RemoveServer removes a server from the meta group. Its replicas are replaced afterwards; a stream that it holds alone
-// stays assigned to it. It can join again only with a new incarnation.
+// RemoveServer removes a server from the meta group. Its replicas are replaced afterwards. A stream that it holds alone
+// restarts empty elsewhere if the server is offline, and otherwise stays assigned to it. The server joins again at its
+// next start.
 func (c *Cluster) RemoveServer(ctx context.Context, name string) error {
 	_, err := c.ask(ctx, request{Op: opRemoveServer, Name: name})
 	return err
@@ -148,6 +151,9 @@ func (c *Cluster) ConfirmStore(ctx context.Context, opened Ownership) error {
 // Barrier returns when this server sees every change that was committed before the call.
 func (c *Cluster) Barrier(ctx context.Context) error {
 	_, err := c.ask(ctx, request{Op: opBarrier})
+	if err == nil {
+		c.endStart()
+	}
 	return err
 }
 
@@ -283,6 +289,9 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return nil, s.removeServer(q.Name)
 	case opRelease:
 		s.release(from, q.Released)
+		return nil, nil
+	case opSettleRestart:
+		s.settleRestart(from, q.ID)
 		return nil, nil
 	case opConfirmStore:
 		return nil, s.confirmStore(from, q.Opened)

@@ -78,8 +78,10 @@ func (s *ServerInfo) hasTag(tag string) bool {
 // serverRecord is the document of a server.
 type serverRecord struct {
 	ServerInfo
-	// Removed keeps the server out until it returns with a new incarnation.
+	// Removed keeps the server out until it is started again.
 	Removed bool `json:"removed,omitempty"`
+	// Removal is set with Removed, except by earlier releases.
+	Removal removal `json:"removal,omitzero"`
 }
 
 // Server is a member of the cluster, as this server sees it.

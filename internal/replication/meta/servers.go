@@ -12,8 +12,8 @@ func (s *step) registerServers() error {
 	lowest := s.knownLevel
 	for name, p := range s.peers {
 		record := s.servers[name]
-		known := record != nil && reflect.DeepEqual(record.ServerInfo, p.Info)
-		if !p.member || known || p.Info.Level < s.level || record.bars(&p.Info) {
+		known := s.member(name) != nil && reflect.DeepEqual(record.ServerInfo, p.Info)
+		if !p.member || known || p.Info.Level < s.level || record.bars(&p.status) {
 			continue
 		}
 		s.put(serverPrefix+name, serverRecord{ServerInfo: p.Info})
@@ -34,14 +34,10 @@ func (s *step) registerServers() error {
 	return nil
 }
 
-// bars reports whether the record is that of the server's removal. The record may be nil.
-func (r *serverRecord) bars(server *ServerInfo) bool {
-	return r != nil && r.Removed && r.Incarnation == server.Incarnation
-}
-
 func (s *step) removeServer(name string) error {
-	record := s.member(name)
-	if record == nil {
+	dead := !s.online(name)
+	givesUpStreams := dead && s.isRemovedWithStreams(name)
+	if s.member(name) == nil && !givesUpStreams {
 		return ErrUnknownServer
 	}
 	remaining, online := 0, 0
@@ -54,10 +50,15 @@ func (s *step) removeServer(name string) error {
 	if online <= remaining/2 {
 		return ErrNoMajority
 	}
-	s.put(serverPrefix+name, serverRecord{ServerInfo: record.ServerInfo, Removed: true})
+	record := serverRecord{ServerInfo: s.servers[name].ServerInfo, Removed: true}
+	record.Removal = removal{Revision: s.revision, Dead: dead}
+	if p := s.peers[name]; p != nil {
+		record.Removal.Start = p.Start
+	}
+	s.put(serverPrefix+name, record)
 	s.note("A server was removed from the JetStream cluster", "server", name)
 	for _, a := range s.streams {
-		if a.SharedStore == "" && slices.Equal(a.Holders(), []string{name}) {
+		if !dead && a.soleHolder() == name {
 			s.note("A stream stays offline, because its only copy is on the removed server",
 				"account", a.Account, "stream", a.Name, "server", name)
 		}
@@ -79,10 +80,10 @@ func (s *step) evacuate(name string) error {
 	return nil
 }
 
-// replaceRemoved gives streams new members in place of removed servers. The only copy of a stream is never given up.
+// replaceRemoved gives streams new members in place of removed servers, if another server has a copy.
 func (s *step) replaceRemoved() error {
 	for _, old := range s.streams {
-		if old.Deleted || old.SharedStore != "" || s.full() {
+		if old.Deleted || old.SharedStore != "" || old.Restarting || s.full() {
 			continue
 		}
 		removed := func(name string) bool { return s.member(name) == nil }

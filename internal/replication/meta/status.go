@@ -29,10 +29,15 @@ type status struct {
 	// Disconnected lists the accounts whose leaf node remotes the server cannot reach; see [Cluster.Disconnected].
 	Disconnected []string `json:"disconnected,omitempty"`
 
+	// Start identifies the server's process until that has joined the cluster, and is 0 afterwards.
+	Start uint64 `json:"start,omitempty"`
+
 	// Greeting asks the receiver for its status.
 	Greeting bool `json:"greeting,omitempty"`
 	// Barred is the receiver's incarnation, if that was removed from the cluster.
 	Barred uint64 `json:"barred,omitempty"`
+	// BarredAt is the revision of that removal.
+	BarredAt uint64 `json:"barred_at,omitempty"`
 }
 
 // peer is another server, or this one. It is guarded by Cluster.mu.
@@ -173,13 +178,14 @@ func (c *Cluster) refresh() view {
 	self := c.peers[c.name]
 	self.Disconnected = disconnected
 	record := c.state.servers[c.name]
-	c.removed = c.removed || record.bars(&self.Info)
+	c.removed = c.removed || record.bars(&self.status)
 	for _, name := range linked {
 		p, s := c.peerLocked(name), self.status
-		c.removed = c.removed || p.member && p.Barred == self.Info.Incarnation
+		c.removed = c.removed || c.barredByLocked(p, group.Leader != "")
 		s.Greeting = !p.known
-		if p.member && c.state.servers[name].bars(&p.Info) {
+		if other := c.state.servers[name]; p.member && other.bars(&p.status) {
 			s.Barred = p.Info.Incarnation
+			s.BarredAt = other.Removal.Revision
 		}
 		body, _ := json.Marshal(s) // it holds nothing that fails to encode
 		if !bytes.Equal(body, p.sentStatus) && c.network.Notify(name, statusMethod, body) {

@@ -235,7 +235,7 @@ func (s *state) hasStore(spec *Spec, server *ServerInfo, why *PlacementError) bo
 
 // records reports whether a server's record matches what it says of itself, as far as every leader can record that.
 func (s *state) records(info ServerInfo) bool {
-	record := s.servers[info.Name]
+	record := s.member(info.Name)
 	if record == nil {
 		return false
 	}

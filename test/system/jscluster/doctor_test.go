@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -86,19 +85,6 @@ func (d doctorClient) accept(name string) (outcome doctor.Outcome) {
 	return outcome
 }
 
-// readmit lets a removed server that has just started join again. Its report can arrive before the link that takes the
-// command to it.
-func (d doctorClient) readmit(server string) {
-	d.t.Helper()
-	poll.Until(d.t, func() error {
-		if !slices.Contains(d.server.Replication().Transport.Peers(), server) {
-			return errors.New("no link to " + server)
-		}
-		return nil
-	})
-	d.accept(d.await("server:" + server + " was removed").Name)
-}
-
 func (d doctorClient) refuses(name, reason string) {
 	d.t.Helper()
 	err := d.ask(doctor.Accept.Name(), doctor.AcceptRequest{Name: name, Apply: true}, nil)
@@ -142,7 +128,7 @@ func TestDoctorLeadsFromALostMajorityToAWellCluster(t *testing.T) {
 	})
 }
 
-func TestDoctorLetsARemovedServerJoinAgain(t *testing.T) {
+func TestStreamThatSuitsNoOtherServerWaitsForItsRemovedOne(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		app, d, removed := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0]), c.Servers[2]
@@ -150,11 +136,7 @@ func TestDoctorLetsARemovedServerJoinAgain(t *testing.T) {
 		app.publish("ONE", 1, 2)
 		removed.Stop()
 		d.accept(d.await("server:n3", "its place").Name)
-		d.await("APP/ONE waits for the removed server n3", "start n3 with its data", "rejoin")
-		removed.Start()
-		d.readmit("n3")
-		d.await("Restart n3")
-		removed.Stop()
+		d.await("APP/ONE waits for the removed server n3", "start n3 with its data", "suits its placement")
 		removed.Start()
 		d.awaitWell()
 		c.awaitVoters()
@@ -189,10 +171,6 @@ func TestDoctorKeepsTheFilesOfARemovedServerThatHadAMemoryStream(t *testing.T) {
 		removed.Stop()
 		d.accept(d.await("server:n3", "its place").Name)
 		d.await("APP/S waits for the removed server n3", "an empty directory only if its data is lost")
-		removed.Start()
-		d.readmit("n3")
-		d.await("Restart n3")
-		removed.Stop()
 		removed.Start()
 		d.awaitWell()
 		app.expectMessages("ONE", 2)

@@ -62,7 +62,7 @@ func TestAcceptingTheLossOfAStoreDirEndsTheWaitForGood(t *testing.T) {
 		time.Sleep(70 * time.Second) // marks are pruned meanwhile
 		takeDirectory(t, s)
 		d := doctorOf(t, c.Servers[0])
-		d.await("server:n3", "stay offline: APP/EMPTY, APP/MEMORY, APP/S, APP/SHRUNK")
+		d.await("server:n3", "all messages of APP/EMPTY, APP/MEMORY, APP/S, APP/SHRUNK")
 		s.Start()
 		app.publish("EMPTY", 1, 1)
 		app.publish("MEMORY", 1, 1)

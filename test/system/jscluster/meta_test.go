@@ -225,11 +225,11 @@ func testClustersWithDifferentIDsNeverMerge(t *testing.T) {
 	}
 }
 
-func TestRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
-	vnet.Test(t, testRemovedServerIsReplacedAndStaysOutUntilWiped)
+func TestRemovedServerIsReplacedAndJoinsAtItsNextStart(t *testing.T) {
+	vnet.Test(t, testRemovedServerIsReplacedAndJoinsAtItsNextStart)
 }
 
-func testRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
+func testRemovedServerIsReplacedAndJoinsAtItsNextStart(t *testing.T) {
 	c := startMeta(t, "", "", "", "")
 	leader := c.settle(c.Servers...)
 	a := c.create(leader, spec("A", 3))
@@ -247,12 +247,6 @@ func testRemovedServerIsReplacedAndStaysOutUntilWiped(t *testing.T) {
 		a = m.Get(a.ID)
 		return a.Role(gone.Name) == meta.Leaving && len(a.Members) == 3 && len(m.Status().Members) == 3
 	})
-	gone.Start()
-	c.await("the server knows of its removal", metaOf(gone).Removed)
-	if len(m.Servers()) != 3 || metaOf(gone).Leader() != "" {
-		t.Errorf("the members are %+v, and the removed server follows %q", m.Servers(), metaOf(gone).Leader())
-	}
-	c.wipe(gone)
 	gone.Start()
 	c.settle(c.Servers...)
 }

@@ -118,8 +118,6 @@ func TestRaftLogOfAnInterruptedReplicaIsDeletedWhenItsRemovedServerRejoins(t *te
 		app.must("STREAM.DELETE.S", "", nil)
 		d.accept(d.await("server:n3", "its place").Name)
 		n3.Start()
-		d.readmit("n3")
-		c.restartTogether(n3)
 		awaitNoRaftLog(t, n3)
 		d.awaitWell()
 	})
