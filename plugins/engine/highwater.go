@@ -79,11 +79,19 @@ func (s *Stream) isDrainedLocked(committed State) bool {
 	return s.engine.wallTime()-committed.LastTime >= int64(drainedAfter)
 }
 
-// noteRefilled has a drained mark replaced at once, since other servers take it to mean that nothing can be lost.
-func (s *Stream) noteRefilled() {
-	if s.mark().Drained {
-		s.engine.marks.Wake()
+// noteRefilled replaces a drained mark, since other servers take it to mean that nothing can be lost. It runs before
+// the new messages are acknowledged. If they have no other copy, the mark is sent first.
+func (s *Stream) noteRefilled(committed State) {
+	marks := s.engine.marks
+	if old := s.mark(); !old.Drained || committed.Last <= old.Last {
+		return
 	}
+	if s.replica == nil {
+		mark := highwater.Mark{Last: committed.Last, Time: max(committed.LastTime, s.engine.wallTime())}
+		marks.Raise(s.id, mark)
+		marks.Announce(s.id, mark)
+	}
+	marks.Wake()
 }
 
 // saveMark records the committed state before it leaves memory, because the store has failed or is closed.

@@ -184,7 +184,7 @@ func (w *writer) complete(group commitGroup) {
 		s.reader.extendTail(group)
 	}
 	if group.Before.Messages == 0 && group.After.Last != group.Before.Last {
-		s.noteRefilled()
+		s.noteRefilled(group.After)
 	}
 	w.queue.Detach()
 	var appends []*Batch

@@ -45,8 +45,10 @@ func newMarkKeeper(h streamhost.Host, o *config.Options) *markKeeper {
 	}
 	k.tracker = highwater.Tracker{Table: table, Applies: assignsSequences, Wake: k.signal, Sample: func() {}}
 	k.tracker.Probe = func(string) {}
+	k.tracker.Announce = func(highwater.ID, highwater.Mark) {}
 	if r := h.Replication(); r != nil {
 		k.exchange = newMarkExchange(r, &k.tracker)
+		k.tracker.Announce = k.exchange.announce
 	}
 	return k
 }

@@ -120,11 +120,22 @@ func (x *markExchange) share(changes highwater.Marks) {
 		if wasBehind {
 			marks = x.tracker.All()
 		}
-		for _, body := range x.encodeFor(server, marks) {
-			sent := x.cluster.Transport.Notify(server, marksMethod, body)
-			if !sent {
-				x.swapBehind(server, true)
-			}
+		x.send(server, marks)
+	}
+}
+
+// announce implements highwater.Tracker.Announce.
+func (x *markExchange) announce(id highwater.ID, mark highwater.Mark) {
+	for _, server := range x.cluster.Transport.Peers() {
+		x.send(server, highwater.Marks{id: mark})
+	}
+}
+
+func (x *markExchange) send(server string, marks highwater.Marks) {
+	for _, body := range x.encodeFor(server, marks) {
+		sent := x.cluster.Transport.Notify(server, marksMethod, body)
+		if !sent {
+			x.swapBehind(server, true)
 		}
 	}
 }

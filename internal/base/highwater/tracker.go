@@ -9,6 +9,8 @@ type Tracker struct {
 	Applies func(kind string, config []byte) bool
 	// Wake asks for the marks to be saved now. It does not block.
 	Wake func()
+	// Announce sends a mark to the other servers before it returns. It does not wait for them.
+	Announce func(ID, Mark)
 	// Sample is set by the engine when it opens. It compares every stream with its mark, and raises the lower one.
 	Sample func()
 	// Probe is set with Sample. It makes the idle streams of a store notice that it has failed or lost writes.

@@ -83,6 +83,22 @@ func TestDrainedQueueWaitsForItsVolumeRightAfterANewMessage(t *testing.T) {
 	})
 }
 
+func TestDrainedQueueWaitsForItsVolumeIfItWasRefilledRightAfterAnother(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, app, s := startWithDrainedQueue(t)
+		app.create("OTHER", 1, `,"max_age":1000000000,"duplicate_window":1000000000`+on("n3"))
+		app.publish("OTHER", 1, 1)
+		time.Sleep(5 * time.Second)
+		app.publish("OTHER", 2, 2)
+		time.Sleep(5 * time.Millisecond)
+		app.publish("S", 4, 4)
+		time.Sleep(5 * time.Millisecond)
+		c.loseAbruptly(s)
+		time.Sleep(time.Minute)
+		doctorOf(t, c.Servers[0]).await("APP/S", "mount it")
+	})
+}
+
 func TestStreamResumesWithoutItsVolumeOnceAllMessagesHaveExpired(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)
