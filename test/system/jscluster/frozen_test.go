@@ -42,11 +42,8 @@ func (s freezingStore) Submit(b *storage.Batch, done func(error)) error {
 	})
 }
 
-func TestPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
-	vnet.Test(t, testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection)
-}
-
-func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
+// startWithFreezingStores starts three servers, and returns the lock of each one's stores by its name.
+func startWithFreezingStores(t *testing.T) (*cluster, map[string]*wait.RWMutex) {
 	c := reserveCluster(t, 3)
 	locks := make(map[string]*wait.RWMutex)
 	for _, s := range c.Servers {
@@ -57,7 +54,15 @@ func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
 		}
 		s.Drivers = &drivers
 	}
-	c.start()
+	return c.start(), locks
+}
+
+func TestPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
+	vnet.Test(t, testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection)
+}
+
+func testPeerWithAFrozenDiskBlocksNoLaterRequestOfAConnection(t *testing.T) {
+	c, locks := startWithFreezingStores(t)
 	near := c.named(c.Servers[0].Replication().Meta.Leader())
 	frozen := c.except(near.Name)[0]
 	app := connect(t, near, "app")

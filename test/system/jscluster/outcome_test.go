@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -96,6 +97,35 @@ func TestRequestWhoseServerIsLostBeforeItRespondsHasAnUnknownOutcome(t *testing.
 				time.Sleep(100 * time.Millisecond)
 				holder.Stop()
 				c.Link(near, holder).Heal()
+				app.expectUnknownOutcome(response)
+			})
+		})
+	}
+}
+
+func TestChangeThatOutlastsTheWaitForItsStoreHasAnUnknownOutcome(t *testing.T) {
+	for operation, body := range map[string]string{
+		"STREAM.PURGE.S":      "",
+		"STREAM.MSG.DELETE.S": `{"seq":1,"no_erase":true}`,
+		"CONSUMER.CREATE.S.c": `{"stream_name":"S","config":{"durable_name":"c"}}`,
+	} {
+		t.Run(operation, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				c, locks := startWithFreezingStores(t)
+				_, followers := c.metaRoles()
+				holder := followers[0]
+				app := connect(t, holder, "app")
+				app.create("S", 1, on(holder.Name))
+				app.create("FIRST", 1, on(holder.Name))
+				app.publish("S", 1, 3)
+				locks[holder.Name].Lock()
+				thaw := sync.OnceFunc(locks[holder.Name].Unlock)
+				defer thaw()
+				app.sendCreate("FIRST", "c", "") // is stuck inside the store, so that the next write waits for it
+				time.Sleep(time.Second)
+				response := app.send(operation, body)
+				time.Sleep(2 * time.Minute)
+				thaw()
 				app.expectUnknownOutcome(response)
 			})
 		})

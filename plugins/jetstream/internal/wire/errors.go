@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,9 +21,13 @@ var ErrOutcomeUnknown = &api.Error{
 }
 
 // ClientError converts any error to the API error that a client receives. An error that is not an API error becomes
-// the description of fallback.
+// the description of fallback. A wait that was given up is no refusal, since the store completes what it was sent.
 func ClientError(err error, fallback *api.Error) *api.Error {
-	return api.AsError(Redact(err), fallback)
+	public := Redact(err)
+	if errors.Is(public, context.Canceled) || errors.Is(public, context.DeadlineExceeded) {
+		return ErrOutcomeUnknown
+	}
+	return api.AsError(public, fallback)
 }
 
 // PublishError converts the reason why a message was rejected to the API error that its publisher receives.
