@@ -34,12 +34,15 @@ func (e *Evidence) removalLoss(server string) string {
 	return loss + ", and " + restartLoss(onlyCopies)
 }
 
-// copiesOn returns the streams that have their only copy on a server, and counts its replicas of others.
+// copiesOn returns the streams that have their only copy on a server, and counts its replicas of others. The copies on
+// other servers that were removed do not count.
 func (e *Evidence) copiesOn(server string) (onlyCopies []string, replicas int) {
 	for _, a := range e.Assignments {
-		switch holders := a.Holders(); {
+		holders := a.Holders()
+		isOther := func(name string) bool { return name != server }
+		switch {
 		case a.SharedStore != "" || !slices.Contains(holders, server):
-		case len(holders) == 1:
+		case !slices.ContainsFunc(e.members(holders), isOther):
 			onlyCopies = append(onlyCopies, diagnosis.StreamName(a.Account, a.Name))
 		default:
 			replicas++

@@ -3,13 +3,14 @@ package meta
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/replication/consensus"
 )
 
-// The removal of a dead server gives up the streams that it held alone. Each keeps its ID, and with that its consumers
-// and its high-water mark, and starts empty on another server. The dead server is not told to delete its copy: if it
-// returns, that is the only one with the old messages.
+// The removal of a dead server gives up the streams that it held alone, or with other dead and removed servers. Each
+// keeps its ID, and with that its consumers and its high-water mark, and starts empty on another server. A dead server
+// is not told to delete its copy: if it returns, that may be the only one with the old messages.
 
 // soleHolder returns the only server that holds a stream in its own store, or "".
 func (a *Assignment) soleHolder() string {
@@ -48,13 +49,21 @@ func (c *Cluster) RemovedWithStreams() (servers []string) {
 	return servers
 }
 
+// isGivenUp reports whether all copies of a stream are on servers that were dead at their removal, and still are.
+func (s *step) isGivenUp(a *Assignment) bool {
+	mayServe := func(server string) bool {
+		record := s.servers[server]
+		return record == nil || !record.Removal.Dead || s.online(server)
+	}
+	holders := a.Holders()
+	return !a.Deleted && a.SharedStore == "" && len(holders) > 0 && !slices.ContainsFunc(holders, mayServe)
+}
+
 // restartLost gives the streams of dead, removed servers a new member. One for which no server is suitable stays
-// assigned as it is.
+// assigned as it is. replaceRemoved adds the other replicas once the stream has started.
 func (s *step) restartLost() error {
 	for _, old := range s.streams {
-		dead := old.soleHolder()
-		record := s.servers[dead]
-		if record == nil || !record.Removal.Dead || s.online(dead) || s.full() {
+		if !s.isGivenUp(old) || s.full() {
 			continue
 		}
 		spec := old.Spec
@@ -68,21 +77,24 @@ func (s *step) restartLost() error {
 }
 
 func (s *step) restartOn(old *Assignment, server string) {
-	dead := old.soleHolder()
+	dead := old.Holders()
 	a := old.clone()
 	a.Members = []string{server}
+	a.Leaving = nil
 	a.Founders = []consensus.Member{s.servers[server].member(&a.Spec)}
 	a.Retired = nil
 	a.Lineage++
 	a.Change = nil
 	a.StoreMove = nil
 	a.Restarting = true
-	a.Abandoned = append(a.Abandoned, dead)
-	delete(a.Released, dead) // which would prove that its copy is an old one
+	a.Abandoned = append(a.Abandoned, dead...)
+	for _, name := range dead {
+		delete(a.Released, name) // which would prove that its copy is an old one
+	}
 	s.putAssignment(a)
 	s.placed++
 	s.note("A stream restarts empty, because its only copy was on a removed server",
-		"account", a.Account, "stream", a.Name, "removed", dead, "server", server)
+		"account", a.Account, "stream", a.Name, "removed", strings.Join(dead, ", "), "server", server)
 }
 
 // keepsAbandoned reports whether a server may have an abandoned copy of a stream, which a replica would overwrite.

@@ -197,3 +197,40 @@ func TestStreamOfARunningServerIsGivenUpOnlyByASecondRemoval(t *testing.T) {
 		d.refused("SERVER.REMOVE", `{"peer":"n3"}`, api.ErrClusterServerNotMember.Code, "")
 	})
 }
+
+func TestReplicatedStreamRestartsOnceAllItsServersAreDeadAndRemoved(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 5)
+		app, d, dead := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0]), c.Servers[3:]
+		app.create("S", 2, `,"placement":{"tags":["!at:n1","!at:n2","!at:n3"]}`)
+		app.update("S", 2, "")
+		app.putDurable("worker", "")
+		app.publish("S", 1, 3)
+		time.Sleep(3 * time.Second) // its mark reaches the other servers
+		heal := []func(){c.isolate(dead[0]), c.isolate(dead[1])}
+		for i, s := range dead {
+			s.Stop()
+			heal[i]()
+		}
+		time.Sleep(10 * time.Second)
+		for i, s := range dead {
+			outcome := d.accept(d.await("server:"+s.Name, "its place").Name)
+			if isLast := i == 1; strings.Contains(outcome.Loss, "all messages of APP/S") != isLast {
+				t.Errorf("the loss of %s is %q", s.Name, outcome.Loss)
+			}
+			time.Sleep(5 * time.Second)
+		}
+		app.awaitInfo("S", "two replicas", func(info *api.StreamInfo) bool {
+			return len(servers(info.Cluster)) == 2 && info.Cluster.Desired == nil
+		})
+		app.expectLostRange("S", 1, 3)
+		app.acknowledge("S", "worker", 3, 4)
+		d.awaitWell()
+
+		for _, s := range dead {
+			s.Start()
+			d.await("stray:"+s.Name+":APP/S", "restarted on another server")
+		}
+		app.publish("S", 5, 5)
+	})
+}
