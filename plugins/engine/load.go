@@ -101,7 +101,8 @@ func (l *loader) load(ctx context.Context, useCheckpoints bool) error {
 	if s.replica != nil { // it checks the count itself, and repairs known damage
 		return nil
 	}
-	l.classifyDamage(ctx, messages.Damage)
+	local := storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
+	l.stream.classifyDamage(local, messages.Damage)
 	return l.checkCount(&messages)
 }
 
@@ -118,19 +119,6 @@ func (l *loader) checkCount(messages *storage.LogState) error {
 	}
 	cause := fmt.Errorf("%w: it returns %d of %d", errAbsent, l.state.Messages, messages.Count)
 	return losses.Classify(storeio.Failure{Range: seqset.One(messages.First), Err: cause})
-}
-
-// classifyDamage reads the ranges that the store lists as damaged, since only a read tells whether they are lost.
-func (l *loader) classifyDamage(ctx context.Context, damage []storage.Range) {
-	s := l.stream
-	local := storage.WithDownloadHook(ctx, func(<-chan struct{}) error { return storage.ErrRemote })
-	var f storage.Frame
-	for _, r := range damage {
-		q := storage.Query{
-			Log: s.id.Log(layout.Messages), From: r.First, To: r.Last, Fields: storage.AllFields, MaxRecords: 1,
-		}
-		_ = s.store.Read(local, &q, &f) // Losses records the result
-	}
 }
 
 func (l *loader) readDocument(ctx context.Context) error {

@@ -40,6 +40,28 @@ func (s *Stream) Unavailable() error {
 	return err
 }
 
+// ReadDamage reads what the store lists as damaged, so that Lost and Unavailable include what only its scrubber has
+// met. It skips a replica, for which [Replica.Repair] does that. Internal use: only the server's diagnosis needs it.
+func (s *Stream) ReadDamage(ctx context.Context) error {
+	if s.replica != nil {
+		return nil
+	}
+	messages, err := s.store.logState(ctx, s, layout.Messages)
+	s.classifyDamage(ctx, messages.Damage)
+	return err
+}
+
+// classifyDamage reads the ranges that the store lists as damaged, since only a read tells whether they are lost.
+func (s *Stream) classifyDamage(ctx context.Context, damage []storage.Range) {
+	var f storage.Frame
+	for _, r := range damage {
+		q := storage.Query{
+			Log: s.id.Log(layout.Messages), From: r.First, To: r.Last, Fields: storage.AllFields, MaxRecords: 1,
+		}
+		_ = s.store.Read(ctx, &q, &f) // Losses records the result
+	}
+}
+
 // Warnings describes the messages that the stream holds and cannot read. The texts include those of the driver.
 func (s *Stream) Warnings() (warnings []string) {
 	if err := s.Unavailable(); err != nil {

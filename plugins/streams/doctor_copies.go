@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/doctor"
@@ -12,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 // The kinds of streams in the engine.
@@ -49,6 +51,7 @@ func (s *doctorService) openStreams(kind string) []*engine.Stream {
 
 // addCopies describes this server's copy of each stream and channel.
 func (s *doctorService) addCopies(ctx context.Context, r *doctor.Report) {
+	s.readScrubbedDamage(ctx)
 	var plain []*engine.Stream
 	if c := s.jetStreamController(); c != nil {
 		r.Copies = s.assignedCopies(ctx, jetStreamKind, c)
@@ -103,6 +106,19 @@ func (s *doctorService) leadingCopy(ctx context.Context, stream *engine.Stream) 
 		f.Remedy = s.remedy(doctor.DeclareLost, stream.ID())
 	}
 	return f
+}
+
+// readScrubbedDamage lets the streams learn of the damage that only a scrubber has met.
+func (s *doctorService) readScrubbedDamage(ctx context.Context) {
+	damaged := func(status store.Status) bool { return status.Scrub.Damaged > 0 }
+	if !slices.ContainsFunc(s.Stores().Statuses(), damaged) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/10)
+	defer cancel()
+	for _, stream := range slices.Concat(s.openStreams(jetStreamKind), s.openStreams(streamingKind)) {
+		_ = stream.ReadDamage(ctx) // the finding about a store says if it does not answer
+	}
 }
 
 func readCondition(stream *engine.Stream) diagnosis.Condition {

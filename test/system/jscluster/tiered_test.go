@@ -156,3 +156,32 @@ func TestFiveReplicasMoveIntoAndOutOfATieredStoreWhileTheyScale(t *testing.T) {
 	app.expectMessages("S", last)
 	expectOnlyIn(t, "default", c.Servers...)
 }
+
+func TestDoctorReportsMissingObjectsThatOnlyTheScrubberHasMet(t *testing.T) {
+	t.Parallel()
+	fake := s3test.NewFake(t)
+	s := reserveCluster(t, 1).Servers[0]
+	s.Settings.Standalone = true
+	s.Settings.Config += fmt.Sprintf(`storage { main { driver: tiered, keep_local: 2KB, object_size: 1KB
+		local { driver: file, dir: %q }, objects { driver: s3, timeout: "10m", %s } } }
+		`, t.TempDir(), s3test.Settings(fake.URL))
+	s.Start()
+	app := connect(t, s, "app")
+	app.create("S", 1, "")
+	app.publish("S", 1, 400)
+	poll.Until(t, func() error {
+		if objects := len(fake.Objects()); objects < 10 { // more than one round of uploads, so some are confirmed
+			return fmt.Errorf("there are %d objects", objects)
+		}
+		return nil
+	})
+	s.Stop()
+	for key := range fake.Objects() {
+		if !strings.HasSuffix(key, "owner") {
+			fake.Set(key, nil)
+		}
+	}
+	s.Start()
+	s.Log.Await("Storage is damaged")
+	doctorOf(t, s).await("APP/S", "the object is missing", "loses the unavailable messages")
+}
