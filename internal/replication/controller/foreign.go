@@ -162,10 +162,13 @@ func (f *Feed) rivals(s *Stray, own *candidate, compare func() *comparison) ([]c
 }
 
 // missing says what the comparison lacks to choose among the copies of a stream. One that had a single copy does not
-// wait for servers that have never been members.
+// wait for servers that have never been members, nor for older releases, which adopt such a stream at once.
 func (c *comparison) missing(own *candidate) (reasons []string) {
 	for _, server := range c.silent {
 		reasons = append(reasons, "server "+server+" does not answer")
+	}
+	if len(c.older) > 0 && !own.Plain {
+		reasons = append(reasons, "the older release on "+strings.Join(c.older, ", ")+" must be upgraded")
 	}
 	if c.routes > 0 && !own.Plain {
 		reasons = append(reasons, fmt.Sprintf("%d of the routes do not answer", c.routes))
@@ -207,6 +210,18 @@ func (c *Copy) holdsBetterCopy(ctx context.Context, a *meta.Assignment, have Loc
 		return false, nil
 	}
 	return err == nil && found.checkNotBetter(a.Adoption) != nil, err
+}
+
+// restoring returns the condition of the adopted replica while it leaves its former cluster's group, or else nil. That
+// group has lost its majority, and restarts without an operator.
+func (c *Copy) restoring(have LocalState) *diagnosis.Condition {
+	from, server := c.Assignment().Adoption, c.controller.server
+	if from == nil || from.From != server || have.Lineage >= from.Lineage {
+		return nil
+	}
+	condition := healing(server, "is being restored from the copy on server "+server)
+	condition.Loss = "what no restored copy has"
+	return condition
 }
 
 // settleRival decides about the stray of a stream that was adopted from another server's copy. It keeps a better copy,

@@ -236,5 +236,8 @@ func (c *Copy) shrink(ctx context.Context, have LocalState) error {
 	if plan := have.planAlone(c.controller.server); plan.Action == recovery.Wait {
 		return cmp.Or(r.Group().Obstacle(), &plan.Condition)
 	}
+	if condition := c.restoring(have); condition != nil {
+		return fmt.Errorf("%w: it %w", ErrWaiting, condition)
+	}
 	return fmt.Errorf("%w for its group to end", ErrWaiting)
 }

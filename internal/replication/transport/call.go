@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -13,6 +14,9 @@ import (
 var (
 	// ErrNotSent means that no handler got the request: the server is down, too busy, or has no such handler.
 	ErrNotSent = errors.New("the request was not delivered")
+	// ErrNoHandler accompanies ErrNotSent if the server does not know the method: it runs an older release, or is
+	// starting. Its text is part of the protocol.
+	ErrNoHandler = errors.New("has no handler")
 	// ErrLinkLost means that the link went down before the response arrived. The handler may have run.
 	ErrLinkLost = errors.New("the link was lost during the request")
 )
@@ -154,6 +158,8 @@ func (t *Transport) Call(ctx context.Context, server, method string, request []b
 			return nil, ErrLinkLost
 		case response.kind == callFailed:
 			return nil, RemoteError(response.body)
+		case response.kind == callRefused && bytes.HasPrefix(response.body, []byte(ErrNoHandler.Error())):
+			return nil, fmt.Errorf("%w: server %q %w for %q", ErrNotSent, server, ErrNoHandler, method)
 		case response.kind == callRefused:
 			return nil, fmt.Errorf("%w: server %q %s", ErrNotSent, server, response.body)
 		}
@@ -207,7 +213,7 @@ const maxTimeout = uint64(24 * time.Hour / time.Millisecond)
 func (c *calls) start(from string, m callMessage, handler Handler) {
 	respond := func(kind byte, body []byte) { c.send(from, &callMessage{kind: kind, id: m.id, body: body}) }
 	if handler == nil {
-		respond(callRefused, fmt.Appendf(nil, "has no handler for %q", m.method))
+		respond(callRefused, fmt.Appendf(nil, "%v for %q", ErrNoHandler, m.method))
 		return
 	}
 	select {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -270,5 +272,66 @@ func TestDoctorLetsAStoppedMemberServeItsReplicasAlone(t *testing.T) {
 		}
 		s.Start()
 		expectServedAlone(t, s)
+	})
+}
+
+// startWithOlderRelease starts a cluster whose last server does not know the request that compares copies.
+func (c *cluster) startWithOlderRelease() {
+	older := c.Servers[len(c.Servers)-1]
+	older.Start()
+	older.Replication().Transport.Handle("stream.unassigned", nil)
+	for _, s := range c.except(older.Name) {
+		s.Start()
+	}
+}
+
+func TestRestoredStreamWithOneReplicaDoesNotWaitForAnOlderRelease(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3)
+		app := connect(t, c.Servers[0], "app")
+		app.create("ONE", 1, on("n1"))
+		app.publish("ONE", 1, 3)
+		c.newMachines(3, backupOf(t, c.Servers[0]))
+		c.startWithOlderRelease()
+		doctorOf(t, c.Servers[0]).awaitWell()
+		app = connect(t, c.Servers[0], "app")
+		app.expectMessages("ONE", 3)
+		app.create("NEW", 3, "")
+	})
+}
+
+func TestRestoredReplicaNamesTheOlderReleaseThatItWaitsFor(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, backups := backupsOfThreeAges(t)
+		c.newMachines(3, backups[:2]...)
+		c.startWithOlderRelease()
+		older := c.Servers[2]
+		doctorOf(t, c.Servers[0]).await("APP/S", "the older release on "+older.Name+" must be upgraded")
+		older.Stop()
+		older.Start()
+		c.expectRestored(8)
+	})
+}
+
+func TestDoctorOffersNoLossOfAStreamThatIsBeingRestored(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c, backups := backupsOfThreeAges(t)
+		c.newMachines(3, backups...)
+		for _, s := range c.Servers {
+			s.Start()
+		}
+		healed := false
+		doctorOf(t, c.Servers[0]).until(func(r doctor.Result) bool {
+			for _, f := range r.Findings {
+				if f.Name == "APP/S" && f.State == diagnosis.Waiting && f.Loss != "" {
+					t.Errorf("doctor offers to give up %s: %s", f.Loss, f.Summary)
+				}
+				healed = healed || strings.Contains(f.Summary, "is being restored")
+			}
+			return r.OK
+		})
+		if !healed {
+			t.Error("doctor did not report the restore")
+		}
 	})
 }
