@@ -8,7 +8,7 @@ import (
 )
 
 // sweepInterval is the time between two searches for unused accounts of templates. An account is forgotten when two in
-// a row find it unused, so whoever has loaded it has at least this long to start using it.
+// a row find it unused, so a caller that has loaded it has at least this long to start using it.
 const sweepInterval = 10 * time.Second
 
 // worthReturning is the least number of forgotten accounts whose memory is worth a garbage collection.

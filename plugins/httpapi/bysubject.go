@@ -52,7 +52,7 @@ func (c *call) readBySubject(r streamReader) error {
 	if err != nil {
 		return err
 	}
-	// The server sends responses to any subject that a request names, so nobody may be able to guess this one.
+	// The server sends responses to any subject that a request names, so this one must not be guessable.
 	settings := loginKey{inboxPrefix: module.ReaderInbox + "." + rand.Text()[:16], domain: user.domain}
 	r.client, err = c.logins.makeRoomFor(who, func() (*client, error) {
 		return connectWith(c.host, r.view.reader.InProcessConn, identity{loginKey: settings})

@@ -20,7 +20,7 @@ type inbox struct {
 	subscription *subscription
 	requests     uint64
 	waiting      map[string]chan *nats.Msg // by reply subject
-	// expectsStrays is set while responses may arrive that nobody waits for. The subscription then ends with the last
+	// expectsStrays is set while responses may arrive for ended requests. The subscription then ends with the last
 	// request, so that a consumer delivers nothing more to it.
 	expectsStrays bool
 }

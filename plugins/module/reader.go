@@ -10,7 +10,7 @@ import (
 )
 
 // ReaderInbox is the inbox prefix of a [Reader]'s connection. Only such connections get the messages below it, and
-// those that clients publish there reach nobody.
+// those that clients publish there are not delivered.
 const ReaderInbox = reserved.ReaderInbox
 
 // Errors of a [Reader].
