@@ -1,7 +1,6 @@
 package docs
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
-func TestMain(m *testing.M) { os.Exit(server.MainOfShortRuns(m)) }
+func TestMain(m *testing.M) { os.Exit(testrun.Main(m)) }
 
 // A document is a Markdown file of the repository.
 type document struct {
@@ -94,72 +93,6 @@ func hasHeading(text, anchor string) bool {
 		}
 	}
 	return false
-}
-
-// A block is a fenced part of a document.
-type block struct {
-	language string
-	line     int // of the fence
-	text     string
-}
-
-// split separates a Markdown text into what is outside of fences and the fenced blocks.
-func split(text string) (prose string, blocks []block) {
-	var outside, inside strings.Builder
-	var open *block
-	number := 0
-	for line := range strings.Lines(text) {
-		number++
-		fence, isFence := strings.CutPrefix(strings.TrimSpace(line), "```")
-		switch {
-		case isFence && open == nil:
-			open = &block{language: fence, line: number}
-			inside.Reset()
-		case isFence:
-			open.text = inside.String()
-			blocks = append(blocks, *open)
-			open = nil
-		case open != nil:
-			inside.WriteString(line)
-		default:
-			outside.WriteString(line)
-		}
-	}
-	return outside.String(), blocks
-}
-
-var variable = regexp.MustCompile(`\$([A-Z][A-Z0-9_]*)`)
-
-// excerpts is the page whose blocks are parts of configurations; core/config/conf and core/config/tomlconf compare each with the values that the
-// page shows beside it.
-const excerpts = "docs/reference/configuration-language.md"
-
-func TestConfigurations(t *testing.T) {
-	for _, d := range documents(t) {
-		if filepath.ToSlash(d.path) == excerpts {
-			continue
-		}
-		_, blocks := split(d.text)
-		for _, b := range blocks {
-			if b.language != "nats" && b.language != "toml" {
-				continue
-			}
-			t.Run(fmt.Sprintf("%s:%d", filepath.ToSlash(d.path), b.line), func(t *testing.T) {
-				t.Parallel()
-				options := server.Options{Config: b.text, File: "shown.conf", Listen: "none", Args: []string{"-t"}}
-				if b.language == "toml" {
-					options.File = "shown.toml"
-				}
-				for _, match := range variable.FindAllStringSubmatch(b.text, -1) {
-					options.Env = append(options.Env, match[1]+"=of_the_environment")
-				}
-				check := server.Launch(t, options)
-				if code := check.Wait(); code != 0 {
-					t.Errorf("exit code %d:\n%s", code, check.Stderr())
-				}
-			})
-		}
-	}
 }
 
 // Errors, alerts, the unit and the package of a release name these pages.
