@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"time"
 
@@ -46,7 +45,7 @@ func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) 
 		return err
 	}
 	if socket != "" {
-		return askSocket(ctx, socket, verb, body, data)
+		return admin.Socket(socket).Exchange(ctx, verb, body, data)
 	}
 	return askSystem(ctx, cmd, verb, body, data)
 }
@@ -71,29 +70,6 @@ func adminSocket(cmd *cli.Command) (string, error) {
 		return "", err
 	}
 	return o.Files.AdminSocket, nil
-}
-
-// askSocket sends a request over the admin socket.
-func askSocket(ctx context.Context, socket, verb string, body []byte, data any) error {
-	response, err := Admin(ctx, socket, verb, body)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close() //nolint:errcheck // it was read
-	if response.StatusCode == http.StatusNotFound {
-		return fmt.Errorf("%s: the server does not know the request: it runs an older release", socket)
-	}
-	var answer struct {
-		Data  json.RawMessage
-		Error string
-	}
-	if err := json.NewDecoder(response.Body).Decode(&answer); err != nil {
-		return fmt.Errorf("%s: %s: %w", socket, response.Status, err)
-	}
-	if answer.Error != "" {
-		return admin.ServerError(answer.Error)
-	}
-	return read(answer.Data, data)
 }
 
 // askSystem sends a request as a client in the server's system account.

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/jsclient/refusal"
 	"github.com/trellismq/trellis/internal/observe"
 )
@@ -80,7 +81,7 @@ func (s *Session) Ask(ctx context.Context, verb string, request, data any) error
 		return err
 	}
 	if s.socket != "" {
-		return askSocket(ctx, s.socket, verb, body, data)
+		return admin.Socket(s.socket).Exchange(ctx, verb, body, data)
 	}
 	if !s.conn.IsConnected() {
 		return errors.New("lost the connection to the server")
