@@ -25,7 +25,7 @@ func (n *Node) newHost(m module.Module) *module.Host {
 		Broker:  func() *broker.Broker { return n.broker },
 		Options: n.Options,
 		Settings: func(o *config.Options) *option.Settings {
-			return settingsOf(m, o, new(option.Report)) // validate has reported its problems
+			return m.ReadSettings(o, new(option.Report)) // validate has reported its problems
 		},
 		ForCaller: func(c module.Caller) module.Connector {
 			return func() (net.Conn, error) { return n.connectCaller(c) }

@@ -67,7 +67,7 @@ func settingsDiffer(m module.Module, old, next *config.Options) bool {
 		return false
 	}
 	checked := new(option.Report) // both have passed checkSettings
-	was, is := settingsOf(m, old, checked), settingsOf(m, next, checked)
+	was, is := m.ReadSettings(old, checked), m.ReadSettings(next, checked)
 	return slices.ContainsFunc(m.Options.Options(), func(o *option.Option) bool {
 		return !option.Same(comparableValue(was, o.Name), comparableValue(is, o.Name))
 	})

@@ -10,20 +10,6 @@ import (
 	"github.com/trellismq/trellis/sdk/option"
 )
 
-// settingsOf reads a module's block of the options, and adds its problems to report.
-func settingsOf(m module.Module, o *config.Options, report *option.Report) *option.Settings {
-	if m.Options == nil {
-		return nil
-	}
-	block := option.Field{Key: m.Name}
-	for _, field := range moduleBlocks(o) {
-		if strings.EqualFold(field.Key, m.Name) {
-			block = field // the last one counts, as everywhere in a configuration
-		}
-	}
-	return m.Options.Read(option.NewNode(block.Key, block.Pos, block.Value, report))
-}
-
 // moduleBlocks returns the entries of the block modules, without variables.
 func moduleBlocks(o *config.Options) []option.Field {
 	if o.Modules == nil {
@@ -47,7 +33,11 @@ func (ms Modules) checkSettings(o *config.Options) *option.Report {
 		}
 	}
 	for _, m := range ms.list {
-		settingsOf(m, o, report)
+		errorsBefore := len(report.Errors)
+		settings := m.ReadSettings(o, report)
+		if m.Check != nil && len(report.Errors) == errorsBefore {
+			m.Check(o, settings, report)
+		}
 	}
 	return report
 }
@@ -59,7 +49,7 @@ func (ms Modules) checkSettingsChange(old, next *config.Options) error {
 			continue
 		}
 		checked := new(option.Report) // both have passed checkSettings
-		if name := refusedChange(settingsOf(m, old, checked), settingsOf(m, next, checked)); name != "" {
+		if name := refusedChange(m.ReadSettings(old, checked), m.ReadSettings(next, checked)); name != "" {
 			return fmt.Errorf("config reload not supported for modules.%s.%s: restart the server", m.Name, name)
 		}
 	}

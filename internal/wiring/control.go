@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -54,6 +55,9 @@ type Control interface {
 	UsesEngine(*config.Options) bool
 	// AwaitAdmission returns when clients no longer wait for the cluster's deployed transforms, or ctx ends.
 	AwaitAdmission(ctx context.Context)
+
+	// Findings returns those of the running components, with the modules' names in front.
+	Findings(context.Context) []module.Finding
 
 	// CloseUnpinned disconnects the clients of a listener, which have the given types, whose keys are no longer pinned.
 	CloseUnpinned(old, next *config.TLS, types ...auth.ConnectionType)

@@ -54,6 +54,9 @@ type Component struct {
 	// Health returns why the component cannot do its work, or nil. An error fails /healthz, but not the checks that
 	// liveness probes use. It is called while the component runs, from any goroutine, and must not block.
 	Health func() error
+	// Findings returns what `trellis doctor` lists for this server, which makes that command fail but not /healthz.
+	// It is called while the component runs, from any goroutine, and must return when ctx ends, after a few seconds.
+	Findings func(ctx context.Context) []Finding
 	// ListenersDown returns the /healthz names of the component's listeners that do not accept connections. It is
 	// called while the component is enabled, from any goroutine, and possibly before Start.
 	ListenersDown func() []string
@@ -92,6 +95,16 @@ type Metric struct {
 	// Labels must have the same keys in all series of a name.
 	Labels map[string]string
 	Value  float64
+}
+
+// Finding is something that needs an operator's attention.
+type Finding struct {
+	// Name identifies the thing within the module. It is shown as MODULE:NAME.
+	Name string
+	// Summary follows the name, as in "is down: connection refused".
+	Summary string
+	// Advice is the next step, in sentences. It may be empty.
+	Advice string
 }
 
 // OnCommit is a prepared change that holds no resources, so there is nothing to abort.

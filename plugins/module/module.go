@@ -1,8 +1,6 @@
 package module
 
 import (
-	"context"
-
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -26,6 +24,10 @@ type Module struct {
 	// Commands are added to those of the program.
 	Commands []Command
 
+	// Check compares the module's settings, which have passed Options, with the rest of the configuration. It runs for
+	// the flag -t, at the start and at a reload. An error in report refuses the configuration, and -t prints warnings.
+	// Settings.PosOf gives the positions.
+	Check func(o *config.Options, settings *option.Settings, report *option.Report)
 	// Validate refuses options that the module cannot run with. active holds the options that a reload replaces, and is
 	// nil at the start.
 	Validate func(next, active *config.Options) error
@@ -37,13 +39,4 @@ type Module struct {
 
 	// New returns the components of one server. It acquires nothing.
 	New func(*Host) []Component
-}
-
-// Command is a subcommand of the program, as in "broker NAME ARGUMENT...".
-type Command struct {
-	Name string
-	// Usage is one line for the list of commands, without a final period.
-	Usage string
-	// Run gets the arguments after the name. ctx ends at an interrupt. An error is printed, with exit code 1.
-	Run func(ctx context.Context, args []string) error
 }

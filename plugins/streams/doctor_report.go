@@ -34,6 +34,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	s.addStreaming(&r)
 	s.addCopies(ctx, &r)
 	s.addHealthChecks(&r)
+	s.addModules(ctx, &r)
 	if router := s.Router(); router != nil && r.Node == "" {
 		_, r.UnansweredRoutes = router.Configured()
 	}
@@ -168,6 +169,13 @@ func (s *doctorService) probeStores(ctx context.Context, statuses []store.Status
 	}
 	reads.Wait()
 	return errs
+}
+
+// addModules adds the findings of components.
+func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
+	for _, f := range s.Findings(ctx) {
+		r.Findings = append(r.Findings, s.finding(f.Name, diagnosis.Wait("", f.Summary, f.Advice)))
+	}
 }
 
 // addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.
