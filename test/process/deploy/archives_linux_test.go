@@ -174,17 +174,18 @@ func TestSizesAreAsDocumented(t *testing.T) {
 		t.Skip("the documented sizes are those of amd64")
 	}
 	t.Parallel()
+	const page = "docs/reference/performance.md"
 	check := func(row string, plain, packed int64) {
 		t.Logf("%s: %.1f MB, compressed %.1f MB", row, float64(plain)/1e6, float64(packed)/1e6)
-		said := regexp.MustCompile(`\| ` + row + ` \| (\d+) MB \| (\d+) MB \|`).FindStringSubmatch(readFile(t, installPage))
+		said := regexp.MustCompile(`\| ` + row + ` \| (\d+) MB \| (\d+) MB \|`).FindStringSubmatch(readFile(t, page))
 		if said == nil {
-			t.Fatalf("%s has no row %q", installPage, row)
+			t.Fatalf("%s has no row %q", page, row)
 		}
 		for i, size := range []int64{plain, packed} {
 			const tolerance = 0.15
 			want, _ := strconv.ParseFloat(said[1+i], 64)
 			if got := float64(size) / 1e6; math.Abs(got-want) > tolerance*want {
-				t.Errorf("%s: %.1f MB, but %s says %v", row, got, installPage, want)
+				t.Errorf("%s: %.1f MB, but %s says %v", row, got, page, want)
 			}
 		}
 	}
