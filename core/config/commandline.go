@@ -19,6 +19,8 @@ type CommandLine struct {
 	StreamingConfig string
 	// Test asks to check the configuration and exit.
 	Test bool
+	// TestReload is the file for which Test also checks that a reload can switch to it.
+	TestReload string
 	// Signal to send to a running server, empty for none.
 	Signal  string
 	Help    bool

@@ -48,6 +48,7 @@ func refused(t *testing.T, text string, args ...string) error {
 // and log_format of ours.
 var flagNames = []string{
 	"a addr net", "p port", "n name server_name", "P pid", "m http_port", "ms https_port", "c config", "t", "sl signal",
+	"test_reload",
 	"client_advertise", "ports_file_dir", "l log", "log_size_limit", "log_format", "T logtime", "logtime_utc", "s syslog", "r remote_syslog",
 	"D debug", "V trace", "VV", "DV", "DVV", "max_traced_msg_len", "js jetstream", "sd store_dir", "user", "pass", "auth",
 	"tls", "tlscert", "tlskey", "tlscacert", "tlsverify", "routes", "cluster cluster_listen", "cluster_name",

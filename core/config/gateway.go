@@ -24,7 +24,13 @@ type Gateway struct {
 	WriteDeadline time.Duration
 	WriteTimeout  WriteTimeout
 	Remotes       []*RemoteGateway
+	// PingInterval and PingMax are zero for those of clients.
+	PingInterval time.Duration
+	PingMax      int64
 }
+
+// maxGatewayPing is the longest interval of pings between clusters.
+const maxGatewayPing = 15 * time.Second
 
 // RemoteGateway is another cluster.
 type RemoteGateway struct {
@@ -69,6 +75,17 @@ var gatewaySchema = option.NewSchema([]option.Binding[*Gateway]{
 	option.Into(option.Switch("reject_unknown_cluster").Alias("reject_unknown").
 		Doc("Refuse clusters that are not listed."),
 		func(g *Gateway) *bool { return &g.RejectUnknown }),
+	option.Into(option.DurationOrSeconds("ping_interval").
+		Check(func(n *option.Node, d time.Duration) {
+			if d > maxGatewayPing {
+				n.Warnf("Gateway 'ping_interval' will reset to %v which is the max for gateways", maxGatewayPing)
+			}
+		}).
+		Doc("Ping interval of gateways, at most 15s; default: that of clients."),
+		func(g *Gateway) *time.Duration { return &g.PingInterval }),
+	option.Into(option.Number("ping_max").
+		Doc("Unanswered pings before a gateway connection is closed; default: that of clients."),
+		func(g *Gateway) *int64 { return &g.PingMax }),
 	option.Into(option.DurationOrSeconds("write_deadline").
 		Doc("Write deadline of gateways; default: that of clients."),
 		func(g *Gateway) *time.Duration { return &g.WriteDeadline }),

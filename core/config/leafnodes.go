@@ -31,6 +31,9 @@ type LeafNodes struct {
 	WriteDeadline   time.Duration
 	WriteTimeout    WriteTimeout
 	Remotes         []*Remote
+	// PingInterval and PingMax are zero for those of clients.
+	PingInterval time.Duration
+	PingMax      int64
 }
 
 var leafSchema = option.NewSchema([]option.Binding[*LeafNodes]{
@@ -82,6 +85,14 @@ var leafSchema = option.NewSchema([]option.Binding[*LeafNodes]{
 		Refused("IsolateLeafnodeInterest").
 		Doc("Do not propagate interest between leaf nodes."),
 		func(l *LeafNodes) *bool { return &l.IsolateInterest }),
+	option.Into(option.DurationOrSeconds("ping_interval").
+		Refused("PingInterval").
+		Doc("Ping interval of leaf nodes; default: that of clients."),
+		func(l *LeafNodes) *time.Duration { return &l.PingInterval }),
+	option.Into(option.Number("ping_max").
+		Refused("MaxPingsOut").
+		Doc("Unanswered pings before a leaf node connection is closed; default: that of clients."),
+		func(l *LeafNodes) *int64 { return &l.PingMax }),
 	option.Into(option.DurationOrSeconds("write_deadline").
 		Refused("WriteDeadline").
 		Doc("Write deadline of leaf nodes; default: that of clients."),

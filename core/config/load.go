@@ -17,6 +17,13 @@ import (
 // does.
 type Environment func(name string) (value string, found bool)
 
+// languageRows are applied by the parsers.
+var languageRows = []option.Binding[*Options]{
+	option.Into(option.Switch("expand_variables").
+		Doc("Replace ${NAME} and ${file:PATH} in the strings of this file and of those that it includes."),
+		func(o *Options) *bool { return &o.ExpandVariables }),
+}
+
 // Load reads a configuration file: TOML when its name ends in .toml, else the
 // NATS configuration language.
 //
@@ -36,11 +43,20 @@ func Load(path string, env Environment) (*Options, *option.Report, error) {
 // Parse is the first half of [Load]: it reads the file, and what it includes, into
 // a tree that [Read] checks.
 func Parse(path string, env Environment) (*option.Value, error) {
-	parseFile := conf.ParseFile
-	if IsTOML(path) {
-		parseFile = tomlconf.ParseFile
+	return ParseFrom(syntax.NewSource(syntax.ReadFile), path, env)
+}
+
+// ParseFrom is [Parse] with another source of files.
+func ParseFrom(source syntax.Source, path string, env Environment) (*option.Value, error) {
+	data, err := source.Read(path)
+	if err != nil {
+		return nil, err
 	}
-	tree, err := parseFile(path, env)
+	parse := conf.ParseFrom
+	if IsTOML(path) {
+		parse = tomlconf.ParseFrom
+	}
+	tree, err := parse(source, path, data, env)
 	var value *conf.ValueError
 	if errors.As(err, &value) && value.Pos.File != "" { // its text has no position; a variable's error has its own
 		return nil, fmt.Errorf("%v: %w", value.Pos, err)
@@ -63,6 +79,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	tree = mergeBlocks(tree) // for a tree that Parse has not made
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
+	refuseAccountHashes(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
 	if len(report.Errors) == 0 {
 		checkAccountTemplates(options, report)

@@ -62,6 +62,8 @@ type Options struct {
 	// Console is nil without a console block.
 	Console *Console
 
+	// ExpandVariables is true if the references in strings were replaced.
+	ExpandVariables bool
 	// MergeBlocks names the top-level blocks that were merged if they are written more than once.
 	MergeBlocks []string
 	// ReloadOnChange lists the files and folders whose change causes a reload.

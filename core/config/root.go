@@ -19,6 +19,7 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		consoleRows,
 		loggingRows,
 		fileRows,
+		languageRows,
 		repeatedRows,
 		reloadRows,
 		authorizationRows,

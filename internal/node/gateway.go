@@ -109,6 +109,7 @@ func gatewayOptions(o *config.Options, tlsOf func(*config.TLS) *routing.TLS) gat
 	}
 	asCluster := config.Cluster{
 		Authorization: g.Authorization, TLS: g.TLS, WriteDeadline: g.WriteDeadline, WriteTimeout: g.WriteTimeout,
+		PingInterval: g.PingInterval, PingMax: max(g.PingMax, 0),
 	}
 	for _, r := range g.Remotes {
 		remote := gateway.Remote{Name: r.Name, URLs: r.URLs}

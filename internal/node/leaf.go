@@ -203,8 +203,8 @@ func leafLimits(o *config.Options) peer.Limits {
 		MaxPending:     routePendingFactor * max(l.MaxPending, defaultMaxPending),
 		WriteDeadline:  cmp.Or(c.WriteDeadline, l.WriteDeadline),
 		CloseSlow:      policy == config.WriteTimeoutClose,
-		PingInterval:   positiveOr(l.PingInterval, defaultLeafPing),
-		PingMax:        int(cmp.Or(l.PingMax, defaultPingMax)),
+		PingInterval:   positiveOr(c.PingInterval, positiveOr(l.PingInterval, defaultLeafPing)),
+		PingMax:        int(cmp.Or(max(c.PingMax, 0), l.PingMax, defaultPingMax)),
 		MaxTraced:      int(o.Logging.MaxTracedMessage),
 		TraceSystem:    o.Logging.TraceVerbose,
 	}

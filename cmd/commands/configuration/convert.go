@@ -19,6 +19,7 @@ import (
 	"github.com/trellismq/trellis/core/config/digest"
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/core/config/tomlconf"
+	"github.com/trellismq/trellis/internal/base/interpolate"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -133,37 +134,69 @@ func (c *converter) file(path string) error {
 	return err
 }
 
-// includes converts the files that a document includes at the top level. Files included inside blocks are inlined,
-// since TOML has only top-level includes.
+// includes converts the files that a value of a document includes. A single file that is included inside a block is
+// inlined.
 func (c *converter) includes(d *syntax.Document, m *option.Value, path string) error {
+	if in, ok := syntax.InclusionOf(m); ok {
+		return c.inclusion(in, m, path)
+	}
+	for _, element := range m.List {
+		if err := c.includes(d, element, path); err != nil {
+			return err
+		}
+	}
 	for _, field := range slices.Clone(m.Fields) {
-		name, included := syntax.IncludeOf(field)
-		beside := filepath.Join(filepath.Dir(path), name)
-		switch {
-		case !included:
-			for _, inner := range append(slices.Clone(field.Value.List), field.Value) {
-				if err := c.includes(d, inner, path); err != nil {
-					return err
-				}
-			}
-		case m == d.Root:
-			if err := c.file(beside); err != nil {
-				return err
-			}
-			field.Value.List[0].Text = c.renamed(name)
-		default:
-			other, err := c.document(beside)
-			if err != nil {
-				return err
-			}
-			d.Splice(m, field.Value, other)
+		var err error
+		if in, ok := syntax.InclusionOf(field.Value); ok && m != d.Root && in.IsPlain() {
+			err = c.inline(d, m, field.Value, path)
+		} else {
+			err = c.includes(d, field.Value, path)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
+// inclusion converts the files that a directive in the file at path names, and makes it name the results.
+func (c *converter) inclusion(in syntax.Inclusion, directive *option.Value, path string) error {
+	if interpolate.Contains(in.Path) {
+		return fmt.Errorf("%v: cannot convert the files of a path with a variable", directive.Pos)
+	}
+	directive.List[0].Text = c.renamed(in.Path)
+	return syntax.NewFiles(path, syntax.ReadFile).Each(in, func(file syntax.Files, _ []byte) error {
+		return c.file(file.Name())
+	})
+}
+
+// inline replaces a directive in the map m with the entries of its file. A file that has paths of its own, which are
+// relative to it, stays a file.
+func (c *converter) inline(d *syntax.Document, m, directive *option.Value, path string) error {
+	in, _ := syntax.InclusionOf(directive)
+	if interpolate.Contains(in.Path) {
+		return c.inclusion(in, directive, path)
+	}
+	other, err := c.document(filepath.Join(filepath.Dir(path), in.Path))
+	if err != nil {
+		return err
+	}
+	if hasPaths(other.Root) {
+		return c.inclusion(in, directive, path)
+	}
+	d.Splice(m, directive, other)
+	return nil
+}
+
+func hasPaths(v *option.Value) bool {
+	_, included := syntax.InclusionOf(v)
+	inField := func(f option.Field) bool { return hasPaths(f.Value) }
+	readsFile := interpolate.Contains(v.Text) && strings.Contains(v.Text, "file:")
+	return included || readsFile || slices.ContainsFunc(v.List, hasPaths) || slices.ContainsFunc(v.Fields, inField)
+}
+
 // compare parses the original and the result, and returns an error unless they are equivalent. Unset environment
-// variables get placeholder values.
+// variables and the files of references get placeholder values.
 func (c *converter) compare() error {
 	environment := func(name string) (string, bool) {
 		if value, found := os.LookupEnv(name); found {
@@ -171,22 +204,14 @@ func (c *converter) compare() error {
 		}
 		return `"value of ` + name + `"`, true
 	}
-	read := func(name string) ([]byte, error) {
-		if text, ok := c.results[filepath.Clean(name)]; ok {
-			return text, nil
-		}
-		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
-	}
-	before, err := config.Parse(c.main, environment)
+	original := syntax.NewSource(syntax.ReadFile)
+	original.ReadValue = func(path string) ([]byte, error) { return []byte("text of " + path), nil }
+	before, err := config.ParseFrom(original, c.main, environment)
 	if err != nil {
 		return err
 	}
-	parse := conf.Parse
-	if c.toTOML {
-		parse = tomlconf.Parse
-	}
-	name := c.renamed(c.main)
-	after, err := parse(name, c.results[name], environment, read)
+	converted := syntax.Source{Read: c.readResult, ReadValue: original.ReadValue, List: c.listResults}
+	after, err := config.ParseFrom(converted, c.renamed(c.main), environment)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrOtherMeaning, err)
 	}
@@ -194,6 +219,31 @@ func (c *converter) compare() error {
 		return ErrOtherMeaning
 	}
 	return nil
+}
+
+func (c *converter) readResult(name string) ([]byte, error) {
+	if text, ok := c.results[filepath.Clean(name)]; ok {
+		return text, nil
+	}
+	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+}
+
+// listResults lists a directory as if it held only the converted files.
+func (c *converter) listResults(dir string) ([]string, error) {
+	var names []string
+	for name := range c.results {
+		below, err := filepath.Rel(dir, name)
+		if err != nil || !filepath.IsLocal(below) {
+			continue
+		}
+		first, _, isDir := strings.Cut(filepath.ToSlash(below), "/")
+		if isDir {
+			first += "/"
+		}
+		names = append(names, first)
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
 }
 
 // write writes the main result to target, and the included files to the same relative paths as before.
@@ -206,6 +256,9 @@ func (c *converter) write(target string) error {
 				return err
 			}
 			path = filepath.Join(filepath.Dir(target), below)
+			if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+				return err
+			}
 		}
 		if err := create(path, c.results[name]); err != nil {
 			return err

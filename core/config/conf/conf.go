@@ -23,8 +23,24 @@ func ParseFile(path string, env func(string) (string, bool)) (*option.Value, err
 // and is what includes are relative to, readFile reads included files (nil means
 // that there are none to read).
 func Parse(name string, data []byte, env func(string) (string, bool), readFile func(string) ([]byte, error)) (*option.Value, error) {
-	world := surroundings{env: env, files: syntax.NewFiles(name, readFile)}
-	return world.parse(name, data)
+	return ParseFrom(syntax.NewSource(readFile), name, data, env)
+}
+
+// ParseFrom is Parse with another source of files.
+func ParseFrom(source syntax.Source, name string, data []byte, env func(string) (string, bool)) (*option.Value, error) {
+	expansion, err := syntax.NewExpansion(name, data, env, ParseDocument)
+	if err != nil {
+		return nil, err
+	}
+	world := surroundings{env: env, files: source.Files(name), expansion: expansion}
+	root, err := world.parse(name, data)
+	if err != nil {
+		return nil, err
+	}
+	if err := expansion.Check(root); err != nil {
+		return nil, err
+	}
+	return root, nil
 }
 
 // ParseValue reads text as a reference to an environment variable would: as the
@@ -57,7 +73,8 @@ func ParseDocument(name string, data []byte) (*syntax.Document, error) {
 type surroundings struct {
 	env       func(string) (string, bool)
 	files     syntax.Files
-	expanding []string // names of the environment variables being read, outermost first
+	expansion *syntax.Expansion // nil without expand_variables
+	expanding []string          // names of the environment variables being read, outermost first
 }
 
 // parse reads one file in w.

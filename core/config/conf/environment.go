@@ -70,6 +70,7 @@ func takesLiteralText(key string) bool { return strings.EqualFold(key, "dsn") }
 // understood, and what follows it is dropped. The value takes the position pos throughout, since text has none.
 func (w surroundings) parseVariable(name, text string, pos option.Position) (*option.Value, error) {
 	const key = "pk"
+	w.expansion = nil // only what is written in a file is expanded
 	p := parser{scanner: scanner{text: key + "=" + text, line: 1}, world: w}
 	root, err := p.parseRoot()
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 // map has yet and the environment does not have either.
 var ErrUndefined = errors.New("can not be found")
 
+func positioned(pos option.Position, err error) error { return fmt.Errorf("%v: %w", pos, err) }
+
 // SyntaxError reports bytes that do not fit the language. Pos is where reading
 // stopped, right behind the offending rune.
 type SyntaxError struct {

@@ -54,12 +54,10 @@ func (f *formatter) fields(m *option.Value) error {
 			f.line("")
 		}
 		f.comments(before)
-		if path, ok := syntax.IncludeOf(field); ok {
-			quoted, err := quotedKey(path, field.Pos)
-			if err != nil {
+		if _, ok := syntax.IncludeOf(field); ok {
+			if err := f.value("", field.Value, ""); err != nil {
 				return err
 			}
-			f.line("include " + quoted + f.document.Remark(field.Value))
 			continue
 		}
 		key, err := formatKey(field.Key, field.Pos)
@@ -150,6 +148,13 @@ func (f *formatter) spansLines(v *option.Value) bool {
 func formatScalar(v *option.Value) (string, error) {
 	if name, ok := syntax.ReferenceOf(v); ok {
 		return "$" + name, nil
+	}
+	if in, ok := syntax.InclusionOf(v); ok {
+		path, err := quotedKey(in.Path, v.Pos)
+		if in.Optional {
+			return "include? " + path, err
+		}
+		return "include " + path, err
 	}
 	switch v.Kind {
 	case option.Bool:

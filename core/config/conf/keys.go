@@ -37,5 +37,5 @@ func (p *parser) quotedKey(at level, unterminated string) (string, error) {
 	return p.verbatim(unterminated)
 }
 
-// isInclude reports whether a bare key is the word that includes a file.
-func isInclude(key string) bool { return strings.EqualFold(key, "include") }
+// isInclude reports whether a bare key is the word that includes files, with or without a question mark.
+func isInclude(key string) bool { return strings.EqualFold(strings.TrimSuffix(key, "?"), "include") }

@@ -142,7 +142,7 @@ func (p *parser) parseEntry(at level) error {
 		return err
 	}
 	if !quoted && isInclude(key) && unicode.IsSpace(p.peek()) {
-		err = p.include(pos)
+		err = p.include(key, pos)
 	} else {
 		err = p.parseField(key, pos, at)
 	}
@@ -243,9 +243,9 @@ func (p *parser) parseValue(pos option.Position, element bool) (*option.Value, e
 	case r == '[':
 		return p.parseList(pos)
 	case r == '(':
-		return p.parseBlock(pos)
+		return p.parseExpanded(p.parseBlock, pos)
 	case r == '"', r == '\'':
-		return p.parseQuoted(pos)
+		return p.parseExpanded(p.parseQuoted, pos)
 	case r == '-', r == '.', isDigit(r):
 		return p.parseNumber(pos, element)
 	default:
@@ -270,15 +270,24 @@ func (p *parser) parseList(pos option.Position) (*option.Value, error) {
 		case ',':
 			return nil, p.unexpected("Unexpected array value terminator '%s'.")
 		}
-		element, err := p.parseValue(p.tokenPosition(), true)
+		elements, err := p.parseElements()
 		if err != nil {
 			return nil, err
 		}
-		list.List = append(list.List, element)
+		list.List = append(list.List, elements...)
 		if err := p.endElement(); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// parseElements reads one element of a list, or a directive that includes any number of them.
+func (p *parser) parseElements() ([]*option.Value, error) {
+	if word := p.directiveAhead(); word != "" {
+		return p.includeElements(word)
+	}
+	element, err := p.parseValue(p.tokenPosition(), true)
+	return []*option.Value{element}, err
 }
 
 // end reads the bracket that closes a value.

@@ -70,7 +70,8 @@ func (p *parser) parseBare(start int, pos option.Position) (*option.Value, error
 	if escaped || quoted {
 		return p.bareString(text, pos)
 	}
-	if name, ok := strings.CutPrefix(text, "$"); ok {
+	isBraced := p.world.expansion != nil && strings.Contains(text, "${")
+	if name, ok := strings.CutPrefix(text, "$"); ok && !isBraced {
 		return p.resolve(name, pos)
 	}
 	switch strings.ToLower(text) {
@@ -89,7 +90,7 @@ func (p *parser) bareString(text string, pos option.Position) (*option.Value, er
 		return nil, &SyntaxError{Pos: p.position(), Text: fmt.Sprintf("An unquoted value touches %s. Remove it, or "+
 			`put the value in double quotes and write it as %s.`, syntax.NameInvisible(r), hexEscapes(string(r)))}
 	}
-	return &option.Value{Kind: option.String, Pos: pos, Text: text}, nil
+	return p.expand(&option.Value{Kind: option.String, Pos: pos, Text: text})
 }
 
 // hexEscapes writes every byte of a text as an escape.

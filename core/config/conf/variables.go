@@ -31,16 +31,44 @@ func (p *parser) resolve(name string, pos option.Position) (*option.Value, error
 	if p.document != nil {
 		return syntax.Reference(name, pos), nil
 	}
-	for _, s := range slices.Backward(p.scopes) {
-		if value, ok := s.Refer(name); ok {
-			here := *value
-			here.Pos = pos
-			return &here, nil
-		}
+	if value, ok := p.refer(name); ok {
+		here := *value
+		here.Pos = pos
+		return &here, nil
 	}
 	value, err := p.world.variable(name, pos, takesLiteralText(p.key))
 	if err != nil {
 		return nil, &ReferenceError{Pos: p.position(), Name: name, Err: err}
+	}
+	return value, nil
+}
+
+// refer returns the value of the field called name in the innermost map that has one.
+func (p *parser) refer(name string) (*option.Value, bool) {
+	for _, s := range slices.Backward(p.scopes) {
+		if value, ok := s.Refer(name); ok {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
+// parseExpanded reads a string with parse, and replaces its references.
+func (p *parser) parseExpanded(
+	parse func(option.Position) (*option.Value, error), pos option.Position,
+) (*option.Value, error) {
+	written, err := parse(pos)
+	if err != nil {
+		return nil, err
+	}
+	return p.expand(written)
+}
+
+// expand replaces the references in a string that was just read.
+func (p *parser) expand(written *option.Value) (*option.Value, error) {
+	value, err := p.world.expansion.Expand(written, p.world.files, p.refer)
+	if err != nil {
+		return nil, positioned(written.Pos, err)
 	}
 	return value, nil
 }

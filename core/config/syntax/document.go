@@ -76,10 +76,8 @@ func Include(path string, pos option.Position) option.Field {
 
 // IncludeOf returns the path of the file that a field includes.
 func IncludeOf(f option.Field) (path string, ok bool) {
-	if f.Value.Kind != option.Invalid || len(f.Value.List) != 1 {
-		return "", false
-	}
-	return f.Value.List[0].Text, true
+	in, ok := InclusionOf(f.Value)
+	return in.Path, ok
 }
 
 // Splice puts the entries of other, and its comments, in the place of the field

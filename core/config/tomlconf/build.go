@@ -1,8 +1,6 @@
 package tomlconf
 
 import (
-	"fmt"
-
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -52,8 +50,6 @@ func (b *builder) build(statements []statement) (*option.Value, error) {
 			current = b.open(b.root, s.path)
 		case s.kind == arrayHeader:
 			current = b.openElement(s.path)
-		case current == b.root && len(s.path) == 1 && s.path[0].name == "include":
-			err = b.include(s)
 		default:
 			err = b.set(current, s)
 		}
@@ -104,43 +100,14 @@ func (b *builder) openElement(path []key) *table {
 func (b *builder) set(t *table, s statement) error {
 	last := s.path[len(s.path)-1]
 	t = b.open(t, s.path[:len(s.path)-1])
+	if isDirective(last.name, t == b.root) {
+		return b.include(t, last.name, s.value)
+	}
 	pos := b.lines.position(last.offset)
 	value, err := b.value(t, t.raw[last.name], s.value, pos)
 	if err != nil {
 		return err
 	}
 	t.scope.Set(option.Field{Key: last.name, Pos: pos, Value: value})
-	return nil
-}
-
-// include adds the fields of the files that the top-level key include names. As
-// with any key that is written twice, the later one replaces the earlier.
-func (b *builder) include(s statement) error {
-	names, err := b.value(b.root, b.root.raw["include"], s.value, b.lines.position(s.value.offset))
-	if err != nil {
-		return err
-	}
-	list := []*option.Value{names}
-	if names.Kind == option.List {
-		list = names.List
-	}
-	for _, name := range list {
-		if name.Kind != option.String {
-			return &Error{Pos: name.Pos, Err: ErrInclude}
-		}
-		if b.document != nil {
-			b.root.scope.Add(syntax.Include(name.Text, name.Pos))
-			continue
-		}
-		included, err := b.world.include(name.Text)
-		if err != nil {
-			return &Error{Pos: name.Pos, Err: fmt.Errorf("include %q: %w", name.Text, err)}
-		}
-		for _, field := range included.Fields {
-			b.root.scope.Set(field)
-			delete(b.root.tables, field.Key)
-			delete(b.root.arrays, field.Key)
-		}
-	}
 	return nil
 }

@@ -10,7 +10,8 @@
 //     digits, underscores and hyphens. Two dollar signs stand for one: "$$SYS" is
 //     the text $SYS.
 //   - The top-level key include names a file, or a list of files, whose keys join
-//     those of this file. Paths are relative to the file that names them.
+//     those of this file. Paths are relative to the file that names them. The keys
+//     "include!" and "include?" (optional) do so in any table.
 //   - The values of environment variables are read as conf reads them, so that a
 //     variable means the same to both syntaxes.
 //

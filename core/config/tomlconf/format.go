@@ -22,10 +22,7 @@ var ErrNotWritable = errors.New("cannot be written in TOML")
 // that they stand before what refers to them. The error names the position of what
 // TOML has no way to write.
 func Format(d *syntax.Document) ([]byte, error) {
-	f := formatter{document: d, named: d.References()}
-	if err := f.includes(d.Root); err != nil {
-		return nil, err
-	}
+	f := formatter{document: d, named: d.References(), directives: make(map[*option.Value][]string)}
 	if err := f.table(nil, d.Root); err != nil {
 		return nil, err
 	}
@@ -37,7 +34,9 @@ func Format(d *syntax.Document) ([]byte, error) {
 type formatter struct {
 	document *syntax.Document
 	named    map[string]bool // names that something refers to
-	text     strings.Builder
+	// directives holds the comments of the lists of paths, which the document does not have.
+	directives map[*option.Value][]string
+	text       strings.Builder
 }
 
 func (f *formatter) line(text string) { f.text.WriteString(text + "\n") }
@@ -48,50 +47,28 @@ func (f *formatter) comments(texts []string) {
 	}
 }
 
-// includes writes the one key that names all files to include.
-func (f *formatter) includes(root *option.Value) error {
-	var paths []string
-	for _, field := range root.Fields {
-		path, ok := syntax.IncludeOf(field)
-		if !ok {
+// table writes the keys of a table, and then the tables in it. Those before a directive are written inline, to keep
+// their order.
+func (f *formatter) table(path []string, m *option.Value) error {
+	fields, err := f.withDirectives(m, path == nil)
+	if err != nil {
+		return err
+	}
+	inlineUntil := 0
+	for i, field := range fields {
+		if isDirective(field.Key, path == nil) {
+			inlineUntil = i
+		}
+	}
+	var later []option.Field
+	for i, field := range fields {
+		if i >= inlineUntil && f.inTableForm(field) {
+			later = append(later, field)
 			continue
 		}
-		text, err := quote(path, field.Pos)
-		if err != nil {
+		if err := f.pair(field); err != nil {
 			return err
 		}
-		n := f.document.Notes(field.Value)
-		f.comments(slices.Concat(n.Before, remark(n.Behind)))
-		paths = append(paths, text)
-	}
-	if len(paths) > 0 {
-		f.line("include = [" + strings.Join(paths, ", ") + "]")
-	}
-	return nil
-}
-
-// table writes the keys of a table, and then the tables in it.
-func (f *formatter) table(path []string, m *option.Value) error {
-	var later []option.Field
-	seen := make(map[string]bool, len(m.Fields))
-	for _, field := range m.Fields {
-		_, included := syntax.IncludeOf(field)
-		switch again := seen[field.Key]; {
-		case again && !included:
-			return unwritable(field.Pos, fmt.Sprintf("the duplicate key %q", field.Key))
-		case included && path == nil:
-		case included:
-			return unwritable(field.Pos, "an include inside a block")
-		case path == nil && field.Key == "include":
-			return unwritable(field.Pos, `the key "include"`)
-		case f.inTableForm(field):
-			later = append(later, field)
-		default:
-			if err := f.pair(field); err != nil {
-				return err
-			}
-		}
-		seen[field.Key] = !included
 	}
 	if path != nil {
 		f.comments(f.document.Notes(m).Inside)
@@ -152,7 +129,8 @@ func (f *formatter) tables(path []string, v *option.Value) error {
 
 // pair writes a key and its value.
 func (f *formatter) pair(field option.Field) error {
-	before := slices.Concat(f.document.Notes(field.Value).Before, f.hoisted(field.Value))
+	before := slices.Concat(f.directives[field.Value], f.document.Notes(field.Value).Before,
+		f.hoisted(field.Value))
 	if len(before) > 0 && f.text.Len() > 0 {
 		f.text.WriteString("\n")
 	}
@@ -195,6 +173,10 @@ func (f *formatter) value(v *option.Value) (string, error) {
 		}
 		return `"$` + name + `"`, nil
 	}
+	if in, ok := syntax.InclusionOf(v); ok { // in a list
+		path, err := quote(escapeDollar(in.Path), v.Pos)
+		return "{ " + formatKey(directiveKey(in, false)) + " = " + path + " }", err
+	}
 	switch v.Kind {
 	case option.List:
 		return f.list(v)
@@ -208,10 +190,8 @@ func (f *formatter) value(v *option.Value) (string, error) {
 		return float(v)
 	case option.Time:
 		return v.Time.Format(time.RFC3339Nano), nil
-	case option.String:
-		return quote(escapeDollar(v.Text), v.Pos)
 	}
-	return "", unwritable(v.Pos, "an include inside a block")
+	return quote(escapeDollar(v.Text), v.Pos)
 }
 
 func (f *formatter) list(v *option.Value) (string, error) {
@@ -243,8 +223,12 @@ func (f *formatter) list(v *option.Value) (string, error) {
 }
 
 func (f *formatter) inline(v *option.Value) (string, error) {
-	texts := make([]string, len(v.Fields))
-	for i, field := range v.Fields {
+	fields, err := f.withDirectives(v, false)
+	if err != nil {
+		return "", err
+	}
+	texts := make([]string, len(fields))
+	for i, field := range fields {
 		text, err := f.value(field.Value)
 		if err != nil {
 			return "", err

@@ -116,11 +116,12 @@ func TestFormat(t *testing.T) {
 
 func TestNotWritable(t *testing.T) {
 	for text, want := range map[string]string{
-		"a: 1\na: 2\n":             `x.conf:2:1: the duplicate key "a" cannot be written in TOML`,
-		"a: $2b$11$abc\n":          `x.conf:1:0: a reference to "2b$11$abc" cannot be written in TOML`,
-		"a: \"\\xff\"\n":           `x.conf:1:0: a text that is not UTF-8 cannot be written in TOML`,
-		"'include' = x\n":          `x.conf:1:1: the key "include" cannot be written in TOML`,
-		"m {\n include \"x\"\n}\n": `x.conf:2:2: an include inside a block cannot be written in TOML`,
+		"a: 1\na: 2\n":                 `x.conf:2:1: the duplicate key "a" cannot be written in TOML`,
+		"a: $2b$11$abc\n":              `x.conf:1:0: a reference to "2b$11$abc" cannot be written in TOML`,
+		"a: \"\\xff\"\n":               `x.conf:1:0: a text that is not UTF-8 cannot be written in TOML`,
+		"'include' = x\n":              `x.conf:1:1: the key "include" cannot be written in TOML`,
+		"m {\n 'include!' = x\n}\n":    `x.conf:2:3: the key "include!" cannot be written in TOML`,
+		"include? a\nx: 1\ninclude? b": `x.conf:3:1: the duplicate key "include?" cannot be written in TOML`,
 	} {
 		d, err := conf.ParseDocument("x.conf", []byte(text))
 		if err != nil {

@@ -27,6 +27,10 @@ func (b *builder) text(t *table, s string, pos option.Position) (*option.Value, 
 	if r := syntax.InvisibleEdge(s); r != 0 && strings.ContainsRune(b.lines.text, r) { // otherwise it was escaped
 		value.Invisible = r
 	}
+	value, err := b.world.expansion.Expand(value, b.world.files, t.refer)
+	if err != nil {
+		return nil, &Error{Pos: pos, Err: err}
+	}
 	return value, nil
 }
 
@@ -39,18 +43,25 @@ func isName(s string) bool {
 	return strings.Trim(s, bareKey) == ""
 }
 
-// resolve returns what name refers to in t: a key written earlier, in t or in a
-// table around it, or else an environment variable. A table does not see itself,
-// as it is not complete.
-func (b *builder) resolve(t *table, name string, pos option.Position) (*option.Value, error) {
+// refer returns the value of a key written earlier, in t or in a table around it. A table does not see itself, as it
+// is not complete.
+func (t *table) refer(name string) (*option.Value, bool) {
 	from := ""
 	for ; t != nil; t = t.parent {
 		if name != from {
 			if value, ok := t.scope.Refer(name); ok {
-				return snapshot(value, pos), nil
+				return value, true
 			}
 		}
 		from = t.key
+	}
+	return nil, false
+}
+
+// resolve returns what name refers to in t: a key, or else an environment variable.
+func (b *builder) resolve(t *table, name string, pos option.Position) (*option.Value, error) {
+	if value, ok := t.refer(name); ok {
+		return snapshot(value, pos), nil
 	}
 	if b.world.env != nil {
 		if text, ok := b.world.env(name); ok {

@@ -28,8 +28,24 @@ func ParseFile(path string, env func(string) (string, bool)) (*option.Value, err
 // and is what includes are relative to, readFile reads included files (nil means
 // that there are none to read).
 func Parse(name string, data []byte, env func(string) (string, bool), readFile func(string) ([]byte, error)) (*option.Value, error) {
-	world := surroundings{env: env, files: syntax.NewFiles(name, readFile)}
-	return world.parse(name, data)
+	return ParseFrom(syntax.NewSource(readFile), name, data, env)
+}
+
+// ParseFrom is Parse with another source of files.
+func ParseFrom(source syntax.Source, name string, data []byte, env func(string) (string, bool)) (*option.Value, error) {
+	expansion, err := syntax.NewExpansion(name, data, env, ParseDocument)
+	if err != nil {
+		return nil, err
+	}
+	world := surroundings{env: env, files: source.Files(name), expansion: expansion}
+	root, err := world.parse(name, data)
+	if err != nil {
+		return nil, err
+	}
+	if err := expansion.Check(root); err != nil {
+		return nil, err
+	}
+	return root, nil
 }
 
 // ParseDocument reads one file as it is written: references and includes are not
@@ -47,8 +63,9 @@ func ParseDocument(name string, data []byte) (*syntax.Document, error) {
 // surroundings is what a file is read in: where its variables and includes come
 // from.
 type surroundings struct {
-	env   func(string) (string, bool)
-	files syntax.Files
+	env       func(string) (string, bool)
+	files     syntax.Files
+	expansion *syntax.Expansion // nil without expand_variables
 }
 
 // parse reads one file in w.
@@ -91,12 +108,15 @@ func noteComments(d *syntax.Document, lines lines, body string, offsets []int) {
 	}
 }
 
-// include reads and parses the file that the one being read includes by path.
-func (w surroundings) include(path string) (*option.Value, error) {
-	files, data, err := w.files.Include(path)
-	if err != nil {
-		return nil, err
-	}
-	w.files = files
-	return w.parse(files.Name(), data)
+// include reads and parses the files that a directive of the one being read names.
+func (w surroundings) include(in syntax.Inclusion) ([]*option.Value, error) {
+	var roots []*option.Value
+	err := w.files.Each(in, func(file syntax.Files, data []byte) error {
+		inner := w
+		inner.files = file
+		root, err := inner.parse(file.Name(), data)
+		roots = append(roots, root)
+		return err
+	})
+	return roots, err
 }

@@ -42,16 +42,27 @@ func list[T any](b *builder, t *table, raw []T, at place, pos option.Position) (
 	if len(raw) != len(at.elements) {
 		return nil, &Error{Pos: pos, Err: errUnexpected}
 	}
-	value := &option.Value{Kind: option.List, Pos: pos, List: make([]*option.Value, len(raw))}
+	value := &option.Value{Kind: option.List, Pos: pos, List: make([]*option.Value, 0, len(raw))}
 	b.end(value, at)
 	for i, element := range raw {
-		place := at.elements[i]
-		var err error
-		if value.List[i], err = b.value(t, element, place, b.lines.position(place.offset)); err != nil {
+		elements, err := b.elements(t, element, at.elements[i])
+		if err != nil {
 			return nil, err
 		}
+		value.List = append(value.List, elements...)
 	}
 	return value, nil
+}
+
+// elements returns one element of an array, or those that it includes if it is a table with only a directive.
+func (b *builder) elements(t *table, raw any, at place) ([]*option.Value, error) {
+	if inner, ok := raw.(map[string]any); ok && len(at.pairs) == 1 && len(at.pairs[0].path) == 1 {
+		if key := at.pairs[0].path[0].name; isDirective(key, false) {
+			return b.includeElements(t, key, inner[key], at.pairs[0].value)
+		}
+	}
+	element, err := b.value(t, raw, at, b.lines.position(at.offset))
+	return []*option.Value{element}, err
 }
 
 // inlineTable returns an inline table. Its keys can refer to each other.

@@ -1,0 +1,106 @@
+// Package interpolate replaces the references in a string of a configuration: ${NAME}, ${NAME:-default} and
+// ${file:PATH}, each of which may begin with url: to be percent-encoded. $${ stands for ${.
+//
+// It makes one pass, so the text that a reference yields is never searched for references. Its own errors do not quote
+// the string, which may be a password.
+package interpolate
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+)
+
+// Errors of [Expand], besides those of its [Resolver].
+var (
+	ErrUnterminated = errors.New(`"${" has no closing brace: put the string in quotes, or write "$${" for the text`)
+	ErrMalformed    = errors.New(`a reference must be ${NAME}, ${NAME:-default}, ${url:NAME} or ${file:PATH}, ` +
+		`without braces inside; write "$${" for the text`)
+	ErrUnset = errors.New("is not set")
+)
+
+// Resolver provides the texts that references stand for.
+type Resolver interface {
+	Variable(name string) (text string, found bool, err error)
+	File(path string) (string, error)
+}
+
+// Contains reports whether [Expand] could change or refuse the text.
+func Contains(text string) bool { return strings.Contains(text, "${") }
+
+// IsReference reports whether a text that [Expand] accepts is one reference and nothing else.
+func IsReference(text string) bool {
+	return strings.HasPrefix(text, "${") && strings.IndexByte(text, '}') == len(text)-1
+}
+
+// Expand returns the text with its references replaced.
+func Expand(text string, resolver Resolver) (string, error) {
+	var result strings.Builder
+	for {
+		before, rest, found := strings.Cut(text, "${")
+		result.WriteString(before)
+		if !found {
+			return result.String(), nil
+		}
+		if strings.HasSuffix(before, "$") {
+			result.WriteString("{")
+			text = rest
+			continue
+		}
+		reference, rest, closed := strings.Cut(rest, "}")
+		if !closed {
+			return "", ErrUnterminated
+		}
+		value, err := resolve(reference, resolver)
+		if err != nil {
+			return "", err
+		}
+		result.WriteString(value)
+		text = rest
+	}
+}
+
+// resolve returns the text for what stands between the braces.
+func resolve(reference string, resolver Resolver) (string, error) {
+	if strings.Contains(reference, "{") {
+		return "", ErrMalformed
+	}
+	if inner, ok := cutKind(reference, "url:"); ok {
+		text, err := lookUp(inner, resolver)
+		return strings.ReplaceAll(url.QueryEscape(text), "+", "%20"), err
+	}
+	return lookUp(reference, resolver)
+}
+
+func lookUp(reference string, resolver Resolver) (string, error) {
+	if path, ok := cutKind(reference, "file:"); ok {
+		return resolver.File(path)
+	}
+	name, fallback, hasDefault := strings.Cut(reference, ":-")
+	if !isName(name) {
+		return "", ErrMalformed
+	}
+	text, found, err := resolver.Variable(name)
+	switch {
+	case err != nil:
+		return "", err
+	case hasDefault && text == "":
+		return fallback, nil
+	case !found:
+		return "", fmt.Errorf("variable %s %w, and its reference has no default", name, ErrUnset)
+	}
+	return text, nil
+}
+
+// cutKind removes a prefix such as "url:". In ${url:-x} there is none: url is a variable with a default.
+func cutKind(reference, prefix string) (string, bool) {
+	rest, found := strings.CutPrefix(reference, prefix)
+	return rest, found && rest != "" && rest[0] != '-'
+}
+
+// isName allows no hyphen, so that the shell's ${NAME-default} is refused and not taken for a name.
+func isName(text string) bool {
+	const letters, digits = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_", "0123456789"
+	return text != "" && strings.Contains(letters, text[:1]) && strings.Trim(text, letters+digits) == ""
+}
