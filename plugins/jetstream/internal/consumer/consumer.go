@@ -114,6 +114,18 @@ func (c *Consumer) Name() string { return c.name }
 // Config returns the current configuration. The caller must not modify it.
 func (c *Consumer) Config() *api.ConsumerConfig { return c.config.Load() }
 
+// reportedConfig is Config as a client may send it back. A consumer that asks for more replicas than its stream has
+// left inherits the stream's.
+func (c *Consumer) reportedConfig() *api.ConsumerConfig {
+	config := c.Config()
+	if config.Replicas <= max(c.set.stream.Config().Replicas, 1) {
+		return config
+	}
+	inheriting := *config
+	inheriting.Replicas = 0
+	return &inheriting
+}
+
 // Hidden reports whether this is a direct consumer, which the API does not list.
 func (c *Consumer) Hidden() bool { return c.hidden }
 
@@ -162,7 +174,7 @@ func (c *Consumer) CheckedInfo() (*api.ConsumerInfo, error) {
 }
 
 func (c *Consumer) info() *api.ConsumerInfo {
-	now, state, config := c.env.Now(), c.engine.State(), c.Config()
+	now, state, config := c.env.Now(), c.engine.State(), c.reportedConfig()
 	info := &api.ConsumerInfo{
 		Stream: c.env.Name, Name: c.name, Created: c.created, Config: config,
 		Delivered:     sequencePair(state.Delivered, c.env.ToWall(c.deliveredAt)),

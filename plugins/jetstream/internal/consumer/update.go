@@ -21,7 +21,7 @@ func (c *Consumer) update(
 	old := c.Config()
 	config.PauseUntil = old.PauseUntil // only Pause changes it
 	if action == api.CreateOnly {
-		if !old.Same(config) {
+		if !c.reportedConfig().Same(config) {
 			return false, api.ErrConsumerAlreadyExists
 		}
 		return false, nil
