@@ -23,8 +23,21 @@ import (
 var loneReason = "it is a replica, and this server is in no cluster. To serve it alone: " +
 	diagnosis.CommandLine(diagnosis.AcceptCommand(doctor.Replicas)...)
 
-// loneReplicas implements streamhost.LoneReplicas.
+// loneReplicas are the replicas in the stores of a server without a cluster.
 type loneReplicas struct{ js *JetStream }
+
+// loneReplicaService implements streamhost.LoneReplicas.
+type loneReplicaService struct {
+	loneReplicas
+	module *moduleService
+}
+
+// Serve also loads the accounts of the streams, as a start does.
+func (s loneReplicaService) Serve(ctx context.Context) error {
+	err := s.loneReplicas.Serve(ctx)
+	s.module.loadOwners(ctx, s.js)
+	return err
+}
 
 // list returns the replicas of a single server, except for deleted ones and those whose name another stream has.
 func (l loneReplicas) list() []engine.StoredReplica {

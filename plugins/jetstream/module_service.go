@@ -75,7 +75,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	lone.followOrder(ctx, dir)
 	lone.logRemaining()
 	s.running.Store(js)
-	module.Provide[streamhost.LoneReplicas](s.Contract(), lone)
+	module.Provide[streamhost.LoneReplicas](s.Contract(), loneReplicaService{lone, s})
 	module.Provide(s.Contract(), js)
 	module.Provide[streamhost.JetStream](s.Contract(), js)
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)

@@ -237,6 +237,7 @@ func expectServedAlone(t *testing.T, s *testcluster.Server) {
 	if replicas := app.info("S").Config.Replicas; replicas != 1 {
 		t.Errorf("S has %d replicas", replicas)
 	}
+	app.expectReportedConfigIsAccepted("worker")
 	app.acknowledge("S", "worker", 2, 6)
 	s.Stop()
 	s.Start()
@@ -257,6 +258,27 @@ func TestMemberThatStartsAloneNamesItsReplicasAndServesThemOnRequest(t *testing.
 		d := doctorOf(t, s)
 		d.accept(d.await("replicas are not served outside their cluster: APP/S").Name)
 		expectServedAlone(t, s)
+	})
+}
+
+func TestMemberAloneServesATenantsReplicaWithoutItsLogin(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startTenantCluster(t, 3, false, customers(10, ""))
+		tenant := connect(t, c.Servers[0], "c-1")
+		tenant.create("S", 3, "")
+		tenant.publish("S", 1, 2)
+		tenant.settled("S")
+		time.Sleep(time.Second)
+		for _, s := range c.Servers {
+			s.Stop()
+		}
+		s := c.Servers[1]
+		s.Settings.Standalone = true
+		s.Start()
+		d := doctorOf(t, s)
+		d.accept(d.await("replicas are not served outside their cluster: c-1/S").Name)
+		d.awaitWell()
+		connect(t, s, "c-1").expectMessages("S", 2)
 	})
 }
 
