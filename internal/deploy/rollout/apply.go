@@ -202,6 +202,7 @@ func (m *Manager) follow(ctx context.Context, upToDate bool) (doubt bool, err er
 	for key, c := range records {
 		switch e := m.entry(key); {
 		case e != nil && e.Cluster == c.Cluster && e.ID == c.ID && e.problem == nil:
+		case m.isFromNewerBackup(e, &c.Record): // it stays until it is adopted
 		case e != nil && e.Cluster == c.Cluster && e.Revision > c.Revision && !upToDate:
 			doubt = true
 		default:

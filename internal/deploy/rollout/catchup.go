@@ -168,7 +168,7 @@ func (m *Manager) catchUpFrom(ctx context.Context, server string) reply {
 			e := m.entry(c.Key())
 			foreign := own != meta.ID{} && c.Cluster != own
 			known := e != nil && e.Cluster == c.Cluster && (e.Revision > c.Revision || e.ID == c.ID && e.problem == nil)
-			if foreign || known {
+			if foreign || known || m.isFromNewerBackup(e, &c.Record) {
 				continue
 			}
 			if err := m.apply(ctx, c, false); err != nil {

@@ -134,14 +134,28 @@ func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) 
 	return err
 }
 
-// adopt commits a record that this cluster has not committed, unless it has one of that name.
+// isFromNewerBackup reports whether an entry, which may be nil, continues a record that the cluster has adopted from an
+// older backup. A change that was made elsewhere after the cluster was founded does not count.
+func (m *Manager) isFromNewerBackup(e *entry, adopted *Record) bool {
+	group := m.Cluster.Meta
+	if e == nil || e.Cluster == group.ID() || !e.continues(adopted) {
+		return false
+	}
+	return !m.knowsCluster() || group.NeverHad(e.latest().Time, false)
+}
+
+// adopt commits a record that this cluster has not committed, unless it has one of that name that is not older.
 func (m *Manager) adopt(ctx context.Context, e *entry) error {
 	c := &coordinator{Manager: m, Request: Request{Owner: e.Owner, Name: e.Name}}
 	_, err := c.run(ctx, func(base *Record) (*Record, error) {
-		if base == nil || c.revision != 0 {
-			return nil, errSuperseded
+		switch {
+		case base == nil:
+		case c.revision == 0:
+			return new(*base), nil
+		case m.isFromNewerBackup(e, base):
+			return new(e.Record), nil
 		}
-		return new(*base), nil
+		return nil, errSuperseded
 	})
 	var refusal *api.Error
 	if err == nil || errors.Is(err, errSuperseded) {

@@ -312,6 +312,9 @@ func (m *Manager) confirm(ctx context.Context, q *stepRequest) error {
 		if err != nil || c == nil || e != nil && e.ID == c.ID && e.problem == nil {
 			return err
 		}
+		if m.isFromNewerBackup(e, &c.Record) {
+			return nil
+		}
 		return m.apply(ctx, c, false)
 	})
 }

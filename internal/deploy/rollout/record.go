@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -64,6 +65,14 @@ func (r *Record) Version(number uint64) *api.Version {
 		}
 	}
 	return nil
+}
+
+// continues reports whether the record has further changes after the latest one of another.
+func (r *Record) continues(earlier *Record) bool {
+	last := encode(earlier.latest())
+	return slices.ContainsFunc(r.History[:len(r.History)-1], func(c api.Change) bool {
+		return bytes.Equal(encode(&c), last)
+	})
 }
 
 // modules returns the digests of the kept modules, latest first.
