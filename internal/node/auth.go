@@ -25,6 +25,8 @@ const (
 	jwtReloadTimeout = 5 * time.Second
 	// jwtLookupTimeout bounds how long a monitoring request waits for an account JWT.
 	jwtLookupTimeout = 2 * time.Second
+	// recheckTimeout bounds how long a reload waits for the re-checks that it causes. Slower ones go on afterwards.
+	recheckTimeout = time.Second
 )
 
 // authentication owns the accounts and the authenticator chain. They are one component because each needs the other:
@@ -99,6 +101,13 @@ func (a authentication) accountChanged(changed *auth.Account) {
 }
 
 func (a authentication) runRechecks() { a.auth.RunRechecks(a.ctx, a.broker.Sessions().RecheckEvery) }
+
+// awaitRechecks lets the users' new rights take effect before a reload reports its success.
+func (n *Node) awaitRechecks() {
+	ctx, cancel := context.WithTimeout(n.ctx, recheckTimeout)
+	defer cancel()
+	n.broker.Sessions().AwaitRechecks(ctx)
+}
 
 func (a authentication) prepareAccounts(o *config.Options) (*account.Change, error) {
 	definitions, err := accountDefinitions(o)

@@ -99,6 +99,7 @@ func (n *Node) apply(next *config.Options) error {
 		return err
 	}
 	n.setOptions(next)
+	n.awaitRechecks()
 	return cmp.Or(startErr, n.Failure())
 }
 

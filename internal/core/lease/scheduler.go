@@ -72,6 +72,19 @@ func (s *Scheduler) RenewIdle(holders ...Holder) {
 	}
 }
 
+// HasDue reports whether a lease that was made due has yet to go through the chain. One that then waits in the queue
+// of a backend does not count.
+func (s *Scheduler) HasDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, b := range s.backends {
+		if len(b.due) > 0 || b.checking > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // End forgets the lease of a closed connection.
 func (s *Scheduler) End(id uint64) {
 	s.mu.Lock()

@@ -65,6 +65,7 @@ type Manager struct {
 	slowConsumers atomic.Int64
 	started       atomic.Bool
 	rechecks      sync.WaitGroup
+	selecting     atomic.Int64 // calls of Recheck whose leases are not due yet
 
 	mu struct {
 		sync.Mutex

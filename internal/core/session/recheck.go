@@ -2,11 +2,14 @@ package session
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/lease"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -23,7 +26,20 @@ func (m *Manager) Recheck(selects func(*auth.Identity) bool) {
 		conns, leafs := m.mu.conns.all(), slices.Collect(maps.Keys(m.mu.leafs))
 		// A login that has no grant yet will notice the change itself.
 		conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c.login.grant.Load() == nil })
-		m.rechecks.Go(func() { m.leases.Renew(holders(conns, leafs, selects)...) })
+		m.selecting.Add(1)
+		m.rechecks.Go(func() {
+			defer m.selecting.Add(-1)
+			m.leases.Renew(holders(conns, leafs, selects)...)
+		})
+	}
+}
+
+// AwaitRechecks waits until the connections of earlier calls of Recheck have gone through the chain once, or ctx ends.
+func (m *Manager) AwaitRechecks(ctx context.Context) {
+	for m.selecting.Load() > 0 || m.leases.HasDue() {
+		if !wait.Sleep(ctx, time.Millisecond) {
+			return
+		}
 	}
 }
 

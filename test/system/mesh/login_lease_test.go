@@ -93,6 +93,29 @@ func TestAReloadKeepsToARateLimitAndClosesOnlyRemovedUsers(t *testing.T) {
 	}
 }
 
+func TestReloadEndsAfterItsRechecksOrASecond(t *testing.T) {
+	cases := map[time.Duration]bool{300 * time.Millisecond: false, 1500 * time.Millisecond: true}
+	for delay, stillConnected := range cases {
+		t.Run(delay.String(), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startWithUserService(t, "")
+				carol := s.login("carol")
+				s.service.removed.Store("carol", true)
+				s.service.intercept(func(context.Context, *auth.Attempt) error {
+					time.Sleep(delay)
+					return nil
+				})
+				s.Reload()
+				if err := carol.Flush(); (err == nil) != stillConnected {
+					t.Errorf("a round trip after the reload: %v", err)
+				}
+				time.Sleep(time.Second)
+				expectConnected(t, carol, false)
+			})
+		})
+	}
+}
+
 func TestRechecksHonourRetryAfterBeyondTheGracePeriod(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s, calls := startWithUserService(t, ""), new(atomic.Int64)
