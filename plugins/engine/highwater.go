@@ -61,6 +61,9 @@ func (s *Stream) raiseMarkLocked() {
 		marks.Forget(s.id)
 		return
 	}
+	if s.replica != nil && s.replica.obsolete {
+		return
+	}
 	marks.Raise(s.id, highwater.Mark{
 		Last: state.Last, Time: max(state.LastTime, s.engine.wallTime()), Drained: s.isDrainedLocked(state),
 	})

@@ -41,6 +41,8 @@ type ReplicaOptions struct {
 	Config   []byte
 	// Founder makes a new replica start as an empty stream. Otherwise it starts incomplete.
 	Founder bool
+	// Obsolete is set for a copy that is attached only to be deleted. Its end does not become a high-water mark.
+	Obsolete bool
 
 	Frontend   Frontend // is not called before Attach returns
 	Replicator Replicator
@@ -73,6 +75,7 @@ type Replica struct {
 	others     func() []catchup.Call  // see ReplicaOptions.Others
 	confirm    func(done func(error)) // see ReplicaOptions.Confirm
 	leased     func() bool            // see ReplicaOptions.Leased
+	obsolete   bool                   // see ReplicaOptions.Obsolete
 	copyBytes  int                    // bounds one write of a copy or a repair
 	damage     damageSet
 	repairs    atomic.Uint64                // see Repairs
@@ -122,7 +125,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	s := newStream(e, o.ID, o.Name, o.Created)
 	r := &Replica{
 		stream: s, replicator: o.Replicator, others: o.Others, confirm: o.Confirm, leased: o.Leased,
-		divergence: contentsAhead,
+		obsolete: o.Obsolete, divergence: contentsAhead,
 	}
 	r.checker.stream = s
 	r.checker.interval = cmp.Or(o.CheckInterval, defaultCheckInterval)

@@ -213,6 +213,7 @@ func (c *Copy) deleteData(ctx context.Context, a *meta.Assignment, have LocalSta
 	case Bare, Stored:
 		options := c.replicaOptions(a, engine.Settings{Store: c.replicaStore})
 		options.Lineage = have.Lineage
+		options.Obsolete = true
 		r, err = replica.Open(ctx, options)
 		if err != nil {
 			return err

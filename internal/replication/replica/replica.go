@@ -29,6 +29,8 @@ type Options struct {
 	Config   []byte
 	// Latest, if set, returns the present Settings and Config, for a rescue of a copy that has none.
 	Latest func() (engine.Settings, []byte, error)
+	// Obsolete is set for a copy that is opened only to be deleted.
+	Obsolete bool
 
 	// These are passed to the group; see consensus.GroupOptions.
 	Incarnation uint64
@@ -101,7 +103,7 @@ func Open(ctx context.Context, o Options) (*Replica, error) {
 	}
 	status := r.group.Status()
 	r.engine, err = o.Engine.Attach(ctx, engine.ReplicaOptions{
-		ID: o.ID, Name: o.Name, Created: o.Created, Settings: o.Settings, Config: o.Config,
+		ID: o.ID, Name: o.Name, Created: o.Created, Settings: o.Settings, Config: o.Config, Obsolete: o.Obsolete,
 		// Once a leader has begun, founding an empty stream would be a loss.
 		Founder:  !status.CatchingUp && status.LeaderEpoch == 0,
 		Frontend: o.Frontend, Replicator: &r.machine, Others: r.machine.others, Whole: r.group.Whole,
