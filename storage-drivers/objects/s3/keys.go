@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,13 +15,12 @@ import (
 const processTimeout = 30 * time.Second
 
 // ownProvider returns the provider of a profile's own credentials: its keys, else SSO, else its credential_process.
-func ownProvider(name string, p profile) (credentials.Provider, error) {
-	sso := cmp.Or(p["sso_role_name"], p["sso_session"], p["sso_start_url"], p["sso_account_id"], p["sso_region"])
+func (r *roleResolver) ownProvider(p profile) (credentials.Provider, error) {
 	switch {
 	case (p[accessKey] == "") != (p[secretKey] == ""):
 		return nil, fmt.Errorf("%s and %s must both be set", accessKey, secretKey)
-	case p[accessKey] == "" && sso != "":
-		return &credentials.FileAWSCredentials{Profile: name}, nil
+	case p[accessKey] == "" && ssoSettings(p) != "":
+		return r.signOn(p, r.cc)
 	case p[accessKey] == "" && p[processKey] != "":
 		return runCredentialProcess(splitWords(p[processKey]), processTimeout)
 	}

@@ -3,17 +3,9 @@ package s3
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"math"
 	"os"
-	"path/filepath"
 	"strings"
-
-	"gopkg.in/ini.v1"
-
-	"github.com/trellismq/trellis/sdk/textfile"
 )
 
 // profile is the settings of one AWS profile.
@@ -28,7 +20,7 @@ const (
 )
 
 // profiles are AWS's shared configuration and credentials files.
-type profiles struct{ config, credentials *ini.File }
+type profiles struct{ config, credentials sections }
 
 // namedProfile returns the profile that the environment names, or "".
 func namedProfile() string { return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE")) }
@@ -41,74 +33,13 @@ func readProfiles() (profiles, error) {
 	return profiles{config, credentials}, errors.Join(configErr, credentialsErr)
 }
 
-// readSharedFile reads the file that a variable names, or else one in ~/.aws. A missing file is empty.
-func readSharedFile(variable, name string) (*ini.File, error) {
-	path := os.Getenv(variable)
-	if home, err := os.UserHomeDir(); path == "" && err == nil {
-		path = filepath.Join(home, ".aws", name)
-	}
-	text, err := textfile.Read(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	options := ini.LoadOptions{
-		AllowNestedValues: true, InsensitiveKeys: true, SpaceBeforeInlineComment: true, PreserveSurroundedQuote: true,
-	}
-	file, err := ini.LoadSources(options, normalizeLines(string(text)))
-	if err != nil { // it quotes the line, which may hold a secret
-		return nil, fmt.Errorf("%s has a line that is neither a section, a setting nor a comment", path)
-	}
-	return file, nil
-}
-
-// normalizeLines ends each line with LF, and leaves only nested settings indented. Those are the ones that are indented
-// further than the setting before them; the INI library would take any indented line after an empty value for one.
-func normalizeLines(text string) (normal []byte) {
-	outer := math.MaxInt // the indentation of the last setting that is not nested
-	for line := range strings.FieldsFuncSeq(text, func(c rune) bool { return c == '\r' || c == '\n' }) {
-		content := strings.TrimLeft(line, " \t")
-		switch indentation := len(line) - len(content); {
-		case content == "" || content[0] == '#' || content[0] == ';':
-			continue
-		case content[0] == '[':
-			outer = math.MaxInt
-		case indentation > outer:
-			content = line
-		default:
-			outer = indentation
-		}
-		normal = append(normal, content+"\n"...)
-	}
-	return normal
-}
-
-// sectionOf returns the settings of a section, or nil if there is none. Spaces and quotes in its header do not count.
-func sectionOf(file *ini.File, header string) (p profile) {
-	for _, section := range file.Sections() {
-		found := splitWords(section.Name())
-		if section.Name() != header && strings.Join(found, " ") != header {
-			continue
-		}
-		if p == nil {
-			p = make(profile)
-		}
-		for key, value := range section.KeysHash() {
-			if key != processKey {
-				value = unquote(value)
-			}
-			p[key] = value
-		}
-	}
-	return p
-}
-
 // get merges the sections of a profile, and returns nil if it has none. The credentials file takes precedence.
 func (all profiles) get(name string) profile {
-	merged := sectionOf(all.config, "profile "+name)
+	merged := all.config.get("profile " + name)
 	if name == "default" && merged == nil {
-		merged = sectionOf(all.config, name)
+		merged = all.config.get(name)
 	}
-	overriding := sectionOf(all.credentials, name)
+	overriding := all.credentials.get(name)
 	if merged == nil {
 		return overriding
 	}
@@ -145,12 +76,7 @@ func (all profiles) stsEndpoint(p profile, region string) string {
 	if strings.HasPrefix(region, "cn-") {
 		regional += ".cn"
 	}
-	ofService := ""
-	for _, line := range all.config.Section("services " + p["services"]).Key("sts").NestedValues() {
-		if key, value, _ := strings.Cut(line, "="); strings.TrimSpace(key) == "endpoint_url" {
-			ofService = strings.TrimSpace(value)
-		}
-	}
+	ofService := nestedValue(all.config.get("services " + p["services"])["sts"], "endpoint_url")
 	return cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"), ofService, p["endpoint_url"],
 		regional)
 }

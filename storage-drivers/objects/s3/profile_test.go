@@ -2,10 +2,7 @@ package s3
 
 import (
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -13,31 +10,14 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/sdk/conformance"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
 func TestProfilesAreReadAsPeopleWriteThem(t *testing.T) {
-	aws := httptest.NewServer(http.HandlerFunc(mockAWS))
-	defer aws.Close()
-	dir := t.TempDir()
-	write := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for _, pair := range os.Environ() {
-		name, _, _ := strings.Cut(pair, "=")
-		if strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
-			t.Setenv(name, "")
-		}
-	}
-	const keys = "aws_access_key_id = base\naws_secret_access_key = s\n"
+	m := newMachine(t)
+	write := m.write
+	const keys = baseKeys
 	const role = "role_arn = a\nsource_profile = base\n"
-	t.Setenv("AWS_ENDPOINT_URL_STS", aws.URL)
-	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", write("credentials", "[base]\n"+keys))
 	helper := `#!/bin/sh
 		echo '{"Version": 1, "AccessKeyId": "'"$#$1"'", "SecretAccessKey": "s"}'`
@@ -53,6 +33,10 @@ func TestProfilesAreReadAsPeopleWriteThem(t *testing.T) {
 		"CR":              {text: strings.ReplaceAll("[default]\n"+role, "\n", "\r"), key: "base-a"},
 		"indented":        {text: strings.ReplaceAll("[default]\noutput =\n"+role, "\n", "\n  "), key: "base-a"},
 		"nested":          {text: "[default]\n" + role + "s3 =\n  role_arn = b\n", key: "base-a"},
+		"uneven":          {text: "[default]\nrole_arn = a\n  source_profile = base", key: "base-a"},
+		"comments":        {text: "[default] ; [x]\nrole_arn = a # x\nsource_profile = base ; y", key: "base-a"},
+		"no section":      {text: "\n" + keys, refusal: "line 2 is neither"},
+		"process, joined": {text: process + write("joined", helper) + " \\\nx \\\n  y", key: "2x"},
 		"half a key":      {text: "[default]\naws_access_key_id = k", refusal: "must both be set"},
 		"process":         {text: process + write("helper", helper), key: "0"},
 		"process, quoted": {text: process + `"` + write("my helper", helper) + `" "x y" z`, key: "2x y"},
@@ -64,11 +48,7 @@ func TestProfilesAreReadAsPeopleWriteThem(t *testing.T) {
 			}
 			t.Setenv("AWS_CONFIG_FILE", write("config", c.text))
 			t.Setenv("AWS_DEFAULT_PROFILE", c.profile)
-			settings, err := conformance.Settings(t, Driver{}.Describe().Options, `{"bucket": "bucket"}`)
-			if err != nil {
-				t.Fatal(err)
-			}
-			value, err := credentialsOf(settings).GetWithContext(nil)
+			value, err := m.credentials().GetWithContext(nil)
 			wrongError := (err != nil) != (c.refusal != "") || !strings.Contains(fmt.Sprint(err), c.refusal)
 			if value.AccessKeyID != c.key || wrongError {
 				t.Errorf("key %q and error %v, want %q and %q", value.AccessKeyID, err, c.key, c.refusal)
@@ -77,25 +57,69 @@ func TestProfilesAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
+func TestTheEndpointOfSTSMayBeNestedInServices(t *testing.T) {
+	m := newMachine(t)
+	t.Setenv("AWS_ENDPOINT_URL", "")
+	m.write(".aws/config", "[services own]\ns3 =\n  endpoint_url = a\nsts =\n  x = y\n  endpoint_url = http://b:1")
+	all, err := readProfiles()
+	if got := all.stsEndpoint(profile{"services": "own"}, "r"); got != "http://b:1" {
+		t.Errorf("endpoint %q, error %v", got, err)
+	}
+}
+
 func TestQuotedWordsSurviveSplitting(t *testing.T) {
 	t.Parallel()
+	check := func(syntax wordSyntax, pattern string, escape *strings.Replacer) {
+		proptest.Check(t, func(t *rapid.T) {
+			words := rapid.SliceOfN(rapid.StringMatching(pattern), 1, 5).Draw(t, "words")
+			line := ""
+			for _, word := range words {
+				line += ` "` + escape.Replace(word) + `" `
+			}
+			if got := syntax.split(line); !slices.Equal(got, words) {
+				t.Fatalf("got %q", got)
+			}
+		})
+	}
+	check(unixWords, `[a-c '"\\$]*`, strings.NewReplacer(`"`, `\"`, `\`, `\\`))
+	check(windowsWords, `([a-c '"$]|\\+a)*`, strings.NewReplacer(`"`, `\"`))
+}
+
+func TestSettingsSurviveAnyLayout(t *testing.T) {
+	t.Parallel()
 	proptest.Check(t, func(t *rapid.T) {
-		words := rapid.SliceOfN(rapid.StringMatching(`[a-c '\\$]*`), 1, 5).Draw(t, "words")
-		if got := splitWords(`"` + strings.Join(words, `"  "`) + `"`); !slices.Equal(got, words) {
-			t.Fatalf("got %q", got)
+		values := rapid.StringMatching(`[a-c][a-c=:#]*(\n[a-c]+){0,2}`)
+		want := rapid.MapOf(rapid.StringMatching(`[a-c_]+`), values).Draw(t, "settings")
+		end := rapid.SampledFrom([]string{"\n", "\r\n", "\r", "\n\n # note\n", " ; note\n"}).Draw(t, "end")
+		margin := rapid.StringMatching(`[ \t]{0,2}`).Draw(t, "margin")
+		delimiter := rapid.StringMatching(` ?[=:] ?`).Draw(t, "delimiter")
+		text := "[p]" + end
+		for key, value := range want {
+			text += margin + key + delimiter + strings.ReplaceAll(value, "\n", end+margin+" ") + end
+		}
+		all, err := parseSections(text)
+		if got := all.get("p"); err != nil || !maps.Equal(got, want) {
+			t.Fatalf("%q gives %q, %v", text, got, err)
 		}
 	})
 }
 
 func FuzzProfileText(f *testing.F) {
 	f.Add("[profile \"a b\"]\r  s3 =\r\n    x = 'y\n")
+	f.Add("[default]\ncredential_process = a\\ b \\\n c # d")
 	f.Fuzz(func(t *testing.T, text string) {
-		once := string(normalizeLines(text))
-		if strings.Contains(once, "\r") || len(once) > len(text)+1 {
-			t.Errorf("the lines are %q", once)
+		all, _ := parseSections(text) // an error leaves none
+		for _, s := range all {
+			for key, value := range all.get(s.header) {
+				if key == "" || strings.Contains(value, "\r") || len(value) > len(text) {
+					t.Errorf("%q is %q", key, value)
+				}
+			}
 		}
-		if words := splitWords(unquote(text)); len(strings.Join(words, " ")) > len(text) {
-			t.Errorf("the words are %q", words)
+		for _, syntax := range []wordSyntax{unixWords, windowsWords} {
+			if words := syntax.split(unquote(text)); len(strings.Join(words, " ")) > len(text) {
+				t.Errorf("the words are %q", words)
+			}
 		}
 	})
 }

@@ -88,13 +88,13 @@ func (r *roleResolver) provider(name string) (credentials.Provider, error) {
 	case p == nil:
 		return nil, missingProfile(name)
 	case usesKeys:
-		return ownProvider(name, p)
+		return r.ownProvider(p)
 	case !hasRole && p["login_session"] != "":
 		return nil, errors.New("login_session is not supported: use credential_process")
 	case !hasRole && len(sources) > 0:
 		return nil, fmt.Errorf("%s needs role_arn", sources[0])
 	case !hasRole:
-		return ownProvider(name, p)
+		return r.ownProvider(p)
 	case p["mfa_serial"] != "":
 		return nil, errors.New("mfa_serial is not supported: a server cannot ask for a code")
 	case len(sources) != 1:

@@ -3,13 +3,8 @@ package s3
 import (
 	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/trellismq/trellis/sdk/conformance"
 )
 
 // mockAWS is STS and the metadata services. The key of a role is that of its caller, followed by the role.
@@ -34,25 +29,10 @@ func mockAWS(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestAProfileIsFollowedOrRefusedByName(t *testing.T) {
-	aws := httptest.NewServer(http.HandlerFunc(mockAWS))
-	defer aws.Close()
-	dir := t.TempDir()
-	write := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	for _, pair := range os.Environ() {
-		name, _, _ := strings.Cut(pair, "=")
-		if strings.HasPrefix(name, "AWS_") || strings.HasPrefix(name, "MINIO_") {
-			t.Setenv(name, "")
-		}
-	}
-	const keys = "aws_access_key_id = base\naws_secret_access_key = s\n"
-	t.Setenv("AWS_ENDPOINT_URL_STS", aws.URL)
-	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", aws.URL)
+	m := newMachine(t)
+	write := m.write
+	const keys = baseKeys
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "")
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", write("credentials", "[base]\n"+keys))
 	t.Setenv("AWS_PROFILE", "app")
 	const role, fromBase = "role_arn = a\n", "source_profile = base\n"
@@ -68,7 +48,7 @@ func TestAProfileIsFollowedOrRefusedByName(t *testing.T) {
 		"instance": {text: role + "credential_source = Ec2InstanceMetadata", key: "machine-a"},
 		"container": {
 			text: role + "credential_source = EcsContainer", key: "machine-a",
-			env: map[string]string{"AWS_CONTAINER_CREDENTIALS_FULL_URI": aws.URL + "/machine"},
+			env: map[string]string{"AWS_CONTAINER_CREDENTIALS_FULL_URI": m.aws + "/machine"},
 		},
 		"environment": {
 			text: role + "credential_source = Environment", key: "env-a",
@@ -89,11 +69,7 @@ func TestAProfileIsFollowedOrRefusedByName(t *testing.T) {
 			for name, value := range c.env {
 				t.Setenv(name, value)
 			}
-			settings, err := conformance.Settings(t, Driver{}.Describe().Options, `{"bucket": "bucket"}`)
-			if err != nil {
-				t.Fatal(err)
-			}
-			found := credentialsOf(settings)
+			found := m.credentials()
 			value, err := found.GetWithContext(nil)
 			if value.AccessKeyID != c.key || !strings.Contains(fmt.Sprint(err), c.refusal) {
 				t.Errorf("key %q and error %v, want %q and %q", value.AccessKeyID, err, c.key, c.refusal)

@@ -1,25 +1,62 @@
 package s3
 
-import "regexp"
-
-var (
-	quotedPart = regexp.MustCompile(`"([^"]*)"|'([^']*)'`)
-	word       = regexp.MustCompile(`(?:"[^"]*"|'[^']*'|\S)+`)
+import (
+	"regexp"
+	"runtime"
 )
 
-// splitWords splits text at spaces outside quotes, and removes the quotes. A backslash is an ordinary character, as in
-// a Windows path, and so is a quote that is not closed.
+// wordSyntax is a way to quote the words of a command line.
+type wordSyntax struct {
+	quoted *regexp.Regexp // a quoted or escaped part of a word
+	word   *regexp.Regexp
+	escape *regexp.Regexp // within double quotes; its group is the escaped character
+}
+
+func newWordSyntax(quoted, escape string) wordSyntax {
+	return wordSyntax{
+		regexp.MustCompile(`(?s)` + quoted), regexp.MustCompile(`(?s)(?:` + quoted + `|\S)+`), regexp.MustCompile(escape),
+	}
+}
+
+var (
+	unixWords = newWordSyntax(`"(?:\\.|[^"\\])*"|'[^']*'|\\.`, `\\(["\\])`)
+	// windowsWords has a backslash as an ordinary character, except before a double quote.
+	windowsWords = newWordSyntax(`"(?:\\"|[^"])*"|'[^']*'|\\"`, `\\(")`)
+	quotedValue  = regexp.MustCompile(`^(?:"[^"]*"|'[^']*')$`)
+)
+
+// splitWords splits text as this system's shell does, without expanding anything.
 func splitWords(text string) []string {
-	words := word.FindAllString(text, -1)
+	if runtime.GOOS == "windows" {
+		return windowsWords.split(text)
+	}
+	return unixWords.split(text)
+}
+
+// split splits text at white space outside quotes, and removes the quoting. A quote that is not closed is an ordinary
+// character.
+func (s wordSyntax) split(text string) []string {
+	words := s.word.FindAllString(text, -1)
 	for i := range words {
-		words[i] = quotedPart.ReplaceAllString(words[i], "$1$2")
+		words[i] = s.quoted.ReplaceAllStringFunc(words[i], s.literal)
 	}
 	return words
 }
 
+// literal returns the text that a quoted or escaped part stands for.
+func (s wordSyntax) literal(part string) string {
+	switch part[0] {
+	case '\\':
+		return part[1:]
+	case '"':
+		return s.escape.ReplaceAllString(part[1:len(part)-1], "$1")
+	}
+	return part[1 : len(part)-1]
+}
+
 // unquote removes the quotes around a whole value.
 func unquote(value string) string {
-	if value != "" && quotedPart.FindString(value) == value {
+	if quotedValue.MatchString(value) {
 		return value[1 : len(value)-1]
 	}
 	return value
