@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/clientfiles"
 )
@@ -36,7 +38,8 @@ func NewDialer(ctx context.Context, cmd *cli.Command) (*Dialer, error) {
 	if network := hostnet.From(ctx); !hostnet.IsSystem(network) {
 		d.options = append(d.options, nats.SetCustomDialer(hostnet.Dialer{Network: network}), nats.SkipHostLookup())
 	}
-	for _, read := range []func(context.Context, *cli.Command) ([]nats.Option, error){credentialOptions, tlsOptions} {
+	readers := []func(context.Context, *cli.Command) ([]nats.Option, error){inboxOptions, credentialOptions, tlsOptions}
+	for _, read := range readers {
 		options, err := read(ctx, cmd)
 		if err != nil {
 			return nil, err
@@ -72,6 +75,19 @@ func (e *Error) Error() string {
 
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
+
+// inboxOptions returns the option for the prefix of reply subjects, if there is one.
+func inboxOptions(_ context.Context, cmd *cli.Command) ([]nats.Option, error) {
+	if !cmd.IsSet("inbox-prefix") {
+		return nil, nil
+	}
+	prefix := cmd.String("inbox-prefix")
+	hasEmptyToken := slices.Contains(strings.Split(prefix, "."), "")
+	if hasEmptyToken || strings.ContainsAny(prefix, "*> ") || strings.ContainsFunc(prefix, printable.IsControl) {
+		return nil, usage.Errorf("-inbox-prefix %q: want a subject without wildcards, such as _INBOX.ann", prefix)
+	}
+	return []nats.Option{nats.CustomInboxPrefix(prefix)}, nil
+}
 
 // credentialOptions returns the options that authenticate the client.
 func credentialOptions(ctx context.Context, cmd *cli.Command) ([]nats.Option, error) {

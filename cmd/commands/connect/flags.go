@@ -32,5 +32,7 @@ func Flags() []cli.Flag {
 			Sources: cli.EnvVars("NATS_CA"), Usage: "PEM `FILE` of the CAs for the server's certificate"},
 		&cli.BoolFlag{Name: "tlsfirst", Category: category, Usage: "begin with the TLS handshake, for handshake_first"},
 		&cli.BoolFlag{Name: "insecure", Category: category, Usage: "do not verify the server's certificate"},
+		&cli.StringFlag{Name: "inbox-prefix", Category: category,
+			Usage: "receive replies below this `SUBJECT`, for a user who may not subscribe to all of _INBOX"},
 	}
 }

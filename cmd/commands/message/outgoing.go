@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	denial "github.com/trellismq/trellis/internal/jsclient/refusal"
 )
 
 // outgoing holds the messages that a command sends, and its connection.
@@ -18,6 +19,8 @@ type outgoing struct {
 	header  nats.Header
 	// bodies yields the payloads, each repeated -count times.
 	bodies iter.Seq2[[]byte, error]
+	// watchers get the errors that the server reports, which nats.go would otherwise print.
+	watchers *denial.Watchers
 }
 
 // prepare reads the messages to send, and connects with the given client name. The caller closes the connection.
@@ -34,11 +37,12 @@ func prepare(ctx context.Context, cmd *cli.Command, name string) (*outgoing, err
 	if err != nil {
 		return nil, err
 	}
-	nc, err := dialer.Dial(name, silent)
+	watchers := new(denial.Watchers)
+	nc, err := dialer.Dial(name, nats.ErrorHandler(watchers.Report))
 	if err != nil {
 		return nil, err
 	}
-	return &outgoing{nc, subject, h, repeated(bodies, cmd.Int("count"))}, nil
+	return &outgoing{nc, subject, h, repeated(bodies, cmd.Int("count")), watchers}, nil
 }
 
 // repeated yields each of the payloads several times.

@@ -70,9 +70,3 @@ func flush(nc *nats.Conn) error {
 	}
 	return nc.LastError()
 }
-
-// silent stops nats.go from printing errors, because commands return them.
-func silent(o *nats.Options) error {
-	o.AsyncErrorCB = func(*nats.Conn, *nats.Subscription, error) {}
-	return nil
-}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/internal/base/printable"
 )
 
 const (
@@ -33,16 +35,40 @@ func refusal(m *nats.Msg, earlier int) error {
 	return fmt.Errorf("status %d %q", status, m.Header.Get("Description"))
 }
 
-func rejection(body []byte) error {
+// apiError is the error in a response of JetStream or the system account.
+type apiError struct {
+	Status      int    `json:"code"`
+	Code        int    `json:"err_code"` // only JetStream has one
+	Description string `json:"description"`
+}
+
+// errorIn returns the zero value for any other body.
+func errorIn(body []byte) apiError {
 	var response struct {
-		Error struct {
-			Code        int    `json:"err_code"`
-			Description string `json:"description"`
-		} `json:"error"`
+		Error apiError `json:"error"`
 	}
 	_ = json.Unmarshal(body, &response) // any other body is an ordinary reply
-	if response.Error.Code != codeStoreFailed || !strings.HasPrefix(response.Error.Description, "rejected by ") {
+	return response.Error
+}
+
+func rejection(body []byte) error {
+	e := errorIn(body)
+	if e.Code != codeStoreFailed || !strings.HasPrefix(e.Description, "rejected by ") {
 		return nil
 	}
-	return fmt.Errorf("%q", response.Error.Description)
+	return fmt.Errorf("%q", e.Description)
+}
+
+// reportedError returns the error that a reply of JetStream, the system account or a service reports, if any.
+func reportedError(m *nats.Msg) error {
+	code, text := m.Header.Get("Nats-Service-Error-Code"), m.Header.Get("Nats-Service-Error")
+	switch e := errorIn(m.Data); {
+	case code != "" || text != "":
+		return fmt.Errorf("service error %s %q", printable.Line(code), text)
+	case e.Code != 0:
+		return fmt.Errorf("JetStream error %d %q", e.Code, e.Description)
+	case e.Status >= firstErrorStatus:
+		return fmt.Errorf("error %d %q", e.Status, e.Description)
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/test/kit/natsgo"
@@ -64,4 +65,47 @@ func TestRequestFailsWhenItIsRefused(t *testing.T) {
 	request("open", "tea", "-H", "Status: 500").expect(t, succeeds)
 	request("$JS.API.CONSUMER.CREATE.S.c", `{"stream_name":"S","config":{"durable_name":"c"}}`).expect(t, succeeds)
 	request("$JS.API.CONSUMER.MSG.NEXT.S.c", `{"batch":2,"no_wait":true}`, "-replies", "2").expect(t, succeeds, "tea")
+}
+
+func TestRequestWithFailFailsOnAReportedError(t *testing.T) {
+	t.Parallel()
+	url, _, _ := startRejecting(t)
+	nc := natsgo.Connect(t, url)
+	_, err := nc.Subscribe("echo", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Header: m.Header, Data: m.Data}) })
+	if err := errors.Join(err, nc.FlushTimeout(server.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	request := func(args ...string) result {
+		return run(t, append([]string{"request", "-s", url, "-timeout", "1m"}, args...)...)
+	}
+	request("$JS.API.STREAM.INFO.NONE", "").expect(t, succeeds, "stream not found")
+	for want, args := range map[string][]string{
+		`JetStream error 10059 "stream not found"`: {"$JS.API.STREAM.INFO.NONE", ""},
+		"JetStream error 10071":                    {"open", "x", "-H", "Nats-Expected-Last-Sequence: 7"},
+		`error 400 "bad"`:                          {"echo", `{"error": {"code": 400, "description": "bad"}}`},
+		`service error 500 "down"`: {
+			"echo", "", "-H", "Nats-Service-Error: down", "-H", "Nats-Service-Error-Code: 500",
+		},
+	} {
+		if r := request(append(args, "--fail")...).expect(t, fails, want); r.stdout != "" {
+			t.Errorf("%v: printed %q", args, r.stdout)
+		}
+	}
+	request("--fail", "$JS.API.STREAM.INFO.S", "").expect(t, succeeds, `"name":"S"`)
+	request("--fail", "echo", `{"error": null}`).expect(t, succeeds, "null")
+}
+
+func TestCommandsReceiveRepliesBelowTheInboxPrefix(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: `jetstream { store_dir: data }
+		authorization { users: [{user: ann, password: a, permissions: {subscribe: ["_INBOX.ann.>", "work.>"]}}] }`})
+	ann := func(args ...string) result {
+		return run(t, append(args, "-s", s.URL(""), "-user", "ann", "-password", "a")...)
+	}
+	ann("request", "$JS.API.INFO", "", "-timeout", "1m", "--inbox-prefix", "_INBOX.ann").expect(t, succeeds, "streams")
+	ann("bench", "request", "work.a", "-msgs", "3", "--inbox-prefix", "_INBOX.ann").expect(t, succeeds)
+	ann("request", "$JS.API.INFO", "", "-timeout", "1m").expect(t, fails, "name it with -inbox-prefix")
+	for _, prefix := range []string{"", "_INBOX.ann.", "_INBOX.*", "a b"} {
+		ann("request", "a", "", "--inbox-prefix", prefix).expect(t, misused, "want a subject without wildcards")
+	}
 }
