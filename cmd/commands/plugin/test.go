@@ -42,7 +42,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			&cli.StringFlag{Name: "plugin", TakesFile: true, Usage: "program or module `FILE`"},
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
 			&cli.StringFlag{Name: "run", Usage: "run only tests whose names match `PATTERN`"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests and their logs"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests, and show the plugin's whole log"},
 		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.IsSet("replay") {
@@ -59,8 +59,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err != nil {
 				return err
 			}
-			h, err := openPluginFile(drivers, artefact, suite.Runtime,
-				slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
+			h, err := openPluginFile(drivers, artefact, suite.Runtime, runtimeLog(cmd))
 			if err != nil {
 				return err
 			}
@@ -86,6 +85,15 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			})
 		},
 	}
+}
+
+// runtimeLog returns the log of the runtime, which also has the output of a process plugin.
+func runtimeLog(cmd *cli.Command) *slog.Logger {
+	level := slog.LevelInfo
+	if cmd.Bool("verbose") {
+		level = slog.LevelDebug
+	}
+	return slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, &slog.HandlerOptions{Level: level}))
 }
 
 // describeSuccess says what a run without failures has shown.

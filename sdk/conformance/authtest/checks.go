@@ -13,6 +13,7 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/internal/testreport"
 )
 
 // waitTimeout is how long the kit waits for something that must happen eventually.
@@ -49,7 +50,7 @@ func (s *Suite) checkInvalidSettings(t *testing.T) {
 	for name, settings := range s.Invalid {
 		t.Run(name, func(t *testing.T) {
 			h := new(conformance.Host)
-			a, err := open(t, s.Driver, settings, h)
+			a, err := open(t, s.Driver, settings, testreport.ShowLog(t, h, testreport.OnFailureOrVerbose))
 			if err == nil {
 				closeDriver(t, a)
 				t.Fatal("accepted")
@@ -61,7 +62,7 @@ func (s *Suite) checkInvalidSettings(t *testing.T) {
 
 // checkCase checks the verdict for one case, and that the driver neither modifies the attempt nor leaks a secret.
 func (s *Suite) checkCase(t *testing.T, c Case) {
-	a, h := s.openDriver(t)
+	a, h := s.openShowingLog(t, testreport.OnFailureOrVerbose)
 	given := c.Attempt.Only(s.Driver.Describe().Reads...)
 	before := *given
 	verdict, err := a.Authenticate(context.Background(), given)
@@ -69,6 +70,7 @@ func (s *Suite) checkCase(t *testing.T, c Case) {
 		if verdict.Detail != "" {
 			mismatch += " (" + verdict.Detail + ")"
 		}
+		s.failures.Add(c.Name)
 		t.Error(mismatch)
 	}
 	if !reflect.DeepEqual(before, *given) {
@@ -112,9 +114,7 @@ func (s *Suite) checkReauthentication(t *testing.T) {
 			again.Attempt.Before = verdict.Identity
 		}
 		verdict, err := s.authenticate(a, again)
-		for _, mismatch := range again.mismatches(verdict, err) {
-			t.Errorf("%s: %s", c.Name, mismatch)
-		}
+		s.failures.Report(t, c.Name, again.mismatches(verdict, err))
 	}
 }
 
@@ -126,6 +126,9 @@ func (s *Suite) checkCacheKey(t *testing.T) {
 	}
 	a, _ := s.openDriver(t)
 	for _, c := range s.Cases {
+		if s.failures.Has(c.Name) {
+			continue
+		}
 		c.Attempt = *d.Deciding(&c.Attempt)
 		verdict, err := s.authenticate(a, c)
 		for _, mismatch := range c.mismatches(verdict, err) {
@@ -144,9 +147,7 @@ func (s *Suite) checkTicks(t *testing.T) {
 	callers.Go(func() {
 		for _, c := range s.Cases {
 			verdict, err := s.authenticate(a, c)
-			for _, mismatch := range c.mismatches(verdict, err) {
-				t.Errorf("%s: %s", c.Name, mismatch)
-			}
+			s.failures.Report(t, c.Name, c.mismatches(verdict, err))
 		}
 	})
 	for range 3 {
@@ -177,9 +178,7 @@ func (s *Suite) checkConcurrency(t *testing.T) {
 		callers.Go(func() {
 			for _, c := range s.Cases {
 				verdict, err := s.authenticate(a, c)
-				for _, mismatch := range c.mismatches(verdict, err) {
-					t.Errorf("%s: %s", c.Name, mismatch)
-				}
+				s.failures.Report(t, c.Name, c.mismatches(verdict, err))
 			}
 		})
 	}
@@ -197,9 +196,7 @@ func (s *Suite) checkGenerations(t *testing.T) {
 	closeDriver(t, old)
 	for _, c := range s.Cases {
 		verdict, err := s.authenticate(next, c)
-		for _, mismatch := range c.mismatches(verdict, err) {
-			t.Errorf("%s: %s", c.Name, mismatch)
-		}
+		s.failures.Report(t, c.Name, c.mismatches(verdict, err))
 	}
 }
 
@@ -215,7 +212,7 @@ func (s *Suite) checkCancellation(t *testing.T) {
 			defer close(returned)
 			verdict, err := a.Authenticate(ctx, c.Attempt.Only(s.Driver.Describe().Reads...))
 			if err == nil && verdict.Outcome == auth.Accept && c.Outcome != auth.Accept {
-				t.Errorf("%s: accepted because the context has ended", c.Name)
+				s.failures.Report(t, c.Name, []string{"accepted because the context has ended"})
 			}
 		}()
 		select {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/internal/testreport"
 )
 
 // Suite describes a driver and its expected verdicts.
@@ -27,6 +29,8 @@ type Suite struct {
 	// Cases should hold at least one attempt for each outcome that the driver
 	// can have.
 	Cases []Case
+
+	failures *testreport.Failures // set by Run
 }
 
 // Case is an attempt and its expected verdict.
@@ -42,9 +46,12 @@ type Case struct {
 	Fails bool
 }
 
-// Run runs the kit.
+// Run runs the kit. A wrong case is reported by the first check that finds it, with the driver's log.
 func Run(t *testing.T, s Suite) {
-	t.Run("describes itself", s.checkDescription)
+	s.failures = new(testreport.Failures)
+	if !t.Run("describes itself", s.checkDescription) && !s.opens(t) {
+		return // every other check would report the same error
+	}
 	t.Run("refuses wrong settings", s.checkInvalidSettings)
 	for _, c := range s.Cases {
 		t.Run(c.Name, func(t *testing.T) { s.checkCase(t, c) })
@@ -59,11 +66,20 @@ func Run(t *testing.T, s Suite) {
 	t.Run("leaves nothing behind", s.checkGoroutineLeaks)
 }
 
-// Open opens an authenticator for a test, to be closed when the test ends.
+// opens reports whether the driver accepts the suite's settings.
+func (s *Suite) opens(t *testing.T) bool {
+	a, err := open(t, s.Driver, s.Settings, s.host())
+	if err == nil {
+		closeDriver(t, a)
+	}
+	return err == nil
+}
+
+// Open opens an authenticator for a test, to be closed when the test ends. If the test fails, it shows the log.
 func Open(t testing.TB, driver auth.Driver, settings string) (auth.Authenticator, *conformance.Host) {
 	t.Helper()
 	h := new(conformance.Host)
-	a, err := open(t, driver, settings, h)
+	a, err := open(t, driver, settings, testreport.ShowLog(t, h, testreport.OnFailure))
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
@@ -71,7 +87,7 @@ func Open(t testing.TB, driver auth.Driver, settings string) (auth.Authenticator
 	return a, h
 }
 
-func open(t testing.TB, driver auth.Driver, text string, h *conformance.Host) (auth.Authenticator, error) {
+func open(t testing.TB, driver auth.Driver, text string, h host.Host) (auth.Authenticator, error) {
 	t.Helper()
 	settings, err := conformance.Settings(t, driver.Describe().Options, text)
 	if err != nil {
@@ -102,8 +118,13 @@ func (s *Suite) host() *conformance.Host {
 // openDriver opens the suite's driver, and closes it when the test ends.
 func (s *Suite) openDriver(t *testing.T) (auth.Authenticator, *conformance.Host) {
 	t.Helper()
+	return s.openShowingLog(t, testreport.OnFailure)
+}
+
+func (s *Suite) openShowingLog(t *testing.T, when testreport.When) (auth.Authenticator, *conformance.Host) {
+	t.Helper()
 	h := s.host()
-	a, err := open(t, s.Driver, s.Settings, h)
+	a, err := open(t, s.Driver, s.Settings, testreport.ShowLog(t, h, when))
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}

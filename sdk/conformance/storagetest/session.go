@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/internal/testreport"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -65,10 +68,18 @@ func (w *callbackOrder) next() <-chan struct{} {
 	return w.nextDone
 }
 
+// newHost returns a host whose log a test shows. A random history shows none, as it is repeated while it shrinks.
+func newHost(t rapid.TB) host.Host {
+	if test, isTest := t.(*testing.T); isTest {
+		return testreport.ShowLog(test, new(conformance.Host), testreport.OnFailureOrVerbose)
+	}
+	return new(conformance.Host)
+}
+
 // open opens a store with the settings.
 func open(t rapid.TB, suite *Suite, settings *option.Settings) *session {
 	t.Helper()
-	store, opening, err := suite.Driver.Open(context.Background(), settings, new(conformance.Host))
+	store, opening, err := suite.Driver.Open(context.Background(), settings, newHost(t))
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
@@ -359,7 +370,7 @@ func (s *session) checkState(want *state) {
 func (s *session) restart() {
 	s.t.Helper()
 	s.close()
-	store, opening, err := s.driver.Open(context.Background(), s.settings, new(conformance.Host))
+	store, opening, err := s.driver.Open(context.Background(), s.settings, newHost(s.t))
 	if err != nil {
 		s.t.Fatalf("open again: %v", err)
 	}

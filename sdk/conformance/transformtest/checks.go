@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/internal/testreport"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -49,7 +50,7 @@ func (s *Suite) checkInvalidSettings(t *testing.T) {
 	for name, settings := range s.Invalid {
 		t.Run(name, func(t *testing.T) {
 			h := new(conformance.Host)
-			opened, err := open(t, s.Driver, settings, h)
+			opened, err := open(t, s.Driver, settings, testreport.ShowLog(t, h, testreport.OnFailureOrVerbose))
 			if err == nil {
 				closeDriver(t, opened)
 				t.Fatal("accepted")
@@ -70,10 +71,13 @@ func (s *Suite) checkNoLeaks(t *testing.T, settings string, output ...string) {
 
 // checkCase checks the result for one case, and that the driver neither modifies the batch nor leaks a secret.
 func (s *Suite) checkCase(t *testing.T, c Case) {
-	opened, h := Open(t, s.Driver, s.Settings)
+	opened, h := openShowingLog(t, s.Driver, s.Settings, testreport.OnFailureOrVerbose)
 	b, before := s.batch(c), s.batch(c)
 	answer, err := s.runBatch(context.Background(), opened, b)
-	s.checkResult(t, c, answer, err)
+	for _, mismatch := range c.resultMismatches(answer, err) {
+		s.failures.Add(c.Name)
+		t.Errorf("%s: %s", c.Name, mismatch)
+	}
 	if !reflect.DeepEqual(b, before) {
 		t.Error("the batch was changed")
 	}
@@ -87,17 +91,20 @@ func (s *Suite) checkCase(t *testing.T, c Case) {
 // checkResult checks the answer for a batch that holds only the case's message.
 func (s *Suite) checkResult(t *testing.T, c Case, answer *transform.Answer, err error) {
 	t.Helper()
+	s.failures.Report(t, c.Name, c.resultMismatches(answer, err))
+}
+
+// resultMismatches lists the ways in which the result of a call with only the case's message differs from the case.
+func (c *Case) resultMismatches(answer *transform.Answer, err error) []string {
 	switch {
 	case c.Fails && err == nil:
-		t.Errorf("%s: no error", c.Name)
+		return []string{"no error"}
 	case c.Fails:
+		return nil
 	case err != nil:
-		t.Errorf("%s: %v", c.Name, err)
-	default:
-		for _, mismatch := range c.mismatches(answer, 0) {
-			t.Errorf("%s: %s", c.Name, mismatch)
-		}
+		return []string{err.Error()}
 	}
+	return c.mismatches(answer, 0)
 }
 
 // batchableCases returns the cases that expect no error and can share one batch.
@@ -124,6 +131,10 @@ func (s *Suite) checkBatches(t *testing.T) {
 		t.Fatal("no case without an error")
 	}
 	s.skipStateful(t)
+	cases = slices.DeleteFunc(cases, func(c Case) bool { return s.failures.Has(c.Name) }) // it could fail the batch
+	if len(cases) == 0 {
+		t.Skip("all cases have failed")
+	}
 	opened, _ := Open(t, s.Driver, s.Settings)
 	answer := new(transform.Answer)
 	for range 3 {
@@ -137,9 +148,7 @@ func (s *Suite) checkBatches(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range cases {
-			for _, mismatch := range cases[i].mismatches(answer, i) {
-				t.Errorf("%s: %s", cases[i].Name, mismatch)
-			}
+			s.failures.Report(t, cases[i].Name, cases[i].mismatches(answer, i))
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/conformance"
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/internal/testreport"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -24,6 +26,8 @@ type Suite struct {
 	Invalid map[string]string
 	// Cases should hold at least one message for each verdict that the driver can give.
 	Cases []Case
+
+	failures *testreport.Failures // set by Run
 }
 
 // Case is a message and its expected result.
@@ -55,9 +59,12 @@ type Want struct {
 	Reason string
 }
 
-// Run runs the kit.
+// Run runs the kit. A wrong case is reported by the first check that finds it, with the driver's log.
 func Run(t *testing.T, s Suite) {
-	t.Run("describes itself", s.checkDescription)
+	s.failures = new(testreport.Failures)
+	if !t.Run("describes itself", s.checkDescription) && !s.opens(t) {
+		return // every other check would report the same error
+	}
 	t.Run("refuses wrong settings", s.checkInvalidSettings)
 	for _, c := range s.Cases {
 		t.Run(c.Name, func(t *testing.T) { s.checkCase(t, c) })
@@ -70,11 +77,27 @@ func Run(t *testing.T, s Suite) {
 	t.Run("leaves nothing behind", s.checkGoroutineLeaks)
 }
 
-// Open opens a transformer for a test, to be closed when the test ends.
+// opens reports whether the driver accepts the suite's settings.
+func (s *Suite) opens(t *testing.T) bool {
+	opened, err := open(t, s.Driver, s.Settings, new(conformance.Host))
+	if err == nil {
+		closeDriver(t, opened)
+	}
+	return err == nil
+}
+
+// Open opens a transformer for a test, to be closed when the test ends. If the test fails, it shows the driver's log.
 func Open(t testing.TB, driver transform.Driver, settings string) (transform.Transformer, *conformance.Host) {
 	t.Helper()
+	return openShowingLog(t, driver, settings, testreport.OnFailure)
+}
+
+func openShowingLog(
+	t testing.TB, driver transform.Driver, settings string, when testreport.When,
+) (transform.Transformer, *conformance.Host) {
+	t.Helper()
 	h := new(conformance.Host)
-	opened, err := open(t, driver, settings, h)
+	opened, err := open(t, driver, settings, testreport.ShowLog(t, h, when))
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
@@ -82,7 +105,7 @@ func Open(t testing.TB, driver transform.Driver, settings string) (transform.Tra
 	return opened, h
 }
 
-func open(t testing.TB, driver transform.Driver, text string, h *conformance.Host) (transform.Transformer, error) {
+func open(t testing.TB, driver transform.Driver, text string, h host.Host) (transform.Transformer, error) {
 	t.Helper()
 	settings, err := conformance.Settings(t, driver.Describe().Options, text)
 	if err != nil {

@@ -57,6 +57,49 @@ func TestPluginCases(t *testing.T) {
 	}
 }
 
+func TestPluginTestReportsAWrongCaseOnceWithThePluginsLog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ script, cases, failure string }{
+		"transform": {
+			`export default function (msg, ctx) { ctx.log.debug("saw " + msg.subject); }`,
+			`{"name": "right", "message": {"subject": "one"}},
+			 {"name": "wrong", "message": {"subject": "two"}, "dropped": true}`,
+			"want dropped",
+		},
+		"auth": {
+			`export default function (a, ctx) { ctx.log.debug("saw " + a.user); if (a.user) return {user: a.user}; }`,
+			`{"name": "right", "attempt": {"user": "one"}, "outcome": "accept"},
+			 {"name": "nobody", "attempt": {}, "outcome": "not mine"},
+			 {"name": "wrong", "attempt": {"user": "two"}, "outcome": "reject"}`,
+			"want reject",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			args := []string{"plugin", "test", "--plugin", file(t, "mine.js", c.script),
+				"--cases", file(t, "cases.json", `{"cases": [`+c.cases+`]}`)}
+			expect := func(r result, counts map[string]int) {
+				for text, want := range counts {
+					if got := strings.Count(r.expect(t, fails).stdout, text); got != want {
+						t.Errorf("%q appears %d times, want %d:\n%s", text, got, want, r.stdout)
+					}
+				}
+			}
+			expect(run(t, args...), map[string]int{c.failure: 1, "saw two": 1, "saw one": 0})
+			expect(run(t, append(args, "-v")...), map[string]int{c.failure: 1, "saw two": 1, "saw one": 1})
+		})
+	}
+}
+
+func TestPluginTestReportsRefusedSettingsOnce(t *testing.T) {
+	t.Parallel()
+	cases := file(t, "cases.json", `{"settings": {"tenant": "a.b"}, "cases": [{"message": {"subject": "a"}}]}`)
+	r := run(t, "plugin", "test", "--plugin", tenant, "--cases", cases).expect(t, fails)
+	if strings.Count(r.stdout, "one token of a subject") != 1 {
+		t.Error(r.stdout)
+	}
+}
+
 func TestPluginExplain(t *testing.T) {
 	t.Parallel()
 	socket := filepath.ToSlash(filepath.Join(shortdir.New(t), "admin"))

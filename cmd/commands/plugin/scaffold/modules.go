@@ -38,6 +38,7 @@ var (
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.
 	testPackages = []string{
 		"conformance", "conformance/authtest", "conformance/storagetest", "conformance/transformtest",
+		"internal/testreport",
 	}
 	testModules = []string{"github.com/nats-io/nkeys v0.4.17", "pgregory.net/rapid v1.3.0"}
 )
