@@ -21,6 +21,7 @@ logrotate 3.21 logrotate
 mariadbd 10.11 mariadb-server
 mosquitto 2.0 mosquitto
 mosquitto_pub 2.0 mosquitto-clients
+make 4.3 make
 nginx 1.22 nginx
 openssl 3.0 openssl
 patch 2.7 patch

@@ -548,7 +548,7 @@ void trellis_open(trellis_bytes settings) {
     uint32_t page = __builtin_wasm_memory_grow(0, megabytes << 4);
     if (page == (uint32_t)-1)
         return trellis_refuse("megabytes: the module may not have so much memory (limits, memory)");
-    begin = end = (uint8_t *)(page * TRELLIS_PAGE);
+    begin = end = (uint8_t *)((uintptr_t)page * TRELLIS_PAGE);
     limit = begin + (megabytes << 20);
     opening();
 }

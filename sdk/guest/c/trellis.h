@@ -58,8 +58,12 @@ TRELLIS_OPTIONAL void trellis_answer(uint32_t call, trellis_bytes question);
 /* Embeds the guest's manifest, a JSON object, in the module, where the broker can read it
    without running the guest (docs/plugins/manifest.md). */
 #define TRELLIS_MANIFEST(...) TRELLIS_SECTION(#__VA_ARGS__)
+#ifdef __wasm__
 #define TRELLIS_SECTION(text) \
     __asm__(".section .custom_section.trellis.manifest,\"\",@\n.ascii " #text "\n.text\n");
+#else /* in a unit test; see trellis_test.h */
+#define TRELLIS_SECTION(text)
+#endif
 
 /* --- Memory ------------------------------------------------------------------------------- */
 
@@ -128,7 +132,7 @@ __attribute__((noinline, unused)) static void trellis_grow(trellis_region *r, ui
         got = __builtin_wasm_memory_grow(0, pages = (want + TRELLIS_PAGE - 1) / TRELLIS_PAGE);
     if (got == (uint32_t)-1)
         __builtin_trap();
-    uint8_t *at = (uint8_t *)(got * TRELLIS_PAGE);
+    uint8_t *at = (uint8_t *)((uintptr_t)got * TRELLIS_PAGE);
     trellis_copy(at, r->at, r->used);
     r->at = at;
     r->size = pages * TRELLIS_PAGE;
@@ -459,7 +463,11 @@ static inline void trellis_reject_attempt(uint32_t reason, const char *detail) {
 
 /* --- Exports that the broker calls ------------------------------------------------------------- */
 
+#ifdef __wasm__
 #define TRELLIS_EXPORT(name) __attribute__((export_name(name), used))
+#else
+#define TRELLIS_EXPORT(name) static inline
+#endif
 
 enum { TRELLIS_CALL_OPEN = 2, TRELLIS_CALL_AUTHENTICATE = 16 };
 enum { TRELLIS_VERSION = 1, TRELLIS_ANSWERS = 2, TRELLIS_FIELDS = 4 };
@@ -477,14 +485,14 @@ static inline uint32_t trellis_end_answer(uint32_t kind, uint32_t call) {
     trellis_store(at + 4, TRELLIS_VERSION | kind << 8 | call << 16);
     trellis_store(at + 8, trellis_state.count);
     trellis_store(at + 12, 0);
-    return (uint32_t)at;
+    return (uintptr_t)at;
 }
 
 TRELLIS_EXPORT("trellis_abi_1") void trellis_abi(void) {}
 
 TRELLIS_EXPORT("trellis_buffer") uint32_t trellis_buffer(uint32_t size) {
     trellis_state.question.used = 0;
-    return (uint32_t)trellis_take(&trellis_state.question, size);
+    return (uintptr_t)trellis_take(&trellis_state.question, size);
 }
 
 /* Decodes the message at an address, and returns the address of the next one. */
@@ -567,7 +575,11 @@ static inline trellis_bytes trellis_next_tag(trellis_publisher_t *p) { return tr
    Call them in trellis_message or trellis_authenticate only. An authenticator names a bucket or a subject with its
    account, as in "AUTH/keys". A result is valid until the next call of a host service. */
 
+#ifdef __wasm__
 #define TRELLIS_IMPORT(name) __attribute__((import_module("trellis"), import_name(name)))
+#else
+#define TRELLIS_IMPORT(name)
+#endif
 
 TRELLIS_IMPORT("host") uint32_t trellis_host(const uint8_t *request, uint32_t size);
 TRELLIS_IMPORT("host_fetch") void trellis_host_fetch(uint8_t *into);

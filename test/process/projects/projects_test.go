@@ -71,6 +71,9 @@ var tools = map[string][]string{
 	"rust":           {"cargo", "/usr/lib/rustlib/wasm32-unknown-unknown"},
 	"assemblyscript": {"asc"},
 	"python":         {"python3"},
+
+	"c tests":          {"make"},
+	"typescript tests": {"npm"},
 }
 
 // need leaves a test out that needs tools which are not here.
@@ -122,7 +125,9 @@ func TestProjects(t *testing.T) {
 				t.Parallel()
 				need(t, language)
 				folder := newProject(t, contract, language)
+				expectClean := trackProject(t, folder)
 				trellis(t, folder, "plugin", "build")
+				expectClean()
 				conforms(t, folder, checks[contract])
 				serves[contract](t, server.Start(t, server.Options{Dir: folder, Args: []string{"-c", "mine.conf", "-sd", t.TempDir()}}))
 			})

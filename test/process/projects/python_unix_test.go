@@ -22,11 +22,15 @@ func TestPythonProjects(t *testing.T) {
 	t.Parallel()
 	need(t, "python")
 	auth, transform := newProject(t, "auth", "python"), newProject(t, "transform", "python")
+	expectClean := trackProject(t, auth)
 	trellis(t, auth, "plugin", "build")
+	passesUnitTests(t, auth)
+	expectClean()
 	if err := os.Symlink(filepath.Join(auth, ".venv"), filepath.Join(transform, ".venv")); err != nil {
 		t.Fatal(err)
 	}
 	online(t, transform, "env", "PIP_NO_INDEX=1", server.Binary(t), "plugin", "build")
+	passesUnitTests(t, transform)
 	rebuild := func(t *testing.T, folder, source, cases string) {
 		write(t, folder, "src/main.py", testdata(t, source))
 		write(t, folder, "cases.json", cases)

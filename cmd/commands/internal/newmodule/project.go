@@ -56,6 +56,7 @@ func Write(ctx context.Context, folder, source string) (Project, error) {
 	p.source = dependent.Source
 	fill := strings.NewReplacer("MODULE_NAME", p.Name, "COMMANDS", strings.Join(p.commands(), "\n")).Replace
 	return p, writeFiles(folder, map[string]string{
+		".gitignore":     "/broker\n/broker.exe\n",
 		"go.mod":         dependent.GoMod,
 		"go.sum":         dependent.GoSum,
 		"module.go":      fill(moduleTemplate),

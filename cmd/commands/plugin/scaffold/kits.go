@@ -42,12 +42,20 @@ func (p *Project) guest(transform, store, authenticator string) (string, error) 
 	})
 }
 
+// makefile runs the unit test of a C project.
+const makefile = `# "trellis plugin build" builds the module. The unit test is compiled for this machine.
+.PHONY: test
+test:
+	clang -std=c11 -Wall -Wextra -Ikit -o NAME_test NAME_test.c
+	./NAME_test
+`
+
 func c(p *Project) (files, error) {
 	source, err := p.guest("guests/tenant/c/tenant.c", "guests/shelf/shelf.c", phraseC)
 	if err != nil {
 		return nil, err
 	}
-	f := files{p.Name + ".c": source}
+	f := files{p.Name + ".c": source, "Makefile": strings.ReplaceAll(makefile, "NAME", p.Name)}
 	if err := f.copy(sdk.Sources, "guest/c", "kit"); err != nil {
 		return nil, err
 	}
@@ -74,7 +82,7 @@ func rust(p *Project) (files, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := files{"src/lib.rs": source, "Cargo.toml": manifest}
+	f := files{"src/lib.rs": source + "\n#[cfg(test)]\nmod tests;\n", "Cargo.toml": manifest}
 	if err := f.copy(sdk.Sources, "guest/rust", "kit"); err != nil {
 		return nil, err
 	}
@@ -91,7 +99,8 @@ const packageManifest = `{
   "private": true,
   "type": "module",
   "scripts": {
-    "build": "asc NAME.ts -O -o NAME.wasm"
+    "build": "asc NAME.ts -O -o NAME.wasm",
+    "test": "asc NAME.test.ts --debug --bindings esm --exportStart start -o build/test.wasm && node build/test.js"
   },
   "devDependencies": {
     "assemblyscript": ">=0.27"

@@ -39,13 +39,22 @@ module = "trellis_plugin.plugin_pb2" # generated
 ignore_errors = true
 `
 
+const pythonTestPackage = `"""Unit tests. They need the messages that "trellis plugin build" generates."""
+
+import sys
+from pathlib import Path
+
+sys.path[:0] = [str(Path(__file__).parent.parent / folder) for folder in ("src", "kit")]
+`
+
 // python is a process plugin. Its build script packs the source and the kit into one executable file.
 func python(p *Project) (files, error) {
 	source := map[string]string{"auth": phrasePython, "transform": tenantPython}[p.Contract]
 	f := files{
-		"src/main.py":      strings.ReplaceAll(source, "NAME", p.Name),
-		"requirements.txt": pythonRequirements,
-		"pyproject.toml":   pythonTools,
+		"src/main.py":       strings.ReplaceAll(source, "NAME", p.Name),
+		"requirements.txt":  pythonRequirements,
+		"pyproject.toml":    pythonTools,
+		"tests/__init__.py": pythonTestPackage,
 	}
 	if err := f.copy(sdk.Sources, "python", "kit"); err != nil {
 		return nil, err

@@ -75,7 +75,7 @@ func (p *Project) Write(folder string) error {
 	if err != nil {
 		return err
 	}
-	for _, add := range []func(files) error{p.addCases, p.addConfiguration, p.addReadme} {
+	for _, add := range []func(files) error{p.addCases, p.addConfiguration, p.addConventions, p.addReadme} {
 		if err := add(all); err != nil {
 			return err
 		}

@@ -63,6 +63,15 @@ auth: [
 ]
 `
 
+// typeScriptManifest has no "type", which would change how the broker bundles CommonJS libraries.
+const typeScriptManifest = `{
+  "private": true,
+  "scripts": {
+    "test": "node --no-warnings --test"
+  }
+}
+`
+
 // typeScript is a script, which the broker runs from its source.
 func typeScript(p *Project) (files, error) {
 	example := "tenant.ts"
@@ -79,5 +88,6 @@ func typeScript(p *Project) (files, error) {
 	delete(f, "tenant.ts")
 	delete(f, "door.ts")
 	f[p.Name+".ts"] = source
+	f["package.json"] = typeScriptManifest
 	return f, f.addBuild(&build{Artefact: p.Name + ".ts"})
 }

@@ -17,7 +17,7 @@ export abstract class Transform {
   abstract message(m: Message, answer: Answer): void;
 }
 
-let served: Transform | null = null;
+export let served: Transform | null = null;
 
 /** Registers the guest's transform. Call it once, when the module starts. */
 export function serve(transform: Transform): void {

@@ -6,7 +6,7 @@ use alloc::string::String;
 
 /// The credentials and details of a connection. Fields that the manifest does not list in "reads" are empty.
 #[derive(Clone, Copy)]
-pub struct Attempt<'a>(Fields<'a>);
+pub struct Attempt<'a>(pub(crate) Fields<'a>);
 
 macro_rules! texts {
     ($($(#[$doc:meta])* $name:ident = $number:expr;)*) => {

@@ -2,6 +2,10 @@
 
 use core::time::Duration;
 
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+use crate::native::trellis_clock;
+
+#[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
 extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "clock")]

@@ -122,7 +122,7 @@ macro_rules! guest {
         static TRELLIS_SERVED: $crate::Cell<Option<$served>> = $crate::Cell::new(None);
 
         #[used]
-        #[link_section = "trellis.manifest"]
+        #[cfg_attr(target_arch = "wasm32", link_section = "trellis.manifest")]
         static TRELLIS_MANIFEST: [u8; $manifest.len()] = unsafe { *($manifest.as_ptr() as *const [u8; $manifest.len()]) };
 
         #[no_mangle]

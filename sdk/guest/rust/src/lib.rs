@@ -24,6 +24,8 @@
 //! each need the grant of that name; a module imports only those that it uses. [`services`] has key-value look-ups,
 //! counters and requests, and [`Answer::publisher`] says who has published.
 //!
+//! The module `testing` calls a driver in a unit test.
+//!
 //! docs/plugins/abi.md specifies the binary interface between broker and guest.
 #![no_std]
 #![warn(missing_docs)]
@@ -37,6 +39,8 @@ pub mod log;
 pub mod metrics;
 pub mod services;
 pub mod state;
+#[cfg(not(target_arch = "wasm32"))]
+pub mod testing;
 
 mod abort;
 mod answer;
@@ -45,6 +49,8 @@ mod fields;
 mod guest;
 mod identity;
 mod json;
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+mod native;
 mod publisher;
 mod transform;
 

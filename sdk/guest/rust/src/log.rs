@@ -1,5 +1,9 @@
 //! The broker's log. A module that uses it needs the grant `log`, and may write 100 lines per second.
 
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+use crate::native::trellis_log;
+
+#[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
 extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "log")]

@@ -1,5 +1,9 @@
 //! Counters that the broker shows in `/pluginz` and `/metrics`. A module that uses them needs the grant `metrics`.
 
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+use crate::native::trellis_count;
+
+#[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
 extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "count")]

@@ -8,6 +8,10 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+use crate::native::{trellis_host, trellis_host_fetch};
+
+#[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
 extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "host")]

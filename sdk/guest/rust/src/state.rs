@@ -4,6 +4,10 @@
 use alloc::vec::Vec;
 use core::fmt;
 
+#[cfg(all(feature = "std", not(target_arch = "wasm32")))]
+use crate::native::{trellis_state_get, trellis_state_put};
+
+#[cfg(any(not(feature = "std"), target_arch = "wasm32"))]
 #[link(wasm_import_module = "trellis")]
 extern "C" {
     #[cfg_attr(target_arch = "wasm32", link_name = "state_get")]

@@ -45,7 +45,7 @@ const KIND_ANSWERS: u8 = 2;
 const LENGTHS: usize = 16;
 
 /// Decodes a message and returns it with the remaining bytes.
-fn read(b: &[u8]) -> (Message<'_>, &[u8]) {
+pub(crate) fn read(b: &[u8]) -> (Message<'_>, &[u8]) {
     let (lengths, mut rest) = b.split_at(LENGTHS);
     let mut part = |n: usize| {
         let (part, behind) = rest.split_at(number(lengths, 4 * n));
