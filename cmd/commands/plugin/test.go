@@ -42,7 +42,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			&cli.StringFlag{Name: "plugin", TakesFile: true, Usage: "program or module `FILE`"},
 			&cli.StringFlag{Name: "cases", TakesFile: true, Usage: "`FILE` of settings and cases"},
 			&cli.StringFlag{Name: "run", Usage: "run only tests whose names match `PATTERN`"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests, and show the plugin's whole log"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "list all tests, with the plugin's log"},
 		}, replay.flags, connect.Flags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if cmd.IsSet("replay") {

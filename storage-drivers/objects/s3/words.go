@@ -14,7 +14,9 @@ type wordSyntax struct {
 
 func newWordSyntax(quoted, escape string) wordSyntax {
 	return wordSyntax{
-		regexp.MustCompile(`(?s)` + quoted), regexp.MustCompile(`(?s)(?:` + quoted + `|\S)+`), regexp.MustCompile(escape),
+		quoted: regexp.MustCompile(`(?s)` + quoted),
+		word:   regexp.MustCompile(`(?s)(?:` + quoted + `|\S)+`),
+		escape: regexp.MustCompile(escape),
 	}
 }
 
