@@ -18,7 +18,7 @@ type conventions struct {
 }
 
 var conventionsOf = map[string]conventions{
-	"go":             {"driver/driver_test.go", "go test ./...", "/NAME\n/NAME.exe\n"},
+	"go":             {"driver/driver_test.go", "go test ./...", "/NAME\n/NAME.exe\n/*.manifest.json\n"},
 	"go-wasm":        {"driver/driver_test.go", "go test ./...", "/NAME.wasm\n"},
 	"c":              {"NAME_test.c", "make test", "/NAME.wasm\n/NAME_test\n"},
 	"rust":           {"src/tests.rs", "cargo test", "/target/\n"},
@@ -26,7 +26,7 @@ var conventionsOf = map[string]conventions{
 	"typescript":     {"NAME.test.mjs", "npm test", "node_modules/\n"},
 	"python": {
 		"tests/test_main.py", ".venv/bin/python -m unittest",
-		"/NAME.pyz\n/.venv\n__pycache__/\n*_pb2.py\n*_pb2.pyi\n",
+		"/NAME.pyz\n/*.manifest.json\n/.venv\n__pycache__/\n*_pb2.py\n*_pb2.pyi\n",
 	},
 }
 
