@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/trellismq/trellis/storage-drivers/sql/internal/rowstore"
 )
 
-// pipeline uses the protocol's pipeline mode, in which the server skips all statements after one that fails.
+// pipeline uses the protocol's pipeline mode. A statement that fails aborts the transaction, so all later ones fail,
+// and its COMMIT rolls back.
 var pipeline = rowstore.Pipeline{Send: send, RequireRow: requireRow, MaxBytes: 4 << 20}
 
 // requireRow divides by the number of updated rows. Raising an error of our own would take server-side code.
@@ -21,26 +26,129 @@ func requireRow(update string) string {
 
 // send implements [rowstore.Pipeline.Send].
 func send(ctx context.Context, conn *sql.Conn, statements []rowstore.Statement, into []any) error {
-	var batch pgx.Batch
-	for _, s := range statements {
-		batch.Queue(s.Text, s.Args...)
-	}
 	return conn.Raw(func(raw any) error {
-		results := raw.(*stdlib.Conn).Conn().SendBatch(ctx, &batch)
-		if len(into) == 0 {
-			return results.Close()
-		}
-		err := scanAfter(results, len(statements)-1, into)
-		return cmp.Or(results.Close(), err)
+		return senderOf(raw.(*stdlib.Conn).Conn()).send(ctx, statements, into)
 	})
 }
 
-// scanAfter skips some results, and scans the first row of the next.
-func scanAfter(results pgx.BatchResults, skipped int, into []any) error {
-	for range skipped {
-		if _, err := results.Exec(); err != nil {
-			return err
+// sender sends the pipelines of one connection. It replaces pgx.Batch, which has one Sync at its end: the server runs
+// idle_in_transaction_session_timeout only from a Sync until the next complete message, so a broker that is cut off
+// inside such a batch would keep its locks.
+type sender struct {
+	conn      *pgx.Conn
+	mode      pgx.QueryExecMode
+	described map[string]*pgconn.StatementDescription // by the text, of which a store has a fixed number
+	builder   pgx.ExtendedQueryBuilder
+}
+
+func senderOf(conn *pgx.Conn) *sender {
+	const key = "trellis.sender"
+	s, found := conn.PgConn().CustomData()[key].(*sender)
+	if !found {
+		s = &sender{
+			conn: conn, mode: conn.Config().DefaultQueryExecMode,
+			described: make(map[string]*pgconn.StatementDescription),
+		}
+		conn.PgConn().CustomData()[key] = s
+	}
+	return s
+}
+
+func (s *sender) send(ctx context.Context, statements []rowstore.Statement, into []any) error {
+	if err := s.describe(ctx, statements); err != nil {
+		return err
+	}
+	p := s.conn.PgConn().StartPipeline(ctx)
+	defer func() { s.builder = pgx.ExtendedQueryBuilder{} }() // it holds the largest statement
+	for i, statement := range statements {
+		if err := s.queue(p, statement); err != nil {
+			_ = s.conn.Close(ctx) // nothing else discards the queued statements
+			return cmp.Or(err, p.Close())
+		}
+		if i == len(statements)-1 || !isSetting(statement.Text) {
+			p.SendPipelineSync()
 		}
 	}
-	return results.QueryRow().Scan(into...)
+	err := p.Flush()
+	if err == nil {
+		err = s.receive(p, len(statements), into)
+	}
+	return cmp.Or(err, p.Close())
+}
+
+// isSetting reports whether a statement is one that only sets up the transaction, and so takes no lock.
+func isSetting(text string) bool {
+	return strings.HasPrefix(text, "BEGIN") || strings.HasPrefix(text, "SET ") ||
+		strings.HasPrefix(text, "SELECT set_config(")
+}
+
+// describe asks for the parameter types of new statements, and prepares them if the connection keeps statements.
+func (s *sender) describe(ctx context.Context, statements []rowstore.Statement) error {
+	if s.mode == pgx.QueryExecModeExec || s.mode == pgx.QueryExecModeSimpleProtocol {
+		return nil
+	}
+	for _, statement := range statements {
+		if s.described[statement.Text] != nil {
+			continue
+		}
+		name := ""
+		if s.mode == pgx.QueryExecModeCacheStatement {
+			name = "t" + strconv.Itoa(len(s.described))
+		}
+		description, err := s.conn.Prepare(ctx, name, statement.Text)
+		if err != nil {
+			return err
+		}
+		s.described[statement.Text] = description
+	}
+	return nil
+}
+
+func (s *sender) queue(p *pgconn.Pipeline, statement rowstore.Statement) error {
+	description, b := s.described[statement.Text], &s.builder
+	if err := b.Build(s.conn.TypeMap(), description, statement.Args); err != nil {
+		return fmt.Errorf("encoding a statement: %w", err)
+	}
+	switch {
+	case description == nil:
+		p.SendQueryParams(statement.Text, b.ParamValues, nil, b.ParamFormats, b.ResultFormats)
+	case description.Name == "":
+		p.SendQueryParams(statement.Text, b.ParamValues, description.ParamOIDs, b.ParamFormats, b.ResultFormats)
+	default:
+		p.SendQueryPrepared(description.Name, b.ParamValues, b.ParamFormats, b.ResultFormats)
+	}
+	return nil
+}
+
+// receive reads the results of some statements until one has failed, and scans the first row of the last.
+func (s *sender) receive(p *pgconn.Pipeline, statements int, into []any) error {
+	for statements > 0 {
+		result, err := p.GetResults()
+		if err != nil {
+			return err
+		}
+		if _, isSync := result.(*pgconn.PipelineSync); isSync {
+			continue
+		}
+		rows, isRows := result.(*pgconn.ResultReader)
+		if !isRows {
+			return fmt.Errorf("the server has answered a statement with %T", result)
+		}
+		statements--
+		var scanned error
+		if statements == 0 && len(into) > 0 {
+			scanned = s.scanFirst(rows, into)
+		}
+		if _, err := rows.Close(); err != nil || scanned != nil {
+			return cmp.Or(err, scanned)
+		}
+	}
+	return nil
+}
+
+func (s *sender) scanFirst(rows *pgconn.ResultReader, into []any) error {
+	if !rows.NextRow() {
+		return sql.ErrNoRows
+	}
+	return pgx.ScanRow(s.conn.TypeMap(), rows.FieldDescriptions(), rows.Values(), into...)
 }
