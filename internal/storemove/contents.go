@@ -16,7 +16,13 @@ const recordOverhead = 64
 // contents describes what the source holds, and whether that fits into the target.
 func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	source, target := s.Stores.Store(q.From), s.Stores.Store(q.To)
-	c := &Contents{Configured: source != nil || slices.Contains(s.Stores.Shared(), q.From), Room: -1}
+	c := &Contents{Configured: s.has(q.From), Room: -1}
+	for _, name := range []string{q.From, q.To} {
+		if s.isShared(name) {
+			c.Shared = name
+			c.Owns = source != nil && name == q.From || target != nil && name == q.To
+		}
+	}
 	inv, err := s.takeInventory(ctx, q.From)
 	if err != nil {
 		return nil, err
@@ -31,21 +37,25 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.measure(inv, copied, q)
+	s.measure(c, inv, copied, q)
+	c.Staying = s.staying(inv, q)
 	if !c.Configured {
 		return c, nil
 	}
 	c.Refusal = s.refusal(q)
+	if s.isShared(s.Stores.NameOf(store.Default)) && s.Stores.LocalNameOf(store.Default) == q.From {
+		c.Notes = []string{fmt.Sprintf("new streams with several replicas still go to store %q", q.From)}
+	}
 	if source == nil || target == nil {
 		return c, nil
 	}
 	c.Room = s.room(target)
-	c.Notes = notesOn(inv, source, target)
+	c.Notes = append(c.Notes, notesOn(inv, source, target)...)
 	return c, nil
 }
 
 // measure counts what is still to move.
-func (c *Contents) measure(inv *inventory, copied listing, q Selection) {
+func (s *Server) measure(c *Contents, inv *inventory, copied listing, q Selection) {
 	add := func(id streamID) {
 		want, have := inv.streams[id], copied.streams[id]
 		bytes, records := want.bytes-min(have.bytes, want.bytes), want.records-min(have.records, want.records)
@@ -53,18 +63,18 @@ func (c *Contents) measure(inv *inventory, copied listing, q Selection) {
 		c.Needed += bytes + bytes/8 + records*recordOverhead
 	}
 	for _, stream := range inv.held {
-		if stream.selectedBy(q) {
+		if s.moves(stream, q) {
 			c.Items++
 			add(stream.id)
 		}
 	}
-	if inv.hasDeployments() && !q.Narrowed() {
+	if inv.hasDeployments() && s.movesState(q) {
 		c.Items++
 		for _, id := range inv.deployments {
 			add(ownerOf(id))
 		}
 	}
-	if inv.meta && !q.Narrowed() {
+	if inv.meta && s.movesState(q) {
 		c.Items++
 		add(ownerOf(inv.metaLog))
 	}

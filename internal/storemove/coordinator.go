@@ -55,6 +55,8 @@ type Result struct {
 	Failures []string
 	// Holders says why the store cannot be removed. It is empty only if every server has confirmed that it can.
 	Holders []string
+	// Staying says what was selected but cannot be in the target, and what to do about it.
+	Staying []string
 	Notes   []string
 }
 
@@ -116,7 +118,7 @@ func (c *Coordinator) ask(ctx context.Context, q Request) ([]Report, error) {
 		if err != nil && c.seen == nil {
 			return nil, err
 		}
-		silent := append(silentServers(reports, q), c.vanished(reports)...)
+		silent := slices.Concat(silentServers(reports, q), c.vanished(reports), ownerless(reports, q))
 		if err != nil {
 			silent = silenceError{fmt.Sprintf("the server that the command is connected to does not answer: %v", err)}
 		}
@@ -164,6 +166,21 @@ func silentServers(reports []Report, q Request) (silent silenceError) {
 		silent = append(silent, "no server has sent a report")
 	}
 	return silent
+}
+
+// ownerless describes a shared store that no server has open, so that nobody can tell what it holds.
+func ownerless(reports []Report, q Request) silenceError {
+	shared := ""
+	for _, r := range reports {
+		if q.Run != "" || r.Contents == nil || r.Contents.Owns || r.Contents.Refusal != "" {
+			return nil
+		}
+		shared = cmp.Or(shared, r.Contents.Shared)
+	}
+	if shared == "" {
+		return nil
+	}
+	return silenceError{fmt.Sprintf("no server has the shared store %q open", shared)}
 }
 
 // vanished describes the servers that have the store and no longer report, although no other server expects them.
@@ -315,6 +332,11 @@ func (c *Coordinator) verdict(reports []Report) Result {
 		result.Incomplete = result.Incomplete || r.Contents.Items > 0
 		for _, holder := range r.Contents.Holders {
 			result.Holders = append(result.Holders, r.label()+": "+holder)
+		}
+		for _, line := range r.Contents.Staying {
+			if !slices.Contains(result.Staying, line) { // each replica's server reports its stream
+				result.Staying = append(result.Staying, line)
+			}
 		}
 		for _, note := range r.Contents.Notes {
 			result.Notes = append(result.Notes, r.label()+": "+note)

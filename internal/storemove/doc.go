@@ -6,6 +6,9 @@
 //
 // # Design
 //
+//   - A pass moves four streams at once, and takes up none later than 5 seconds after the command's last request.
+//   - A move into or out of a shared store is recorded in the stream's assignment, because it may involve two servers.
+//     The pass only requests it and waits.
 //   - The move has no record of its own. Each stream's move is atomic, and what is left is read from the stores, so
 //     running the command again resumes it after any interruption.
 //   - A pass takes up further streams only while the command asks for its progress. Otherwise a command that was killed

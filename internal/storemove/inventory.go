@@ -29,7 +29,8 @@ type stream struct {
 	store string         // where it is; empty while it has no data
 	plain *engine.Stream // nil for a replica
 	// bound is the store that it is moving to, or that its assignment names.
-	bound []string
+	bound    []string
+	replicas int // as assigned, or 0
 }
 
 func (s *stream) holds(store string) bool { return s.store == store || slices.Contains(s.bound, store) }
@@ -70,14 +71,18 @@ func (s *Server) streams() map[streamID]*stream {
 	for _, c := range s.Controllers {
 		for _, local := range c.Copies() {
 			a := local.Assignment()
-			if a.Deleted || a.Store == "" {
+			if a.Deleted || all[a.ID] == nil && a.Store == "" && a.SharedStore == "" {
 				continue
 			}
 			if all[a.ID] == nil {
 				name := engine.Name{Kind: jetStreamKind, Account: a.Account, Stream: a.Name}
 				all[a.ID] = &stream{id: a.ID, name: name}
 			}
-			all[a.ID].bound = append(all[a.ID].bound, a.Store)
+			all[a.ID].bound = append(all[a.ID].bound, a.Store, a.SharedStore)
+			if a.EntersSharedStore() {
+				all[a.ID].bound = append(all[a.ID].bound, a.StoreMove.To)
+			}
+			all[a.ID].replicas = a.Replicas
 		}
 	}
 	return all

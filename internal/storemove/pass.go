@@ -94,12 +94,12 @@ func (p *pass) moveAll(ctx context.Context) error {
 	}
 	p.log.Info("Moving the contents of a store", "from", q.From, "store", q.To)
 	p.moveStreams(ctx, inv.held)
-	if s.Deployments != nil && !q.Narrowed() && p.wanted(ctx) {
+	if s.Deployments != nil && s.movesState(q) && p.wanted(ctx) {
 		if err := s.Deployments.MoveOut(ctx, q.From, q.To); err != nil || inv.hasDeployments() {
 			p.record("the deployed transforms", err)
 		}
 	}
-	if target := s.Stores.Store(q.To); inv.meta && target != nil && !q.Narrowed() && p.wanted(ctx) {
+	if target := s.Stores.Store(q.To); inv.meta && target != nil && s.movesState(q) && p.wanted(ctx) {
 		p.record("the cluster's metadata", s.Meta.MoveTo(ctx, target))
 	}
 	return p.forgetAbsent(ctx, inv)
@@ -108,7 +108,7 @@ func (p *pass) moveAll(ctx context.Context) error {
 func (p *pass) moveStreams(ctx context.Context, streams []*stream) {
 	queue := make(chan *stream, len(streams))
 	for _, s := range streams {
-		if s.selectedBy(p.query) {
+		if p.server.moves(s, p.query) {
 			queue <- s
 		}
 	}
@@ -137,10 +137,13 @@ func (p *pass) moveWithRetry(ctx context.Context, s *stream) (err error) {
 }
 
 func (p *pass) moveStream(ctx context.Context, s *stream) error {
+	shared := p.server.isShared(p.query.From) || p.server.isShared(p.query.To)
 	switch local := p.server.copyOf(s.id); {
+	case local != nil && shared:
+		return local.MoveShared(ctx, p.query.From, p.query.To, p.maxWait)
 	case local != nil:
 		return local.MoveOut(ctx, p.query.From, p.query.To, p.maxWait)
-	case s.plain != nil:
+	case s.plain != nil && !shared:
 		return p.movePlain(ctx, s.plain)
 	case s.name == streaming.RegistryName && p.server.MoveRegistry != nil:
 		return p.server.MoveRegistry(ctx, p.query.To, p.maxWait)

@@ -52,8 +52,11 @@ type Report struct {
 
 // Contents is what a server's store holds.
 type Contents struct {
-	// Configured is set if the server has the store open.
+	// Configured is set if the server has the store open, or shares it.
 	Configured bool `json:"configured,omitempty"`
+	// Shared is the source or the target if that is a shared store, and Owns is set if the server has it open.
+	Shared string `json:"shared,omitempty"`
+	Owns   bool   `json:"owns,omitempty"`
 	// Refusal says why the server cannot move anything to the target.
 	Refusal string `json:"refusal,omitempty"`
 	// Matches counts the selected streams in all stores.
@@ -67,6 +70,8 @@ type Contents struct {
 	Room   int64  `json:"room"`
 	// Holders say why the store cannot be removed, whatever is selected.
 	Holders []string `json:"holders,omitempty"`
+	// Staying says what is selected but cannot be in the target, and what to do about it.
+	Staying []string `json:"staying,omitempty"`
 	// Notes are what the operator should know besides.
 	Notes []string `json:"notes,omitempty"`
 }

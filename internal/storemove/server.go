@@ -3,7 +3,6 @@ package storemove
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/internal/deploy/rollout"
@@ -20,6 +19,8 @@ type Server struct {
 	Controllers []*controller.Controller
 	Deployments *rollout.Manager
 	Meta        MetaReplica
+	// MovesShared is set if all servers of the cluster can move streams into and out of a shared store.
+	MovesShared bool
 	// MoveRegistry moves the replica of the registry of NATS Streaming.
 	MoveRegistry func(ctx context.Context, store string, maxWait time.Duration) error
 
@@ -40,10 +41,8 @@ func persistent(s *store.Store) bool { return s.Description().Capabilities&stora
 
 // refusal returns why nothing can move between the selected stores, or "". The source is open or shared.
 func (s *Server) refusal(q Selection) string {
-	for _, name := range []string{q.From, q.To} {
-		if slices.Contains(s.Stores.Shared(), name) {
-			return fmt.Sprintf("store %q is shared between servers, and streams do not move into or out of it", name)
-		}
+	if refusal := s.sharedRefusal(q); refusal != "" || s.isShared(q.To) {
+		return refusal
 	}
 	source, target := s.Stores.Store(q.From), s.Stores.Store(q.To)
 	switch {
@@ -51,7 +50,7 @@ func (s *Server) refusal(q Selection) string {
 		return fmt.Sprintf("the key of store %q is missing or wrong", q.To)
 	case target == nil:
 		return fmt.Sprintf("there is no store %q: add it to the configuration, and reload", q.To)
-	case source != nil && persistent(source) && !persistent(target):
+	case !persistent(target) && (source == nil || persistent(source)):
 		return fmt.Sprintf("store %q loses its data at a restart", q.To)
 	case target.Unwritable():
 		return fmt.Sprintf("store %q is full, or has failed", q.To)

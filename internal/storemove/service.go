@@ -55,7 +55,7 @@ func (s *Service) Answer(ctx context.Context, server *Server, q Request, r *Repo
 	if err := q.Check(); err != nil {
 		return err
 	}
-	if q.Run == r.ID && server.Stores.Store(q.From) != nil && server.refusal(q.Selection) == "" {
+	if q.Run == r.ID && server.has(q.From) && server.refusal(q.Selection) == "" {
 		s.start(server, q)
 	}
 	s.mu.Lock()

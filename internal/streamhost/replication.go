@@ -70,7 +70,7 @@ func (r *Replication) LocalStores() map[string]meta.LocalStore {
 		if s := r.Stores.Store(name); s != nil {
 			awaits := r.awaitsVolume(s)
 			described[name] = meta.LocalStore{
-				AwaitsVolume: awaits, Default: awaits && s == r.Stores.Of(store.Default),
+				AwaitsVolume: awaits, Default: awaits && name == r.Stores.LocalNameOf(store.Default),
 				Incarnation: r.Incarnation(name), Unwritable: s.Unwritable(), Tiered: r.Stores.Tiered(name),
 				MemoryOnly: !durable(s) && durable(r.Stores.Of(store.Default)),
 			}

@@ -98,29 +98,30 @@ func (mv *mover) noteFailure(to string, err error) {
 // attempt tries the move once, and deletes the copy that is stale afterwards.
 func (mv *mover) attempt(ctx context.Context, to string) error {
 	s := mv.stream
-	opened, err := s.engine.stores.Open(ctx, to)
+	m, err := s.newMove(ctx, to)
 	if err != nil {
 		return err
 	}
-	m := &move{stream: s, to: to, opened: opened, target: numbered(&opened), compress: s.Settings().Compress}
-	if err = cmp.Or(opened.Opening.Unwritable, m.checkTarget()); err == nil {
-		err = m.run(ctx)
+	err = m.copyMost(ctx)
+	if err == nil {
+		err = m.switchStores(ctx)
 	}
-	s.mu.Lock()
-	mv.tracking, mv.removed = false, nil
-	mv.final = false
-	s.mu.Unlock()
+	mv.stopTracking()
 	ctx = s.engine.ctx // an interrupted attempt cleans up too
 	if err != nil {
-		return errors.Join(err, m.target.DiscardAll(ctx, s.id), storeio.Close(ctx, opened))
+		return errors.Join(err, m.discardTarget(ctx))
 	}
-	takeOverPages(ctx, s)
-	m.drainSource()
-	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
-		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
-	}
-	catchUpCheckpoints(ctx, s)
+	m.discardSource(ctx)
 	return nil
+}
+
+// stopTracking is called at the end of an attempt.
+func (mv *mover) stopTracking() {
+	mv.stream.mu.Lock()
+	defer mv.stream.mu.Unlock()
+	mv.tracking = false
+	mv.removed = nil
+	mv.final = false
 }
 
 // trackRemovalsLocked records the removals of a write batch, if a copy is in progress.
@@ -150,9 +151,39 @@ type move struct {
 	source   storeio.Session // the stream's former session, after the switch
 	copied   uint64          // the target has the messages up to this sequence
 	compress bool
+	shared   bool // it belongs to a SharedMove, and not to the stream's destination
 
 	drainSource func() // waits for the reads that began before the switch
 }
+
+// newMove opens the target. The move ends with discardTarget or discardSource.
+func (s *Stream) newMove(ctx context.Context, to string) (*move, error) {
+	opened, err := s.engine.stores.Open(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	return &move{stream: s, to: to, opened: opened, target: numbered(&opened), compress: s.Settings().Compress}, nil
+}
+
+// discardTarget ends a move that has failed.
+func (m *move) discardTarget(ctx context.Context) error {
+	return errors.Join(m.target.DiscardAll(ctx, m.stream.id), storeio.Close(ctx, m.opened))
+}
+
+// discardSource ends a move after the switch.
+func (m *move) discardSource(ctx context.Context) {
+	s := m.stream
+	takeOverPages(ctx, s)
+	m.drainSource()
+	if err := errors.Join(m.source.DiscardAll(ctx, s.id), storeio.Close(ctx, m.source.Store)); err != nil {
+		s.logger().Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
+	}
+	catchUpCheckpoints(ctx, s)
+}
+
+func (m *move) wantedLocked() bool { return m.shared || m.stream.destination == m.to }
+
+func (m *move) marker() storage.Op { return storeio.PutDocument(m.stream.id.MoveKey(), nil, 1) }
 
 // checkTarget refuses a move that would make a durable stream volatile. The frontend checks that when the move is
 // requested, but the name may stand for another store by the time it is carried out.
@@ -167,8 +198,12 @@ func (m *move) checkTarget() error {
 	return nil
 }
 
-func (m *move) run(ctx context.Context) error {
+// copyMost copies the messages in passes, until few are left.
+func (m *move) copyMost(ctx context.Context) error {
 	s := m.stream
+	if err := cmp.Or(m.opened.Opening.Unwritable, m.checkTarget()); err != nil {
+		return err
+	}
 	if err := m.begin(ctx); err != nil {
 		return err
 	}
@@ -190,7 +225,7 @@ func (m *move) run(ctx context.Context) error {
 			return err
 		}
 		if final {
-			return m.switchStores(ctx)
+			return nil
 		}
 	}
 }
@@ -198,7 +233,7 @@ func (m *move) run(ctx context.Context) error {
 // begin creates empty logs in the target, writes the marker to both stores, and starts tracking removals.
 func (m *move) begin(ctx context.Context) error {
 	s := m.stream
-	marker := storage.Op{Kind: storage.Put, Document: storage.Document{Key: s.id.MoveKey(), Revision: 1}}
+	marker := m.marker()
 	if err := m.target.DiscardAll(ctx, s.id); err != nil {
 		return err
 	}
@@ -208,7 +243,7 @@ func (m *move) begin(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.destination != m.to {
+	if !m.wantedLocked() {
 		return errMoveCancelled
 	}
 	s.mover.tracking = true
@@ -266,37 +301,59 @@ func (m *move) switchStores(ctx context.Context) error {
 	s := m.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := m.completeLocked(ctx); err != nil {
+		return err
+	}
+	err := m.writeStateLocked(ctx)
+	if err == nil {
+		err = s.place(layout.Messages, m.to)
+	}
+	if err != nil {
+		m.reloadSourceLocked(err)
+		return err
+	}
+	m.useTargetLocked(layout.Consumers, layout.Metadata)
+	return nil
+}
+
+// completeLocked gives the target all messages.
+func (m *move) completeLocked(ctx context.Context) error {
 	if err := m.drainLocked(ctx); err != nil {
 		return err
 	}
-	if err := m.copyRestLocked(ctx); err != nil {
-		return err
-	}
-	if err := m.commitLocked(ctx); err != nil {
-		// The positions in the consumer and metadata logs now describe the target, so the stream must be reloaded.
-		s.stopped = fmt.Errorf("%w: moving to store %q: %w", ErrStopped, m.to, err)
-		s.recovery.startLocked()
-		return err
-	}
+	return m.copyRestLocked(ctx)
+}
+
+// reloadSourceLocked follows a failure from writeStateLocked on, which makes the positions in the consumer and metadata
+// logs describe the target.
+func (m *move) reloadSourceLocked(cause error) {
+	s := m.stream
+	s.stopped = fmt.Errorf("%w: moving to store %q: %w", ErrStopped, m.to, cause)
+	s.recovery.startLocked()
+}
+
+// useTargetLocked makes the target the stream's store, and enters some logs in the catalogue.
+func (m *move) useTargetLocked(logs ...layout.Log) {
+	s := m.stream
+	s.settings.Store = m.to
 	m.source = s.store.Session
 	m.drainSource = s.store.Switch(m.target)
 	s.store.clearUploadGate()
 	s.store.describe(s.engine, m.to, &m.opened)
 	s.checkpoints.restartLocked()
 	s.setUploadGateLocked()
-	for _, log := range [...]layout.Log{layout.Consumers, layout.Metadata} {
+	for _, log := range logs {
 		if err := s.place(log, m.to); err != nil {
 			s.logger().Warn("Failed to update the catalogue of logs", "error", err)
 		}
 	}
-	return nil
 }
 
 // drainLocked waits until the source store has written all changes. Their callbacks may still be outstanding, because
 // they need the stream's lock.
 func (m *move) drainLocked(ctx context.Context) error {
 	s := m.stream
-	for s.stopped == nil && s.destination == m.to {
+	for s.stopped == nil && m.wantedLocked() {
 		s.writer.submitLocked()
 		if len(s.writer.backlog) == 0 {
 			if err := s.store.Sync(ctx); err != nil || s.writer.queue.Stored() {
@@ -339,10 +396,12 @@ func (m *move) copyRestLocked(ctx context.Context) error {
 	return nil
 }
 
-// commitLocked writes the metadata, consumers and documents to the target in one batch, and updates the catalogue.
-func (m *move) commitLocked(ctx context.Context) error {
+// writeStateLocked writes the metadata, consumers and documents to the target in one batch.
+func (m *move) writeStateLocked(ctx context.Context) error {
 	s := m.stream
-	s.settings.Store, s.destination = m.to, ""
+	s.settings.Store = m.to
+	s.destination = ""
+	defer func() { s.settings.Store = s.store.name }()
 	wb := newWriteBatch(s)
 	defer wb.recycle()
 	s.snapshotMetadata(&wb.metadata, 0)
@@ -357,8 +416,5 @@ func (m *move) commitLocked(ctx context.Context) error {
 	for _, callback := range wb.callbacks {
 		callback(err)
 	}
-	if err != nil {
-		return err
-	}
-	return s.place(layout.Messages, m.to)
+	return err
 }

@@ -37,6 +37,8 @@ type Cluster struct {
 	// LoadTransforms, if set, installs the transforms that Meta records. No stream is served until it succeeds.
 	LoadTransforms func(context.Context) error
 
+	// localStore is Options.Store for a copy that cannot be in a shared store. It may be nil.
+	localStore  func(api.Storage) string
 	recallMarks func(context.Context) error         // a streamhost.MarkRecall, or nil
 	checkMark   func(*meta.Assignment, string) bool // a streamhost.MarkCheck, or nil
 	// recallRestartMark is a streamhost.RestartMarkRecall, or nil.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/replication/controller"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -68,7 +69,11 @@ func (l *localCopy) Settings(a *meta.Assignment, replicated bool) (engine.Settin
 		moving.Metadata = withStore(config.Metadata, a.Store)
 		config = &moving
 	}
-	return l.cluster.js.initialSettings(config), nil
+	settings := l.cluster.js.initialSettings(config)
+	if config.Metadata[metakey.Store] == "" { // only the assignment puts a stream into a shared store
+		settings.Store = l.cluster.js.localStore(config.Storage)
+	}
+	return settings, nil
 }
 
 func (l *localCopy) missingStore(replicated bool) (store string, missing bool) {

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -46,7 +47,18 @@ func (l *localCopy) unwritable() bool {
 // controllerMoves reports whether the controller takes the copy to the store of a new configuration. l is nil on a
 // single server.
 func (l *localCopy) controllerMoves() bool {
-	return l != nil && (l.Replica() != nil || l.Assignment().StoreMove != nil)
+	if l == nil {
+		return false
+	}
+	return l.Replica() != nil || l.Assignment().StoreMove != nil || l.cluster.Meta.Level() >= meta.StoreLevel
+}
+
+// localStore is Store for a copy that cannot be in a shared store.
+func (js *JetStream) localStore(kind api.Storage) string {
+	if js.cluster == nil || js.cluster.localStore == nil {
+		return js.Store(kind)
+	}
+	return js.cluster.localStore(kind)
 }
 
 // Durable keeps the engine from moving a replica with file storage into a volatile store.
@@ -82,6 +94,8 @@ func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) report.Progres
 		kind = "blocked"
 	case slices.Contains(unmoved, move.Turn):
 		state = move.Turn + " is copying"
+	case a.MovesShared():
+		state = "waiting for a server to open the shared store"
 	}
 	for _, peer := range info.Replicas {
 		if move.Turn == "" && !peer.Current {
@@ -89,10 +103,12 @@ func describeStoreMove(a *meta.Assignment, info *api.ClusterInfo) report.Progres
 		}
 	}
 	return report.Progress{Type: kind, Description: fmt.Sprintf("moving to %s: %d of %d replicas done, %s",
-		describeStore(a.Store), len(a.Members)-len(unmoved), len(a.Members), state)}
+		describeTarget(a), len(a.Members)-len(unmoved), len(a.Members), state)}
 }
 
-func describeStore(name string) string {
+// describeTarget names the store that a stream is moving to.
+func describeTarget(a *meta.Assignment) string {
+	name := cmp.Or(a.StoreMove.To, a.Store)
 	if name == "" {
 		return "the default store"
 	}
@@ -106,6 +122,6 @@ func (l *localCopy) storeMoveIssues() []HealthIssue {
 		return nil
 	}
 	text := fmt.Sprintf("JetStream stream '%s > %s' cannot move to %s: %s",
-		a.Account, a.Name, describeStore(a.Store), a.StoreMove.Failure)
+		a.Account, a.Name, describeTarget(a), a.StoreMove.Failure)
 	return []HealthIssue{{Account: a.Account, Stream: a.Name, Warning: true, Text: text}}
 }

@@ -104,8 +104,14 @@ func (s *moduleService) cluster() *Cluster {
 	c.Importing = s.importWaiting
 	stores := s.Stores()
 	c.Unwritable = func() bool {
-		files := stores.Of(store.Default)
+		files := stores.Store(stores.LocalNameOf(store.Default))
 		return files != nil && files.Unwritable()
+	}
+	c.localStore = func(kind api.Storage) string {
+		if chosen := stores.Store(stores.LocalNameOf(storeRoles[kind])); chosen != nil {
+			return chosen.Name()
+		}
+		return ""
 	}
 	c.LoadAccount = s.loadAccount
 	return c

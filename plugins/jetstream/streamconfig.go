@@ -111,6 +111,9 @@ var retentionPolicies = map[api.Retention]engine.Retention{
 
 // engineSettings translates a stream's configuration for the engine.
 func (js *JetStream) engineSettings(c *api.StreamConfig) engine.Settings {
+	if c.Replicas > 1 {
+		return streamSettings(c, js.localStore)
+	}
 	return streamSettings(c, js.Store)
 }
 

@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/fsync"
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -105,6 +104,8 @@ func (c *change) keepImplicit(catalogue *Catalogue) error {
 	case open && (s.plan.Of(Default) == Implicit || catalogue.Stores()[Implicit] > 0):
 		// While it is the default store, a stream can be created in it until this change is committed.
 		c.plan = c.plan.includeImplicit()
+	case c.plan.localOf(Default) == Implicit:
+		c.plan = c.plan.includeImplicit()
 	case !open && catalogue != nil:
 		c.plan = c.plan.WithImplicit(catalogue)
 	}
@@ -123,12 +124,15 @@ func (s *Stores) reportImplicit() {
 	case plan.dir == "":
 		log.Warn(remain+". The next start finds them only if store_dir names their directory",
 			"dir", plan.implicit.Settings.String("dir"))
-	case to.shared || to.Driver.Describe().Capabilities&storage.Persistent == 0:
-		log.Warn(remain + ". They cannot be migrated to it, because it is shared or volatile")
+	case to.shared:
+		log.Warn(remain+". To move those with one replica, run the command",
+			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name))
+	case to.Driver.Describe().Capabilities&storage.Persistent == 0:
+		log.Warn(remain + ". They cannot be migrated to it, because it is volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
 		log.Warn(remain+". To move them, run the online command, or stop the server and run the other",
-			"online", "trellis store move --from "+Implicit+" --to "+shellWord(to.Name),
+			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}
 }
@@ -138,23 +142,14 @@ func commandFlags(o *config.Options) string {
 	if o.Written == nil || o.Written.Pos().File == "" {
 		return "-c CONFIG"
 	}
-	flags := "-c " + shellWord(o.Written.Pos().File)
+	flags := "-c " + shellword.Quote(o.Written.Pos().File)
 	if o.StoreDir != o.Written.String("store_dir") {
-		flags += " --store_dir " + shellWord(o.StoreDir) // from the server's command line
+		flags += " --store_dir " + shellword.Quote(o.StoreDir) // from the server's command line
 	}
 	return flags
 }
 
 func (p *Plan) migrateCommand(from, to string) string {
-	return fmt.Sprintf("trellis store migrate %s --from %s --to %s", p.commandFlags, shellWord(from), shellWord(to))
-}
-
-var plainWord = regexp.MustCompile(`^[\w./:@+,-]+$`)
-
-// shellWord quotes text for a POSIX shell, if it needs that.
-func shellWord(text string) string {
-	if plainWord.MatchString(filepath.ToSlash(text)) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+	return fmt.Sprintf("trellis store migrate %s --from %s --to %s",
+		p.commandFlags, shellword.Quote(from), shellword.Quote(to))
 }

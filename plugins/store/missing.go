@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -46,7 +47,7 @@ func (e *MissingError) Error() string {
 func moveAdvice(name string) string {
 	return fmt.Sprintf("Another driver or location does not take the data along: keep the old settings of %q, add the "+
 		"new ones as a second store NEW, and run `trellis store move --from %[2]s --to NEW` while the server runs, or "+
-		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped", name, shellWord(name))
+		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped", name, shellword.Quote(name))
 }
 
 // OpenListed opens the store and compares it with a catalogue, which it then keeps up to date. If logs are missing it

@@ -11,6 +11,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -183,7 +184,7 @@ func (c *change) checkOldCopies(catalogue *Catalogue) error {
 			if err := old.checkSuccessor(successor); err != nil {
 				return fmt.Errorf("%w. Check the location of %q. To go on with it, take %q out of the configuration. "+
 					"To go back to the old copy, take %[2]q out, and see `trellis store repair %[4]s --store %[5]s`",
-					err, successor.name, old.name, c.plan.commandFlags, shellWord(old.name))
+					err, successor.name, old.name, c.plan.commandFlags, shellword.Quote(old.name))
 			}
 		}
 		current := old
@@ -196,7 +197,7 @@ func (c *change) checkOldCopies(catalogue *Catalogue) error {
 		case current == nil:
 			return fmt.Errorf("%w. Configure that store, or take %q out of the configuration. To go back to the old "+
 				"copy and lose what has changed since, see `trellis store repair %s --store %s`",
-				old.oldCopyError(), old.name, c.plan.commandFlags, shellWord(old.name))
+				old.oldCopyError(), old.name, c.plan.commandFlags, shellword.Quote(old.name))
 		case current.Successor() != "" || len(catalogue.In(old.name)) > 0:
 			return fmt.Errorf("the migration between stores %q and %q was interrupted: run `%s`",
 				old.name, old.Successor(), c.plan.migrateCommand(old.name, old.Successor()))

@@ -300,6 +300,7 @@ func (c *change) Commit() {
 		log.Warn("Logs are offline: their store is not configured")
 	}
 	s.reportImplicit()
+	s.reportReplicaStore()
 }
 
 // logOpened logs that a store was opened.

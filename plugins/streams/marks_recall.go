@@ -87,7 +87,7 @@ func (k *markKeeper) setAsideIfLost(a *meta.Assignment, mark highwater.Mark) err
 	if k.isListed(a) || a.Replicated() || a.Restarting {
 		return nil
 	}
-	_, err := k.setAside(a, cmp.Or(a.StoreOn(a.Members[0]), k.stores.NameOf(store.Default)), mark)
+	_, err := k.setAside(a, cmp.Or(a.StoreOn(a.Members[0]), k.stores.LocalNameOf(store.Default)), mark)
 	return err
 }
 

@@ -104,7 +104,7 @@ func (k *markKeeper) resumable(streams []meta.ID) (agreed []meta.ID) {
 		if !isOnOwnDisks(a) {
 			continue
 		}
-		in := k.stores.Store(cmp.Or(a.StoreOn(group.Name()), k.stores.NameOf(store.Default)))
+		in := k.stores.Store(cmp.Or(a.StoreOn(group.Name()), k.stores.LocalNameOf(store.Default)))
 		mark := k.withExpiry(a, k.tracker.Get(id))
 		if in != nil && k.mayResume(a, in, mark) {
 			k.tracker.Raise(id, mark) // so that expired messages are not reported as lost

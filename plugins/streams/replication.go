@@ -173,6 +173,7 @@ func (s *replicationService) describe(r *streamhost.Replication, o *config.Optio
 	describeStore := func(role store.Role, capacity int64) (info meta.StoreInfo) {
 		if name := s.Stores().NameOf(role); slices.Contains(s.Stores().Shared(), name) {
 			info.Shared, info.Capacity = name, capacity
+			info.Incarnation = r.Incarnation(s.Stores().LocalNameOf(role))
 		} else if s.Stores().Store(name) != nil {
 			info.Incarnation, info.Capacity = r.Incarnation(name), capacity
 		}

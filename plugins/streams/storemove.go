@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/machine"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/storemove"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
@@ -104,6 +105,7 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 			r.Members = append(r.Members, member.Name)
 		}
 		server.Meta = metaReplica{replication}
+		server.MovesShared = replication.Meta.AllKnow(meta.SharedMoveLevel)
 	}
 	return server, nil
 }

@@ -87,6 +87,9 @@ func printVerdict(out io.Writer, name string, result storemove.Result) error {
 	for _, failure := range result.Failures {
 		fmt.Fprintln(out, "failed:", failure)
 	}
+	for _, line := range result.Staying {
+		fmt.Fprintln(out, "stays:", line)
+	}
 	for _, note := range result.Notes {
 		fmt.Fprintln(out, "note:", note)
 	}

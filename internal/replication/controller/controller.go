@@ -295,7 +295,10 @@ func (c *Controller) Close(ctx context.Context) {
 	c.tasks.Wait()
 	var closing sync.WaitGroup
 	for _, local := range c.Copies() {
-		closing.Go(func() { local.close(ctx) })
+		closing.Go(func() {
+			local.endSharedAttempt(ctx)
+			local.close(ctx)
+		})
 	}
 	closing.Wait()
 }

@@ -27,6 +27,9 @@ func (c *Copy) create(ctx context.Context, a *meta.Assignment) error {
 	}
 	settings.Created = a.Created
 	settings.Store = cmp.Or(a.SharedStore, settings.Store)
+	if a.EntersSharedStore() {
+		settings.Store = c.stagingStore(a)
+	}
 	plain, err := c.controller.options.Engine.CreateWithID(ctx, a.ID, c.name, settings, a.Config, Offline{})
 	if err != nil {
 		return err
@@ -58,6 +61,9 @@ func (c *Copy) newReplicaStore(action Action, a *meta.Assignment, wanted string)
 	if store := owner.options.Engine.SetAsideFrom(c.id); store != "" && owner.options.Incarnation(store) != 0 {
 		return store
 	}
+	if a.EntersSharedStore() {
+		return c.stagingStore(a)
+	}
 	former := *a
 	former.Store = a.StoreOn(owner.server)
 	if former.Store == a.Store {
@@ -74,6 +80,18 @@ func (c *Copy) newReplicaStore(action Action, a *meta.Assignment, wanted string)
 		return settings.Store
 	}
 	return wanted
+}
+
+// stagingStore returns the local store for a stream that is on its way to a shared one: the store that it has named so
+// far, or else the usual one.
+func (c *Copy) stagingStore(a *meta.Assignment) string {
+	if former := a.FormerStore(); former != "" && c.controller.options.Incarnation(former) != 0 {
+		return former
+	}
+	unnamed := *a
+	unnamed.Store = ""
+	settings, _ := c.service.Settings(&unnamed, true) // without a store, the caller fails
+	return settings.Store
 }
 
 // openReplica opens the stored replica, creates one, or converts the plain stream. The next action starts it.

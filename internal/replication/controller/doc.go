@@ -34,6 +34,20 @@
 // [Copy.MoveOut] takes one copy through the same steps without a change of the assignment, for a caller that gives the
 // servers their turns. Only a stream that names the store to be left needs that change, or it would move back.
 //
+// # Moves into and out of a shared store
+//
+// Only the store's owner can write to it. So the meta leader first sends a stream that is to enter the store to that
+// server, as an ordinary change of members. The owner copies the plain stream, locks it, and commits the switch in the
+// meta group. From then on Assignment.SharedStore alone says which copy counts, for whichever server owns the store.
+//
+//   - The commit names the revision of the assignment and the opening of the store. It therefore fails once another
+//     server may have served the stream, or deleted the copy.
+//   - After a restart, or a commit with an unknown outcome, the server changes the assignment before it serves the
+//     stream. That defeats a commit that is still under way.
+//   - A stale copy in the shared store is deleted only if it has the move's marker. A stale local one is deleted when
+//     the shared one has been found, or the cluster has disowned it. A rescue of the meta group may have undone a
+//     commit, and must not cost the only copy.
+//
 // Lock order: Feed.mu or Controller.shared, then Controller.mu, then Copy.mu. A Service is called with none of them,
 // except that Controller.shared is held for a stream in a shared store.
 //

@@ -280,7 +280,16 @@ func (f *Feed) discardIfDisowned(s *Stray) bool {
 	}
 	c.log.Warn("Deleting an old copy of a stream that was deleted, or has moved to other servers",
 		"account", s.Name.Account, "stream", s.Name.Stream)
-	c.Discard(s.ID, f.meta.Get(s.ID))
+	a := f.meta.Get(s.ID)
+	isLocalPlain := s.Stream != nil && s.SharedStore == "" && !s.Stream.MoveStatus().Running
+	if a == nil || a.Deleted || !isLocalPlain || f.meta.Level() < meta.SharedMoveLevel {
+		c.Discard(s.ID, a)
+		return true
+	}
+	c.dropStray(s.ID) // a move may have left it, and the stream may come back at any time with a shared store
+	if err := s.Stream.Discard(c.ctx); err != nil {
+		c.log.Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
+	}
 	return true
 }
 

@@ -26,8 +26,14 @@ var errNoStore = errors.New("the store is not configured")
 type MoveCatalog interface {
 	// UpdateStoreMove replaces the state of an assignment's move, unless the assignment has changed.
 	UpdateStoreMove(context.Context, *meta.Assignment, meta.StoreMove) error
-	// RedirectStore gives an assignment that names its store another one, unless the assignment has changed.
+	// RedirectStore gives an assignment another store, unless the assignment has changed.
 	RedirectStore(ctx context.Context, a *meta.Assignment, store string) error
+	// SwitchStore commits a move into or out of a shared store, unless the assignment or the ownership has changed.
+	SwitchStore(context.Context, *meta.Assignment, meta.Ownership) error
+	// Owner returns who has a shared store.
+	Owner(store string) meta.Ownership
+	// Get returns the latest assignment, which the controller may not have yet, or nil.
+	Get(meta.ID) *meta.Assignment
 }
 
 // Leader is a [Service] that has its own way to pass the leadership on.
@@ -40,6 +46,7 @@ type Leader interface {
 type storeMove struct {
 	busy    atomic.Bool // the copy has work, or waits for something that sends no notice
 	request atomic.Pointer[moveRequest]
+	shared  sharedMove
 
 	revision uint64       // of the request that the fields below belong to
 	attempt  *moveAttempt // nil while the phase is Idle
@@ -50,24 +57,51 @@ type storeMove struct {
 // moveAttempt is one attempt to move a replica.
 type moveAttempt struct {
 	*engine.ReplicaMove
+	backgroundCopy
 	target   string
 	request  *moveRequest // nil if the assignment has asked for the move
-	cancel   context.CancelFunc
-	copied   chan struct{} // closed when the goroutine that copies has ended, and set err
-	err      error
 	switched bool
 }
 
-func (m *moveAttempt) phase() MovePhase {
-	if m == nil {
-		return Idle
-	}
+// backgroundCopy is the goroutine that copies the messages of an attempt.
+type backgroundCopy struct {
+	cancel context.CancelFunc
+	copied chan struct{} // closed when it has ended, and set err
+	err    error
+}
+
+// copyInBackground starts b, which must be stopped.
+func (c *Copy) copyInBackground(b *backgroundCopy, copyMessages func(context.Context) error) {
+	ctx, cancel := context.WithCancel(c.controller.ctx)
+	b.cancel = cancel
+	b.copied = make(chan struct{})
+	go func() {
+		b.err = copyMessages(ctx)
+		close(b.copied)
+		c.Wake()
+	}()
+}
+
+func (b *backgroundCopy) hasEnded() bool {
 	select {
-	case <-m.copied:
+	case <-b.copied:
+		return true
 	default:
-		return Copying
+		return false
 	}
+}
+
+func (b *backgroundCopy) stop() {
+	b.cancel()
+	<-b.copied
+}
+
+func (m *moveAttempt) phase() MovePhase {
 	switch {
+	case m == nil:
+		return Idle
+	case !m.hasEnded():
+		return Copying
 	case m.switched:
 		return Switched
 	case m.err != nil:
@@ -83,14 +117,17 @@ func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool)
 	if request := c.move.request.Load(); request != nil && !request.ended && c.movesAlone(ctx, a, request) {
 		return c.advanceRequest(ctx, a, request)
 	}
-	if a.SharedStore != "" || a.Store == "" && a.StoreMove == nil && c.move.attempt == nil {
+	if a.MovesShared() || a.SharedStore != "" { // see reconcileShared
+		c.endMove(ctx)
 		return false
 	}
-	settings, err := c.service.Settings(a, c.Replica() != nil)
+	if a.Store == "" && a.StoreMove == nil && c.move.attempt == nil {
+		return false
+	}
+	target, err := c.moveTarget(a)
 	if err != nil { // an unreadable configuration names no store
 		return false
 	}
-	target := settings.Store
 	outdated := a.StoreMove == nil || a.StoreMove.Revision != c.move.revision ||
 		c.move.attempt != nil && c.move.attempt.request != nil
 	want, have := c.moveOrder(a, target), c.moveState(target, outdated)
@@ -119,6 +156,15 @@ func (c *Copy) advanceMove(ctx context.Context, a *meta.Assignment) (again bool)
 		c.reportMoved(ctx, a)
 	}
 	return false
+}
+
+// moveTarget returns the store that the copy should be in.
+func (c *Copy) moveTarget(a *meta.Assignment) (string, error) {
+	if a.StoreMove != nil && a.StoreMove.To != "" {
+		return a.StoreMove.To, nil
+	}
+	settings, err := c.service.Settings(a, c.Replica() != nil)
+	return settings.Store, err
 }
 
 func (c *Copy) moveOrder(a *meta.Assignment, target string) MoveOrder {
@@ -202,7 +248,7 @@ func (c *Copy) reportMoved(ctx context.Context, a *meta.Assignment) {
 func (c *Copy) reportFailure(ctx context.Context, a *meta.Assignment, target string, err error) {
 	next := *a.StoreMove
 	switch {
-	case c.controller.options.Incarnation(target) == 0:
+	case !a.EntersSharedStore() && c.controller.options.Incarnation(target) == 0:
 		next.Failure = errNoStore.Error()
 	case errors.Is(err, storage.ErrFull):
 		next.Failure = "the store is full"
@@ -236,29 +282,26 @@ func Steer(ctx context.Context, plain *engine.Stream, target string) error {
 }
 
 func (c *Copy) startCopy(a *meta.Assignment, target string) {
+	c.noteMoveRequest(a, c.replicaStore, target)
+	c.beginAttempt(target, nil)
+}
+
+// noteMoveRequest forgets the failures of an earlier request.
+func (c *Copy) noteMoveRequest(a *meta.Assignment, source, target string) {
 	m := &c.move
 	if m.revision != a.StoreMove.Revision {
 		m.revision = a.StoreMove.Revision
 		m.failures = 0
 		m.retryAt = time.Time{}
-		c.log.Info("Moving the replica of a stream to another store", "from", c.replicaStore, "store", target)
+		c.log.Info("Moving the replica of a stream to another store", "from", source, "store", target)
 	}
-	c.beginAttempt(target, nil)
 }
 
 // beginAttempt copies the replica's messages in the background.
 func (c *Copy) beginAttempt(target string, request *moveRequest) {
-	ctx, cancel := context.WithCancel(c.controller.ctx)
-	attempt := &moveAttempt{
-		ReplicaMove: c.Replica().NewMove(target), target: target, request: request, cancel: cancel,
-		copied: make(chan struct{}),
-	}
+	attempt := &moveAttempt{ReplicaMove: c.Replica().NewMove(target), target: target, request: request}
 	c.move.attempt = attempt
-	go func() { // endMove waits for it
-		attempt.err = attempt.Copy(ctx)
-		close(attempt.copied)
-		c.Wake()
-	}()
+	c.copyInBackground(&attempt.backgroundCopy, attempt.Copy)
 }
 
 func (c *Copy) handOver(ctx context.Context) {
@@ -287,13 +330,18 @@ func (c *Copy) switchStores(ctx context.Context) {
 }
 
 func (c *Copy) failMove(ctx context.Context, a *meta.Assignment) {
-	m := &c.move
-	failed := m.attempt
-	c.log.Warn("Failed to move stream, will retry", "store", failed.target, "error", failed.err)
+	failed := c.move.attempt
 	c.endMove(ctx)
+	c.retryMove(ctx, a, failed.target, failed.err)
+}
+
+// retryMove reports a failed attempt, and sets the time of the next.
+func (c *Copy) retryMove(ctx context.Context, a *meta.Assignment, target string, err error) {
+	m := &c.move
+	c.log.Warn("Failed to move stream, will retry", "store", target, "error", err)
 	m.retryAt = time.Now().Add(wait.Delay(retryInterval, maxMovePause, m.failures))
 	m.failures++
-	c.reportFailure(ctx, a, failed.target, failed.err)
+	c.reportFailure(ctx, a, target, err)
 }
 
 // endMove ends the attempt, if there is one, and deletes the copy that is stale.
@@ -303,8 +351,7 @@ func (c *Copy) endMove(ctx context.Context) {
 		return
 	}
 	c.move.attempt = nil
-	m.cancel()
-	<-m.copied
+	m.stop()
 	if m.switched && c.controller.options.Mistakes.Has(KeepsOldCopy) {
 		return
 	}

@@ -18,15 +18,27 @@ const shrinkTimeout = 2 * time.Second
 
 // reconcile takes actions until the copy matches its assignment, or has to wait.
 func (c *Copy) reconcile(ctx context.Context) error {
-	if store := c.Assignment().SharedStore; store != "" {
-		return c.reconcileShared(ctx, store)
+	for {
+		a := c.Assignment()
+		var err error
+		if usesSharedStore(a) || c.move.shared.pending() {
+			err = c.reconcileShared(ctx)
+		} else {
+			err = c.converge(ctx, a)
+		}
+		if !errors.Is(err, errOutdated) || c.Assignment() == a {
+			return err
+		}
 	}
-	return c.converge(ctx)
 }
 
-func (c *Copy) converge(ctx context.Context) error {
+// converge is reconcile once the copy's data is known to be that of an assignment.
+func (c *Copy) converge(ctx context.Context, first *meta.Assignment) error {
 	for ctx.Err() == nil {
 		a := c.Assignment()
+		if a != first && (usesSharedStore(first) || usesSharedStore(a)) {
+			return errOutdated
+		}
 		have, err := c.localState(ctx)
 		if err != nil {
 			return err

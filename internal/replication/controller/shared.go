@@ -10,6 +10,9 @@ import (
 	"github.com/trellismq/trellis/plugins/engine"
 )
 
+// errOutdated ends a round whose assignment has been replaced. The new one starts another.
+var errOutdated = fmt.Errorf("%w for the latest assignment", ErrWaiting)
+
 // sharedStores tracks the shared stores that this server has open. Their streams are plain streams, which another
 // server loads when it takes the store over.
 type sharedStores struct {
@@ -33,7 +36,8 @@ func (f *Feed) AttachStore(ctx context.Context, store string) error {
 	c := f.controller
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
-	streams, err := c.options.Engine.LoadStore(ctx, store)
+	statusOf := func(id [15]byte) engine.CopyStatus { return f.copyStatus(id, store) }
+	streams, err := c.options.Engine.LoadCurrentCopies(ctx, store, statusOf)
 	if err != nil {
 		return err
 	}
@@ -53,6 +57,20 @@ func (f *Feed) AttachStore(ctx context.Context, store string) error {
 	return nil
 }
 
+// copyStatus says whether a stream's copy in a shared store counts.
+func (f *Feed) copyStatus(id meta.ID, store string) engine.CopyStatus {
+	a := f.meta.Get(id)
+	switch {
+	case a == nil && !f.meta.Disowns(id):
+		return engine.UnknownCopy
+	case a == nil || a.Deleted:
+		return engine.DeletedCopy
+	case a.SharedStore == store:
+		return engine.CurrentCopy
+	}
+	return engine.StaleCopy
+}
+
 // DetachStore stops serving the streams of a shared store, and unloads them. Their data stays in the store.
 func (f *Feed) DetachStore(ctx context.Context, store string) {
 	c := f.controller
@@ -63,7 +81,11 @@ func (f *Feed) DetachStore(ctx context.Context, store string) {
 	maps.DeleteFunc(c.strays, func(_ meta.ID, s *Stray) bool { return s.SharedStore == store })
 	c.mu.Unlock()
 	for _, local := range c.Copies() {
-		if local.Assignment().SharedStore == store {
+		if attempt := local.move.shared.attempt.Load(); attempt != nil && attempt.held.Store == store {
+			local.endSharedAttempt(ctx)
+			local.Wake()
+		}
+		if plain := local.Stream(); plain != nil && plain.Settings().Store == store {
 			local.suspend()
 			local.stream.Store(nil)
 			local.Wake()
@@ -74,22 +96,56 @@ func (f *Feed) DetachStore(ctx context.Context, store string) {
 	}
 }
 
-// reconcileShared is reconcile for a stream in a shared store.
-func (c *Copy) reconcileShared(ctx context.Context, store string) error {
+// usesSharedStore reports whether a stream is in a shared store, or has reached the server that moves it into one.
+func usesSharedStore(a *meta.Assignment) bool {
+	return a.SharedStore != "" || a.EntersSharedStore() && a.Change == nil
+}
+
+// reconcileShared is reconcile for a stream that uses a shared store, or has until now.
+func (c *Copy) reconcileShared(ctx context.Context) error {
 	owner := c.controller
 	owner.shared.mu.RLock()
 	defer owner.shared.mu.RUnlock()
-	switch a := c.Assignment(); {
-	case owner.Trust() == Unknown:
+	if owner.Trust() == Unknown {
 		return nil
+	}
+	a := c.Assignment()
+	moves := usesSharedStore(a) && a.MovesShared() && a.Role(owner.server) == meta.Member && !owner.removed.Load()
+	if attempt := c.move.shared.attempt.Load(); attempt != nil && (!moves || attempt.revision != a.StoreMove.Revision) {
+		c.endSharedAttempt(ctx)
+	}
+	if latest := owner.options.Moves.Get(c.id); latest != nil && !a.Deleted && latest.Revision != a.Revision {
+		return errOutdated // it may be from before this server's own switch
+	}
+	if err := c.settleSharedMove(ctx, a); err != nil {
+		return err
+	}
+	switch {
+	case a.SharedStore == "":
 	case a.Role(owner.server) == meta.Unrelated: // the data belongs to the store's new owner
 		c.suspend()
-		owner.forget(c, a, nil)
+		owner.forget(c, a, c.localStray(a.SharedStore))
 		return nil
-	case !owner.shared.attached[store]:
-		return fmt.Errorf("%w for the shared store %q", ErrWaiting, store)
-	case c.Stream() == nil:
-		c.findData()
+	case !owner.shared.attached[a.SharedStore]:
+		c.suspend()
+		return fmt.Errorf("%w for the shared store %q", ErrWaiting, a.SharedStore)
+	default:
+		if err := c.findSharedData(ctx, a); err != nil {
+			return err
+		}
 	}
-	return c.converge(ctx)
+	err := c.converge(ctx, a)
+	c.sweepSharedStore(ctx, a)
+	if err == nil && moves && c.Replica() == nil && c.Leads() {
+		c.advanceSharedMove(ctx, a)
+	}
+	return err
+}
+
+// localStray describes the data that a copy has outside a shared store, or returns nil if there is none.
+func (c *Copy) localStray(shared string) *Stray {
+	if plain := c.Stream(); plain != nil && plain.Settings().Store == shared {
+		return nil
+	}
+	return c.stray()
 }

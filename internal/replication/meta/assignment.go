@@ -84,7 +84,8 @@ type Assignment struct {
 	// Obsolete are the servers that must delete their copy and call [Cluster.Release], each with the revision that
 	// decided it. A server that is also a member again deletes its old copy first.
 	Obsolete map[string]uint64 `json:"obsolete,omitempty"`
-	// Released are the servers that have been obsolete, each with the meta group's generation at its last release.
+	// Released are the servers that have been obsolete, or whose copies a shared store has replaced, each with the meta
+	// group's generation at its last release.
 	Released map[string]uint64 `json:"released,omitempty"`
 	// Evacuated is the server that must not fill the place that it has left, while that place is empty.
 	Evacuated string `json:"evacuated,omitempty"`
@@ -228,6 +229,11 @@ func (a *Assignment) discard(servers []string, revision uint64) {
 // release notes that a server has deleted its obsolete copy.
 func (a *Assignment) release(server string, generation uint64) {
 	delete(a.Obsolete, server)
+	a.noteReleased(server, generation)
+}
+
+// noteReleased makes any copy that a server has while it is no holder an old one; see [Cluster.Disowns].
+func (a *Assignment) noteReleased(server string, generation uint64) {
 	if a.Released == nil {
 		a.Released = make(map[string]uint64)
 	}

@@ -352,6 +352,7 @@ func TestEvacuatedServerIsNotChosenAgain(t *testing.T) {
 func TestServerBelowTheFormatLevelIsNotAdmitted(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "")
+	l.state.cluster.Level = FormatLevel
 	for name, level := range map[string]int{"old": FormatLevel - 1, "new": FormatLevel + 1} {
 		l.peers[name] = &peer{status: status{Info: ServerInfo{Name: name, Level: level}}, known: true, member: true}
 	}

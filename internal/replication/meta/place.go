@@ -17,7 +17,7 @@ func (s *step) place(id ID, spec Spec, servers []string) (*Assignment, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case old.SharedStore != "":
+	case old.SharedStore != "" || old.EntersSharedStore():
 		return nil, ErrSharedStore
 	case old.Change != nil:
 		return nil, ErrChangeInProgress

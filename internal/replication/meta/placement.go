@@ -118,7 +118,7 @@ func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
 		return true
 	case s.keepsAbandoned(c.Name, spec):
 		why.Abandoned = true
-	case (spec.Replicas > 1 || !q.isNew) && s.sharedStore(spec, &c.ServerInfo) != "":
+	case (spec.Replicas > 1 || !q.isNew) && !s.takesReplica(spec, &c.ServerInfo):
 		why.Shared = true
 	case spec.Replicas == 1 && c.awaitsVolume(spec):
 		why.NoVolume = true
@@ -130,6 +130,11 @@ func (s *step) fits(c *candidate, q *selection, why *PlacementError) bool {
 		return true
 	}
 	return false
+}
+
+// takesReplica reports whether a server would keep a copy of a stream in a store that is not shared.
+func (s *state) takesReplica(spec *Spec, server *ServerInfo) bool {
+	return s.sharedStore(spec, server) == "" || spec.Store == "" && server.store(spec.Memory).Incarnation != 0
 }
 
 // compareCandidates orders the best first. Free space counts in powers of two, so that a few bytes more do not attract

@@ -33,6 +33,7 @@ const (
 	opDeploy       operation = "deploy"
 	opStoreMove    operation = "store_move"
 	opRedirect     operation = "redirect_store"
+	opSwitchStore  operation = "switch_store"
 	opConsumers    operation = "consumers"
 	opBarrier      operation = "barrier"
 	opStepDown     operation = "step_down"
@@ -285,6 +286,8 @@ func (s *step) execute(from string, q *request) (*Assignment, error) {
 		return s.updateStoreMove(q.ID, q.Revision, q.StoreMove)
 	case opRedirect:
 		return s.redirectStore(q.ID, q.Revision, q.Name)
+	case opSwitchStore:
+		return s.switchStore(from, q.ID, q.Revision, q.Opened)
 	case opRemoveServer:
 		return nil, s.removeServer(q.Name)
 	case opRelease:

@@ -68,6 +68,9 @@ func (s *step) restartLost() error {
 		}
 		spec := old.Spec
 		spec.Replicas = 1
+		if old.EntersSharedStore() { // it restarts in a local store, and moves from there
+			spec.Store = ""
+		}
 		members, err := s.choose(selection{spec: &spec, cluster: old.Cluster})
 		if err == nil {
 			s.restartOn(old, members[0])
@@ -85,7 +88,11 @@ func (s *step) restartOn(old *Assignment, server string) {
 	a.Retired = nil
 	a.Lineage++
 	a.Change = nil
-	a.StoreMove = nil
+	if a.EntersSharedStore() {
+		a.resetTurn()
+	} else {
+		a.StoreMove = nil
+	}
 	a.Restarting = true
 	a.Abandoned = append(a.Abandoned, dead...)
 	for _, name := range dead {

@@ -27,6 +27,9 @@ func (s *step) registerServers() error {
 			lowest = min(lowest, record.Level)
 		}
 	}
+	if lowest == SharedMoveLevel {
+		lowest-- // see startStoreMove
+	}
 	if lowest > s.level {
 		s.level = lowest
 		s.note("All servers know a new format, so older versions can no longer join", "level", lowest)

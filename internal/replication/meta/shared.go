@@ -43,18 +43,24 @@ func (s *step) assignStores(leadingSince time.Time) error {
 		next := slices.MinFunc(servers, func(a, b string) int {
 			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
 		})
-		s.put(storePrefix+store, Ownership{store, next, s.revision, s.stores[store].DataID})
+		s.put(storePrefix+store, Ownership{Store: store, Owner: next, Revision: s.revision, DataID: s.stores[store].DataID})
 		s.note("A shared store has a new owner", "store", store, "server", next)
 	}
 	return nil
 }
 
-// followStores assigns the streams of shared stores, and the deletion of their data, to the stores' owners.
+// followStores assigns the streams that are in shared stores or enter them, and the deletion of their data, to the
+// stores' owners.
 func (s *step) followStores() error {
 	if len(s.stores) == 0 {
 		return nil
 	}
 	for _, old := range s.streams {
+		if old.EntersSharedStore() && !s.full() {
+			if a := old.clone(); s.followOwner(a) {
+				s.putAssignment(a)
+			}
+		}
 		owner := s.stores[old.SharedStore].Owner
 		_, deletes := old.Obsolete[owner]
 		if owner == "" || deletes || slices.Contains(old.Members, owner) || s.full() {
@@ -68,6 +74,10 @@ func (s *step) followStores() error {
 			a.Cluster = s.servers[owner].Cluster
 			a.Founders = []consensus.Member{s.servers[owner].member(&a.Spec)}
 		}
+		if a.StoreMove != nil {
+			a.noteReleased(old.Members[0], s.generation) // it may have a copy that was never committed
+			a.resetTurn()
+		}
 		s.putAssignment(a)
 	}
 	return nil
@@ -77,18 +87,16 @@ func (s *step) followStores() error {
 // is accepted only while no stream depends on the store.
 func (s *step) confirmStore(server string, opened Ownership) error {
 	known := s.stores[opened.Store]
-	switch {
-	case known.Owner != server || known.Revision != opened.Revision:
+	if known.Owner != server || known.Revision != opened.Revision {
 		return ErrConflict
-	case known.DataID == opened.DataID:
-		return nil
 	}
 	for _, a := range s.streams {
-		if !a.Deleted && a.SharedStore == opened.Store {
+		if known.DataID != opened.DataID && !a.Deleted && a.SharedStore == opened.Store {
 			return ErrOtherData
 		}
 	}
 	known.DataID = opened.DataID
+	known.Confirmed = s.revision // the owner deletes the copies of unfinished moves, which must then not commit
 	s.put(storePrefix+known.Store, known)
 	return nil
 }
@@ -96,6 +104,9 @@ func (s *step) confirmStore(server string, opened Ownership) error {
 // sharedStore returns the shared store that a stream would lie in on a server, or "". A store that has had an owner is
 // shared even for servers that lack it.
 func (s *state) sharedStore(spec *Spec, server *ServerInfo) string {
+	if spec.Store == "" && spec.Replicas > 1 && server.store(spec.Memory).Incarnation != 0 {
+		return ""
+	}
 	if spec.Store == "" {
 		return server.store(spec.Memory).Shared
 	}
@@ -105,11 +116,20 @@ func (s *state) sharedStore(spec *Spec, server *ServerInfo) string {
 	return ""
 }
 
-// placeShared assigns a new stream to the owner of its shared store.
-func (s *step) placeShared(a *Assignment, store string) error {
+// openOwner returns the owner of a shared store, if it is online and the store has been opened.
+func (s *step) openOwner(store string) (*serverRecord, error) {
 	owner := s.member(s.stores[store].Owner)
 	if owner == nil || !s.online(owner.Name) || s.stores[store].DataID == "" {
-		return fmt.Errorf("%w: no server has store %q open", ErrStoreUnavailable, store)
+		return nil, fmt.Errorf("%w: no server has store %q open", ErrStoreUnavailable, store)
+	}
+	return owner, nil
+}
+
+// placeShared assigns a new stream to the owner of its shared store.
+func (s *step) placeShared(a *Assignment, store string) error {
+	owner, err := s.openOwner(store)
+	if err != nil {
+		return err
 	}
 	a.SharedStore = store
 	a.Members = []string{owner.Name}

@@ -25,7 +25,7 @@ const (
 
 // clusterRecord is written by every step.
 type clusterRecord struct {
-	// Level is the format that leaders write: the lowest FormatLevel of all servers. It never falls.
+	// Level is the format that leaders write: at most the lowest FormatLevel of all servers. It never falls.
 	Level    int    `json:"level"`
 	Revision uint64 `json:"revision"`
 	// Series are the stream IDs that the cluster has issued.
@@ -44,6 +44,8 @@ type Ownership struct {
 	Revision uint64 `json:"revision"`
 	// DataID identifies the store's data, once an owner has opened it.
 	DataID string `json:"data_id,omitempty"`
+	// Confirmed differs for each time that the owner has opened the store. Earlier releases do not record it.
+	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
 // load is what is assigned to one server.

@@ -57,6 +57,10 @@ type StoreMove struct {
 	Revision uint64 `json:"revision"`
 	// From is the store that the stream named before.
 	From string `json:"from,omitempty"`
+	// To is the target of a move into or out of a shared store, which Spec.Store need not name. Without it, the stream
+	// leaves for the store that it names, or for its server's usual one.
+	To       string `json:"to,omitempty"`
+	ToShared bool   `json:"to_shared,omitempty"`
 	// Done are the servers whose copies are in the store.
 	Done []string `json:"done,omitempty"`
 	// Turn is the one server that may move now, or "". The stream's leader chooses it.
@@ -116,8 +120,9 @@ func (s *step) updateStoreMove(id ID, revision uint64, next *StoreMove) (*Assign
 	return a, nil
 }
 
-// RedirectStore moves a stream that names its store to another one, and leaves its configuration as it is. It stays
-// there until an update names a different store. It fails with [ErrConflict] if the assignment has changed since.
+// RedirectStore moves a stream to another store, and leaves its configuration as it is. It stays there until an update
+// names a different store. A stream that names none can be redirected only into or out of a shared store. It fails with
+// [ErrConflict] if the assignment has changed since.
 func (c *Cluster) RedirectStore(ctx context.Context, a *Assignment, store string) error {
 	_, err := c.ask(ctx, request{Op: opRedirect, ID: a.ID, Revision: a.Revision, Name: store})
 	return err
@@ -128,21 +133,28 @@ func (s *step) redirectStore(id ID, revision uint64, store string) (*Assignment,
 	switch {
 	case err != nil:
 		return nil, err
-	case store == "" || old.Store == "" || s.level < StoreLevel:
+	case store == "" || s.level < StoreLevel, old.Store == "" && old.SharedStore == "" && !s.isShared(store):
 		return nil, fmt.Errorf("%w: a redirection needs two named stores and format level %d", ErrInvalid, StoreLevel)
 	case revision != old.Revision:
 		return nil, ErrConflict
 	}
 	a := old.clone()
-	a.NamedStore = cmp.Or(old.NamedStore, old.Store)
-	a.Store = store
-	if err := s.checkStoreChange(old, &a.Spec, false); err != nil {
+	if old.Store != "" {
+		a.NamedStore = cmp.Or(old.NamedStore, old.Store)
+		a.Store = store
+	}
+	spec := old.Spec
+	spec.Store = store
+	shared := s.sharedTarget(&spec, a.Members)
+	if err := cmp.Or(s.checkSharedMove(old, &spec, shared), s.checkHasStore(&spec, a.Members)); err != nil {
 		return nil, err
 	}
-	if why := new(PlacementError); len(s.lackingStore(&a.Spec, a.Members, why)) > 0 {
-		return nil, why
+	if a.Store != old.Store || shared != old.SharedStore {
+		s.startStoreMove(a, old, shared)
 	}
-	s.startStoreMove(a, old)
+	if a.MovesShared() {
+		a.StoreMove.To = store
+	}
 	return a, s.putSpec(a)
 }
 
@@ -159,12 +171,21 @@ func (a *Assignment) withSpec(spec *Spec) *Assignment {
 	return next
 }
 
-// startStoreMove starts a move, or redirects the one in progress, if a names another store than old. Below StoreLevel
-// the stream has one server, which moves it by itself.
-func (s *step) startStoreMove(a, old *Assignment) {
-	if a.Store != old.Store && a.SharedStore == "" && s.level >= StoreLevel {
-		a.StoreMove = &StoreMove{Started: s.now.UTC(), Revision: s.revision, From: old.FormerStore()}
+// startStoreMove starts a move, or redirects the one in progress. shared is its target if that is a shared store. Below
+// StoreLevel the stream has one server, which moves it by itself.
+func (s *step) startStoreMove(a, old *Assignment, shared string) {
+	if s.level < StoreLevel || shared != "" && shared == a.SharedStore {
+		a.StoreMove = nil
+		return
 	}
+	a.StoreMove = &StoreMove{
+		Started: s.now.UTC(), Revision: s.revision, From: old.FormerStore(), To: shared, ToShared: shared != "",
+	}
+	if a.MovesShared() && s.level < SharedMoveLevel {
+		s.level = SharedMoveLevel
+		s.note("A stream moves into or out of a shared store, so older versions can no longer join", "level", s.level)
+	}
+	s.followOwner(a)
 }
 
 // endStoreMove ends a move that all members have done, unless the members are still changing.
@@ -186,10 +207,16 @@ func (s *step) checkStoreLevel(needed bool) error {
 // checkStoreChange refuses an update that a shared store, or the format level, rules out.
 func (s *step) checkStoreChange(old *Assignment, spec *Spec, move bool) error {
 	changes := spec.Store != old.Store
-	for _, name := range old.Members {
-		if changes && s.sharedStore(spec, &s.servers[name].ServerInfo) != old.SharedStore {
-			return fmt.Errorf("%w; in a cluster, it cannot move into or out of that store", ErrSharedStore)
+	staysShared := old.SharedStore != "" || old.EntersSharedStore() && !changes
+	if changes {
+		shared := s.sharedTarget(spec, old.Members)
+		if err := s.checkSharedMove(old, spec, shared); err != nil {
+			return err
 		}
+		staysShared = staysShared || shared != ""
+	}
+	if staysShared && (move || spec.Replicas > 1) {
+		return fmt.Errorf("%w; to replicate or place it, move it to a local store first", ErrSharedStore)
 	}
 	return s.checkStoreLevel(spec.Store != "" && (spec.Replicas > 1 || move) || changes && old.Replicated())
 }
@@ -200,6 +227,14 @@ func (s *step) lackingNewStore(old *Assignment, spec *Spec) []string {
 		return nil
 	}
 	return s.lackingStore(spec, old.Members, new(PlacementError))
+}
+
+// checkHasStore fails unless all servers can hold a stream in the store that it names.
+func (s *state) checkHasStore(spec *Spec, servers []string) error {
+	if why := new(PlacementError); len(s.lackingStore(spec, servers, why)) > 0 {
+		return why
+	}
+	return nil
 }
 
 // lackingStore returns those of the servers that cannot hold a stream in the store that it names.

@@ -113,20 +113,6 @@ func TestNamedStoresWaitForTheFormatLevel(t *testing.T) {
 	}
 }
 
-func TestStreamMovesNeitherIntoNorOutOfASharedStore(t *testing.T) {
-	t.Parallel()
-	l := newLeader(t, "").withStores(map[string][]string{"n1": {"lite"}})
-	l.change("n1", func(s *ServerInfo) { s.SharedStores = []string{"db"} })
-	l.must(func(s *step) error { return s.assignStores(s.now) })
-	opened := l.Owner("db")
-	opened.DataID = "x"
-	l.do(request{Op: opConfirmStore, Opened: opened})
-	for from, to := range map[string]string{"lite": "db", "db": "lite"} {
-		a := l.do(request{Op: opCreate, Spec: inStore(stream(from, 1), from)})
-		l.refuses(request{Op: opUpdate, ID: a.ID, Spec: inStore(stream(from, 1), to)}, ErrSharedStore)
-	}
-}
-
 func TestOnlyStreamsInTieredStoresReserveNoCapacity(t *testing.T) {
 	t.Parallel()
 	l := newLeader(t, "")

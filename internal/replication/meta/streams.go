@@ -112,8 +112,6 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 	lacking := s.lackingNewStore(old, &spec)
 	switch {
 	case !move && !scale && len(lacking) == 0:
-	case old.SharedStore != "":
-		err = ErrSharedStore
 	case old.Change != nil && old.Change.Move:
 		err = ErrMoveInProgress
 	case move && scale:
@@ -135,7 +133,9 @@ func (s *step) update(id ID, spec Spec, leader string) (*Assignment, error) {
 		return nil, err
 	}
 	a.setMembers(old, members, move, s.now)
-	s.startStoreMove(a, old)
+	if a.Store != old.Store {
+		s.startStoreMove(a, old, s.sharedTarget(&spec, old.Members))
+	}
 	return a, s.putSpec(a)
 }
 
@@ -208,6 +208,7 @@ func (s *step) converged(id ID, members []string, revision uint64) (*Assignment,
 		a.Retired = nil
 		a.Lineage++
 	}
+	s.followOwner(a)
 	s.putAssignment(a)
 	return a, nil
 }
@@ -232,7 +233,7 @@ func (s *step) replacePeer(id ID, server string, tags []string) (*Assignment, er
 		return nil, err
 	case !slices.Contains(old.Members, server):
 		return nil, ErrNotMember
-	case old.SharedStore != "":
+	case old.SharedStore != "" || old.EntersSharedStore():
 		return nil, ErrSharedStore
 	}
 	if err := s.checkStoreLevel(old.Store != ""); err != nil {
@@ -276,11 +277,17 @@ func (s *step) cancelChange(id ID, config []byte, store string) (*Assignment, er
 		a.Store = store
 	}
 	if old.StoreMove != nil || a.Store != old.Store {
-		if why := new(PlacementError); len(s.lackingStore(&a.Spec, members, why)) > 0 {
-			return nil, why
+		if err := s.checkHasStore(&a.Spec, members); err != nil {
+			return nil, err
 		}
 	}
 	a.setMembers(old, members, false, s.now)
-	s.startStoreMove(a, old)
+	if a.Store != old.Store || old.MovesShared() {
+		shared := old.SharedStore
+		if shared == "" && a.Store != "" {
+			shared = s.sharedTarget(&a.Spec, members)
+		}
+		s.startStoreMove(a, old, shared)
+	}
 	return a, s.putSpec(a)
 }

@@ -61,7 +61,10 @@ func testFailover(t *testing.T, block string) {
 
 	app = connect(t, c.start().Servers[0], "app")
 	app.awaitMessages("OLD", 3)
-	app.refused("STREAM.CREATE.R", streamConfig("R", 3, ""), 10005,
+	c.Servers[0].Log.Await(`new streams with several replicas go to store "default"`)
+	app.create("LOCAL", 3, "")
+	app.publish("LOCAL", 1, 2)
+	app.refused("STREAM.CREATE.R", streamConfig("R", 3, inStore("db")), 10005,
 		"no suitable peers for placement, a shared store takes no replicas")
 	app.create("MEM", 3, `,"storage":"memory"`)
 	app.create("GONE", 1, "")
@@ -109,6 +112,7 @@ func testFailover(t *testing.T, block string) {
 	c.awaitHealthy()
 	stale.publish("S", 31, 35)
 	app.expectMessages("S", 35)
+	app.awaitMessages("LOCAL", 2)
 	app.acknowledge("S", "C", acked, 35)
 	app.refused("STREAM.INFO.GONE", "", 10059, "")
 }

@@ -32,7 +32,7 @@
 // statements per batch, and refusals are rare.
 //
 // On a database server, the statements of batches are pipelined (pipeline.go), so COMMIT is sent before the fence has
-// answered. The fence therefore fails in the server, which then skips the rest. A pipeline that arrives after a timeout
+// answered. The fence therefore fails in the server, which then applies nothing. A pipeline that arrives after a timeout
 // fails there too, since Reopen has raised the epoch. Background transactions keep their epoch after a failure, and so
 // are not pipelined.
 //
@@ -41,7 +41,8 @@
 // checksum covers all fields.
 //
 // One transaction deletes about 4,000 rows or 8 MB, plus twice what it inserts. The rest goes to removals, and is
-// deleted in transactions of about 25 ms.
+// deleted in transactions of about 25 ms. After an error, that is retried every 10 seconds, as is the second step of a
+// secure delete. On MariaDB and MySQL, one query joins up to 32 KB of statements.
 //
 // # Design
 //

@@ -1,0 +1,18 @@
+// Package shellword quotes the words of a command that a message recommends.
+package shellword
+
+import (
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var plainWord = regexp.MustCompile(`^[\w./:@+,-]+$`)
+
+// Quote quotes text for a POSIX shell, if it needs that.
+func Quote(text string) string {
+	if plainWord.MatchString(filepath.ToSlash(text)) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
