@@ -299,14 +299,16 @@ func TestSharedMoveSurvivesOtherFaults(t *testing.T) {
 		t.Parallel()
 		c := startCrashCluster(t, block("late_"))
 		c.thereAndBack(func(owner *testcluster.Server, source, target string, start func()) {
-			const undecided = "waits for the meta group to say whether it has moved"
-			faults, before := c.faults[owner.Name], owner.Log.Count(undecided)
+			givenUp := func() int { // a leader that loses its place may know that the commit has failed
+				return owner.Log.Count("say whether it has moved") + owner.Log.Count("Failed to move stream")
+			}
+			faults, before := c.faults[owner.Name], givenUp()
 			reached := faults.at(stepsOfMove(source, target)[beforeCommit], faults.metaFrozen.Lock)
 			start()
 			c.await(reached)
 			defer faults.metaFrozen.Unlock()
 			poll.Until(t, func() error {
-				if owner.Log.Count(undecided)+owner.Log.Count("Failed to move stream") <= before {
+				if givenUp() == before {
 					return errors.New("the commit has not timed out")
 				}
 				return nil

@@ -207,7 +207,8 @@ func testSharedMoveByMetadata(t *testing.T, block string) {
 	other := c.except(owner.Name)[0]
 	app := connect(t, other, "app")
 	app.create("R", 3, "")
-	app.refused("STREAM.UPDATE.R", streamConfig("R", 3, inStore("db")), 10069, "")
+	app.refused("STREAM.UPDATE.R", streamConfig("R", 3, inStore("db")), 10069, "a stream in a shared store has one "+
+		`replica, on the server that owns the store; to move it to "db", set its replicas to 1`)
 	app.create("S", 1, on(other.Name))
 	load := app.newTraffic("S")
 

@@ -32,9 +32,9 @@
 // statements per batch, and refusals are rare.
 //
 // On a database server, the statements of batches are pipelined (pipeline.go), so COMMIT is sent before the fence has
-// answered. The fence therefore fails in the server, which then applies nothing. A pipeline that arrives after a timeout
-// fails there too, since Reopen has raised the epoch. Background transactions keep their epoch after a failure, and so
-// are not pipelined.
+// answered. The fence therefore fails in the server, which then applies nothing. A pipeline that arrives after a
+// timeout fails there too, since Reopen has raised the epoch. Background transactions keep their epoch after a failure,
+// and so are not pipelined.
 //
 // A page has at most 512 records and 1 MiB, or one larger record. Its first statement returns the size of each row and
 // the contents of small rows, and a second one the larger rows that fit. Records are always read whole, because the

@@ -9,8 +9,8 @@ import (
 
 // Pipeline sends several statements to a database server in one round trip.
 type Pipeline struct {
-	// Send runs statements in order, and none after one that fails. If into is not empty, it receives the first row of
-	// the last statement, or the error is sql.ErrNoRows.
+	// Send runs statements in order, and none takes effect after one that fails. If into is not empty, it receives the
+	// first row of the last statement, or the error is sql.ErrNoRows.
 	Send func(ctx context.Context, conn *sql.Conn, statements []Statement, into []any) error
 	// RequireRow makes an UPDATE fail with the fault Unmatched if it matches no row.
 	RequireRow func(update string) string
