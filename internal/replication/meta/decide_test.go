@@ -144,8 +144,11 @@ func TestPlacement(t *testing.T) {
 			l.do(request{Op: opCreate, Spec: stream("T", 2)})
 		}, stream("S", 2), none + ", miscellaneous issue"},
 		{"shared store", []string{"", ""}, func(l *leader) {
-			l.change("n2", func(s *ServerInfo) { s.File.Shared = "db" })
+			l.change("n2", func(s *ServerInfo) { s.File = StoreInfo{Shared: "db", Capacity: 1000} })
 		}, stream("S", 2), none + ", a shared store takes no replicas"},
+		{"shared store beside a local one", []string{"", ""}, func(l *leader) {
+			l.change("n2", func(s *ServerInfo) { s.File.Shared = "db" })
+		}, stream("S", 2), "n1 n2"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

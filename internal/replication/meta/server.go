@@ -45,8 +45,8 @@ type StoreInfo struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Capacity is the limit in bytes, or negative for none.
 	Capacity int64 `json:"capacity"`
-	// Shared is the store's name if other servers open the same data under that name. Such a store takes no replicas, so
-	// Incarnation is that of the local store which takes them instead, or 0.
+	// Shared is the store's name if other servers open the same data under that name. Such a store takes no replicas,
+	// so Incarnation is that of the local store which takes them instead, or 0.
 	Shared string `json:"shared,omitempty"`
 }
 

@@ -43,7 +43,8 @@ func (s *step) assignStores(leadingSince time.Time) error {
 		next := slices.MinFunc(servers, func(a, b string) int {
 			return cmp.Compare(s.loads[a].streams, s.loads[b].streams)
 		})
-		s.put(storePrefix+store, Ownership{Store: store, Owner: next, Revision: s.revision, DataID: s.stores[store].DataID})
+		grant := Ownership{Store: store, Owner: next, Revision: s.revision, DataID: s.stores[store].DataID}
+		s.put(storePrefix+store, grant)
 		s.note("A shared store has a new owner", "store", store, "server", next)
 	}
 	return nil
