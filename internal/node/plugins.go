@@ -55,7 +55,7 @@ func (p pluginControl) reloadPlugin(name string) error {
 	return p.whileServing(context.Background(), func() error {
 		for _, d := range p.transforms.Deployments() {
 			if d.Config.Name == strings.TrimPrefix(name, "transform/") {
-				return fmt.Errorf("%s is deployed and has no file to reload: deploy it again instead", name)
+				return fmt.Errorf("%s is deployed and has no file to reload: deploy a new version instead", name)
 			}
 		}
 		reopen, err := p.plugins.Renew(p.ctx, name)

@@ -26,7 +26,8 @@ func (m *Manager) apply(ctx context.Context, c *committed, stored bool) error {
 	key := c.Key()
 	old := m.entry(key)
 	next := &entry{committed: c}
-	// The pipeline stays as it is if the record is only stored again, as after an adoption or a failed write.
+	// The pipeline stays as it is if the record is only stored again: after an adoption, an identical deployment or a
+	// failed write.
 	kept := old != nil && (old.instance != nil || old.Current() == nil) &&
 		string(encode(old.latest())) == string(encode(c.latest()))
 	var err error

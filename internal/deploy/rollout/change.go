@@ -35,13 +35,17 @@ type Deployment struct {
 }
 
 // Deploy installs a new version on all online servers, or on none. An error is an *api.Error, and a result may
-// accompany it.
+// accompany it. A version that is identical to the current one is checked like any other, and leaves that running.
 func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Result, error) {
 	c := &coordinator{Manager: m, Request: q, deployment: d, action: api.Deploy}
 	return c.run(ctx, func(base *Record) (*Record, error) {
 		v, err := d.Version(base.Current())
 		if err != nil {
 			return nil, err
+		}
+		if identical(v, base.Current()) {
+			c.result.Unchanged = true
+			return base.withSignatures(d.Signatures), nil
 		}
 		if base == nil {
 			base = &Record{Owner: q.Owner, Name: q.Name}
@@ -50,8 +54,8 @@ func (m *Manager) Deploy(ctx context.Context, q Request, d Deployment) (*api.Res
 	})
 }
 
-// Rollback is like Deploy for an earlier version. The number 0 stands for the one that the current version replaced,
-// or after a removal for the last one that ran.
+// Rollback is like Deploy for an earlier version. The number 0 stands for the latest predecessor of the current version
+// that differs from it, or after a removal for the last one that ran.
 func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.Result, error) {
 	c := &coordinator{Manager: m, Request: q, action: api.Rollback}
 	return c.run(ctx, func(base *Record) (*Record, error) {
@@ -67,31 +71,48 @@ func (m *Manager) Rollback(ctx context.Context, q Request, number uint64) (*api.
 }
 
 func (r *Record) rollbackTarget(number uint64) (*api.Version, error) {
-	current := r.Current()
-	switch {
-	case current != nil && current.Number == number:
-		return nil, fmt.Errorf("version %d of %s is already running", number, r.Name)
-	case number != 0:
-	case current == nil:
-		for _, c := range r.History {
-			if c.Version != nil {
-				number = c.Version.Number
-			}
-		}
-	case current.Replaces == 0:
-		return nil, fmt.Errorf("%s has no earlier version to roll back to; remove it instead", r.Name)
-	default:
-		number = current.Replaces
+	if number == 0 {
+		number = r.previousNumber()
 	}
-	v := r.Version(number)
+	current, v := r.Current(), r.Version(number)
 	switch {
+	case number == 0:
+		return nil, fmt.Errorf("%s has no earlier version to roll back to that differs; remove it instead", r.Name)
 	case v == nil:
 		return nil, fmt.Errorf("the history of %s has no version %d", r.Name, number)
+	case current != nil && current.Number == number:
+		return nil, fmt.Errorf("version %d of %s is already running", number, r.Name)
+	case identical(v, current):
+		return nil, fmt.Errorf("version %d of %s is identical to version %d, which is already running",
+			number, r.Name, current.Number)
 	case v.Digest != "" && !slices.Contains(r.modules(), v.Digest):
 		return nil, fmt.Errorf("the module of version %d is no longer stored: only the latest %d are",
 			number, keptModules)
 	}
 	return v, nil
+}
+
+// previousNumber returns the version that a rollback returns to by default, or 0. The history may no longer have it.
+// Earlier releases made a version of every deployment, so their records can have identical ones in a row.
+func (r *Record) previousNumber() uint64 {
+	current := r.Current()
+	if current == nil {
+		for _, c := range slices.Backward(r.History) {
+			if c.Version != nil {
+				return c.Version.Number
+			}
+		}
+		return 0
+	}
+	number := current.Replaces
+	for range r.History { // the bound ends a cycle in a damaged record
+		v := r.Version(number)
+		if !identical(v, current) {
+			break
+		}
+		number = v.Replaces
+	}
+	return number
 }
 
 // Remove is like Deploy, and stops the transform.
@@ -120,7 +141,7 @@ func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) 
 		if base == nil || base.ID != e.ID {
 			return nil, errSuperseded
 		}
-		previous, err := base.rollbackTarget(0)
+		previous, err := base.rollbackTarget(base.Current().Replaces) // only that one has been compared
 		if err != nil {
 			return nil, err
 		}

@@ -41,6 +41,9 @@ func (c *coordinator) change(v *api.Version) api.Change {
 	}
 }
 
+// addsChange reports whether the history grows. An adoption and an identical deployment only store it again.
+func (c *coordinator) addsChange() bool { return c.action != "" && !c.result.Unchanged }
+
 func (c *coordinator) request(s step) stepRequest {
 	return stepRequest{Step: s, ID: c.id, Coordinator: c.Server, Owner: c.Owner, Name: c.Name}
 }
@@ -99,7 +102,7 @@ func (c *coordinator) run(ctx context.Context, build func(base *Record) (*Record
 		return &c.result, err
 	}
 	c.result.Current = next.Current()
-	if c.action != "" {
+	if c.addsChange() {
 		c.Announce(&api.Event{
 			Type: api.EventType, ID: c.id, Name: c.Name, Owner: c.Owner,
 			Change: *next.latest(), Previous: c.result.Previous,
@@ -237,7 +240,7 @@ func (c *coordinator) prepareOn(ctx context.Context, servers []string, next *Rec
 	q.Signatures = next.Signatures[v.Digest]
 	q.Trusted = c.action == api.AutoRollback
 	outcomes := c.callAll(ctx, servers, q)
-	if c.action == api.Deploy {
+	if c.action == api.Deploy && c.addsChange() {
 		numbered := *v // the prepared instances refer to v
 		numbered.ModuleVersion = outcomes[0].ModuleVersion
 		next.latest().Version = &numbered

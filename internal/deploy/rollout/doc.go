@@ -23,6 +23,8 @@
 //   - A record that this cluster's meta group did not write comes from a backup, or from the time as a single server.
 //     It is adopted by an ordinary change, unless the group has a record of that name. A removal therefore keeps its
 //     record. Backups may differ in age, so a record also replaces an adopted one whose history it continues.
+//   - An identical deployment takes all steps, and commits the same history. So the policy still applies, new signatures
+//     are kept, and a server that could not load the version tries again. The running instance and its probation stay.
 //   - Anyone who may publish can make a version fail. So an automatic rollback needs evidence that the previous
 //     version does better, any server may veto it, and it never removes a transform.
 //   - A program that cannot run deployments has no Manager, which would store them and take a record that is being
@@ -37,11 +39,16 @@
 //
 // # Automatic rollback
 //
-// When a version reaches the thresholds of failure, the server runs the previous version on samples of the messages,
-// without effects. Each deployed transform keeps up to 16 samples: its first accepted messages, and then one every 10
-// seconds. A rollback needs all of this:
+// A version reaches the thresholds of failure on a server with 10 failures that make up rollback_percent of its recent
+// messages; that count starts again every 1,000 messages. If it has had no success there, 3 failures suffice, 5 seconds
+// after the first. The server then runs the previous version on samples of the messages, without effects, and pauses
+// after each comparison for four times as long as that took.
 //
-//   - There is a previous version, and the server has not restarted since it ran. A transform is never removed.
+// Each deployed transform keeps up to 16 samples, as they were before it ran: its first accepted messages, and then one
+// every 10 seconds. A rollback needs all of this:
+//
+//   - There is a previous version that differs, and the server has not restarted since it ran. A transform is never
+//     removed.
 //   - The new version is broken by one of the tests below, and on no server handles a message from before its
 //     deployment.
 //   - The thresholds are reached by messages that the previous version transforms. Those that it fails on, rejects or
@@ -50,7 +57,7 @@
 //     rejects_to, and brings back no on_error: pass. With the same module or driver, its config lacks no entry.
 //   - On no server does it fail on a sample that the new version has handled, pass one that the new version has
 //     withheld, or keep a word that the new version has removed. All such messages are compared, so a version stays
-//     once it has changed or withheld more than 64 on one server.
+//     once it has changed or withheld more than 64 on one server, or one that does not fit into the memory for samples.
 //
 // The tests run on a copy without effects. The new version is broken if:
 //

@@ -75,6 +75,17 @@ func (r *Record) continues(earlier *Record) bool {
 	})
 }
 
+// identical reports whether two versions run the same code with the same options. The order of the members within an
+// option counts, because a driver may apply them in that order.
+func identical(a, b *api.Version) bool {
+	if a == nil || b == nil {
+		return false
+	}
+	sameCode := a.Kind == b.Kind && a.Driver == b.Driver && a.Digest == b.Digest
+	sameJSON := func(x, y json.RawMessage) bool { return bytes.Equal(encode(x), encode(y)) }
+	return sameCode && maps.EqualFunc(a.Options, b.Options, sameJSON)
+}
+
 // modules returns the digests of the kept modules, latest first.
 func (r *Record) modules() (digests []string) {
 	for _, c := range slices.Backward(r.History) {
@@ -96,11 +107,16 @@ func (r Record) after(change api.Change, signatures []signature.Signature) *Reco
 		}
 	}
 	r.History = append(slices.Clone(r.History), change)
+	return r.withSignatures(signatures)
+}
+
+// withSignatures returns the record within its limits. Any signatures replace those of the current module.
+func (r Record) withSignatures(signatures []signature.Signature) *Record {
 	known := r.Signatures
 	r.Signatures = make(map[string][]signature.Signature)
 	maps.Copy(r.Signatures, known)
 	if len(signatures) > 0 {
-		r.Signatures[change.Version.Digest] = signatures
+		r.Signatures[r.Current().Digest] = signatures
 	}
 	for {
 		kept := r.modules()

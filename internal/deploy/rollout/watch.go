@@ -46,6 +46,13 @@ type probation struct {
 	warned, alerted bool
 }
 
+// changeKey identifies the latest change of a record. Unlike the record's ID, it outlasts an identical deployment.
+type changeKey struct {
+	transform string
+	versions  uint64
+	time      int64
+}
+
 // isFresh reports whether an entry runs a version that is within its rollback window.
 func (m *Manager) isFresh(e *entry) bool {
 	window, change := m.RollbackPolicy().Window, e.latest()
@@ -54,15 +61,16 @@ func (m *Manager) isFresh(e *entry) bool {
 
 // watch judges the fresh versions on this server, until the manager is closed.
 func (m *Manager) watch() {
-	watched := make(map[string]*probation) // by record ID
+	watched := make(map[changeKey]*probation)
 	for {
-		fresh := make(map[string]*probation)
+		fresh := make(map[changeKey]*probation)
 		for _, e := range m.snapshot() {
-			p := cmp.Or(watched[e.ID], new(probation))
+			key := changeKey{transform: e.Key(), versions: e.Versions, time: e.latest().Time.UnixNano()}
+			p := cmp.Or(watched[key], new(probation))
 			switch {
 			case e.instance == nil:
 			case m.isFresh(e) || p.reason != "":
-				fresh[e.ID] = p
+				fresh[key] = p
 				m.judge(e, p)
 			default:
 				e.instance.EndProbation()
@@ -142,8 +150,12 @@ func (m *Manager) examine(e *entry, p *probation) {
 // compare returns why a failing version must stay, or "". The previous version must transform the given number and
 // share of the sampled failures.
 func (m *Manager) compare(e *entry, p *probation, needed uint64, share float64) (obstacle string) {
-	if e.Current().Replaces == 0 {
+	current := e.Current()
+	if current.Replaces == 0 {
 		return "it has no previous version"
+	}
+	if identical(current, e.Version(current.Replaces)) { // a server of an earlier release has deployed it
+		return "it is identical to the previous version, and has not been compared with an earlier one"
 	}
 	began := time.Now()
 	found, err := e.instance.Compare(m.ctx)

@@ -80,17 +80,19 @@ func openWithTwoVersions(t *testing.T) (*Manager, *counted) {
 	runtime := new(counted)
 	runtime.verdicts.Store(new(observe.Verdicts))
 	m := openAlone(t, runtime)
-	for range 2 {
-		_, err := m.Deploy(t.Context(), Request{Name: "n"}, Deployment{
-			Version: func(*api.Version) (*api.Version, error) {
-				return &api.Version{Kind: api.Driver}, nil
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
+	deployDriver(t, m, "n", "good")
+	deployDriver(t, m, "n", "bad")
 	return m, runtime
+}
+
+func deployDriver(t *testing.T, m *Manager, name, driver string) *api.Result {
+	t.Helper()
+	version := func(*api.Version) (*api.Version, error) { return &api.Version{Kind: api.Driver, Driver: driver}, nil }
+	result, err := m.Deploy(t.Context(), Request{Name: name}, Deployment{Version: version})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
 }
 
 func TestFailureThatIsSampledLateRaisesAnAlertOnlyAfterAWait(t *testing.T) {
@@ -147,16 +149,10 @@ func TestHistoryAndRemovalsAreBounded(t *testing.T) {
 	runtime := new(counted)
 	runtime.verdicts.Store(new(observe.Verdicts))
 	m := openAlone(t, runtime)
-	deploy := func(name string) {
-		version := func(*api.Version) (*api.Version, error) { return &api.Version{Kind: api.Driver}, nil }
-		if _, err := m.Deploy(t.Context(), Request{Name: name}, Deployment{Version: version}); err != nil {
-			t.Fatal(err)
-		}
-	}
 	for i := range 2 * maxHistory {
-		deploy("0")
 		name := string(rune('A' + i))
-		deploy(name)
+		deployDriver(t, m, "0", name)
+		deployDriver(t, m, name, name)
 		if _, err := m.Remove(t.Context(), Request{Name: name}); err != nil {
 			t.Fatal(err)
 		}

@@ -32,7 +32,7 @@ func deployCommand(drivers host.Drivers) *cli.Command {
 		Description: `MODULE is a WASM file, a JavaScript or TypeScript file, or an oci:// reference.
 The command returns when all online servers run it; if one cannot load it, none does.
 A first deployment needs --on and --subjects. An upgrade keeps the options that it does not name, and without MODULE
-also the module. Flags for lists take commas, or can be repeated.
+also the module. Deploying what already runs changes nothing. Flags for lists take commas, or can be repeated.
 
    trellis plugin deploy --on publish --subjects 'orders.>' --config '{"members":["card"]}' redact redact.wasm
    trellis plugin deploy --shadow 30s redact oci://registry.example.com/redact:1.4

@@ -97,6 +97,8 @@ func (c change) summary() string {
 	switch {
 	case c.Current == nil:
 		return fmt.Sprintf("Removed %s from %s", name, servers)
+	case c.Unchanged:
+		return fmt.Sprintf("Unchanged: %s %s already runs on %s", name, describe(c.Current), servers)
 	case c.action == api.Rollback:
 		return fmt.Sprintf("Rolled %s back to %s on %s", name, describe(c.Current), servers)
 	}

@@ -15,7 +15,8 @@ func rollbackCommand() *cli.Command {
 		Name:      "rollback",
 		Usage:     "return a deployed transform to an earlier version",
 		ArgsUsage: "NAME",
-		Description: `Restores the module and the options that ran before the current version, on all servers.
+		Description: `Restores the module and the options of the last version that differs from the current one,
+on all servers.
 
    trellis plugin rollback redact
    trellis plugin rollback --to 3 redact`,
