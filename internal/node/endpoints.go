@@ -3,6 +3,8 @@ package node
 import (
 	"errors"
 
+	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/system"
 )
@@ -45,6 +47,8 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 			}
 			return z, err
 		}),
+		system.About(wiring.Consumerz.Serve(m.Consumerz)).Slowly(),
+		system.About(wiring.Build.Serve(func(struct{}) (buildinfo.Build, error) { return buildinfo.Current(), nil })),
 		system.About("HEALTHZ", func(o monitor.HealthzOptions) (any, error) { return m.Healthz(o), nil }),
 		system.About("EXPVARZ", func(noOptions) (any, error) { return m.Variables(), nil }),
 		system.About("IPQUEUESZ", func(o monitor.IPQueueszOptions) (any, error) { return m.IPQueuesz(o), nil }),

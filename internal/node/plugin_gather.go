@@ -22,6 +22,9 @@ const gatherTimeout = 3 * time.Second
 // gather serves a request about the cluster. A server that gives no report is listed with an error.
 func (p pluginControl) gather(ctx context.Context, verb string, r observe.Request) (*observe.Response, error) {
 	r.Scope = observe.Server
+	if verb == observe.Quarantine.Name() {
+		r = p.quarantineRequest(r)
+	}
 	own, err := p.report(verb, r)
 	if err != nil {
 		return nil, err
@@ -35,7 +38,21 @@ func (p pluginControl) gather(ctx context.Context, verb string, r observe.Reques
 	for i := range reports { // a server of an older version ignores the tenant
 		reports[i].Plugins = ownedBy(r.Tenant, reports[i].Plugins)
 	}
-	return p.clusterResponse(append(reports, own)), nil
+	reports = append(reports, own)
+	if verb == observe.Quarantine.Name() { // or an empty response would pass for one without failures
+		reports = withUnreached(reports, p.unreachedServers())
+	}
+	return p.clusterResponse(reports), nil
+}
+
+// withUnreached adds a report for each of the named servers that has none.
+func withUnreached(reports []observe.Report, names []string) []observe.Report {
+	for _, name := range names {
+		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
+			reports = append(reports, observe.Report{Server: name, Error: "not connected"})
+		}
+	}
+	return reports
 }
 
 // clusterResponse orders the reports, and adds one for each server that is known to be offline.
@@ -140,14 +157,19 @@ func (n *Node) serverRequester() *requester.Requester {
 
 func decodeReport(server, id string, body []byte) observe.Report {
 	var response struct {
-		Data  observe.Report
+		Data  json.RawMessage
 		Error *struct{ Description string }
 	}
-	if err := json.Unmarshal(body, &response); err != nil {
-		response.Data = observe.Report{Error: "invalid response: " + err.Error()}
-	} else if response.Error != nil {
-		response.Data.Error = response.Error.Description
+	var report observe.Report
+	err := json.Unmarshal(body, &response)
+	if err == nil {
+		report, err = observe.DecodeReport(response.Data)
 	}
-	response.Data.Server, response.Data.ID = server, id
-	return response.Data
+	if err != nil {
+		report = observe.Report{Error: "invalid response: " + err.Error()}
+	} else if response.Error != nil {
+		report.Error = response.Error.Description
+	}
+	report.Server, report.ID = server, id
+	return report
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/system"
+	"github.com/trellismq/trellis/plugins/transforms"
 )
 
 // transformPrefix begins the plugin name of a transform.
@@ -30,7 +31,7 @@ func (l pluginLog) PluginLine(plugin string, level slog.Level, text string) {
 	})
 }
 
-// observeEndpoints returns the requests for the status, the log lines and the samples of plugins.
+// observeEndpoints returns the requests for the status, the log lines, the samples and the quarantine of plugins.
 func (p pluginControl) observeEndpoints() (all []system.Endpoint) {
 	for _, verb := range observe.Verbs {
 		all = append(all, system.About(verb, func(r observe.Request) (any, error) {
@@ -39,6 +40,8 @@ func (p pluginControl) observeEndpoints() (all []system.Endpoint) {
 				return p.gather(p.ctx, verb, r)
 			case r.Scope == "" && verb == observe.Status.Name():
 				return p.monitor.Pluginz(), nil
+			case r.Scope == "" && verb == observe.Quarantine.Name():
+				return p.transforms.Quarantine(transformName(r))
 			case r.Scope == "" || r.Scope == observe.Server:
 				return p.report(verb, r)
 			}
@@ -61,6 +64,8 @@ func (p pluginControl) report(verb string, r observe.Request) (report observe.Re
 		err = errors.New("a plugin name is required")
 	case verb == observe.LogLines.Name():
 		err = p.reportLogs(&report, r)
+	case verb == observe.Quarantine.Name():
+		p.reportQuarantine(&report, r)
 	case r.Tap == "" || len(r.Tap) > maxTapID:
 		err = fmt.Errorf("a tap needs an ID of 1 to %d bytes", maxTapID)
 	default:
@@ -71,13 +76,7 @@ func (p pluginControl) report(verb string, r observe.Request) (report observe.Re
 }
 
 // transformName returns the full name of the transform that a request names. A tenant may omit its account.
-func transformName(r observe.Request) string {
-	name := strings.TrimPrefix(r.Name, transformPrefix)
-	if r.Tenant == "" {
-		return name
-	}
-	return r.Tenant + "/" + strings.TrimPrefix(name, r.Tenant+"/")
-}
+func transformName(r observe.Request) string { return observe.TransformName(r.Name, r.Tenant) }
 
 // status lists the plugins and the deployed transforms, or only those of a tenant.
 func (p pluginControl) status(tenant string) []observe.Plugin {
@@ -109,7 +108,27 @@ func (p pluginControl) status(tenant string) []observe.Plugin {
 		all = append(all, row)
 	}
 	slices.SortStableFunc(all, func(a, b observe.Plugin) int { return strings.Compare(a.Name, b.Name) })
-	return ownedBy(tenant, all)
+	all = ownedBy(tenant, all)
+	p.addCounts(all)
+	return all
+}
+
+// addCounts adds the counts of the deployed transforms among some plugins.
+func (p pluginControl) addCounts(plugins []observe.Plugin) {
+	usage := make(map[string]transforms.Usage)
+	for _, u := range p.transforms.Usage() {
+		usage[transformPrefix+u.Name] = u
+	}
+	for i, plugin := range plugins {
+		u, found := usage[plugin.Name]
+		if !found || plugin.Deployed == 0 {
+			continue
+		}
+		running, _ := p.transforms.InstalledVerdicts(u.Name) // none if it has been removed meanwhile
+		plugins[i].Counts = &observe.Counts{
+			Quarantined: u.Quarantined, Verdicts: u.Verdicts, VersionFailures: running.Failed,
+		}
+	}
 }
 
 // ownedBy removes the plugins that are not the tenant's, unless that is empty.

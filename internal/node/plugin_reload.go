@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -56,11 +55,7 @@ func (p pluginControl) reloadEverywhere(name string) (*observe.Response, error) 
 	}
 	reports = append(reports, own)
 	// Such a server may be running with the old plugin, also if it has connected meanwhile.
-	for _, name := range append(unreached, p.unreachedServers()...) {
-		if !slices.ContainsFunc(reports, func(r observe.Report) bool { return r.Server == name }) {
-			reports = append(reports, observe.Report{Server: name, Error: "not connected"})
-		}
-	}
+	reports = withUnreached(reports, append(unreached, p.unreachedServers()...))
 	return p.clusterResponse(reports), nil
 }
 

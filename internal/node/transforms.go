@@ -3,12 +3,10 @@ package node
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -61,16 +59,10 @@ func transformsComponent(n *Node) module.Component {
 			s.Explain = func(o monitor.TransformzOptions) []monitor.Transform { return explain(n.transforms, o) }
 		},
 		Endpoints: func() []system.Endpoint {
-			quarantine := func(r observe.Named) ([]transforms.Quarantined, error) {
-				return n.transforms.Quarantine(strings.TrimPrefix(r.Name, "transform/"))
-			}
 			transformz := func(o monitor.TransformzOptions) (*monitor.Transformz, error) {
 				return n.monitor.Transformz(o)
 			}
-			return []system.Endpoint{
-				system.About(wiring.Transformz.Serve(transformz)),
-				system.About(wiring.Quarantine.Serve(quarantine)),
-			}
+			return []system.Endpoint{system.About(wiring.Transformz.Serve(transformz))}
 		},
 	}
 }

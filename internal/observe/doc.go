@@ -9,11 +9,12 @@
 // log lines wait in a ring, and a tap ends when it is no longer polled. The server that a command talks to asks the
 // others, because it alone knows the user's permissions, and because the admin socket reaches only one server.
 //
-// The commands send PLUGIN.STATUS, PLUGIN.LOGS and PLUGIN.TAP to $SYS.REQ.SERVER.<id>. in the system account, or to
-// $SYS.REQ. in a tenant's account. The response's data.servers has a report for each server. A request has:
+// The commands send PLUGIN.STATUS, PLUGIN.LOGS, PLUGIN.TAP and PLUGIN.QUARANTINE to $SYS.REQ.SERVER.<id>. in the system
+// account, or to $SYS.REQ. in a tenant's account. The response's data.servers has a report for each server. A request
+// has:
 //
 //	scope      "cluster", or "server" for one report as data; PLUGIN.STATUS without it returns /pluginz
-//	name       the plugin, for logs and taps
+//	name       the plugin, except for the status
 //	after      for logs: the cursor of each server's last report, by server_id
 //	tap, rate  an ID of the caller's choice, and the samples per second; a request returns the samples since the last
 package observe

@@ -23,6 +23,16 @@ type Plugin struct {
 	// Deployed is the number of the deployed version, or 0 for a plugin of the configuration.
 	Deployed uint64 `json:"deployed,omitempty"`
 	Tenant   string `json:"tenant,omitempty"`
+	// Counts is set for a deployed transform.
+	Counts *Counts `json:"counts,omitempty"`
+}
+
+// Counts are those of a transform on one server. They start with the server, and run on across versions.
+type Counts struct {
+	Quarantined uint64   `json:"quarantined"`
+	Verdicts    Verdicts `json:"verdicts"`
+	// VersionFailures counts the failed messages of the running version alone.
+	VersionFailures uint64 `json:"version_failures"`
 }
 
 // shortDigest is the number of hexadecimal digits that name a digest in a warning.

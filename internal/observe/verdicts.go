@@ -12,6 +12,15 @@ type Verdicts struct {
 // Total returns the number of messages.
 func (v Verdicts) Total() uint64 { return v.Unchanged + v.Replaced + v.Dropped + v.Rejected + v.Failed }
 
+// Add adds the counts of another server.
+func (v *Verdicts) Add(other Verdicts) {
+	v.Unchanged += other.Unchanged
+	v.Replaced += other.Replaced
+	v.Dropped += other.Dropped
+	v.Rejected += other.Rejected
+	v.Failed += other.Failed
+}
+
 // Count adds a message with the named verdict, and returns the new count of that verdict.
 func (v *Verdicts) Count(verdict string) uint64 {
 	count := &v.Failed

@@ -2,17 +2,18 @@ package wiring
 
 import (
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/plugins/monitor"
-	"github.com/trellismq/trellis/plugins/transforms"
 )
 
 // The administrative requests whose responses are types of public packages.
 var (
 	// Transformz returns the document of /transformz.
 	Transformz = admin.Define[monitor.TransformzOptions, *monitor.Transformz](admin.Transformz)
-	// Quarantine returns the last messages on which a transform has failed.
-	Quarantine = admin.Define[observe.Named, []transforms.Quarantined](admin.PluginQuarantine)
+	// Consumerz returns the document of /consumerz.
+	Consumerz = admin.Define[monitor.ConsumerzOptions, any](admin.Consumerz)
+	// Build returns the server's version of Trellis.
+	Build = admin.Define[struct{}, buildinfo.Build](admin.Build)
 	// Storez returns the stores of /storez.
 	Storez = admin.Define[struct{}, StoreList](admin.Storez)
 )

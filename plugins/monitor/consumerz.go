@@ -2,6 +2,8 @@ package monitor
 
 import (
 	"cmp"
+	"net/url"
+	"strconv"
 	"time"
 )
 
@@ -53,6 +55,24 @@ func consumerRows(streams []StreamStats) (rows []consumerRow) {
 		}
 	}
 	return rows
+}
+
+// ConsumerzOptions select a page of /consumerz, like its query parameters.
+type ConsumerzOptions struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+	Search  string `json:"search"`
+	Sort    string `json:"sort"`
+	Offset  int    `json:"offset"`
+	Limit   int    `json:"limit"`
+}
+
+// Consumerz returns the document of /consumerz, for encoding as JSON. Internal use: only the server needs it.
+func (m *Monitor) Consumerz(o ConsumerzOptions) (any, error) {
+	return answerConsumerz(m, &query{values: url.Values{
+		"acc": {o.Account}, "stream": {o.Stream}, "search": {o.Search}, "sort": {o.Sort},
+		"offset": {strconv.Itoa(o.Offset)}, "limit": {strconv.Itoa(o.Limit)},
+	}})
 }
 
 func answerConsumerz(m *Monitor, q *query) (any, error) {

@@ -83,6 +83,7 @@ func (g *generation) consumerStage(p planned, plan *Plan) passage.Stage {
 	onDeliver.On = []string{transform.OnDeliver.String()}
 	p.Transform = &onDeliver
 	stage := g.stages(&p, plan)[0]
+	stageOf(&stage).forConsumer = true
 	if !forConsumers {
 		stage.Concerns = func(string, auth.ConnectionType, []byte) bool { return true }
 	}

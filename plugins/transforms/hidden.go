@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/observe"
@@ -14,16 +15,39 @@ import (
 // markHidden marks a sample of the named transform if a transform of the operator stands between it and the account's
 // subscribers. Nobody can tell what that one would remove, so a tenant must not see the sample.
 func (t *Transforms) markHidden(name string, sample *observe.Sample) {
+	subjects := subjectsOf(sample)
+	sample.Hidden = t.operatorFollows(name, sample, func(p *planned) bool {
+		return slices.ContainsFunc(subjects, p.selects)
+	})
+}
+
+// hidesQuarantined is markHidden for a quarantined message. Without its header, a message that is past the publish hook
+// may be a copy from any subject.
+func (t *Transforms) hidesQuarantined(name string, q *keptMessage) bool {
+	sample := observe.Quarantined(q.Quarantined).Sample()
+	sample.Account = q.tenant // the driver may not read it
+	if q.forConsumer {
+		sample.On = config.ConsumerHook
+	}
+	if !q.readsHeader && q.On != transform.OnPublish.String() {
+		return t.operatorFollows(name, sample, func(*planned) bool { return true })
+	}
+	t.markHidden(name, sample)
+	return sample.Hidden
+}
+
+// operatorFollows reports whether a transform of the operator that satisfies selects runs after the named one, at the
+// sample's hook and in its account.
+func (t *Transforms) operatorFollows(name string, sample *observe.Sample, selects func(*planned) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.current == nil {
-		sample.Hidden = true
-		return
+		return true
 	}
-	plan, subjects := t.current.plan, subjectsOf(sample)
-	sample.Hidden = slices.ContainsFunc(plan.stages, func(p planned) bool {
+	plan := t.current.plan
+	return slices.ContainsFunc(plan.stages, func(p planned) bool {
 		return p.Name != name && p.tenant() == "" && p.follows(sample.On) &&
-			coversAccount(p.Transform, plan.accounts, sample.Account) && slices.ContainsFunc(subjects, p.selects)
+			coversAccount(p.Transform, plan.accounts, sample.Account) && selects(&p)
 	})
 }
 

@@ -15,7 +15,8 @@ func TestQuarantineIsBounded(t *testing.T) {
 		var l stats
 		m := &transform.Message{Payload: make([]byte, size)}
 		for range want + 2 {
-			l.quarantine(slog.New(slog.DiscardHandler), time.Time{}, new(transform.Batch), m, io.EOF, "")
+			q := newQuarantined(time.Time{}, new(transform.Batch), m, io.EOF)
+			l.quarantine(slog.New(slog.DiscardHandler), time.Time{}, keptMessage{Quarantined: q}, "")
 			m.Payload[0]++
 		}
 		if len(l.kept) != want || l.kept[0].Payload[0] != 2 {

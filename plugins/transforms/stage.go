@@ -28,13 +28,15 @@ type stage struct {
 	accounts   accountRules
 	timeout    time.Duration // limit for one call
 	markers    bool          // it gets only markers; see ForMarkers
-	renames    pipeline.Renames
+	// forConsumer is set if it runs for the consumers that name it.
+	forConsumer bool
+	renames     pipeline.Renames
 	// checksRenames is set if results are compared with renames.
 	checksRenames bool
 
 	// These are set for a tenant's transform.
 	neighbours   neighbours
-	hidesSubject bool // only checkBypass reads the subject
+	hidesSubject bool // only checkBypass and the quarantine read the subject
 
 	// These are set by meter.
 	payer       string

@@ -32,7 +32,7 @@ func (s *stage) confine(p *planned, plan *Plan, public *passage.Stage) {
 		s.host.log.Warn("Rejected messages are not copied", "error", err)
 	}
 	s.neighbours = plan.neighboursOf(p, public.Hook)
-	if s.neighbours.guarded && public.Reads&transform.Subject == 0 {
+	if public.Reads&transform.Subject == 0 {
 		s.hidesSubject = true
 		public.Reads |= transform.Subject
 	}

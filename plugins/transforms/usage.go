@@ -38,7 +38,7 @@ type stats struct {
 	mu         sync.Mutex
 	lastLogged time.Time     // when a quarantined message was last logged
 	suppressed int           // messages not logged since then
-	kept       []Quarantined // oldest first
+	kept       []keptMessage // oldest first
 	keptBytes  int
 }
 

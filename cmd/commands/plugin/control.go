@@ -2,7 +2,6 @@ package plugin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"text/tabwriter"
@@ -12,9 +11,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/internal/wiring"
 )
 
 const nameRequired = "a plugin name is required"
@@ -69,28 +66,4 @@ func reloadEverywhere(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	return fmt.Errorf("the reload has failed on %d of %d servers", failed, len(response.Servers))
-}
-
-func quarantineCommand() *cli.Command {
-	return &cli.Command{
-		Name:      "quarantine",
-		Usage:     "show the last messages on which a transform failed",
-		ArgsUsage: "NAME",
-		Description: `Each is a line of JSON with the reason, the oldest first; header and payload are in base64. ` +
-			connect.ServerHelp + `
-
-   trellis plugin quarantine -c server.conf redact`,
-		Flags: connect.ServerFlags(),
-		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if cmd.Args().Len() != 1 {
-				return usage.Errorf(nameRequired)
-			}
-			encoded := admin.WithResponse[[]json.RawMessage](wiring.Quarantine)
-			kept, err := encoded.Ask(ctx, running.Server(cmd), observe.Named{Name: cmd.Args().First()})
-			for _, m := range kept {
-				fmt.Fprintf(cmd.Root().Writer, "%s\n", m)
-			}
-			return err
-		},
-	}
 }

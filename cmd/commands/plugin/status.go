@@ -22,6 +22,8 @@ import (
 const observeHelp = connect.ServerHelp + `
 A user of an account that may deploy sees the transforms of that account.`
 
+const olderServer = "warning: the server has an older version, which reports only on itself"
+
 // observeFlags returns a command's own flags, and those of every command that observes a cluster.
 func observeFlags(own ...cli.Flag) []cli.Flag {
 	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for a user of the system account"}
@@ -88,7 +90,7 @@ func askStatus(ctx context.Context, cmd *cli.Command) (*observe.Response, error)
 		return nil, err
 	}
 	if response.Servers == nil {
-		fmt.Fprintln(cmd.Root().ErrWriter, "warning: the server has an older version, which reports only on itself")
+		fmt.Fprintln(cmd.Root().ErrWriter, olderServer)
 		response.Server = response.ID
 		response.Servers = []observe.Report{response.Report}
 	}

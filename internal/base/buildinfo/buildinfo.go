@@ -16,8 +16,8 @@ const unversioned = "0.0.0-devel"
 
 // Build identifies the source of a program.
 type Build struct {
-	Version string // of Trellis, without the v
-	Commit  string // first 7 digits of the revision, empty when unknown
+	Version string `json:"version"`          // of Trellis, without the v
+	Commit  string `json:"commit,omitempty"` // first 7 digits of the revision, empty when unknown
 }
 
 // Current returns the build of the running program.

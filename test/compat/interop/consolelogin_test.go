@@ -35,6 +35,7 @@ func TestConsoleLoginsInChromium(t *testing.T) {
 	site.addMarkup()
 	site.addTransform()
 	site.deployModule()
+	site.addAutomaticRollback()
 	site.addStoreInTrouble()
 	runConsoleScript(t, "console-login.mjs", chromium, site.urls, func(command, name string) {
 		switch command {
@@ -251,10 +252,29 @@ func (s *loginSite) addStoreInTrouble() {
 }
 
 func (s *loginSite) deployModule() {
-	out, err := server.Command(s.t, server.Binary(s.t), "plugin", "deploy", "--server", s.servers["n1"].URL("app:pw"),
-		"--on", "publish", "--subjects", "cards.>", "--config", `{"members":["card"]}`,
-		"redact", "../../../examples/guests/redact/redact.wasm").CombinedOutput()
+	s.deploy("n1", "cards.>", `{"members":["card"]}`, "redact", "../../../examples/guests/redact/redact.wasm")
+}
+
+func (s *loginSite) deploy(serverName, subjects, config, name, module string) {
+	url := s.servers[serverName].URL("app:pw")
+	out, err := server.Command(s.t, server.Binary(s.t), "plugin", "deploy", "--server", url,
+		"--on", "publish", "--subjects", subjects, "--config", config, name, module).CombinedOutput()
 	if err != nil {
 		s.t.Fatalf("%v\n%s", err, out)
 	}
+}
+
+// addAutomaticRollback starts the server "rollback", and has it roll a version back that always fails.
+func (s *loginSite) addAutomaticRollback() {
+	s.addServer("rollback", "", `
+		store_dir: store
+		deployments { accounts: [SHOP] }
+		accounts { SHOP { users: [{user: app, password: pw}] } }`)
+	s.deploy("rollback", "orders.>", `{"version": 1}`, "stamp", "../../../wasm/testdata/stamp.wasm")
+	s.deploy("rollback", "orders.>", `{"mode": "always"}`, "stamp", "../../../wasm/testdata/trapping.wasm")
+	nc := s.connectAs("rollback", "shop")
+	for range 10 {
+		natsgo.Publish(s.t, nc, "orders.new", "tea")
+	}
+	s.servers["rollback"].WaitForAt("WRN", "Automatic rollback")
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -98,14 +99,22 @@ func showsServersAndStreams(t *testing.T, sites []*site, app *browser) {
 func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
 	id, err := nc.GetClientID()
 	must(t, err)
+	insist(t, nc, "$JS.API.CONSUMER.CREATE.R1.slow", `{"stream_name": "R1", "config": {"durable_name": "slow"}}`)
+	printed, err := server.Command(t, server.Binary(t), "version").Output()
+	must(t, err)
+	version := `"version":"` + regexp.MustCompile(`\d+\.\d+\.\d+[^\s,]*`).FindString(string(printed)) + `"`
 	for path, text := range map[string]string{
-		"cluster/server?server=n2":                          `"health":{"status":"ok"}`,
-		"cluster/stream?account=SHOP&stream=R1":             `"servers":["n3"]`,
-		fmt.Sprint("cluster/connection?server=n3&cid=", id): `"subject":"_INBOX.`,
+		"cluster/server?server=n2":                           `"health":{"status":"ok"}`,
+		"cluster/server?server=n3":                           version,
+		"cluster/servers?versions=true":                      version,
+		"cluster/consumers?server=n3&account=SHOP&stream=R1": `"name":"slow","durable":true,"push":false,"num_pending":1`,
+		"cluster/stream?account=SHOP&stream=R1":              `"servers":["n3"]`,
+		fmt.Sprint("cluster/connection?server=n3&cid=", id):  `"subject":"_INBOX.`,
 	} {
 		admin.eventually(path, text)
 		app.get("%s", path).is(http.StatusForbidden)
 	}
+	admin.get("cluster/consumers?server=n3&account=OTHER&stream=R1").ok(`"total":0`)
 	admin.get("cluster/server?server=n4").is(http.StatusNotFound)
 	admin.get("cluster/stream?account=SHOP&stream=R").is(http.StatusNotFound)
 	admin.get("cluster/stream?account=OTHER&stream=R1").is(http.StatusNotFound)
@@ -205,13 +214,18 @@ func showsAndRollsBackTransforms(t *testing.T, nc *nats.Conn, admin, app *browse
 	equal(t, "quarantine", quarantine.Rows, []row{{"n3", []byte("no JSON")}})
 
 	equal(t, "tenant", app.session().Identity.Tenant, true)
-	app.get("transforms").ok(`"name":"check"`)
-	app.get("quarantine?name=check&owner=SHOP").is(http.StatusForbidden)
+	app.eventually("transforms", `"name":"check"`, `"quarantined":1`, `"dropped":1`, `"failed":1`)
+	app.eventually("transform?name=check", `"server":"n3"`, `"failed":1`, `"version_failures":1`)
+	quarantine = decode[page[row]](app.eventually("quarantine?name=check&owner=SHOP", `"total":1`, "not JSON"))
+	equal(t, "the tenant's quarantine", quarantine.Rows, []row{{"n3", []byte("no JSON")}})
+	app.get("quarantine?name=check&owner=OTHER").is(http.StatusForbidden)
 	app.act("rollback", object{"transform": "check", "owner": "OTHER"}).is(http.StatusForbidden)
 	await(t, func() error {
 		return admin.act("rollback", object{"transform": "check", "owner": "SHOP", "version": 1}).check(http.StatusOK)
 	})
 	app.get("transform?name=check").ok(`"current":{"version":1`, `"action":"rollback"`, `"user":"admin"`)
+	restored := app.eventually("transform?name=check", `"deployed":1`, `"failed":1`)
+	equal(t, "failures of version 1", strings.Contains(string(restored.body), `"version_failures":1`), false)
 }
 
 func stepsDown(t *testing.T, admin, app *browser) {

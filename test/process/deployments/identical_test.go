@@ -11,7 +11,8 @@ import (
 
 // plugin runs "trellis plugin" as a user, and returns all its output.
 func (p *process) plugin(user, command string, args ...string) (string, error) {
-	args = append([]string{"plugin", command, "--server", p.URL(user + ":" + user)}, args...)
+	url := "nats://" + user + ":" + user + "@" + p.options.Listen
+	args = append([]string{"plugin", command, "--server", url}, args...)
 	output, err := server.Command(p.t, server.Binary(p.t), args...).CombinedOutput()
 	return string(output), err
 }

@@ -86,6 +86,7 @@ func documents() map[string]func(*request) (any, error) {
 		"/cluster/health":      describeHealth,
 		"/cluster/server":      describeServer,
 		"/cluster/stream":      describeAnyStream,
+		"/cluster/consumers":   listAnyConsumers,
 		"/cluster/connection":  describeConnection,
 		"/cluster/streams":     listAllStreams,
 		"/cluster/connections": listConnections,

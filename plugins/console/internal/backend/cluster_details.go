@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
@@ -24,9 +25,24 @@ func namedServer(r *request) (serverRow, error) {
 	return servers[i], nil
 }
 
+// onlineServer is namedServer for a request that goes to that server. It also refuses any invalid parameter.
+func onlineServer(r *request) (serverRow, error) {
+	server, err := namedServer(r)
+	switch {
+	case err != nil:
+		return server, err
+	case r.problem != nil:
+		return server, r.problem
+	case server.Stats == nil:
+		return server, failure(http.StatusNotFound, "server %q is offline", server.Server.Name)
+	}
+	return server, nil
+}
+
 // serverDetails is one server with its health check. An offline one has neither figures nor a check.
 type serverDetails struct {
 	serverRow
+	Version  string   `json:"version,omitempty"`
 	Health   *healthz `json:"health,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -37,7 +53,7 @@ func describeServer(r *request) (any, error) {
 		return nil, err
 	}
 	reports := askServers[healthz](r, []serverRow{server}, "HEALTHZ", func(int) any { return struct{}{} })
-	details := serverDetails{serverRow: server, Warnings: warningsOf(reports)}
+	details := serverDetails{serverRow: server, Version: askVersion(r, server), Warnings: warningsOf(reports)}
 	if z := reports[0].data; reports[0].err == nil {
 		details.Health = &healthz{Status: z.Status, Error: z.Error}
 		details.Warnings = cut(z.warnings(), 0, rowsPerPage)
@@ -71,6 +87,23 @@ func describeAnyStream(r *request) (any, error) {
 	return response.Streams[0], nil
 }
 
+// listAnyConsumers lists the consumers of any account's stream, as /consumerz does on the server that the parameter
+// "server" names. That is the stream's leader, which also serves its consumers.
+func listAnyConsumers(r *request) (any, error) {
+	if r.text("account") == "" {
+		r.note(invalid("the account is missing"))
+	}
+	options := map[string]any{
+		"account": r.text("account"), "stream": r.name("stream"), "search": r.text("search"), "sort": r.text("sort"),
+		"offset": r.offset(), "limit": rowsPerPage,
+	}
+	server, err := onlineServer(r)
+	if err != nil {
+		return nil, err
+	}
+	return askServer[json.RawMessage](r, server.Server.ID, admin.Consumerz.Name(), options)
+}
+
 // connectionDetails is one open or recently closed connection.
 type connectionDetails struct {
 	connection
@@ -90,14 +123,9 @@ func describeConnection(r *request) (any, error) {
 	if id == 0 { // which would select all
 		r.note(invalid("cid must be at least 1"))
 	}
-	server, err := namedServer(r)
-	switch {
-	case err != nil:
+	server, err := onlineServer(r)
+	if err != nil {
 		return nil, err
-	case r.problem != nil:
-		return nil, r.problem
-	case server.Stats == nil:
-		return nil, failure(http.StatusNotFound, "server %q is offline", server.Server.Name)
 	}
 	c, err := askConnection(r, server, id, false)
 	if err == nil && c.Subscriptions > 0 && c.Subscriptions <= maxSubscriptions {

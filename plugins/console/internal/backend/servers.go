@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 	"github.com/trellismq/trellis/plugins/console/internal/backend/userconn"
 )
 
@@ -149,10 +151,21 @@ func addOffline(servers []serverRow) []serverRow {
 	return servers
 }
 
-// listedServer is a row of a serverList. It has the stores only if the parameter "stores" asks for them.
+// listedServer is a row of a serverList. It has the stores and the version only if the parameters "stores" and
+// "versions" ask for them.
 type listedServer struct {
 	serverRow
 	serverStores
+	Version string `json:"version,omitempty"`
+}
+
+// askVersion returns a server's version of Trellis, or "" if it does not tell. That in STATSZ is nats-server's.
+func askVersion(r *request, server serverRow) string {
+	if server.Stats == nil {
+		return ""
+	}
+	build, _ := askServer[buildinfo.Build](r, server.Server.ID, admin.Build.Name(), struct{}{})
+	return build.Version
 }
 
 // serverList is a page of servers, with totals over all of them, and the meta leader of the session's domain.
@@ -172,10 +185,14 @@ func listServers(r *request) (any, error) {
 	servers, err := r.servers(0)
 	shown := cut(servers, offset, rowsPerPage)
 	withStores := r.text("stores") == "true"
+	withVersions := r.text("versions") == "true"
 	rows := inParallel(len(shown), func(i int) listedServer {
 		row := listedServer{serverRow: shown[i]}
 		if withStores {
 			row.serverStores = askStores(r, shown[i])
+		}
+		if withVersions {
+			row.Version = askVersion(r, shown[i])
 		}
 		return row
 	})
@@ -233,13 +250,18 @@ func askServers[D any](r *request, servers []serverRow, verb string, options fun
 }
 
 func askServer[D any](r *request, id, verb string, body any) (D, error) {
+	return askSubject[D](r, "$SYS.REQ.SERVER."+id+"."+verb, verb, body)
+}
+
+// askSubject sends an administrative request, and returns the data of its response.
+func askSubject[D any](r *request, subject, verb string, body any) (D, error) {
 	ctx, cancel := context.WithTimeoutCause(r, serverTimeout, userconn.ErrTimeout)
 	defer cancel()
 	var response struct {
 		Data  D
 		Error *struct{ Description string }
 	}
-	err := r.conn.Call(ctx, "$SYS.REQ.SERVER."+id+"."+verb, body, &response)
+	err := r.conn.Call(ctx, subject, body, &response)
 	switch {
 	case errors.Is(err, userconn.ErrNoResponders):
 		err = errors.New("offline, or its version does not serve " + verb)

@@ -6,43 +6,28 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"time"
 
 	"github.com/trellismq/trellis/internal/base/admin"
 	deploy "github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/internal/observe"
-	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
-
-// transformCounts are those of a transform in TRANSFORMZ, on one server or on all.
-type transformCounts struct {
-	Quarantined uint64            `json:"quarantined"`
-	Verdicts    map[string]uint64 `json:"verdicts"`
-}
-
-func (c *transformCounts) add(other *transformCounts) {
-	c.Quarantined += other.Quarantined
-	for verdict, n := range other.Verdicts {
-		c.Verdicts[verdict] += n
-	}
-}
 
 type transformz struct {
 	Transforms []struct {
 		Name   string `json:"name"`
 		Driver string `json:"driver"`
-		transformCounts
+		observe.Counts
 	} `json:"transforms"`
 }
 
-// transformRow is a deployed transform, or one of the configuration. Only the system account gets its counts.
+// transformRow is a deployed transform, or one of the configuration.
 type transformRow struct {
-	Name    string           `json:"name"`
-	Owner   string           `json:"owner,omitempty"`
-	Driver  string           `json:"driver,omitempty"`
-	Current *deploy.Version  `json:"current,omitempty"`
-	Counts  *transformCounts `json:"counts,omitempty"`
+	Name    string          `json:"name"`
+	Owner   string          `json:"owner,omitempty"`
+	Driver  string          `json:"driver,omitempty"`
+	Current *deploy.Version `json:"current,omitempty"`
+	Counts  *observe.Counts `json:"counts,omitempty"`
 }
 
 // fullName is the name of a transform in monitoring.
@@ -60,6 +45,50 @@ func askAll[D any](r *request, verb string, body any) ([]report[D], error) {
 	}
 	servers, err := r.servers(rosterLifetime)
 	return askServers[D](r, servers, verb, func(int) any { return body }), err
+}
+
+// askAsTenant sends a request of package observe in the user's own account.
+func askAsTenant(r *request, verb string, body observe.Request) (*observe.Response, error) {
+	response, err := askSubject[observe.Response](r, observe.TenantPrefix+verb, verb, body)
+	return &response, err
+}
+
+// tenantStatus returns what each server runs for a tenant. Without it the pages only lack counts, so a failure is a
+// warning.
+func tenantStatus(r *request) (reports []observe.Report, warnings []string) {
+	status, err := askAsTenant(r, observe.Status.Name(), observe.Request{})
+	if err != nil {
+		return nil, []string{"The counts are unknown: " + err.Error()}
+	}
+	for _, s := range status.Servers {
+		switch {
+		case s.Error != "":
+			warnings = append(warnings, "Server "+s.Server+": "+s.Error)
+		case slices.ContainsFunc(s.Plugins, func(p observe.Plugin) bool { return p.Counts == nil }):
+			warnings = append(warnings, "Server "+s.Server+": its version reports no counts")
+		}
+	}
+	return status.Servers, warnings
+}
+
+// add adds the counts of one server.
+func (t *transformRow) add(counts *observe.Counts) {
+	t.Counts = cmp.Or(t.Counts, new(observe.Counts))
+	t.Counts.Quarantined += counts.Quarantined
+	t.Counts.Verdicts.Add(counts.Verdicts)
+}
+
+// addTenantCounts adds the counts of all servers to a tenant's rows.
+func addTenantCounts(r *request, byName map[string]*transformRow) (warnings []string) {
+	reports, warnings := tenantStatus(r)
+	for _, report := range reports {
+		for _, p := range report.Plugins {
+			if row := byName[observe.TransformName(p.Name, "")]; row != nil && p.Counts != nil {
+				row.add(p.Counts)
+			}
+		}
+	}
+	return warnings
 }
 
 func listTransforms(r *request) (any, error) {
@@ -87,10 +116,12 @@ func listTransforms(r *request) (any, error) {
 		for _, t := range report.data.Transforms {
 			row := cmp.Or(byName[t.Name], &transformRow{Name: t.Name})
 			row.Driver = t.Driver
-			row.Counts = cmp.Or(row.Counts, &transformCounts{Verdicts: make(map[string]uint64)})
-			row.Counts.add(&t.transformCounts)
+			row.add(&t.Counts)
 			byName[t.Name] = row
 		}
+	}
+	if !r.identity.System {
+		warnings = addTenantCounts(r, byName)
 	}
 	page := list[*transformRow]{Total: len(byName), Rows: []*transformRow{}, Warnings: warnings}
 	for _, name := range cut(slices.Sorted(maps.Keys(byName)), offset, rowsPerPage) {
@@ -101,16 +132,17 @@ func listTransforms(r *request) (any, error) {
 
 // transformOnServer is what one server runs under a transform's name.
 type transformOnServer struct {
-	Server string           `json:"server"`
-	Plugin *observe.Plugin  `json:"plugin,omitempty"`
-	Counts *transformCounts `json:"counts,omitempty"`
-	Error  string           `json:"error,omitempty"`
+	Server string          `json:"server"`
+	Plugin *observe.Plugin `json:"plugin,omitempty"`
+	Counts *observe.Counts `json:"counts,omitempty"`
+	Error  string          `json:"error,omitempty"`
 }
 
 type transformDocument struct {
 	// Deployment is nil for a transform of the configuration.
 	Deployment *deploy.Deployment  `json:"deployment,omitempty"`
 	Servers    []transformOnServer `json:"servers"`
+	Warnings   []string            `json:"warnings,omitempty"`
 }
 
 func describeTransform(r *request) (any, error) {
@@ -118,6 +150,9 @@ func describeTransform(r *request) (any, error) {
 	history, err := client.New(r.conn.NATS()).History(r, deploy.Request{Name: r.text("name"), Owner: r.text("owner")})
 	if err != nil && (!r.identity.System || statusOf(err) == http.StatusForbidden) {
 		return nil, err
+	}
+	if !r.identity.System {
+		return describeTenantTransform(r, history), nil
 	}
 	counts, countsErr := askAll[transformz](r, admin.Transformz.Name(), struct{}{})
 	if countsErr != nil {
@@ -141,6 +176,30 @@ func describeTransform(r *request) (any, error) {
 	return document, nil
 }
 
+func describeTenantTransform(r *request, history *deploy.Deployment) transformDocument {
+	reports, warnings := tenantStatus(r)
+	document := transformDocument{Deployment: history, Servers: []transformOnServer{}, Warnings: warnings}
+	for _, report := range reports {
+		row := transformOnServer{Server: report.Server, Error: report.Error}
+		row.Plugin = pluginOf(report, fullName(history.Owner, history.Name))
+		if row.Plugin != nil {
+			row.Counts = row.Plugin.Counts
+		}
+		document.Servers = append(document.Servers, row)
+	}
+	return document
+}
+
+// pluginOf returns the plugin of a transform in a report, or nil.
+func pluginOf(report observe.Report, name string) *observe.Plugin {
+	for _, p := range slices.Backward(report.Plugins) {
+		if p.Name == "transform/"+name {
+			return &p
+		}
+	}
+	return nil
+}
+
 func unlessDisabled(err error) error {
 	if errors.Is(err, client.ErrDisabled) {
 		return nil
@@ -155,53 +214,9 @@ func describeOnServer(name string, counts report[transformz], plugins report[obs
 	}
 	for _, t := range counts.data.Transforms {
 		if t.Name == name {
-			row.Counts = &t.transformCounts
+			row.Counts = &t.Counts
 		}
 	}
-	for _, p := range plugins.data.Plugins {
-		if p.Name == "transform/"+name {
-			row.Plugin = &p
-		}
-	}
+	row.Plugin = pluginOf(plugins.data, name)
 	return row
-}
-
-// quarantined is an entry of PLUGIN.QUARANTINE.
-type quarantined struct {
-	Time                                time.Time
-	Reason, On, Account, Subject, Reply string
-	Header, Payload                     []byte
-}
-
-type quarantineRow struct {
-	*message
-	Server  string `json:"server"`
-	Account string `json:"account,omitempty"`
-	On      string `json:"on"`
-	Reason  string `json:"reason"`
-}
-
-// listQuarantine lists the messages on which a transform has failed, the newest first.
-func listQuarantine(r *request) (any, error) {
-	offset := r.offset()
-	if !r.identity.System {
-		r.note(errNotSystem)
-	}
-	if r.problem != nil {
-		return nil, r.problem
-	}
-	request := observe.Named{Name: fullName(r.text("owner"), r.text("name"))}
-	reports, err := askAll[[]quarantined](r, admin.PluginQuarantine.Name(), request)
-	var rows []quarantineRow
-	for _, report := range reports {
-		for _, q := range report.data {
-			failed := api.StoredMsg{Time: q.Time, Subject: q.Subject, Header: q.Header, Data: q.Payload}
-			m := newMessage(&failed, previewSize)
-			m.Reply = q.Reply
-			rows = append(rows, quarantineRow{m, report.server.Server.Name, q.Account, q.On, q.Reason})
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b quarantineRow) int { return b.Time.Compare(a.Time) })
-	page := list[quarantineRow]{Total: len(rows), Rows: cut(rows, offset, rowsPerPage), Warnings: warningsOf(reports)}
-	return page, err
 }

@@ -1,6 +1,6 @@
 // The documents of the console's own API, which package backend defines. Bytes are base64.
 
-import type { Peer, Store } from "./documents.js";
+import type { Endpoints, Peer, Store } from "./documents.js";
 
 /** The document of each path. */
 export interface Paths {
@@ -12,8 +12,9 @@ export interface Paths {
     has_meta: boolean;
   };
   "cluster/health": ClusterHealth;
-  "cluster/server": Server & { health?: { status: string; error?: string }; warnings?: string[] };
+  "cluster/server": Server & { version?: string; health?: { status: string; error?: string }; warnings?: string[] };
   "cluster/stream": DirectoryEntry;
+  "cluster/consumers": Endpoints["consumerz"];
   "cluster/connection": ClusterConnection & {
     rtt?: string;
     tls_version?: string;
@@ -23,7 +24,7 @@ export interface Paths {
   "cluster/streams": List<DirectoryEntry>;
   "cluster/connections": List<ClusterConnection>;
   transforms: List<TransformRow>;
-  transform: { deployment?: Deployment; servers: TransformOnServer[] };
+  transform: { deployment?: Deployment; servers: TransformOnServer[]; warnings?: string[] };
   quarantine: List<Message & { server: string; account?: string; on: string; reason: string }>;
   streams: List<StreamRow>;
   stream: StreamInfo;
@@ -144,8 +145,9 @@ export interface Server {
   };
 }
 
-/** It has the stores only if the parameter "stores" is "true". */
+/** It has the stores and the version only if the parameters "stores" and "versions" are "true". */
 export interface ListedServer extends Server {
+  version?: string;
   stores?: Store[];
   store_problems?: { store: string; summary: string; advice?: string }[];
   store_warning?: string;
@@ -313,7 +315,14 @@ export interface TransformRow {
 
 export interface TransformOnServer {
   server: string;
-  plugin?: { state: string; reason?: string; version?: string; deployed?: number; restarts: number };
+  plugin?: {
+    state: string;
+    reason?: string;
+    version?: string;
+    deployed?: number;
+    restarts: number;
+    counts?: { version_failures: number };
+  };
   counts?: Counts;
   error?: string;
 }

@@ -177,6 +177,26 @@ const withoutMonitoring = (steps) => async (page) => {
   assert.deepEqual(others, []);
 };
 
+async function showsATenantItsFailures(page) {
+  await go(page, "n1-own", "transforms");
+  await logIn(page, "app");
+  await row(page, "check").locator(".fault", { hasText: "1" }).first().waitFor();
+  await picture(page, "tenant-transforms");
+  await link(page, "check").click();
+  await row(page, "deployed").locator(".badge.bad", { hasText: "running, 1 failure" }).waitFor();
+  await message(page, markup).locator("summary").click();
+  await see(page, "details[open]", "not JSON");
+  await picture(page, "tenant-transform");
+}
+
+async function marksTheVersionThatHasFailed(page) {
+  await go(page, "rollback-own", "transform", { name: "stamp", owner: "SHOP" });
+  await logIn(page, "app");
+  await row(page, "restored automatically", "stamp.wasm").locator(".badge.ok", { hasText: "running" }).waitFor();
+  await row(page, "trapping.wasm").locator(".badge.bad", { hasText: "failed, rolled back" }).waitFor();
+  await picture(page, "automatic-rollback");
+}
+
 async function servesATenantOnAPhone(page) {
   await go(page, "n1-own", "streams");
   await logIn(page, "app");
@@ -323,6 +343,7 @@ async function showsTheCluster(page) {
   await see(page, "[role=status]", "Cluster healthy");
   await see(page, ".tile", "3 of 3");
   await seeRow(page, "meta leader");
+  assert.doesNotMatch(await page.innerText("tbody"), /2\.15\.\d/);
   await picture(page, "servers");
   await link(page, "n2").click();
   await see(page, ".heading", /n2healthy/);
@@ -353,8 +374,13 @@ async function showsTheCluster(page) {
   await see(page, "details[open]", "not JSON");
   await picture(page, "transform");
   await act(page, button(page, "Roll back to 1…"), undefined, "Roll back");
-  await seeRow(page, "rolled back", "admin");
+  await row(page, "restored", "admin").locator(".badge.ok", { hasText: "running" }).waitFor();
+  await row(page, "Roll back to 2").locator(".badge.warn", { hasText: "rolled back" }).waitFor();
 
+  await link(page, "All streams").click();
+  await link(page, "ORDERS").click();
+  await seeRow(page, "shipping", "durable", /[1-9]\d/);
+  await picture(page, "any-stream-consumers");
   await link(page, "All streams").click();
   await seeRow(page, markupName, "leader");
   await order("kill n3");
@@ -381,6 +407,8 @@ await run(async () => {
   await check("browses and acts by keyboard", "n1", desktop, browsesByKeyboard);
   await check("keeps markup as text", "n1", desktop, keepsMarkupAsText);
   await check("serves a tenant on a phone", "n1-own", desktop, withoutMonitoring(servesATenantOnAPhone));
+  await check("shows a tenant its failures", "n1-own", desktop, withoutMonitoring(showsATenantItsFailures));
+  await check("marks the failed version", "rollback-own", desktop, withoutMonitoring(marksTheVersionThatHasFailed));
   await check("confines a user until it is removed", "n1-own", desktop, withoutMonitoring(confinesARestrictedUser));
   await check("logs in with a creds file", "jwt", desktop, logsInWith("jwt", urls.creds));
   await check("logs in with a seed file", "n2", desktop, logsInWith("n2", urls.seed));

@@ -11,7 +11,7 @@ import { badge, card, empty, name, stack, tiles, warnings } from "../widgets.js"
 import { typeOf } from "./connections.js";
 import { replica } from "./streams.js";
 
-/** @import {ClusterConnection, DirectoryEntry, Server, StreamInfo} from "../../backend.js" */
+/** @import {ClusterConnection, DirectoryEntry, ListedServer, Server, StreamInfo} from "../../backend.js" */
 /** @import {Column} from "../table.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
 
@@ -30,7 +30,7 @@ export function placeOf({ cluster, domain }) {
  * @returns {Promise<Drawing>}
  */
 export async function servers({ signal, rates }) {
-  const page = await paged(({ offset }) => read("cluster/servers", { offset }, signal));
+  const page = await paged(({ offset }) => read("cluster/servers", { offset, versions: "true" }, signal));
   const { meta_leader: leader, online, total } = page;
   /** @param {(stats: NonNullable<Server["statsz"]>, server: Server["server"]) => string} cell */
   const figure = (cell) => (/** @type {Server} */ s) => (s.statsz ? cell(s.statsz, s.server) : unknown);
@@ -42,7 +42,7 @@ export async function servers({ signal, rates }) {
     s.server.name === leader && badge("meta leader"),
   ];
   const stored = figure(({ jetstream: { stats } }) => (stats ? bytes(stats.memory + stats.storage) : "off"));
-  /** @type {Column<Server>[]} */
+  /** @type {Column<ListedServer>[]} */
   const columns = [
     { title: "Server", cell: ({ server }) => stack(serverLink(server.name), name(placeOf(server))) },
     { title: "State", cell: state },
@@ -52,7 +52,7 @@ export async function servers({ signal, rates }) {
     { title: "CPU", numeric: true, optional: true, cell: figure((z) => percent(z.cpu)) },
     { title: "Memory", numeric: true, optional: true, cell: figure((z) => bytes(z.mem)) },
     { title: "JetStream", numeric: true, optional: true, cell: stored },
-    { title: "Version", optional: true, cell: (s) => name(s.server.ver ?? unknown) },
+    { title: "Version", optional: true, cell: (s) => name(s.version ?? unknown) },
     { title: "Up", numeric: true, optional: true, cell: figure((z, s) => elapsed(z.start, s.time ?? z.start)) },
   ];
   const list = table({ label: "Servers", columns, rows: page.rows, key: (s) => s.server.id ?? s.server.name });

@@ -65,12 +65,13 @@ export function lagSummary({ consumers: rows }) {
 }
 
 /**
- * @param {Context} context
+ * @param {Pick<Context, "params" | "rates">} context
  * @param {Query} scope selects one stream, or is empty
+ * @param {(query: Query) => Promise<Endpoints["consumerz"]>} load reads one page
  */
-export async function consumerList({ params, rates }, scope) {
+export async function consumerList({ params, rates }, scope, load = (query) => get("consumerz", query)) {
   const { search, sort = "pending" } = params;
-  const page = await paged((range) => get("consumerz", { ...range, ...scope, sort, search }));
+  const page = await paged((range) => load({ ...range, ...scope, sort, search }));
   const rows = page.consumers;
   /** @param {Consumer} c */
   const kind = (c) => `${c.durable ? "durable" : "ephemeral"}, ${c.push ? "push" : "pull"}`;

@@ -2,15 +2,19 @@
 
 import { read } from "../backend.js";
 import { h } from "../dom.js";
-import { address, bytes, count, date, percent, roundTrip, sentence, uptime } from "../format.js";
+import { address, bytes, count, date, percent, roundTrip, sentence, unknown, uptime } from "../format.js";
 import { jsonBlock } from "../messages.js";
 import { linkTo } from "../route.js";
+import { problem } from "../scan.js";
+import { messageOf } from "../session.js";
 import { paged, table } from "../table.js";
 import { badge, card, empty, facts, heading, name, tiles, warnings } from "../widgets.js";
 import { placement, placeOf, replication, serverLink } from "./cluster.js";
 import { typeOf } from "./connections.js";
+import { consumerList } from "./consumers.js";
 
-/** @import {Paths} from "../../backend.js" */
+/** @import {DirectoryEntry, Paths} from "../../backend.js" */
+/** @import {Query} from "../api.js" */
 /** @import {Column} from "../table.js" */
 /** @import {Drawing, UserContext} from "./index.js" */
 
@@ -38,7 +42,8 @@ export async function clusterServer({ params, signal }) {
     ]),
     card("Server", null, facts([
       ["ID", h("code.wrap", {}, server.id)],
-      ["Version", server.ver],
+      ["Version", details.version ?? unknown],
+      ["NATS version", server.ver],
       ["Place", placeOf(server)],
       ["Tags", server.tags?.join(", ")],
       ["Started", date(z.start)],
@@ -56,11 +61,30 @@ export async function clusterServer({ params, signal }) {
 }
 
 /**
+ * Returns the card of a stream's consumers, as its leader sees them.
+ * @param {UserContext} context
+ * @param {DirectoryEntry} entry
+ */
+async function consumersOf(context, { account, name: stream, info, servers }) {
+  const server = servers.length === 1 ? servers[0] : info?.cluster?.leader;
+  if (!server) return card("Consumers", null, empty("The consumers are unknown", "The stream has no leader."));
+  /** @param {Query} query */
+  const load = (query) => read("cluster/consumers", query, context.signal);
+  try {
+    return (await consumerList(context, { server, account, stream }, load)).content;
+  } catch (error) {
+    return card("Consumers", null, problem(messageOf(error)));
+  }
+}
+
+/**
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
  */
-export async function clusterStream({ params: { account, stream }, signal }) {
+export async function clusterStream(context) {
+  const { params: { account, stream }, signal } = context;
   const entry = await read("cluster/stream", { account, stream }, signal);
+  const consumers = await consumersOf(context, entry);
   const { info } = entry;
   const about = facts([
     ["Account", name(entry.account)],
@@ -79,6 +103,7 @@ export async function clusterStream({ params: { account, stream }, signal }) {
       { label: "Size", value: bytes(info.state.bytes) },
       { label: "Consumers", value: count(info.state.consumer_count) },
     ]),
+    consumers,
     card("Configuration", null, about, all),
   ];
   return () => content;

@@ -1,7 +1,7 @@
 import { rollBack } from "../actions.js";
 import { read } from "../backend.js";
 import { h } from "../dom.js";
-import { count, moment, unknown } from "../format.js";
+import { count, moment, plural, unknown } from "../format.js";
 import { button } from "../forms.js";
 import { formatChoice, jsonBlock, messageList } from "../messages.js";
 import { linkTo } from "../route.js";
@@ -18,9 +18,17 @@ import { serverLink } from "./cluster.js";
 
 const verdicts = ["Unchanged", "Replaced", "Dropped", "Rejected"];
 const changes = new Map([
-  ["deploy", badge("deployed", "ok")],
+  ["deploy", "deployed"],
+  ["rollback", "restored"],
+  ["auto_rollback", "restored automatically"],
+  ["remove", "removed"],
+]);
+
+/** What became of a version, by the action of the next change. */
+const outcomes = new Map([
+  ["deploy", badge("replaced")],
   ["rollback", badge("rolled back", "warn")],
-  ["auto_rollback", badge("rolled back automatically", "bad")],
+  ["auto_rollback", badge("failed, rolled back", "bad")],
   ["remove", badge("removed")],
 ]);
 
@@ -50,19 +58,18 @@ function versionOf({ current, counts, driver }) {
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
  */
-export async function transforms({ identity, signal }) {
+export async function transforms({ signal }) {
   const page = await paged(({ offset }) => read("transforms", { offset }, signal));
   /** @param {TransformRow} t */
   const title = (t) => stack(name(t.name, linkTo("transform", { name: t.name, owner: t.owner })), name(t.owner ?? ""));
   /** @type {Column<TransformRow>[]} */
-  const columns = [{ title: "Transform", cell: title }, { title: "Version", cell: versionOf }];
-  if (identity.system) columns.push(...countColumns);
+  const columns = [{ title: "Transform", cell: title }, { title: "Version", cell: versionOf }, ...countColumns];
   const otherwise = empty("No transforms", "Deploy one with ", h("code", {}, "trellis plugin deploy"), ".");
   const list = table({ label: "Transforms", columns, rows: page.rows, key: (t) => `${t.owner}/${t.name}`, otherwise });
   const content = [
     warnings(page.warnings),
     card("Deployed and configured", page.pager, list),
-    identity.system && h("p.second", {}, "Counts are the sums over all servers, since each one's start."),
+    h("p.second", {}, "Counts are the sums over all servers, since each one's start."),
   ];
   return () => content;
 }
@@ -82,8 +89,30 @@ const serverColumns = [
   ...countColumns,
 ];
 
-/** @param {Deployment} deployment */
-function history(deployment) {
+/**
+ * Returns the badge of the running version. It is green only if every server reports that it has not failed.
+ * @param {Deployment} deployment
+ * @param {TransformOnServer[]} servers
+ */
+function health({ current }, servers) {
+  const counts = servers.map(({ plugin }) => (plugin?.deployed === current?.version ? plugin?.counts : undefined));
+  const failures = counts.reduce((sum, c) => sum + (c?.version_failures ?? 0), 0);
+  if (failures > 0) return badge(`running, ${plural(failures, "failure")}`, "bad");
+  const allRun = servers.length > 0 && counts.every(Boolean) && servers.every((s) => s.plugin?.state === "running");
+  return badge("running", allRun ? "ok" : "plain");
+}
+
+/**
+ * @param {Deployment} deployment
+ * @param {TransformOnServer[]} servers
+ */
+function history(deployment, servers) {
+  const all = deployment.history ?? [];
+  /** @param {Change} change */
+  const outcome = (change) => {
+    const next = all[all.indexOf(change) + 1];
+    return change.deployed && (next ? outcomes.get(next.action) : health(deployment, servers));
+  };
   /** @param {Change} change */
   const action = ({ deployed }) =>
     deployed &&
@@ -92,12 +121,13 @@ function history(deployment) {
   /** @type {Column<Change>[]} */
   const columns = [
     { title: "Version", cell: ({ deployed: v }) => (v ? stack(String(v.version), name(origin(v))) : "none") },
-    { title: "Change", cell: (c) => stack(changes.get(c.action) ?? badge(c.action), h("span.wrap", {}, c.reason)) },
+    { title: "State", cell: outcome },
+    { title: "Change", cell: (c) => stack(changes.get(c.action) ?? c.action, h("span.wrap", {}, c.reason)) },
     { title: "Time", optional: true, cell: (c) => moment(c.time) },
     { title: "By", optional: true, cell: (c) => stack(name(c.user ?? c.server), name(c.account ?? "")) },
     { title: "Action", numeric: true, cell: action },
   ];
-  const rows = (deployment.history ?? []).toReversed();
+  const rows = all.toReversed();
   return card("History", null, table({ label: "History", columns, rows, key: (c) => c.time }));
 }
 
@@ -125,7 +155,8 @@ async function quarantine(query, signal) {
       badges: badge(q.server),
       actions: h("p.fault.wrap", {}, `On ${q.on}${q.account ? ` in account ${q.account}` : ""}: ${q.reason}`),
     }));
-    const none = empty("No message is quarantined", "Each server keeps the last 64 on which the transform has failed.");
+    const title = page.warnings ? "No message is shown" : "No message is quarantined";
+    const none = empty(title, "Each server keeps the last 64 on which the transform has failed.");
     return () => {
       const list = rows.length > 0 ? messageList("Quarantine", rows) : none;
       return card("Quarantine", [formatChoice(), page.pager], h("div.padded", {}, warnings(page.warnings)), list);
@@ -139,17 +170,18 @@ async function quarantine(query, signal) {
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
  */
-export async function transform({ params, identity, signal }) {
+export async function transform({ params, signal }) {
   const query = { name: params.name, owner: params.owner };
-  const { deployment, servers } = await read("transform", query, signal);
-  const quarantined = identity.system ? await quarantine(query, signal) : undefined;
+  const { deployment, servers, warnings: notes } = await read("transform", query, signal);
+  const quarantined = await quarantine(query, signal);
   const kind = deployment ? `deployed by ${deployment.owner ?? "the system account"}` : "from the configuration";
   const verdictTable = table({ label: "Verdicts", columns: serverColumns, rows: servers, key: (s) => s.server });
   const content = [
     heading({ back: ["Transforms", linkTo("transforms")], title: params.name ?? "", note: kind }),
+    warnings(notes),
     servers.length > 0 && card("Verdicts by server", null, verdictTable),
-    deployment && history(deployment),
+    deployment && history(deployment, servers),
   ];
   const version = deployment?.current && currentVersion(deployment.current);
-  return () => [content, quarantined?.(), version];
+  return () => [content, quarantined(), version];
 }
