@@ -23,8 +23,9 @@
 //   - A record that this cluster's meta group did not write comes from a backup, or from the time as a single server.
 //     It is adopted by an ordinary change, unless the group has a record of that name. A removal therefore keeps its
 //     record. Backups may differ in age, so a record also replaces an adopted one whose history it continues.
-//   - An identical deployment takes all steps, and commits the same history. So the policy still applies, new signatures
-//     are kept, and a server that could not load the version tries again. The running instance and its probation stay.
+//   - An identical deployment takes all steps, and commits the same history. So the policy still applies, new
+//     signatures are kept, and a server that could not load the version tries again. The running instance and its
+//     probation stay.
 //   - Anyone who may publish can make a version fail. So an automatic rollback needs evidence that the previous
 //     version does better, any server may veto it, and it never removes a transform.
 //   - A program that cannot run deployments has no Manager, which would store them and take a record that is being

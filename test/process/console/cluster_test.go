@@ -103,11 +103,12 @@ func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
 	printed, err := server.Command(t, server.Binary(t), "version").Output()
 	must(t, err)
 	version := `"version":"` + regexp.MustCompile(`\d+\.\d+\.\d+[^\s,]*`).FindString(string(printed)) + `"`
+	const lag = `"name":"slow","durable":true,"push":false,"num_pending":1`
 	for path, text := range map[string]string{
 		"cluster/server?server=n2":                           `"health":{"status":"ok"}`,
 		"cluster/server?server=n3":                           version,
 		"cluster/servers?versions=true":                      version,
-		"cluster/consumers?server=n3&account=SHOP&stream=R1": `"name":"slow","durable":true,"push":false,"num_pending":1`,
+		"cluster/consumers?server=n3&account=SHOP&stream=R1": lag,
 		"cluster/stream?account=SHOP&stream=R1":              `"servers":["n3"]`,
 		fmt.Sprint("cluster/connection?server=n3&cid=", id):  `"subject":"_INBOX.`,
 	} {
