@@ -22,14 +22,16 @@ const gatherTimeout = 3 * time.Second
 // gather serves a request about the cluster. A server that gives no report is listed with an error.
 func (p pluginControl) gather(ctx context.Context, verb string, r observe.Request) (*observe.Response, error) {
 	r.Scope = observe.Server
+	timeout := gatherTimeout
 	if verb == observe.Quarantine.Name() {
 		r = p.quarantineRequest(r)
+		timeout = quarantineTimeout(r)
 	}
 	own, err := p.report(verb, r)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, gatherTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	reports, err := p.askPeers(ctx, verb, r)
 	if err != nil {

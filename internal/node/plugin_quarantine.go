@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/plugins/transforms"
 )
@@ -16,6 +18,14 @@ func (p pluginControl) quarantineRequest(r observe.Request) observe.Request {
 		r.Name = transformName(r) // a server of an older version ignores the tenant
 	}
 	return r
+}
+
+// quarantineTimeout is how long a server waits for the others. The operator gets several megabytes from each.
+func quarantineTimeout(r observe.Request) time.Duration {
+	if r.Tenant != "" {
+		return gatherTimeout
+	}
+	return 10 * time.Second
 }
 
 // reportQuarantine adds the quarantined messages of the transform that a request names.

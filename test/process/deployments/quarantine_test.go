@@ -12,6 +12,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
 // Ann and Bob belong to an account from a template, and Bob may not read its secrets.
@@ -110,17 +111,18 @@ func TestQuarantineOfATenantHidesWhatMayBeACopyOfAMaskedMessage(t *testing.T) {
 }
 
 func TestLargeQuarantineIsCutToItsLatestMessages(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	t.Parallel()
 	all := startCluster(t, customers)
 	app := all[1].as("app")
 	app.deploy(failingRule("publish", "big"), nil)
 	var want []string
-	for i := range 4 {
-		app.pass("big", fmt.Sprintf("large %02d", i)+strings.Repeat("x", 1_000_000))
+	for i := range 3 { // together they exceed max_payload, and any two a tenant's share
+		app.pass("big", fmt.Sprintf("large %02d", i)+strings.Repeat("x", 360_000))
 		want = append(want, fmt.Sprintf("n2 big large %02d", i))
 	}
 	all[0].expectQuarantine("sys", "APP/check", want)
-	all[0].expectQuarantine("app", "check", want[3:], "server n2: 3 left out")
+	all[0].expectQuarantine("app", "check", want[2:], "server n2: 2 left out")
 }
 
 func TestRollingUpgradeShowsNoTenantTheQuarantineOfAnOlderServer(t *testing.T) {
