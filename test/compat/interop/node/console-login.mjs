@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import {
-  check, focused, link, order, refreshed, run, screenshot, see, seeRow, tabTo, urls,
+  check, focused, link, order, refreshed, row, run, screenshot, see, seeRow, tabTo, urls,
 } from "./console-browser.mjs";
 
 const markup = `<img&src=x&onerror=alert(1)>"'<b>`;
