@@ -1,6 +1,7 @@
 package deployments
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -20,10 +21,15 @@ func (p *process) plugin(user, command string, args ...string) (string, error) {
 // expectOutput requires that a command of "trellis plugin" succeeds, and prints a text.
 func (p *process) expectOutput(want, user, command string, args ...string) {
 	p.t.Helper()
+	check(p.t, p.checkOutput(want, user, command, args...))
+}
+
+func (p *process) checkOutput(want, user, command string, args ...string) error {
 	output, err := p.plugin(user, command, args...)
 	if err != nil || !strings.Contains(output, want) {
-		p.t.Fatalf("plugin %s %v: %v; want %q in:\n%s", command, args, err, want, output)
+		return fmt.Errorf("plugin %s %v: %v; want %q in:\n%s", command, args, err, want, output)
 	}
+	return nil
 }
 
 func TestPipelineThatRunsTwiceCanBeRolledBack(t *testing.T) {

@@ -68,13 +68,15 @@ func TestTenantAndAdminSeeTheFailuresOfAllServers(t *testing.T) {
 	all[1].as("ann").pass("orders.new", "t")
 	all[2].as("ann").pass("orders.secret", "t")
 	all[2].as("ann").pass("orders.masked", "t")
-	all[0].expectOutput("trap", "ann", "logs", "stamp")
+	poll.Until(t, func() error { return all[0].checkOutput("trap", "ann", "logs", "stamp") })
 
 	const first, secret, masked = "n2 orders.new t", "n3 orders.secret t", "n3 orders.masked t"
 	all[0].expectQuarantine("ann", "c-1/stamp", []string{first, secret}, "server n3: 1 withheld", "trap")
 	all[0].expectQuarantine("bob", "stamp", []string{first}, "server n3: 2 withheld")
 	all[0].expectQuarantine("sys", "c-1/stamp", []string{first, secret, masked})
-	all[0].expectOutput("orders.masked", "sys", "quarantine", "--owner", "c-1", "stamp")
+	poll.Until(t, func() error {
+		return all[0].checkOutput("orders.masked", "sys", "quarantine", "--owner", "c-1", "stamp")
+	})
 	for user, args := range map[string][]string{
 		"app": {"c-1/stamp"}, "other": {"--owner", "c-1", "stamp"}, "guest": {"c-1/stamp"}, "ann": {"mask"},
 	} {

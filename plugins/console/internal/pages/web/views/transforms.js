@@ -83,7 +83,6 @@ function stateOn({ error, plugin, counts }) {
 
 /** @type {Column<TransformOnServer>[]} */
 const serverColumns = [
-  { title: "Server", cell: (s) => serverLink(s.server) },
   { title: "State", cell: stateOn },
   { title: "Version", cell: ({ plugin }) => name(String(plugin?.deployed ?? plugin?.version ?? unknown)) },
   ...countColumns,
@@ -170,12 +169,15 @@ async function quarantine(query, signal) {
  * @param {UserContext} context
  * @returns {Promise<Drawing>}
  */
-export async function transform({ params, signal }) {
+export async function transform({ params, identity, signal }) {
   const query = { name: params.name, owner: params.owner };
   const { deployment, servers, warnings: notes } = await read("transform", query, signal);
   const quarantined = await quarantine(query, signal);
   const kind = deployment ? `deployed by ${deployment.owner ?? "the system account"}` : "from the configuration";
-  const verdictTable = table({ label: "Verdicts", columns: serverColumns, rows: servers, key: (s) => s.server });
+  /** @type {Column<TransformOnServer>} */
+  const server = { title: "Server", cell: (s) => (identity.system ? serverLink(s.server) : name(s.server)) };
+  const columns = [server, ...serverColumns];
+  const verdictTable = table({ label: "Verdicts", columns, rows: servers, key: (s) => s.server });
   const content = [
     heading({ back: ["Transforms", linkTo("transforms")], title: params.name ?? "", note: kind }),
     warnings(notes),
