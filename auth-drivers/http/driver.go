@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 const (
@@ -44,7 +45,7 @@ func (Driver) Describe() auth.Description {
 
 // Open reads the TLS files. It does not contact the service.
 func (Driver) Open(ctx context.Context, settings *option.Settings, h host.Host) (auth.Authenticator, error) {
-	config, err := tlsConfig(settings)
+	config, err := tlsoption.ConfigWithCertificate(settings)
 	if err != nil {
 		return nil, err
 	}

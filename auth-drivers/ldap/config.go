@@ -12,8 +12,8 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
-	"github.com/trellismq/trellis/auth-drivers/internal/transport"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 // The placeholders of DN and filter templates.
@@ -56,7 +56,7 @@ var (
 			Doc("DNs of groups, of which the user must be in one; default: any user.")
 	rulesOption = rules.Option(groupsOption, "attribute")
 
-	table = option.NewTable(urlOption, startTLSOption, transport.CAFile, transport.AllowPlaintext, userDNOption,
+	table = option.NewTable(urlOption, startTLSOption, tlsoption.CAFile, tlsoption.AllowPlaintext, userDNOption,
 		userSearchOption, groupSearchOption, bindDNOption, bindPasswordOption, userAttributeOption,
 		groupAttributeOption, rulesOption, lifetimeOption, timeoutOption, maxConnectionsOption).Check(checkSettings)
 )
@@ -178,7 +178,7 @@ func serversOf(s *option.Settings) ([]server, error) {
 		one, port := server{url: text, host: u.Hostname(), ldaps: u.Scheme == "ldaps"}, ldap.DefaultLdapsPort
 		if !one.ldaps {
 			one.startTLS, port = startTLSOption.Get(s), ldap.DefaultLdapPort
-			if !one.startTLS && !transport.IsLoopback(one.host) && !transport.AllowPlaintext.Get(s) {
+			if !one.startTLS && !tlsoption.IsLoopback(one.host) && !tlsoption.AllowPlaintext.Get(s) {
 				return nil, fmt.Errorf("passwords would reach %s unencrypted: use ldaps, start_tls or allow_plaintext",
 					u.Host)
 			}

@@ -10,10 +10,10 @@ import (
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
-	"github.com/trellismq/trellis/auth-drivers/internal/transport"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 // The longest credentials, in bytes, that are sent to the directory.
@@ -43,7 +43,7 @@ func (Driver) Open(_ context.Context, settings *option.Settings, h host.Host) (a
 	if err != nil {
 		return nil, err
 	}
-	config, err := transport.TLSConfig(settings)
+	config, err := tlsoption.Config(settings)
 	if err != nil {
 		return nil, err
 	}

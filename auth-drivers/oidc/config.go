@@ -12,9 +12,9 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"github.com/trellismq/trellis/auth-drivers/internal/rules"
-	"github.com/trellismq/trellis/auth-drivers/internal/transport"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 // supportedAlgorithms has neither "none" nor HMAC, with which a public key could be used as the signing secret.
@@ -50,7 +50,7 @@ var (
 	rulesOption = rules.Option(claimsOption, "claim")
 
 	table = option.NewTable(issuerOption, audienceOption, rulesOption, userClaimOption, algorithmsOption, jwksOption,
-		refreshOption, cooldownOption, maxAgeOption, transport.CAFile, transport.AllowPlaintext).Check(checkSettings)
+		refreshOption, cooldownOption, maxAgeOption, tlsoption.CAFile, tlsoption.AllowPlaintext).Check(checkSettings)
 )
 
 func checkAlgorithms(n *option.Node, algorithms []string) {
@@ -94,7 +94,7 @@ func providerURL(s *option.Settings) (*url.URL, error) {
 		return nil, errors.New("expected a URL that starts with https://")
 	case u.User != nil:
 		return nil, errors.New("the URL must not contain credentials")
-	case u.Scheme == "http" && !transport.IsLoopback(u.Hostname()) && !transport.AllowPlaintext.Get(s):
+	case u.Scheme == "http" && !tlsoption.IsLoopback(u.Hostname()) && !tlsoption.AllowPlaintext.Get(s):
 		return nil, fmt.Errorf("keys from %s would not be protected by TLS: use https, or set allow_plaintext", u.Host)
 	}
 	return u, nil

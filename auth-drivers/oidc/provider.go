@@ -12,9 +12,9 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 
-	"github.com/trellismq/trellis/auth-drivers/internal/transport"
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/tlsoption"
 )
 
 const (
@@ -34,7 +34,7 @@ func newProvider(settings *option.Settings) (*provider, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := transport.TLSConfig(settings)
+	config, err := tlsoption.Config(settings)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func newProvider(settings *option.Settings) (*provider, error) {
 				Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true,
 			},
 			start:     start,
-			plaintext: transport.AllowPlaintext.Get(settings),
+			plaintext: tlsoption.AllowPlaintext.Get(settings),
 		}},
 	}, nil
 }
@@ -121,7 +121,7 @@ type guard struct {
 }
 
 func (g *guard) RoundTrip(request *http.Request) (*http.Response, error) {
-	local := g.start.Scheme == "http" && transport.IsLoopback(request.URL.Hostname())
+	local := g.start.Scheme == "http" && tlsoption.IsLoopback(request.URL.Hostname())
 	if request.URL.Scheme != "https" && !local && !g.plaintext {
 		return nil, errors.New("the provider refers to a URL without TLS, and allow_plaintext is not set")
 	}
