@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt"
 	"github.com/trellismq/trellis/plugins/streaming"
 	"github.com/trellismq/trellis/plugins/streams"
+	"github.com/trellismq/trellis/plugins/webhooks"
 	"github.com/trellismq/trellis/server"
 )
 
@@ -25,6 +26,7 @@ func main() {
 		mqtt.Module(),
 		console.Module(),
 		httpapi.Module(),
+		webhooks.Module(),
 		module.Module{Name: "drivers", Drivers: server.BuiltinDrivers()},
 	)
 }

@@ -172,6 +172,20 @@ groups:
 
   - name: trellis-protocols
     rules:
+      - alert: TrellisWebhookDown
+        expr: gnatsd_webhooks_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The webhook {{ $labels.endpoint }} on {{ $labels.instance }} is down; trellis doctor says why."
+      - alert: TrellisWebhookBehind
+        expr: max by (endpoint) (gnatsd_webhooks_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The webhook {{ $labels.endpoint }} is {{ $value | humanizeDuration }} behind; trellis doctor has its last
+            error.
       - alert: TrellisMQTTHandshakesRefused
         expr: rate(gnatsd_mqtt_refused_handshakes_total[5m]) > 1
         for: 10m

@@ -104,8 +104,10 @@ func (ms Modules) String() string {
 // and their drivers, because scripts expect one line from that program.
 func (ms Modules) VersionLine() string {
 	builtIn := len(Modules{}.Missing())
-	if ms.Has("httpapi") { // the core treats it like a module from elsewhere, and never misses it
-		builtIn++
+	for _, name := range []string{"httpapi", "webhooks"} { // the core treats them like modules from elsewhere
+		if ms.Has(name) {
+			builtIn++
+		}
 	}
 	if len(ms.Missing()) == 0 && ms.Has("drivers") && len(ms.list) == builtIn+1 {
 		return ""

@@ -14,13 +14,14 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt"
 	"github.com/trellismq/trellis/plugins/streaming"
 	"github.com/trellismq/trellis/plugins/streams"
+	"github.com/trellismq/trellis/plugins/webhooks"
 )
 
 // list returns the built-in modules, which have no drivers.
 func list() []module.Module {
 	return []module.Module{
 		streams.Module(), jetstream.Module(), deployments.Module(), migration.Module(),
-		streaming.Module(), mqtt.Module(), console.Module(), httpapi.Module(),
+		streaming.Module(), mqtt.Module(), console.Module(), httpapi.Module(), webhooks.Module(),
 	}
 }
 

@@ -33,6 +33,9 @@ type ConsumerInfo struct {
 // ReportPrefix starts the metadata keys with which a response describes a consumer's state. They are never stored.
 const ReportPrefix = metakey.ReportPrefix
 
+// DeadLetterKey is the metadata key that names a consumer's dead-letter subject.
+const DeadLetterKey = metakey.DeadLetter
+
 // ReadBySubjectKey is the metadata key with which a stream lets the HTTP API show its messages to those who may
 // subscribe to them. Its value is "true" or "false".
 const ReadBySubjectKey = metakey.ReadBySubject

@@ -21,6 +21,7 @@ import (
 	"github.com/trellismq/trellis/plugins/transforms/ratelimit"
 	"github.com/trellismq/trellis/plugins/transforms/rule"
 	"github.com/trellismq/trellis/plugins/transforms/schema"
+	"github.com/trellismq/trellis/plugins/webhooks"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -55,6 +56,7 @@ func driverOptionNames() []string {
 		walk("transforms("+driver.Describe().Name+").", driver.Describe().Options)
 	}
 	walk("modules.httpapi.", httpapi.Module().Options)
+	walk("modules.webhooks.", webhooks.Module().Options)
 	return names
 }
 

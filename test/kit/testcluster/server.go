@@ -127,6 +127,12 @@ func (s *Server) Stop() {
 	}
 }
 
+// Kill cuts the server off from the in-memory network, as the end of its process would, and then stops it.
+func (s *Server) Kill() {
+	s.cluster.network.Host(s.Name + s.cluster.hostSuffix).Kill()
+	s.Stop()
+}
+
 // Reload applies the current Settings.
 func (s *Server) Reload() {
 	s.cluster.tb.Helper()

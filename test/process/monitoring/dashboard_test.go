@@ -156,6 +156,8 @@ func startEveryFeature(t *testing.T) (servers []*server.Server, sites []*web.Sit
 		member(0) + fmt.Sprintf(`mqtt { listen: "127.0.0.1:-1", stream_replicas: 2 }
 			websocket { listen: "127.0.0.1:-1", no_tls: true }
 			leafnodes { listen: %q }
+			modules { webhooks { endpoints: [{ name: w, account: APP, stream: S, consumer: absent
+				url: "http://127.0.0.1:1", secrets: "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz" }] } }
 			transforms: [{name: t, wasm: %q, on: publish, subjects: "t.>", emit: "T.t.>", config: {tenant: t}}]`,
 			hub, module),
 		member(1),

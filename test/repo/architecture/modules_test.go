@@ -91,16 +91,18 @@ func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 	}
 }
 
-// The module proves that the public contract is enough for a real feature.
-func TestHTTPAPIImportsNoInternalPackage(t *testing.T) {
+// These modules prove that the public contract is enough for real features.
+func TestModulesOnThePublicContractImportNoInternalPackage(t *testing.T) {
 	t.Parallel()
-	imports := graphOf(packages(t))["plugins/httpapi"]
-	if !slices.Contains(imports, "plugins/module") {
-		t.Fatalf("plugins/httpapi imports %q", imports)
-	}
-	for _, imported := range imports {
-		if slices.Contains(strings.Split(imported, "/"), "internal") {
-			t.Errorf("plugins/httpapi imports %s", imported)
+	graph := graphOf(packages(t))
+	for _, pkg := range []string{"plugins/httpapi", "plugins/webhooks"} {
+		if !slices.Contains(graph[pkg], "plugins/module") {
+			t.Fatalf("%s imports %q", pkg, graph[pkg])
+		}
+		for _, imported := range graph[pkg] {
+			if slices.Contains(strings.Split(imported, "/"), "internal") {
+				t.Errorf("%s imports %s", pkg, imported)
+			}
 		}
 	}
 }

@@ -86,5 +86,8 @@ func variable(name string) (string, bool) {
 	if strings.HasPrefix(name, "TRELLIS_") || name != strings.ToUpper(name) {
 		return "", false
 	}
+	if name == "WEBHOOK_SECRET" {
+		return "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz", true
+	}
 	return "of_the_environment", true
 }

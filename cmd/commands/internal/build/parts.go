@@ -55,6 +55,7 @@ var parts = []part{
 	{kind: moduleKind, name: "mqtt", folder: "plugins/mqtt", value: "Module()"},
 	{kind: moduleKind, name: "console", folder: "plugins/console", value: "Module()"},
 	{kind: moduleKind, name: "httpapi", folder: "plugins/httpapi", value: "Module()"},
+	{kind: moduleKind, name: "webhooks", folder: "plugins/webhooks", value: "Module()"},
 
 	{kind: authKind, name: "jwt", folder: "auth-drivers/jwt", value: "Driver{}", core: true},
 	{kind: authKind, name: "nkey", folder: "auth-drivers/nkey", value: "Driver{}", core: true},

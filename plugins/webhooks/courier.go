@@ -1,0 +1,133 @@
+package webhooks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	// maxUnconfirmed bounds the acknowledgements that wait for their confirmation without a slot.
+	maxUnconfirmed = 1024
+	// An acknowledgement is repeated for about as long as the election of a leader takes.
+	ackAttempts = 10
+	ackTimeout  = 2 * time.Second
+	// pauseYears stands for "until an operator resumes it", since a pause needs an end.
+	pauseYears = 100
+)
+
+// The bodies of acknowledgements.
+const (
+	ack = "+ACK"
+	nak = "-NAK"
+)
+
+// delivery is one delivery of a message by the consumer. A transform may have split it.
+type delivery struct {
+	stored *nats.MsgMetadata
+	parts  []*nats.Msg
+	reply  string // of the last part, which stands for all
+}
+
+// courier posts the deliveries of one connection, and acknowledges them. It is safe for concurrent use.
+type courier struct {
+	*endpoint
+	js jetstream.JetStream
+	// ctx ends when the endpoint drains or the connection closes. That ends waits, but not requests.
+	ctx        context.Context
+	confirming chan struct{} // a semaphore
+}
+
+// deliver sends d to finished before the acknowledgement, so that no progress report follows that.
+func (c *courier) deliver(d *delivery, finished chan<- *delivery) {
+	reply, answer := d.reply, c.postParts(d)
+	c.confirming <- struct{}{}
+	finished <- d
+	c.acknowledge(reply, answer)
+	<-c.confirming
+}
+
+// postParts returns the body of the acknowledgement.
+func (c *courier) postParts(d *delivery) string {
+	for i, part := range d.parts {
+		r, decided := c.post(event{Msg: part, id: eventID(c.source, d.stored, i), sequence: d.stored.Sequence.Stream})
+		if !decided {
+			return nak // for another server, or the next start
+		}
+		if r.outcome == failed {
+			return c.answerFailure(d.stored, r.reason)
+		}
+	}
+	return ack
+}
+
+// post repeats a request until it is accepted or fails. It reports false if the courier ends before that.
+func (c *courier) post(e event) (r result, decided bool) {
+	for {
+		for c.watcher.current().paused {
+			if !sleep(c.ctx, retryInterval) {
+				return r, false
+			}
+		}
+		r, sent := c.breaker.call(c.ctx, func() result { return c.target.Load().post(c.requests, e) })
+		if !sent {
+			return r, false
+		}
+		c.counts.noteRequest(r)
+		if r.outcome == accepted || r.outcome == failed {
+			return r, true
+		}
+		if r.outcome == gone {
+			c.pauseConsumer()
+			if !sleep(c.ctx, infoRetryInterval) {
+				return r, false
+			}
+		}
+	}
+}
+
+// pauseConsumer stops the endpoint on all servers. If that fails, the next 410 causes another attempt.
+func (c *courier) pauseConsumer() {
+	ctx, cancel := context.WithTimeout(c.requests, apiTimeout)
+	defer cancel()
+	if _, err := c.js.PauseConsumer(ctx, c.stream, c.consumer, time.Now().AddDate(pauseYears, 0, 0)); err != nil {
+		c.log.Warn("The receiver of a webhook is gone, but its consumer cannot be paused", "error", err)
+		return
+	}
+	c.log.Warn("The receiver of a webhook is gone, so its consumer is paused until you resume it")
+	c.watcher.refresh(ctx, c.js)
+	c.watcher.stale.raise() // it then looks more often
+}
+
+// answerFailure returns the acknowledgement for a failed delivery.
+func (c *courier) answerFailure(stored *nats.MsgMetadata, reason string) string {
+	isLast := func(s consumerState) bool {
+		return s.problem == nil && s.config.MaxDeliver > 0 && stored.NumDelivered >= uint64(s.config.MaxDeliver)
+	}
+	consumer := c.watcher.current()
+	if isLast(consumer) {
+		consumer = c.watcher.refresh(c.requests, c.js) // the limit may have been raised
+	}
+	if !isLast(consumer) {
+		return fmt.Sprintf(`%s {"delay":%d}`, nak, c.target.Load().retryDelay(stored.NumDelivered))
+	}
+	c.counts.noteExhausted()
+	c.log.Warn("A webhook gives a message up", "sequence", stored.Sequence.Stream, "error", reason)
+	if lacksDeadLetter(consumer.config) {
+		return nak // a termination would delete it from a work queue
+	}
+	return "+TERM " + reason
+}
+
+// acknowledge waits for the confirmation. Without one, the message is delivered again after ack_wait.
+func (c *courier) acknowledge(reply, body string) {
+	for range ackAttempts {
+		_, err := c.js.Conn().Request(reply, []byte(body), ackTimeout)
+		if err == nil || !sleep(c.ctx, retryInterval) {
+			return
+		}
+	}
+}

@@ -1,0 +1,14 @@
+// Package webhooks is the module that posts the messages of pull consumers to HTTP receivers, signed as Standard
+// Webhooks specifies. See docs/guides/applications/webhooks.md. It uses only the public contract of modules.
+//
+// # Design
+//
+//   - The consumer holds all durable state, and its delivery count is the only retry counter. So every server pulls,
+//     without an election.
+//   - A server pulls only as many messages as it has free slots. A slot is free when its request has ended: the
+//     confirmation of the acknowledgement waits for a disk, and is awaited beside the next request.
+//   - During an outage the messages in the slots are kept in progress, and take turns as the probe. Giving them back
+//     would count as a delivery.
+//   - A reload replaces the URL, secrets and limits of a running endpoint, so that it keeps those messages.
+//   - Requests use HTTP/1.1. A timeout then closes the connection, while HTTP/2 would go on using a dead one.
+package webhooks

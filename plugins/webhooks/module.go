@@ -1,0 +1,110 @@
+package webhooks
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/module"
+)
+
+// Module returns the module "webhooks".
+func Module() module.Module {
+	return module.Module{
+		Name:     "webhooks",
+		After:    []string{"deployments", "jetstream"}, // which may also be on the hub of a leaf node
+		Options:  moduleTable,
+		Check:    checkEndpoints,
+		Commands: []module.Command{{Name: "webhooks", Usage: "make a webhook secret, or test an endpoint", Run: run}},
+		New: func(h *module.Host) []module.Component {
+			s := &service{host: h}
+			s.endpoints.Store(new([]*endpoint))
+			return []module.Component{{
+				Name:            "webhooks",
+				Stage:           module.AfterServices,
+				NeedsTransforms: true,
+				Enabled:         func(o *config.Options) bool { return len(endpointsOption.Get(h.Settings(o))) > 0 },
+				Listen:          s.start,
+				Prepare:         s.prepare,
+				LameDuck:        s.drain,
+				Stop:            s.stop,
+				Metrics:         s.metrics,
+				Findings:        s.findings,
+			}}
+		},
+	}
+}
+
+// service runs the endpoints of one server. Only endpoints is used outside the steps of the life cycle.
+type service struct {
+	host      *module.Host
+	endpoints atomic.Pointer[[]*endpoint] // the configured ones, by name
+	running   sync.WaitGroup              // also counts removed endpoints that are finishing their requests
+	requests  context.Context             // ends when open requests are no longer waited for
+	abort     context.CancelFunc
+}
+
+func (s *service) start(o *config.Options) error {
+	change, err := s.prepare(s.host.Context, nil, o)
+	if err != nil {
+		return err
+	}
+	s.requests, s.abort = context.WithCancel(context.Background())
+	change.Commit()
+	return nil
+}
+
+func (s *service) prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
+	targets := make(map[source]*target)
+	for _, settings := range endpointsOption.Get(s.host.Settings(next)) {
+		t, err := newTarget(settings, s.host.Dial)
+		if err != nil {
+			return nil, err
+		}
+		targets[sourceOf(settings)] = t
+	}
+	return module.OnCommit(func() { s.apply(targets) }), nil
+}
+
+// apply keeps the endpoints whose source is unchanged, drains the others, and starts the new ones.
+func (s *service) apply(targets map[source]*target) {
+	var next []*endpoint
+	added := maps.Clone(targets)
+	for _, e := range *s.endpoints.Load() {
+		if targets[e.source] == nil {
+			e.drain()
+			continue
+		}
+		e.retarget(targets[e.source])
+		next = append(next, e)
+		delete(added, e.source)
+	}
+	for from, to := range added {
+		e := newEndpoint(s.requests, s.host, from, to)
+		s.running.Go(e.run)
+		next = append(next, e)
+	}
+	slices.SortFunc(next, func(a, b *endpoint) int { return strings.Compare(a.name, b.name) })
+	s.endpoints.Store(&next)
+}
+
+func (s *service) drain() {
+	for _, e := range *s.endpoints.Load() {
+		e.drain()
+	}
+}
+
+func (s *service) stop(ctx context.Context) {
+	if s.abort == nil { // the server's start has failed
+		return
+	}
+	s.apply(nil)
+	release := context.AfterFunc(ctx, s.abort)
+	s.running.Wait()
+	release()
+	s.abort()
+}

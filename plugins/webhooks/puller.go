@@ -1,0 +1,211 @@
+package webhooks
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+const (
+	// pullExpiry is short, because a request that a failed server has taken along is noticed only when it is overdue.
+	pullExpiry = 2 * time.Second
+	pullGrace  = time.Second
+	// progressReports is how many are sent within the consumer's ack_wait.
+	progressReports = 3
+)
+
+// pullState says what a puller's next pull request waits for.
+type pullState uint8
+
+const (
+	pullReady   pullState = iota
+	pullOpen              // the messages or the end of the previous request
+	pullResting           // a pause after an error
+	pullEnded             // there will be none
+)
+
+// puller fetches messages for the free slots, and keeps those that it holds in progress. It has at most one pull
+// request open. The consumers of nats.go cannot do this: they fetch ahead, and know nothing of split messages.
+// Its fields belong to the goroutine of run.
+type puller struct {
+	*courier
+	cancel context.CancelFunc // ends the courier's context
+	tasks  *sync.WaitGroup
+	nc     *nats.Conn
+	inbox  string // the prefix of the reply subjects
+
+	state    pullState
+	pulls    int         // numbers the reply subjects
+	expected int         // messages that the open request may still get
+	timer    *time.Timer // ends pullOpen and pullResting
+
+	partial  *delivery // a split message whose last part has not arrived
+	queue    []*delivery
+	held     map[*delivery]bool // those in the queue and in the slots
+	finished chan *delivery
+
+	ackWait  time.Duration
+	progress *time.Ticker
+}
+
+func newPuller(c *courier, cancel context.CancelFunc, tasks *sync.WaitGroup) *puller {
+	return &puller{
+		courier: c, cancel: cancel, tasks: tasks, nc: c.js.Conn(), inbox: nats.NewInbox() + ".",
+		held: make(map[*delivery]bool), finished: make(chan *delivery),
+		timer: time.NewTimer(pullExpiry), progress: time.NewTicker(time.Hour),
+	}
+}
+
+// run returns when the endpoint drains or the connection has closed, and all slots are free.
+func (p *puller) run() error {
+	defer p.timer.Stop()
+	defer p.progress.Stop()
+	sub, messages, err := p.subscribe()
+	if err != nil {
+		return err
+	}
+	draining := p.ctx.Done()
+	for messages != nil || len(p.held) > 0 {
+		p.fillSlots()
+		if len(messages) == 0 {
+			p.pull()
+		}
+		select {
+		case m := <-messages:
+			if m != nil {
+				p.receive(m)
+				continue
+			}
+			messages = nil
+			p.cancel()
+		case d := <-p.finished:
+			delete(p.held, d)
+		case <-p.timer.C:
+			p.enter(pullReady, 0)
+		case <-p.progress.C:
+			for d := range p.held {
+				_ = p.nc.Publish(d.reply, []byte("+WPI")) // fails only on a closed connection
+			}
+		case <-p.watcher.updated:
+		case <-draining:
+			draining = nil
+			p.state = pullEnded
+			_ = sub.Drain() // likewise
+		}
+	}
+	return nil
+}
+
+// subscribe returns the messages of the inbox. The last one is nil.
+func (p *puller) subscribe() (*nats.Subscription, <-chan *nats.Msg, error) {
+	messages := make(chan *nats.Msg, 64)
+	sub, err := p.nc.Subscribe(p.inbox+"*", func(m *nats.Msg) { messages <- m })
+	if err != nil {
+		return nil, nil, err
+	}
+	sub.SetClosedHandler(func(string) { messages <- nil })
+	// The pull requests are the limit, and no part of a split message may be dropped. This also fails if the
+	// subscription has ended before it got its handler.
+	return sub, messages, sub.SetPendingLimits(-1, -1)
+}
+
+// enter changes the state, which lasts for the given time unless that is 0.
+func (p *puller) enter(state pullState, duration time.Duration) {
+	if p.state == pullEnded {
+		return
+	}
+	p.state = state
+	if duration > 0 {
+		p.timer.Reset(duration)
+	}
+}
+
+func (p *puller) pull() {
+	consumer := p.watcher.current()
+	if consumer.config == nil {
+		return
+	}
+	if consumer.config.AckWait != p.ackWait {
+		p.ackWait = consumer.config.AckWait
+		p.progress.Reset(p.ackWait / progressReports)
+	}
+	batch, expiry := p.target.Load().concurrency-len(p.held), pullExpiry
+	outage, _ := p.breaker.outage()
+	needsProbe := len(p.held) == 0 // after a new connection
+	if p.state != pullReady || batch <= 0 || consumer.paused || outage != "" && !needsProbe {
+		return
+	}
+	if limit := consumer.config.MaxRequestBatch; limit > 0 {
+		batch = min(batch, limit)
+	}
+	if limit := consumer.config.MaxRequestExpires; limit > 0 {
+		expiry = min(expiry, limit)
+	}
+	p.pulls++
+	p.expected = batch
+	p.enter(pullOpen, expiry+pullGrace)
+	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, expiry)
+	// This fails only on a closed connection, which ends the subscription.
+	_ = p.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+p.stream+"."+p.consumer, p.replySubject(), request)
+}
+
+func (p *puller) replySubject() string { return p.inbox + strconv.Itoa(p.pulls) }
+
+func (p *puller) receive(m *nats.Msg) {
+	if strings.HasPrefix(m.Subject, p.inbox) { // a delivery has its stored subject
+		p.receiveStatus(m)
+		return
+	}
+	stored, err := m.Metadata()
+	if err != nil {
+		p.log.Warn("A webhook has got a message that is not from its consumer", "error", err)
+		return
+	}
+	d := p.partial
+	if d == nil || d.stored.Sequence != stored.Sequence { // an incomplete one is delivered again
+		d = &delivery{stored: stored}
+	}
+	d.parts = append(d.parts, m)
+	if isContinued(m.Reply) {
+		p.partial = d
+		return
+	}
+	p.partial = nil
+	d.reply = m.Reply
+	p.held[d] = true
+	p.queue = append(p.queue, d)
+	p.counts.noteDelivery(stored.Timestamp)
+	p.expected--
+	if p.expected == 0 {
+		p.enter(pullReady, 0)
+	}
+}
+
+func (p *puller) receiveStatus(m *nats.Msg) {
+	if m.Subject != p.replySubject() {
+		return
+	}
+	status := m.Header.Get("Status")
+	if status == "408" { // it has expired
+		p.enter(pullReady, 0)
+		return
+	}
+	p.log.Debug("The pull request of a webhook has failed", "status", status, "reason", m.Header.Get("Description"))
+	p.watcher.stale.raise()
+	p.enter(pullResting, retryInterval)
+}
+
+// fillSlots starts queued deliveries. They wait only if they came late, or a reload has lowered the concurrency.
+func (p *puller) fillSlots() {
+	for len(p.queue) > 0 && len(p.held)-len(p.queue) < p.target.Load().concurrency {
+		d := p.queue[0]
+		p.queue[0] = nil
+		p.queue = p.queue[1:]
+		p.tasks.Go(func() { p.deliver(d, p.finished) })
+	}
+}
