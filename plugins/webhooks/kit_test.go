@@ -132,7 +132,8 @@ func startSite(t *testing.T, servers int, config string) *site {
 		routes = append(routes, s.Reserve().RouteURL())
 	}
 	for _, server := range s.Servers {
-		server.Settings = testcluster.Settings{Standalone: servers == 1, Routes: routes, Config: s.config(server, config)}
+		server.Settings = testcluster.Settings{Standalone: servers == 1, Routes: routes}
+		server.Settings.Config = s.config(server, config)
 		server.Start()
 	}
 	s.connect()

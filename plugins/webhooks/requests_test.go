@@ -20,10 +20,11 @@ func TestRequestCarriesTheMessageAndNoHeaderReplacesTheServers(t *testing.T) {
 		s := startSite(t, 1, endpoints(r.endpoint("billing", `headers { authorization: "Bearer hidden" }`)))
 		s.createConsumer("billing", 1)
 		const payload = "caf\xe9\x00\r\n"
-		_, err := s.js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders.é", Data: []byte(payload), Header: nats.Header{
+		header := nats.Header{
 			"Content-Type": {"text/plain"}, "Region": {"eu", "us"}, "Bell": {"a\x07b"}, "Status": {"408"},
 			"Authorization": {"forged"}, "Host": {"forged"}, "webhook-signature": {"forged"}, "webhook-id": {"forged"},
-		}})
+		}
+		_, err := s.js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders.é", Data: []byte(payload), Header: header})
 		check(t, err)
 		_, err = s.js.Publish(t.Context(), "orders.é", nil)
 		check(t, err)
@@ -32,9 +33,9 @@ func TestRequestCarriesTheMessageAndNoHeaderReplacesTheServers(t *testing.T) {
 		check(t, got[0].verify(secret))
 		check(t, got[1].verify(secret))
 		for name, want := range map[string]string{
-			"Content-Type": "text/plain", "Nats-Subject": "orders.é", "Nats-Sequence": "1", "Nats-Header-Region": "eu,us",
+			"Content-Type": "text/plain", "Nats-Subject": "orders.é", "Nats-Sequence": "1",
 			"Authorization": "Bearer hidden", "Nats-Header-Authorization": "forged", "Nats-Header-Bell": "",
-			"Idempotency-Key": "",
+			"Nats-Header-Region": "eu,us", "Idempotency-Key": "",
 		} {
 			if value := strings.Join(got[0].Header.Values(name), ","); value != want {
 				t.Errorf("%s is %q, want %q", name, value, want)
@@ -102,7 +103,8 @@ func TestPartsOfASplitMessageArriveInOrderWithTheirOwnIDs(t *testing.T) {
 			transforms: [{ name: words, driver: splitter, on: consumer, subjects: "orders.>" }]`
 		s.last().Start()
 		s.connect()
-		s.create(jetstream.ConsumerConfig{Durable: "billing", Metadata: map[string]string{"trellis.transform": "words"}})
+		metadata := map[string]string{"trellis.transform": "words"}
+		s.create(jetstream.ConsumerConfig{Durable: "billing", Metadata: metadata})
 		s.publish("a b c")
 		s.expectDeliveries("billing", 2)
 		var bodies []string
