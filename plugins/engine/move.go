@@ -98,7 +98,7 @@ func (mv *mover) noteFailure(to string, err error) {
 // attempt tries the move once, and deletes the copy that is stale afterwards.
 func (mv *mover) attempt(ctx context.Context, to string) error {
 	s := mv.stream
-	m, err := s.newMove(ctx, to)
+	m, err := newMove(ctx, s, to)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ type move struct {
 }
 
 // newMove opens the target. The move ends with discardTarget or discardSource.
-func (s *Stream) newMove(ctx context.Context, to string) (*move, error) {
+func newMove(ctx context.Context, s *Stream, to string) (*move, error) {
 	opened, err := s.engine.stores.Open(ctx, to)
 	if err != nil {
 		return nil, err

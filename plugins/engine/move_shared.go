@@ -28,11 +28,11 @@ type SharedMove struct {
 }
 
 // NewSharedMove returns a move, which must be closed. The stream must not be replicated, or moving otherwise.
-func (s *Stream) NewSharedMove(to string) *SharedMove { return &SharedMove{stream: s, to: to} }
+func NewSharedMove(s *Stream, to string) *SharedMove { return &SharedMove{stream: s, to: to} }
 
 // Copy copies all but the last few messages, while the stream keeps serving.
 func (sm *SharedMove) Copy(ctx context.Context) error {
-	m, err := sm.stream.newMove(ctx, sm.to)
+	m, err := newMove(ctx, sm.stream, sm.to)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (sm *SharedMove) Close(ctx context.Context) error {
 	s.mover.stopTracking()
 	switch {
 	case sm.closed:
-		return errors.Join(s.unload(ctx), storeio.Close(ctx, m.opened))
+		return errors.Join(unload(ctx, s), storeio.Close(ctx, m.opened))
 	case !sm.switched:
 		return m.discardTarget(ctx)
 	}
@@ -114,7 +114,7 @@ func (e *Engine) LoadCopy(ctx context.Context, id [15]byte, store string) (*Stre
 		return nil, err
 	}
 	if loaded != nil {
-		if err := loaded.Discard(ctx); err != nil {
+		if err := DiscardCopy(ctx, loaded); err != nil {
 			return nil, err
 		}
 	}
@@ -131,11 +131,11 @@ func (e *Engine) DiscardMovedCopy(ctx context.Context, id [15]byte, store string
 	return e.cleanUpMove(ctx, id, store)
 }
 
-// Discard unloads a stream that lives on in another store, and deletes this copy. Unlike Delete, it keeps the stream's
-// high-water mark. Internal use, as [SharedMove].
-func (s *Stream) Discard(ctx context.Context) error {
+// DiscardCopy unloads a stream that lives on in another store, and deletes this copy. Unlike Delete, it keeps the
+// stream's high-water mark. Internal use, as [SharedMove].
+func DiscardCopy(ctx context.Context, s *Stream) error {
 	e, store := s.engine, s.Settings().Store
-	_ = s.unload(ctx) // what it fails to write is about to be deleted
+	_ = unload(ctx, s) // what it fails to write is about to be deleted
 	var failure error
 	for log := layout.Messages; log <= layout.Raft; log++ {
 		if e.stores.Where(s.id.Log(log)) == store {

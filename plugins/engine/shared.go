@@ -93,14 +93,14 @@ func (e *Engine) UnloadStore(ctx context.Context, store string) error {
 		here := s.store.name == store
 		s.mu.Unlock()
 		if here {
-			errs = append(errs, s.unload(ctx))
+			errs = append(errs, unload(ctx, s))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // unload closes an unreplicated stream, and leaves its data in its store.
-func (s *Stream) unload(ctx context.Context) error {
+func unload(ctx context.Context, s *Stream) error {
 	e := s.engine
 	e.mu.Lock()
 	delete(e.streams, s.id)

@@ -101,11 +101,12 @@ func (s *storeMoveService) describe(r *storemove.Report) (*storemove.Server, err
 		if !replication.Meta.Current() {
 			return nil, errors.New("it has no contact with a JetStream meta leader")
 		}
+		server.MovesShared = true
 		for _, member := range replication.Meta.Servers() {
+			server.MovesShared = server.MovesShared && member.Level >= meta.SharedMoveLevel
 			r.Members = append(r.Members, member.Name)
 		}
 		server.Meta = metaReplica{replication}
-		server.MovesShared = replication.Meta.AllKnow(meta.SharedMoveLevel)
 	}
 	return server, nil
 }

@@ -1,4 +1,3 @@
-// Package shellword quotes the words of a command that a message recommends.
 package shellword
 
 import (

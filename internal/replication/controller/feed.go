@@ -287,7 +287,7 @@ func (f *Feed) discardIfDisowned(s *Stray) bool {
 		return true
 	}
 	c.dropStray(s.ID) // a move may have left it, and the stream may come back at any time with a shared store
-	if err := s.Stream.Discard(c.ctx); err != nil {
+	if err := engine.DiscardCopy(c.ctx, s.Stream); err != nil {
 		c.log.Warn("Failed to delete the stale copy of a moved stream, the next start will", "error", err)
 	}
 	return true

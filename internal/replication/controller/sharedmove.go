@@ -139,7 +139,7 @@ func (c *Copy) beginSharedAttempt(ctx context.Context, a *meta.Assignment, share
 		return
 	}
 	attempt := &sharedAttempt{
-		SharedMove: plain.NewSharedMove(target), revision: a.StoreMove.Revision,
+		SharedMove: engine.NewSharedMove(plain, target), revision: a.StoreMove.Revision,
 		held: c.controller.options.Moves.Owner(shared), target: target, local: target,
 	}
 	if target == shared {
