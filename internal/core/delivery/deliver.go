@@ -27,7 +27,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	}
 	if (len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil) && e.shape != shapeHooked {
 		s.output.endRun()
-		return s.deliverEach(e, m)
+		return s.deliverEach(e, m).accepted
 	}
 	switch e.shape {
 	case shapeNone:
@@ -42,23 +42,23 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	case shapeFanout:
 		if m.replyPrefix != nil { // a run does not keep it
 			s.output.endRun()
-			return s.deliverEach(e, m)
+			return s.deliverEach(e, m).accepted
 		}
 		s.output.addToRun(e, m)
 	case shapeHooked:
-		return s.egress.add(e, m)
+		return s.egress.add(e, m).accepted
 	default:
 		s.output.endRun()
-		return s.deliverEach(e, m)
+		return s.deliverEach(e, m).accepted
 	}
 	return true
 }
 
 // deliverStored is deliver for a message that may have a StoredSubject or a share.
-func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
+func (s *Source) deliverStored(e *matchEntry, m *Message) offerResult {
 	e = e.forShare(s, m)
 	if m.StoredSubject == nil {
-		return s.deliver(e, m)
+		return offerResult{accepted: s.deliver(e, m)}
 	}
 	if e.mayJoinBatch() && e.hooksApplyToStored(s, m.StoredSubject, m.Header()) {
 		return s.egress.add(e, m)
@@ -70,7 +70,7 @@ func (s *Source) deliverStored(e *matchEntry, m *Message) bool {
 // deliverTraceable is deliver for a message that may be traced.
 func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if s.trace == nil {
-		return s.deliverStored(e, m)
+		return s.deliverStored(e, m).accepted
 	}
 	e = s.awaitRelease(e.forShare(s, m))
 	s.output.endRun()
@@ -81,80 +81,86 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 		return s.deliverCopy(e, m)
 	}
 	if e.hooked || m.StoredSubject != nil && e.hooksApplyToStored(s, m.StoredSubject, m.Header()) {
-		return s.egress.add(e, m)
+		return s.egress.add(e, m).accepted
 	}
-	return s.deliverEach(e, m)
+	return s.deliverEach(e, m).accepted
 }
 
-// deliverEach is the general case of deliver: it checks every destination. Egress hooks must have run.
-func (s *Source) deliverEach(e *matchEntry, m *Message) bool {
-	accepted := false
+// deliverEach is the general case of deliver: it checks every destination. Egress hooks must have run. It reports an
+// excess to the sender, and returns none.
+func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
+	var result offerResult
 	if e.takesReplyPath(s, m) {
-		accepted = s.offer(e.replyPath, m)
+		result = s.offer(e.replyPath, m)
 	} else {
-		accepted = s.offerAll(e, m)
+		result = s.offerAll(e, m)
 	}
 	if len(s.backlogEntries) > 0 {
 		s.flushToBacklogs()
 	}
-	excess := s.excessCause
-	if excess != "" {
-		s.excessCause = ""
-	}
 	for i := range e.services {
-		accepted = s.importer.request(&e.services[i], m) || accepted
+		result.accepted = s.importer.request(&e.services[i], m) || result.accepted
 	}
-	accepted = e.response && s.importer.respond(e, m) || accepted
-	if excess != "" {
-		return s.reportExcess(e, m, excess, accepted)
+	if e.response {
+		result = result.merge(s.importer.respond(e, m))
 	}
-	return accepted
+	if result.excess != "" {
+		result.accepted = s.reportExcess(e, m, result.excess, result.accepted)
+		result.excess = ""
+	}
+	return result
 }
 
 // offerAll offers m to the plain destinations and the queue groups of e.
-func (s *Source) offerAll(e *matchEntry, m *Message) bool {
-	accepted := false
+func (s *Source) offerAll(e *matchEntry, m *Message) offerResult {
+	var result offerResult
 	for i := range e.plain {
-		accepted = s.offer(&e.plain[i], m) || accepted
+		result = result.merge(s.offer(&e.plain[i], m))
 	}
 	for i := range e.queues {
 		if g := &e.queues[i]; !e.routed(s) || g.namedIn(m) {
-			accepted = s.offerGroup(g, m) || accepted
+			result = result.merge(s.offerGroup(g, m))
 		}
 	}
 	s.sendFrames(e, m)
-	return accepted
+	return result
 }
 
 // offerGroup delivers m to one member. It tries the preferred members from a random start, and then the others.
-func (s *Source) offerGroup(g *queueGroup, m *Message) bool {
+func (s *Source) offerGroup(g *queueGroup, m *Message) offerResult {
+	var result offerResult
 	start := s.pickMember(g)
 	for i := range g.preferred {
-		if s.offer(&g.members[(start+i)%g.preferred], m) {
-			return true
+		result = result.merge(s.offer(&g.members[(start+i)%g.preferred], m))
+		if result.accepted {
+			return result
 		}
 	}
 	for i := g.preferred; i < len(g.members); i++ {
-		if s.offer(&g.members[i], m) {
-			return true
+		result = result.merge(s.offer(&g.members[i], m))
+		if result.accepted {
+			return result
 		}
 	}
 	if first := &g.members[start]; s.dispatcher.limits.Load().NoStall && s.check(first, m) == skipCongested {
 		s.reportCongested(first)
 	}
-	return false
+	return result
 }
 
 // offer delivers m to d if nothing prevents that.
-func (s *Source) offer(d *destination, m *Message) bool {
+func (s *Source) offer(d *destination, m *Message) offerResult {
 	if s.trace != nil {
 		return s.offerTraced(d, m)
 	}
 	reason := s.check(d, m)
+	if reason == deliverable {
+		return s.send(d, m)
+	}
 	if reason == skipCongested && d.sub.queue == "" {
 		s.reportCongested(d)
 	}
-	return reason == deliverable && s.send(d, m)
+	return skipped(reason)
 }
 
 func (s *Source) reportCongested(d *destination) {
@@ -178,30 +184,29 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
 		return skipDenied
 	case m.StoredSubject != nil && t.subscriber != nil && t.subscriber.DeniesStored(d.sub, m.StoredSubject):
-		s.storedDenied = true
-		return skipDenied
+		return skipStoredDenied
 	case m.kind != verdict.Published && s.stagesActive() && s.refuses(d, m):
 		return skipDenied
 	}
 	return deliverable
 }
 
-// send stages m for d, and reports false if the subscription has reached its limit or a peer cannot take m.
-func (s *Source) send(d *destination, m *Message) bool {
+// send stages m for d. It is not accepted if the subscription has reached its limit or a peer cannot take it.
+func (s *Source) send(d *destination, m *Message) offerResult {
 	t := d.sub.target
 	if t.peer != nil {
 		return s.offerPeer(d, m)
 	}
 	if it := m.transformed; it != nil {
 		if it.outputsOf(d.hook) != nil {
-			return s.egress.sendOutputs(d, m)
+			return offerResult{accepted: s.egress.sendOutputs(d, m)}
 		}
 		it.reached = true
 	}
 	if t.shifts.Load() != nil {
 		m = s.egress.renumber(d, m)
 	}
-	return s.sendTransformed(d, m)
+	return offerResult{accepted: s.sendTransformed(d, m)}
 }
 
 // sendTransformed is send for a message that has passed the hooks of a receiver on this server.
@@ -251,6 +256,7 @@ const (
 	skipNoEcho
 	skipUnsubscribed
 	skipDenied
+	skipStoredDenied
 	skipCongested
 	skipLimit
 	skipClosed
@@ -263,6 +269,7 @@ func (r skipReason) String() string {
 		skipNoEcho:       "Not delivered because of no echo",
 		skipUnsubscribed: "Not delivered because subscription is closed",
 		skipDenied:       "Not delivered because subscription denies this subject",
+		skipStoredDenied: "Not delivered because subscription denies this subject",
 		skipCongested:    "Not delivered because fast producer not stalled and consumer is slow",
 		skipLimit:        "Not delivered because auto-unsubscribe exceeded",
 		skipClosed:       "Not delivered because client is closed",

@@ -55,11 +55,11 @@ func (eg *egress) chainAt(at chainID) *hookChain {
 }
 
 // add puts m into the batch, and reports whether it has a receiver, provided that no transform drops it.
-func (eg *egress) add(e *matchEntry, m *Message) bool { return eg.addItem(e, m, nil) }
+func (eg *egress) add(e *matchEntry, m *Message) offerResult { return eg.addItem(e, m, nil) }
 
 // addItem is add for a message that may be the response to a get.
-func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) bool {
-	hasReceiver := eg.hasReceiver(e, m)
+func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) offerResult {
+	expected := eg.forecast(e, m)
 	out := &eg.source.output
 	if out.run.entry != &egressRun {
 		out.endRun()
@@ -71,29 +71,39 @@ func (eg *egress) addItem(e *matchEntry, m *Message, get *getresponse.Response) 
 	if len(b.items) == pipeline.MaxBatch || b.bytes >= pipeline.StepBytes {
 		out.endRun()
 	}
-	return hasReceiver
+	return expected
 }
 
-func (eg *egress) hasReceiver(e *matchEntry, m *Message) bool {
+// forecast returns the outcome of delivering m if the hooks let it pass. It stops at the first receiver.
+func (eg *egress) forecast(e *matchEntry, m *Message) offerResult {
 	s := eg.source
+	var result offerResult
+	receives := func(d *destination) bool {
+		reason := s.check(d, m)
+		result = result.merge(skipped(reason))
+		result.accepted = reason == deliverable
+		return result.accepted
+	}
 	for i := range e.plain {
-		if s.check(&e.plain[i], m) == deliverable {
-			return true
+		if receives(&e.plain[i]) {
+			return result
 		}
 	}
 	for i := range e.queues {
 		for j := range e.queues[i].members {
-			if s.check(&e.queues[i].members[j], m) == deliverable {
-				return true
+			if receives(&e.queues[i].members[j]) {
+				return result
 			}
 		}
 	}
 	for i := range e.services {
 		if r := &e.services[i]; r.entry.shape != shapeNone || r.entry.hold != nil || r.service.Export.Latency != nil {
-			return true
+			result.accepted = true
+			return result
 		}
 	}
-	return e.response && e.account(s).responses.find(e.subject) != nil
+	result.accepted = e.response && e.account(s).responses.find(e.subject) != nil
+	return result
 }
 
 // deliver runs the hooks of the batch and delivers the results, in steps if a hook yields.

@@ -9,10 +9,10 @@ import (
 // deliverCopy is deliver for a message that names its origins. The entry's subject does not tell which hooks apply.
 func (s *Source) deliverCopy(e *matchEntry, m *Message) bool {
 	if e.mayJoinBatch() {
-		return s.egress.add(e, m)
+		return s.egress.add(e, m).accepted
 	}
 	s.output.endRun()
-	return s.deliverEach(e, m)
+	return s.deliverEach(e, m).accepted
 }
 
 // isCopy reports whether transforms may select m by an origin.

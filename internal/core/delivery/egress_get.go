@@ -22,11 +22,11 @@ func (s *Source) deliverGet(e *matchEntry, m *Message) bool {
 	if e.mayJoinBatch() {
 		get := m.parseGet()
 		if get == nil && e.hooked || get != nil && e.hooksApplyToStored(s, get.Stored.Subject, get.Stored.Header) {
-			return s.egress.addItem(e, m, get)
+			return s.egress.addItem(e, m, get).accepted
 		}
 	}
 	s.output.endRun()
-	return s.deliverEach(e, m)
+	return s.deliverEach(e, m).accepted
 }
 
 // screenReply returns the response to a get as it may be published on the subject of e. A response passes no

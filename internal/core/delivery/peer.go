@@ -226,15 +226,18 @@ func (e *matchEntry) mergePeers() {
 	}
 }
 
-// offerPeer sends m to a peer, or adds d to its frame, which sendFrames sends. It reports false if m is too large.
-func (s *Source) offerPeer(d *destination, m *Message) bool {
+// offerPeer sends m to a peer, or adds d to its frame, which sendFrames sends. It refuses m if that is too large.
+func (s *Source) offerPeer(d *destination, m *Message) offerResult {
+	if d.mayExceed(m, d.sub.key) {
+		if cause := s.refuseExcess(d, m); cause != "" {
+			return offerResult{excess: cause}
+		}
+	}
 	f := d.frame
 	switch {
-	case d.mayExceed(m, d.sub.key) && s.refusesOffer(d, m):
-		return false
 	case f == nil:
 		s.sendToPeer(d, m)
-		return true
+		return offerResult{accepted: true}
 	case f.first == nil:
 		f.first, f.queues = d, f.queues[:0]
 		if f.groupsOnly {
@@ -247,7 +250,7 @@ func (s *Source) offerPeer(d *destination, m *Message) bool {
 		f.queues = append(f.queues, ' ')
 	}
 	f.queues = append(f.queues, d.sub.queue...)
-	return true
+	return offerResult{accepted: true}
 }
 
 func (s *Source) sendFrames(e *matchEntry, m *Message) {

@@ -96,19 +96,18 @@ func (s *Source) publishedSize(m *Message) int {
 
 func (s *Source) isMQTT() bool { return s.connType == auth.MQTT || s.connType == auth.MQTTWS }
 
-// refusesOffer reports whether d's peer cannot take m, which then counts as not accepted. A response is let through,
-// because stageLarge sends an error in its place. So is a message that a transform replaces.
-func (s *Source) refusesOffer(d *destination, m *Message) bool {
+// refuseExcess returns why d's peer cannot take m, which then counts as not accepted, or "" if it can. A response is
+// let through, because stageLarge sends an error in its place. So is a message that a transform replaces.
+func (s *Source) refuseExcess(d *destination, m *Message) string {
 	if isResponse(m) || m.transformed.outputsOf(d.hook) != nil {
-		return false
+		return ""
 	}
 	cause := s.excess(d, m, d.sub.key)
 	if cause != "" {
-		s.excessCause = cause
 		s.notePartLost(d, m)
 		s.logExcess(d, m, cause)
 	}
-	return cause != ""
+	return cause
 }
 
 // reportExcess tells the sender of m that a peer could not take it, and reports whether m counts as accepted. A request

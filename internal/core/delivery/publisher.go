@@ -270,7 +270,7 @@ func (p *Publisher) deliverTransformed(e *matchEntry, m *Message, result *publis
 	case s.mayTrace(m):
 		p.withTrace(e, m, result.subject, func() { accepted = s.deliverTraceable(e, m) })
 	default:
-		accepted = s.deliverStored(e, m)
+		accepted = s.deliverStored(e, m).accepted
 	}
 	if accepted {
 		result.delivered = true

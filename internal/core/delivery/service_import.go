@@ -196,23 +196,23 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	return false
 }
 
-// respond delivers m to the requester that waits on the subject of e, and reports whether it was accepted.
-func (im *importer) respond(e *matchEntry, m *Message) bool {
+// respond delivers m to the requester that waits on the subject of e.
+func (im *importer) respond(e *matchEntry, m *Message) offerResult {
 	r := e.account(im.source).responses.find(e.subject)
 	switch {
 	case r == nil: // too late, or for another server
 		im.reportResponse(e.subject)
-		return false
+		return offerResult{}
 	case r.collect != nil:
 		r.collect(im.source, m)
-		return true
+		return offerResult{accepted: true}
 	case im.source.trace != nil:
-		return im.sendResponseTraced(r, e, m)
+		return offerResult{accepted: im.sendResponseTraced(r, e, m)}
 	}
 	return im.sendResponse(r, m)
 }
 
-func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
+func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	s := im.source
 	switch {
 	case r.export.Response != exchange.Single && len(m.Payload) > 0:
@@ -242,11 +242,11 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) bool {
 	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {
 		response.Reply = nil
 	}
-	if s.deliverStored(e, response) {
-		return true
+	result := s.deliverStored(e, response)
+	if !result.accepted {
+		r.finish(statusRequesterGone, nil)
 	}
-	r.finish(statusRequesterGone, nil)
-	return false
+	return result
 }
 
 // borrow returns an empty scratch message, which giveBack takes.

@@ -65,11 +65,6 @@ type Source struct {
 	openSplits map[uint64]*splitMessage // the peer's incomplete messages, by ID
 	heldParts  int                      // bytes in the bundles of all those
 
-	// storedDenied is set when a receiver's permissions deny the StoredSubject of the message being delivered.
-	storedDenied bool
-	// excessCause is set while a message is offered, if it exceeds the limits of a peer.
-	excessCause string
-
 	in       outbox.Traffic // not yet added to received
 	received outbox.Counter
 
@@ -209,9 +204,8 @@ func (s *Source) stagesActive() bool { return s.inBatch && s.pipeline != nil }
 func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	s.count(m)
 	s.classify(m)
-	s.storedDenied = false
-	accepted = s.deliverStored(s.matcher.lookup(m.Subject), m)
-	return accepted, s.storedDenied
+	result := s.deliverStored(s.matcher.lookup(m.Subject), m)
+	return result.accepted, result.storedDenied
 }
 
 func (s *Source) count(m *Message) {

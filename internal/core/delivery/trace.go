@@ -107,15 +107,18 @@ func (s *Source) untraced(deliver func() bool) bool {
 }
 
 // offerTraced is offer for a traced message. A broker.Remote, and services that take no part in traces, do not appear
-// in them and also receive trace-only messages.
-func (s *Source) offerTraced(d *destination, m *Message) bool {
+// in them and also receive trace-only messages. Only [Source.Publish] reads storedDenied, and it traces nothing.
+func (s *Source) offerTraced(d *destination, m *Message) offerResult {
 	t, target := s.trace, d.sub.target
 	if target.peer != nil {
-		return s.check(d, m) == deliverable && s.send(d, m)
+		if reason := s.check(d, m); reason != deliverable {
+			return skipped(reason)
+		}
+		return s.send(d, m)
 	}
-	offerUntraced := func() bool { return s.untraced(func() bool { return s.offer(d, m) }) }
+	offerUntraced := func() bool { return s.untraced(func() bool { return s.offer(d, m).accepted }) }
 	if target.subscriber == nil && (target.service == nil || !target.service.Traces()) {
-		return offerUntraced()
+		return offerResult{accepted: offerUntraced()}
 	}
 	subscribed, allowed := d.sub.subject, true
 	if d.shadow != nil {
@@ -123,23 +126,23 @@ func (s *Source) offerTraced(d *destination, m *Message) bool {
 		subscribed, allowed = d.shadow.subject, d.shadow.shadowOf.stream.AllowTrace
 	}
 	if target.service != nil {
-		return s.offerServiceTraced(d, m, allowed)
+		return offerResult{accepted: s.offerServiceTraced(d, m, allowed)}
 	}
 	if !allowed {
-		return t.Only || offerUntraced()
+		return offerResult{accepted: t.Only || offerUntraced()}
 	}
 	reason := s.check(d, m)
 	switch {
 	case reason == deliverable && target.closed.Load():
 		reason = skipClosed
-	case reason == deliverable && !t.Only && !s.send(d, m):
+	case reason == deliverable && !t.Only && !s.send(d, m).accepted:
 		reason = skipLimit
 	}
 	t.Egress(msgtrace.Egress{
 		Endpoint: msgtrace.Endpoint{ID: target.id, Name: target.subscriber.Name()},
 		Account:  d.sub.account.name, Subject: subscribed, Queue: d.sub.queue, Error: reason.String(),
 	})
-	return reason == deliverable
+	return offerResult{accepted: reason == deliverable}
 }
 
 // offerServiceTraced is offerTraced for a stream. allowed says whether the trace may continue into its account.
@@ -156,7 +159,7 @@ func (s *Source) offerServiceTraced(d *destination, m *Message, allowed bool) bo
 	// The stored copy must not start a new trace each time a consumer's client republishes it.
 	next := m.withTraceDisabled()
 	next.transformed = m.transformed
-	return s.untraced(func() bool { return s.offer(d, &next) })
+	return s.untraced(func() bool { return s.offer(d, &next).accepted })
 }
 
 // forwardTraced is forward for a traced request. The trace continues only if the export allows it, and the service
@@ -192,5 +195,5 @@ func (im *importer) sendResponseTraced(r *responseMapping, e *matchEntry, m *Mes
 		return false
 	}
 	next := m.withTraceDisabled()
-	return s.untraced(func() bool { return im.sendResponse(r, &next) })
+	return s.untraced(func() bool { return im.sendResponse(r, &next).accepted })
 }

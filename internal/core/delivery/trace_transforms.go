@@ -57,7 +57,7 @@ func (s *Source) deliverTracedOutput(e *matchEntry, m *Message, published []byte
 	// A transform has removed the header, so other servers would deliver the message as an ordinary one.
 	return s.trace.Only || s.untraced(func() bool {
 		defer s.output.endRun()
-		return s.deliverStored(e, m)
+		return s.deliverStored(e, m).accepted
 	})
 }
 
