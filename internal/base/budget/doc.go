@@ -16,4 +16,36 @@
 // would keep the memory, and the reclaimed instance could not start again.
 //
 // A nil [Table] or [Account] has no limits, and counts nothing.
+//
+// # Parts
+//
+// The parts of the server's memory are upper limits, so they add up to more than the whole:
+//
+//	inboxes of services        1/16 for floods, otherwise 3/16; publishers wait for those above an equal share
+//	queues of routes           1/64
+//	queues of slow clients     1/2, at least max_pending
+//	open atomic batches        half of what is free below 13/16; at least 1/4, and 32 MiB
+//	bodies of the HTTP API     1/4
+//	writes to stores           1/32
+//	entries for a follower     1/64 for each other server, sized at the start
+//	each kind of cache         1/32: subjects, index pages, new messages, values, Raft entries, and an account's
+//	                           retained MQTT messages
+//	samples for a rollback     1/32, and 1/16 for new versions; the last quarter is for lists of up to 64 KiB
+//	accounts                   what is free below 3/4; at least 1/3; at most 2/5 in leases
+//
+// While the live heap exceeds three quarters of the memory, the parts of 1/16 and less shrink to a quarter.
+//
+// # Watermarks
+//
+// An account is large if it holds more than an eighth of the capacity. The limit of leases has the same four steps.
+//
+//	all accounts hold     from then on, there is no memory for
+//	12/16                 new work of large accounts
+//	14/16                 running work of large accounts
+//	15/16                 new work of any account
+//	16/16                 running work of any account
+//
+// A sixteenth of the server's memory is divided equally among the accounts, whatever the others hold. One working set
+// at a time may exceed the capacity by an eighth of the memory, or by 16 MiB if that is more. Compilations may exceed
+// it by another eighth.
 package budget

@@ -15,4 +15,27 @@
 // New logins are never paced, and their failures do not set the pace: a stranger could otherwise delay revocations.
 //
 // Scheduler.mu guards all state. It is not held while a holder or a backend is called.
+//
+// # Pace
+//
+// A backend gets up to 16 renewals at a time, and at most half of its max_calls, but at least one. It starts with two,
+// and gets more only while they take at most 250 ms longer than a single one. So logins do not queue behind them in a
+// service with few workers.
+//
+// Failures slow the renewals down to one every 2 seconds, and answers speed them up again. If a lease fails again and
+// the next one is answered right afterwards, there is no rate limit, and the pace returns to 10 a second.
+//
+// Retry-After pauses the renewals of that user for up to 5 minutes. It pauses all renewals if it is at most 2 seconds,
+// or once three users in a row get it.
+//
+// If a login fails while renewals keep a backend at its limit, they pause, and the login is tried up to ten more times
+// within the authentication timeout. Other servers do not pause.
+//
+// # Grace
+//
+// A lease without a verdict for the grace period ends in two cases:
+//
+//   - The backend has answered nobody for that long, in at least 3 tries.
+//   - The backend has failed for this lease for that long, in at least 8 tries, 2 seconds or more apart. Tries that get
+//     Retry-After count for all leases of the user.
 package lease
