@@ -14,33 +14,35 @@ import (
 
 // Stream is a sequence of messages with its consumers. It is safe for concurrent use.
 type Stream struct {
+	// These are set before the stream serves, and never replaced afterwards.
 	engine   *Engine
 	id       layout.StreamID
 	name     Name
 	created  time.Time
 	openedAt int64    // when this process opened the stream, in Unix nanoseconds
-	frontend Frontend // set by Create or Adopt, before any append
-	document storedDocument
+	frontend Frontend // set by Create, Adopt or Attach, before any append
 	replica  *Replica // nil unless the stream is replicated
 
-	rechecker rechecker
-	dropped   atomic.Pointer[seqset.Set] // see dropLost; a set is never changed
+	// These need no lock.
+	document  storedDocument             // as last committed; the settings in contents may be newer
+	rechecker rechecker                  // reads unavailable messages again in the background
+	dropped   atomic.Pointer[seqset.Set] // the lost messages that were removed; a set is replaced, never changed
 
 	// mu guards the fields below, including those of the components, unless their comments say otherwise.
-	mu sync.Mutex
-	contents
-	stopped error // if not nil, the stream refuses all changes with this error
-	sealed  bool  // see Seal
+	mu       sync.Mutex
+	contents       // includes uncommitted changes
+	stopped  error // if not nil, the stream refuses all changes with this error
+	sealed   bool  // acts like Settings.Sealed, but is not stored; never reset
 
-	clock     streamClock
-	store     streamStore
-	writer    writer
-	reader    reader
-	consumers consumerSet
-	expirer   expirer
-	trimmer   trimmer
-	mover     mover
-	recovery  recovery
+	clock     streamClock // tells the stream time
+	store     streamStore // the store that holds the stream now
+	writer    writer      // turns changes into write batches
+	reader    reader      // reads from the caches or the store
+	consumers consumerSet // routes changes to the consumers that they concern
+	expirer   expirer     // removes messages by age and TTL
+	trimmer   trimmer     // shortens the internal logs some time after a write
+	mover     mover       // moves the stream to contents.destination
+	recovery  recovery    // stops the stream after a failed write, and brings it back
 }
 
 // newStream returns an empty stream that has no store yet.

@@ -46,11 +46,12 @@ const batchOverhead = 256
 
 // Store wraps an open driver store, and reopens it after failures. It is safe for concurrent use.
 type Store struct {
+	// These are set while the store is opened, and never replaced afterwards.
 	path        string // of its file or directory, if it is configured and has one
 	name        string
 	description storage.Description
-	sealer      *seal.Sealer
-	budget      int
+	sealer      *seal.Sealer // nil unless the store is sealed
+	budget      int          // the usual limit of pendingBytes
 	clock       clock.Clock
 	log         *slog.Logger
 	inner       storage.Store  // the driver's store
@@ -73,32 +74,34 @@ type Store struct {
 	// submitMu is held while a batch gets its position and is submitted to the driver. It is taken before mu.
 	submitMu sync.Mutex
 
+	// mu guards the fields below, except number and drainers.
 	mu             sync.Mutex
-	changed        sync.Cond // signals changes to the fields below
-	phase          phase
-	cause          error           // why the store is not online
-	since          time.Time       // when the phase began
-	opening        storage.Opening // the result of the driver's latest Open or Reopen
-	fallback       *gaugeFallback  // nil unless a plugin had a gauge when it opened the store
-	epoch          uint64          // the driver's epoch
-	number         uint64          // number of the last batch submitted to the driver; guarded by submitMu
-	sessions       map[*Session]struct{}
-	sessionEpoch   uint64 // the last epoch given to a session
-	queue          batchQueue
-	turns          turns.Scheduler[*Session, *pendingBatch]
-	inFlight       int  // batches submitted to the driver whose callback has not run
-	pendingBytes   int  // total size of the queued and held batches
-	noProgress     bool // no batch or sync has succeeded since the last reopen
-	reopening      bool // an attempt to reopen is in progress
-	reopenAttempts uint64
-	closing        bool
-	views          []*view // one for each open snapshot
-	barriers       int     // snapshots being captured; while there are any, batches stay queued
-	draining       bool    // a drain goroutine is running
-	drainers       sync.WaitGroup
-	counts         Counts
-	stall          stallWatch
-	durable        position // position of the last completed durable batch
+	changed        sync.Cond             // signals changes to the fields below
+	phase          phase                 // after Open, only setPhaseLocked changes it
+	cause          error                 // why the store is not online
+	since          time.Time             // when the phase began
+	opening        storage.Opening       // the result of the driver's latest Open or Reopen
+	fallback       *gaugeFallback        // nil unless a plugin had a gauge when it opened the store
+	epoch          uint64                // the driver's epoch
+	number         uint64                // number of the last batch submitted to the driver; guarded by submitMu
+	sessions       map[*Session]struct{} // the open ones
+	sessionEpoch   uint64                // the last epoch given to a session
+	queue          batchQueue            // first the batches submitted to the driver, then those still waiting
+	inFlight       int                   // batches submitted to the driver whose callback has not run
+	pendingBytes   int                   // total size of the queued and held batches
+	noProgress     bool                  // no batch or sync has succeeded since the last reopen
+	reopening      bool                  // an attempt to reopen is in progress
+	reopenAttempts uint64                // only rises
+	closing        bool                  // Close has begun; never reset
+	views          []*view               // one for each open snapshot
+	barriers       int                   // snapshots being captured; while there are any, batches stay queued
+	draining       bool                  // a drain goroutine is running
+	drainers       sync.WaitGroup        // the drain goroutines; Close waits for them
+	counts         Counts                // since the store was opened
+	stall          stallWatch            // detects a driver that neither completes batches nor fails them
+	durable        position              // position of the last completed durable batch
+
+	turns turns.Scheduler[*Session, *pendingBatch] // the batches that wait for their turn
 }
 
 // phase is the state of a Store.

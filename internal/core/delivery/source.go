@@ -18,46 +18,51 @@ import (
 )
 
 // Source publishes messages in one account. Call Init and Bind, and then publish in batches between Begin and End.
-// It belongs to one goroutine at a time; only Received and Stalls may be called by others.
+// It belongs to one goroutine at a time, its owner; only Received and Stalls may be called by others. The owner alone
+// uses the fields, unless their comments say otherwise.
 type Source struct {
+	// Init sets these. Afterwards only number, cluster, sender, observer and echo change.
 	dispatcher *Dispatcher
 	kind       Kind
-	number     uint64 // see id
-	origin     uint64
-	connType   auth.ConnectionType
-	link       *netio.Link
-	own        *Target   // the target of the same connection, or nil
-	peer       *Target   // the server that the messages come from, or nil
-	leaf       *LeafLink // of peer, or nil
-	cluster    []byte    // of the leaf node that the current message comes from; may be empty
-	sender     Sender    // nil unless a Publisher owns the source
-	observer   Observer  // set during Publisher.PublishObserved
-	echo       bool      // own receives the source's messages
+	number     uint64              // unique in the process; 0 until id is first called
+	origin     uint64              // the server that the messages come from; its subscriptions do not get them
+	connType   auth.ConnectionType // what transforms see
+	link       *netio.Link         // never nil
+	own        *Target             // the target of the same connection, or nil
+	peer       *Target             // the server that the messages come from, or nil
+	leaf       *LeafLink           // of peer, or nil
+	cluster    []byte              // of the leaf node that the current message comes from; may be empty
+	sender     Sender              // nil unless a Publisher owns the source
+	observer   Observer            // set during Publisher.PublishObserved
+	echo       bool                // own receives the source's messages
 
-	account     *Account
-	permissions *account.Permissions
+	account     *Account             // nil until Bind
+	permissions *account.Permissions // nil allows everything
 	// policy changes with everything besides interest that cached matches depend on. It is never noPolicy.
 	policy   uint64
 	pipeline *pipeline.Pipeline // of the current or the last batch; may be nil
 	inBatch  bool               // between Begin and End, during which pipeline is referenced
 	listed   bool               // in Dispatcher.publishers
 
-	// inUse keeps a sweep from the pipeline and the caches. The owner holds it during a batch, Bind and Close.
+	// inUse keeps a sweep, which runs on another goroutine, from the pipeline and the caches. It also guards swept. The
+	// owner holds it during a batch, Bind and Close.
 	inUse    sync.Mutex
-	swept    bool // in sweeper.sources
-	pruneDue atomic.Bool
+	swept    bool        // in sweeper.sources
+	pruneDue atomic.Bool // the caches are to be pruned as soon as inUse is free; a sweep sets it too
 
+	// These four parts point back to the source, which must therefore not be copied after Init.
 	matcher  matcher
 	output   output
 	egress   egress
 	importer importer
-	returned *matchEntry // scratch for responses with a reply prefix; nil until needed
-	random   rand.PCG
+
+	returned *matchEntry     // scratch for responses with a reply prefix; nil until needed
+	random   rand.PCG        // seeded by Init
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
-	leaderWait leaderWait
-	holdBudget holdBudget
+	leaderWait leaderWait // limits the waits for streams without a leader
+	holdBudget holdBudget // limits the waits for holds of leaf clusters
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
 
@@ -66,14 +71,14 @@ type Source struct {
 	heldParts  int                      // bytes in the bundles of all those
 
 	in       outbox.Traffic // not yet added to received
-	received outbox.Counter
+	received outbox.Counter // as of the last Flush; any goroutine may read it
 
 	worker         *backlogWorker  // that owns the source, or nil
 	backlogEntries []*backlogEntry // of the message being delivered
 	// tenantContext is set while the source is a connection that may run its own account's transforms.
 	tenantContext context.Context
 
-	reachesServices func(subject []byte) bool // see SourceConfig; may be nil
+	reachesServices func(subject []byte) bool // says on which subjects services may get messages; nil: on all
 }
 
 // SourceConfig describes a [Source].

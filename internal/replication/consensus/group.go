@@ -18,24 +18,28 @@ import (
 
 // Group is this server's replica of a Raft group. Its methods are safe for concurrent use.
 type Group struct {
+	// OpenGroup sets these, and they are never replaced.
 	node     *Node
 	id       GroupID
 	hash     uint64 // spreads leaders and periodic work
 	options  GroupOptions
 	machine  Machine
 	logger   *slog.Logger
-	budget   *logBudget
-	logBytes int64
+	budget   *logBudget // shared by the groups of one store
+	logBytes int64      // how much log to keep for a member that is down, if the budget allows
 
+	// These are never replaced either, and are safe for concurrent use.
 	ctx      context.Context // ends with Close
 	cancel   context.CancelFunc
-	tasks    sync.WaitGroup // the supervisor, and everything that it or a request starts
-	wake     chan struct{}
-	commands chan func(*supervisor)
-	closed   chan struct{}
-	closeErr error
+	tasks    sync.WaitGroup         // the supervisor, and everything that it or a request starts
+	wake     chan struct{}          // starts a round of the supervisor
+	commands chan func(*supervisor) // run on the supervisor's goroutine
+	closed   chan struct{}          // closed when Close has finished
 
-	disk      atomic.Pointer[disk]
+	closeErr error // written once, and read only after closed is closed
+
+	// Any goroutine may read these, without a lock.
+	disk      atomic.Pointer[disk]     // the log, vote and writer of the store epoch; never nil once registered
 	loading   atomic.Pointer[disk]     // its successor, while that is read
 	instance  atomic.Pointer[instance] // nil while the replica is stopped or restarting
 	loaded    atomic.Bool              // OpenGroup has read the state
@@ -44,7 +48,7 @@ type Group struct {
 	stored    atomic.Uint64            // the last entry whose steps can be read from the store
 	// Deferred batches of SubmitLocal: how many there were, and how many are known to be durable.
 	deferred, synced atomic.Uint64
-	readingUntil     atomic.Uint64 // see readingEntries
+	readingUntil     atomic.Uint64 // up to this entry, a follower says that it serves reads
 
 	plan        atomic.Pointer[recovery.Plan] // of the last survey; nil while there is a leader
 	scrubResult atomic.Pointer[scrubResult]   // nil until a scrub has ended
@@ -56,25 +60,26 @@ type Group struct {
 	// applying is held while the machine is called, except for Serve and CatchUp. It is taken before mu.
 	applying wait.Mutex
 
+	// mu guards the fields below.
 	mu          sync.Mutex
-	position    position
-	proposer    *proposer    // nil unless leading
-	following   []step       // the entry that is being applied, while Follow runs
-	resigning   bool         // leadership has ended, and the machine does not know yet
-	stale       bool         // the machine's memory may differ from the store
-	removedAt   uint64       // the index of a committed membership without this replica
-	probation   *probation   // nil once the replica is known to lack nothing that it has confirmed
-	missing     confirmation // an entry that the log lacks, although the member has confirmed it
-	wanted      []string
-	observers   []string // the wanted servers that do not vote
-	holders     []string
+	position    position                     // the entries that the machine's state includes
+	proposer    *proposer                    // nil unless leading
+	following   []step                       // the entry that is being applied, while Follow runs
+	resigning   bool                         // leadership has ended, and the machine does not know yet
+	stale       bool                         // the machine's memory may differ from the store
+	removedAt   uint64                       // the index of a committed membership without this replica
+	probation   *probation                   // nil once the replica is known to lack nothing that it has confirmed
+	missing     confirmation                 // an entry that the log lacks, although the member has confirmed it
+	wanted      []string                     // the servers that should hold the group; sorted, without duplicates
+	observers   []string                     // the wanted servers that do not vote
+	holders     []string                     // the servers that may hold a replica; sorted, without duplicates
 	removed     map[string]recovery.Presence // the holders that have left the cluster
 	superseded  uint64                       // a later generation that another server has reported
-	err         error
-	leaderSince time.Time
-	leaderLost  time.Time // or when the replica was opened
-	started     bool
-	closing     bool
+	err         error                        // why the replica has stopped or cannot resume; nil once it has resumed
+	leaderSince time.Time                    // when the supervisor first saw the latest leader epoch
+	leaderLost  time.Time                    // when it last saw a leader go, or else when the replica was opened
+	started     bool                         // Start was called; never reset
+	closing     bool                         // Close has begun, so no task is started; never reset
 }
 
 // OpenGroup loads or creates this server's replica of a group. The replica takes no part in the group, and calls no

@@ -45,25 +45,29 @@ type Options struct {
 
 // Cluster is one server's view of the meta group. It is safe for concurrent use.
 type Cluster struct {
-	restored  RestoreNotes
-	name      string
-	network   *transport.Transport
-	node      *consensus.Node
-	store     *store.Store
-	reader    *store.Session // writes nothing
-	writer    *store.Session // the group's; set with group
-	log       *slog.Logger
-	group     atomic.Pointer[consensus.Group] // nil until the server has a cluster ID
-	bootstrap bootstrap
-
-	disconnected func() []string // may be nil
+	// Open sets these, and they are never replaced.
+	restored     RestoreNotes
+	name         string // of this server
+	network      *transport.Transport
+	node         *consensus.Node
+	log          *slog.Logger
+	disconnected func() []string // lists the accounts whose streams this server should not lead; may be nil
 	level        int             // the highest format that this server knows
-	random       func() uint64
-	hasStreams   bool // see Options
+	random       func() uint64   // supplies IDs; never nil, and called concurrently
+	hasStreams   bool            // the server may hold streams, so a cluster that it founds awaits its offer
 
+	// Once the server has a group, only MoveTo replaces these, under moving.
+	store  *store.Store                    // holds the metadata
+	reader *store.Session                  // of store; writes nothing
+	writer *store.Session                  // the group's session of store; set with group
+	group  atomic.Pointer[consensus.Group] // nil until the server has a cluster ID
+
+	bootstrap bootstrap // finds the cluster ID, under its own lock
+
+	// These are never replaced either, and are safe for concurrent use.
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
-	tasks  sync.WaitGroup
+	tasks  sync.WaitGroup // Close waits for them
 	// wake starts a round of publishStatus, and work one of maintain.
 	wake, work chan struct{}
 	// consumersQueued starts a round of sendConsumers.
@@ -75,23 +79,24 @@ type Cluster struct {
 	// moving is held while store, reader, writer or group are replaced.
 	moving wait.Mutex
 
+	// mu guards the fields below. It is taken after the other locks.
 	mu           sync.Mutex
-	state        *state
-	identity     identity
-	peers        map[string]*peer // by name, this server included
-	leading      bool
-	leadingSince time.Time
-	leader       string
-	current      bool
-	removed      bool
-	joinedAt     uint64        // the revision at which this process was first known to be a member
-	offering     bool          // the server may be awaited, and has not offered its streams since its start
-	released     map[ID]uint64 // not yet reported to the leader
-	usage        usageReports
-	watchers     map[*watcher]struct{}
-	changed      chan struct{} // closed and replaced when the state changes
+	state        *state                // the metadata as this replica has applied it; never nil
+	identity     identity              // as last stored
+	peers        map[string]*peer      // by name, this server included
+	leading      bool                  // this server is the meta leader
+	leadingSince time.Time             // meaningful only while leading
+	leader       string                // the meta leader's name, or empty if none is known
+	current      bool                  // there is a leader, and state is current and records this server
+	removed      bool                  // the cluster has removed this server; never reset
+	joinedAt     uint64                // the revision at which this process was first known to be a member
+	offering     bool                  // the server may be awaited, and has not offered its streams since its start
+	released     map[ID]uint64         // not yet reported to the leader
+	usage        usageReports          // what the servers have told each other of their accounts' usage
+	watchers     map[*watcher]struct{} // the running ones
+	changed      chan struct{}         // closed and replaced when the state changes
 
-	consumerQueue []queuedChange // guarded by mu
+	consumerQueue []queuedChange // changes of consumers that wait for sendConsumers, oldest first
 }
 
 // Open loads the server's replica, and begins to look for the cluster. It does not wait for other servers.

@@ -38,20 +38,21 @@ type Applied struct{ Epoch, Number uint64 }
 
 // Image is the state of a store. It is safe for concurrent use, but groups are applied one at a time.
 type Image struct {
-	settings Settings
-	files    *segment.Files
+	settings Settings       // only SegmentSize changes, under mu
+	files    *segment.Files // never replaced
 
+	// mu guards the fields below, and the logs and segments that they lead to. Files are read without it.
 	mu      sync.RWMutex
 	changed sync.Cond // signals changes of buffered, flushQueue and failed; its lock is mu
-	mark    Mark
+	mark    Mark      // the point up to which groups are applied
 	logs    map[storage.LogID]*log
-	order   sorted[storage.LogID, *log]
-	docs    map[string]*storage.Document
-	keys    sorted[[]byte, *storage.Document]
-	damage  []segmentDamage // found when the image was loaded
-	records uint64
-	bytes   uint64
-	peak    uint64 // the highest value of bytes since the last capture
+	order   sorted[storage.LogID, *log]       // the same logs, by ID
+	docs    map[string]*storage.Document      // by key
+	keys    sorted[[]byte, *storage.Document] // the same documents, in key order
+	damage  []segmentDamage                   // found when the image was loaded
+	records uint64                            // the sum over all logs
+	bytes   uint64                            // the sum of the sizes of all logs
+	peak    uint64                            // the highest value of bytes since the last capture
 
 	buffered       int64                         // bytes of segments that are only in memory
 	dirty          map[*segment.Segment]struct{} // changed since the last capture
@@ -61,12 +62,12 @@ type Image struct {
 	detached       map[uint64]*segment.Segment   // by file ID: begun by Place, and in no log yet
 	placed         map[frame.Place][]byte        // the records that Place has written, until Apply
 	missingRecords bool                          // a replay has missed out-of-line records
-	givenUp        []uint64                      // see GiveUp
-	erasures       []erasure
-	erased         uint64   // counts the records that were ever erased
-	compactionDue  bool     // see Untidy
-	retired        []uint64 // files that are free once the next capture is durable
-	reserved       []*log   // logs in which Place has reserved space, until Apply
+	givenUp        []uint64                      // files whose missing records a replay keeps as damaged ones
+	erasures       []erasure                     // ranges to be zeroed, which the next capture takes over
+	erased         uint64                        // counts the records that were ever erased
+	compactionDue  bool                          // a routine plan has work that should not wait for further writes
+	retired        []uint64                      // files that are free once the next capture is durable
+	reserved       []*log                        // logs in which Place has reserved space, until Apply
 
 	inlined     int64 // bytes of the inline records in the last capture
 	inlineStale bool  // one of those was erased since
@@ -74,11 +75,11 @@ type Image struct {
 
 	observed map[*segment.Segment]observation // by the last periodic Plan
 
-	unreported []storage.Damage   // see takeUnreported
-	pinned     []*segment.Segment // see pinOffsets
+	unreported []storage.Damage   // found in indexes since takeUnreported last ran
+	pinned     []*segment.Segment // whose offsets the operation being applied needs; empty otherwise
 
 	failed error // a segment could not be written; nothing more is written
-	closed bool
+	closed bool  // between Stop and Resume, when nothing is written either
 }
 
 // New returns an empty image.
