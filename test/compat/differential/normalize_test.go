@@ -19,8 +19,8 @@ var (
 	originIdentity = regexp.MustCompile(`^((?:[^ ]+ ){5})[^ ]+$`)
 )
 
-// variableFields are the JSON fields of which only the presence is compared.
-var variableFields = map[string]bool{"id": true, "pause_remaining": true, "active": true}
+// variableFields are the JSON fields of which only the presence is compared. _nats.ver names the program.
+var variableFields = map[string]bool{"id": true, "pause_remaining": true, "active": true, "_nats.ver": true}
 
 // normalizeResponse returns the response to a request as decoded JSON: an object for a single message, else a list.
 func normalizeResponse(r request, messages []message) any {
