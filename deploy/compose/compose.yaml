@@ -22,13 +22,8 @@ x-server: &server
     retries: 3
     start_period: 24h
 
-# The server parses variables as configuration values, so strings have inner quotes.
 x-environment: &environment
-  TRELLIS_ROUTE_PASSWORD: "'${TRELLIS_ROUTE_PASSWORD:?set it in .env to a secret of letters and digits}'"
-  TRELLIS_ROUTES: >-
-    ["nats://route:${TRELLIS_ROUTE_PASSWORD-}@trellis-1:6222",
-    "nats://route:${TRELLIS_ROUTE_PASSWORD-}@trellis-2:6222",
-    "nats://route:${TRELLIS_ROUTE_PASSWORD-}@trellis-3:6222"]
+  TRELLIS_ROUTE_PASSWORD: "${TRELLIS_ROUTE_PASSWORD:?set it in .env to a secret}"
 
 x-config: &config ./config:/etc/trellis/config:ro
 x-plugins: &plugins ./plugins:/plugins:ro
@@ -37,17 +32,17 @@ x-plugins: &plugins ./plugins:/plugins:ro
 services:
   trellis-1:
     <<: *server
-    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-1, TRELLIS_ROUTE_ADDRESS: "trellis-1:6222"}
+    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-1}
     ports: ["127.0.0.1:4222:4222", "127.0.0.1:8222:8222"]
     volumes: ["data-1:/data", *config, *plugins]
   trellis-2:
     <<: *server
-    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-2, TRELLIS_ROUTE_ADDRESS: "trellis-2:6222"}
+    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-2}
     ports: ["127.0.0.1:4223:4222", "127.0.0.1:8223:8222"]
     volumes: ["data-2:/data", *config, *plugins]
   trellis-3:
     <<: *server
-    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-3, TRELLIS_ROUTE_ADDRESS: "trellis-3:6222"}
+    environment: {<<: *environment, TRELLIS_SERVER_NAME: trellis-3}
     ports: ["127.0.0.1:4224:4222", "127.0.0.1:8224:8222"]
     volumes: ["data-3:/data", *config, *plugins]
 

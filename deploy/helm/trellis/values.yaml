@@ -21,6 +21,8 @@ config: ""
 # An existing Secret whose key trellis.conf holds more top-level configuration, such as users with passwords.
 # A block that the chart writes too, such as jetstream { key: "..." }, is merged, and the chart's options win.
 configSecret: ""
+# Replaces "${NAME}" and "${file:PATH}" in all strings of the configuration; write "$${" for the text "${".
+expandVariables: false
 # Environment variables, which the configuration can use as $NAME: a list as in a pod, or a map such as
 #   {GOMEMLIMIT: 7GiB, KEY: {valueFrom: {secretKeyRef: {name: trellis-key, key: key}}}}
 env:
@@ -43,8 +45,8 @@ tls:
 cluster:
   # The default is the name of the StatefulSet.
   name: ""
-  # An existing Secret whose key "password" is the route password, of letters, digits and -._~ only.
-  # Without it, the chart generates a password and keeps it across upgrades.
+  # An existing Secret whose key "password" is the route password: any text with expandVariables, otherwise letters,
+  # digits and -._~ only. Without it, the chart generates a password and keeps it across upgrades.
   passwordSecret: ""
   # The Secret also needs ca.crt. The certificate is for *.NAME-headless.NAMESPACE.svc.cluster.local, and must allow
   # both server and client authentication.

@@ -194,6 +194,18 @@ func TestChartUsesAnExistingRoutePassword(t *testing.T) {
 	t.Error("no variable refers to the Secret")
 }
 
+func TestChartExpandsVariablesOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	if text := manifests(t); strings.Contains(text, "expand_variables") {
+		t.Errorf("a password with a brace would change:\n%s", text)
+	}
+	text := manifests(t, "--set", "expandVariables=true")
+	if !strings.Contains(text, "expand_variables: true") || strings.Contains(text, "TRELLIS_ROUTES") ||
+		strings.Count(text, "nats://route:${url:TRELLIS_ROUTE_SECRET}@") != 3 {
+		t.Errorf("rendered:\n%s", text)
+	}
+}
+
 func TestChartRefusesBadValues(t *testing.T) {
 	long(t)
 	need(t, "helm")

@@ -47,7 +47,7 @@ func composeConfig(password string, files ...string) *exec.Cmd {
 // composeContainers renders compose files, and creates the volumes on a machine. Secrets are in /tmp/secrets.
 func composeContainers(t *testing.T, m *machine, files ...string) []*container {
 	t.Helper()
-	out, err := composeConfig("12k", files...).CombinedOutput() // unquoted, this password would be a number
+	out, err := composeConfig(`a@b/c#e"f 12k`, files...).CombinedOutput()
 	var project composeProject
 	if err != nil || json.Unmarshal(out, &project) != nil {
 		t.Fatalf("docker-compose config: %v\n%s", err, out)

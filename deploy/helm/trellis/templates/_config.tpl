@@ -33,6 +33,9 @@ include "../secret/trellis.conf"
 
 {{ end -}}
 merge_blocks: [{{ include "trellis.blocks" . | fromYamlArray | join ", " }}]
+{{- if .Values.expandVariables }}
+expand_variables: true
+{{- end }}
 server_name: $TRELLIS_SERVER_NAME
 listen: "0.0.0.0:4222"
 http: "0.0.0.0:8222"
@@ -70,8 +73,17 @@ cluster {
   listen: "0.0.0.0:6222"
   advertise: $TRELLIS_ROUTE_ADDRESS
   no_advertise: true # clients reconnect through the Service
+  {{- if .Values.expandVariables }}
+  authorization { user: route, password: "${TRELLIS_ROUTE_SECRET}" }
+  routes: [
+    {{- range until (int .Values.replicas) }}
+    "nats://route:${url:TRELLIS_ROUTE_SECRET}@{{ include "trellis.name" $ }}-{{ . }}.{{ include "trellis.domain" $ }}:6222"
+    {{- end }}
+  ]
+  {{- else }}
   authorization { user: route, password: $TRELLIS_ROUTE_PASSWORD }
   routes: $TRELLIS_ROUTES
+  {{- end }}
   {{- if .Values.cluster.tls.secretName }}
   {{- include "trellis.tlsBlock" (list "cluster" .Values.cluster.tls) | nindent 2 }}
   {{- end }}

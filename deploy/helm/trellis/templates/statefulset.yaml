@@ -90,9 +90,11 @@ spec:
                 secretKeyRef:
                   name: {{ .Values.cluster.passwordSecret | default (printf "%s-routes" $name) | quote }}
                   key: password
+            {{- if not .Values.expandVariables }}
             - {name: TRELLIS_ROUTE_PASSWORD, value: "'$(TRELLIS_ROUTE_SECRET)'"}
-            - {name: TRELLIS_ROUTE_ADDRESS, value: "'$(POD_NAME).{{ $domain }}:6222'"}
             - {name: TRELLIS_ROUTES, value: {{ toJson $routes | squote }}}
+            {{- end }}
+            - {name: TRELLIS_ROUTE_ADDRESS, value: "'$(POD_NAME).{{ $domain }}:6222'"}
             {{- end }}
             {{- with .Values.gateway.advertise }}
             - {name: TRELLIS_GATEWAY_ADDRESS, value: {{ squote . | quote }}}
