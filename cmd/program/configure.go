@@ -1,9 +1,13 @@
 package program
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 
+	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
@@ -44,6 +48,53 @@ func (p Process) test(command *config.CommandLine, modules node.Modules, registr
 		return p.fail(fmt.Errorf("configuration file %s is valid, but a start would fail: %w", command.Config, err))
 	}
 	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)\n", name, command.Config, o.Digest)
+	return exitOK
+}
+
+// testReload implements --test_reload: it reports whether a server with this command line could reload the other file.
+func (p Process) testReload(
+	ctx context.Context, command *config.CommandLine, modules node.Modules, registry *host.Registry,
+) int {
+	switch {
+	case !command.Test:
+		return p.fail(errors.New("--test_reload can only be used together with -t"))
+	case command.Config == "":
+		return p.fail(errNothingToTest)
+	}
+	o, warnings, err := p.read(command)
+	if err == nil && len(warnings) > 0 {
+		err = errors.New(strings.Join(warnings, "\n"))
+	}
+	if err == nil {
+		err = modules.Resolve(o, registry)
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	log, err := logging.Open(&config.Default().Logging, logging.Process{Name: name, Stderr: io.Discard})
+	if err != nil {
+		return p.fail(err)
+	}
+	defer log.Close()
+	other := *command
+	other.Config = command.TestReload
+	err = node.CheckReload(ctx, node.Config{
+		Modules: modules, Registry: registry, Options: o, Log: log,
+		Load: func() (next *config.Options, err error) {
+			next, warnings, err = p.read(&other)
+			return next, err
+		},
+	})
+	warn(p.Stderr, warnings)
+	if _, valid := errors.AsType[*node.RestartError](err); valid {
+		p.fail(err)
+		return exitNeedsRestart
+	}
+	if err != nil {
+		return p.fail(err)
+	}
+	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)\n", name, command.Config, o.Digest)
+	fmt.Fprintf(p.Stderr, "%s: configuration file %s can be reloaded\n", name, command.TestReload)
 	return exitOK
 }
 

@@ -24,6 +24,8 @@ import (
 const (
 	exitOK     = 0
 	exitFailed = 1
+	// exitNeedsRestart is the answer of --test_reload to a valid file that a reload cannot apply.
+	exitNeedsRestart = 3
 )
 
 // configVariable names the configuration file that is read when the command line
@@ -66,13 +68,15 @@ func Run(ctx context.Context, p Process, list ...module.Module) int {
 		command.Config = p.variable(configVariable)
 	}
 	registry, err := host.NewRegistry(modules.Drivers())
-	if err == nil && command.Test {
+	switch {
+	case err != nil:
+		return p.fail(err)
+	case command.TestReload != "":
+		return p.testReload(ctx, command, modules, registry)
+	case command.Test:
 		return p.test(command, modules, registry)
 	}
-	var options *config.Options
-	if err == nil {
-		options, err = p.configure(command, modules, registry)
-	}
+	options, err := p.configure(command, modules, registry)
 	if err != nil {
 		return p.fail(err)
 	}

@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
@@ -127,11 +125,6 @@ func (a authentication) prepare(ctx context.Context, old, next *config.Options) 
 		return nil, err
 	}
 	change := &authChange{node: a.Node, accounts: accounts, templates: accountTemplates(next), chain: chain}
-	if configured.OperatorMode(old) != configured.OperatorMode(next) ||
-		!slices.Equal(old.Operator.TrustedKeys, next.Operator.TrustedKeys) {
-		change.Abort()
-		return nil, errors.New("config reload not supported for TrustedOperators")
-	}
 	resolves := a.auth.WillResolveAccounts(chain)
 	a.willResolveAccounts.Store(resolves)
 	if err := checkAccountNames(next, resolves); err != nil {

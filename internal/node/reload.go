@@ -24,15 +24,22 @@ var (
 // only the wait for an earlier reload. If a newly enabled component fails to start, the new options still apply, the
 // error says so, and the next reload tries again.
 func (n *Node) Reload(ctx context.Context) error {
-	return n.whileServing(ctx, func() error { return n.reload(n.load) })
+	return n.whileServing(ctx, func() error {
+		_, err := n.reload(n.load)
+		return err
+	})
 }
 
 // ReloadFrom is Reload with another source, which later reloads use too if this one succeeds.
 func (n *Node) ReloadFrom(ctx context.Context, load Loader) error {
-	return n.whileServing(ctx, func() error { return n.reload(load) })
+	return n.whileServing(ctx, func() error {
+		_, err := n.reload(load)
+		return err
+	})
 }
 
-func (n *Node) reload(load Loader) error {
+// reload also returns the options that it has loaded, if any, whether it has applied them or not.
+func (n *Node) reload(load Loader) (*config.Options, error) {
 	var next *config.Options
 	err := errNoConfigFile
 	if load != nil {
@@ -43,11 +50,11 @@ func (n *Node) reload(load Loader) error {
 	}
 	if err != nil && !errors.Is(err, errIncomplete) {
 		n.log.Errorf("Failed to reload server configuration: %s", withPosition(err))
-		return err
+		return next, err
 	}
 	n.load = load
 	n.log.Noticef("Reloaded server configuration (%s)", next.Digest)
-	return err
+	return next, err
 }
 
 // withPosition returns the text of err on one line, followed by the position if it is a syntax error.
@@ -67,10 +74,7 @@ func (n *Node) apply(next *config.Options) error {
 	if privateDir, found := module.Find[wiring.PrivateStoreDir](n.host); found && !configured.StoreDir(next) {
 		next.StoreDir = privateDir()
 	}
-	if err := n.config.Modules.validate(next, old); err != nil {
-		return err
-	}
-	restarts, err := n.restarts(old, next)
+	restarts, err := n.admit(old, next)
 	if err != nil {
 		return err
 	}

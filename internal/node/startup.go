@@ -11,7 +11,9 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/system"
 )
 
 // loggingComponent logs the version at the start and applies the logging options at a reload. It is first in the list
@@ -107,6 +109,9 @@ func configurationComponent(n *Node) module.Component {
 			n.warnOfReplacedSecrets(next)
 			n.warnOfIneffectiveSettings(next)
 			return nil, nil
+		},
+		Endpoints: func() []system.Endpoint {
+			return []system.Endpoint{system.About(wiring.Reload.Serve(n.reloadAndReport)).Slowly()}
 		},
 	}
 }

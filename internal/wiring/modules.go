@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/core/websocket"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -22,6 +23,9 @@ type AccountUse func(name string) bool
 // PrivateStoreDir returns the store directory that the server has chosen by itself, or "". The caller holds the control
 // lock.
 type PrivateStoreDir func() string
+
+// StoreChange returns why a reload from old to next would refuse the settings of the stores. It opens none.
+type StoreChange func(old, next *config.Options, plugins *host.Plugins) error
 
 // Backup serves [BackupVerb] on the admin socket.
 type Backup http.Handler

@@ -14,9 +14,19 @@ var (
 	Consumerz = admin.Define[monitor.ConsumerzOptions, any](admin.Consumerz)
 	// Build returns the server's version of Trellis.
 	Build = admin.Define[struct{}, buildinfo.Build](admin.Build)
+	// Reload reloads the configuration.
+	Reload = admin.Define[struct{}, ReloadReport](admin.ConfigReload)
 	// Storez returns the stores of /storez.
 	Storez = admin.Define[struct{}, StoreList](admin.Storez)
 )
+
+// ReloadReport is the response to [Reload].
+type ReloadReport struct {
+	File   string `json:"file,omitempty"`
+	Digest string `json:"digest"`
+	// Changes has a line for each option that differs, without secrets.
+	Changes []string `json:"changes,omitempty"`
+}
 
 // StoreList is the response to [Storez].
 type StoreList struct {

@@ -13,6 +13,7 @@ func Module() module.Module {
 		Name:     "jetstream",
 		Needs:    []string{"streams"},
 		Features: []string{config.FeatureJetStream},
+		Validate: checkLimitChanges,
 		Preview:  previewImport,
 		New: func(h *module.Host) []module.Component {
 			s := &moduleService{Host: streamhost.HostOf(h)}

@@ -1,7 +1,6 @@
 package jetstream
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -162,14 +161,7 @@ func (s *moduleService) logSettings(o *config.Options, settings *Settings) {
 }
 
 // prepare applies the server limits, and enables and disables accounts.
-func (s *moduleService) prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
-	err := cmp.Or(
-		checkLimitChange(old.JetStream.MaxMemory, next.JetStream.MaxMemory),
-		checkLimitChange(old.JetStream.MaxFile, next.JetStream.MaxFile),
-	)
-	if err != nil {
-		return nil, err
-	}
+func (s *moduleService) prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	return module.OnCommit(func() {
 		js := s.running.Load()
 		if js == nil {

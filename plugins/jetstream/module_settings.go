@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -53,7 +54,18 @@ func (s *moduleService) settings(o *config.Options) Settings {
 	return settings
 }
 
-// checkLimitChange refuses the changes of max_memory_store and max_file_store that a reload cannot apply.
+// checkLimitChanges refuses the changes of max_memory_store and max_file_store that a reload cannot apply. active is
+// nil at the start.
+func checkLimitChanges(next, active *config.Options) error {
+	if active == nil || !configured.JetStream(active) || !configured.JetStream(next) {
+		return nil
+	}
+	return cmp.Or(
+		checkLimitChange(active.JetStream.MaxMemory, next.JetStream.MaxMemory),
+		checkLimitChange(active.JetStream.MaxFile, next.JetStream.MaxFile),
+	)
+}
+
 func checkLimitChange(old, next int64) error {
 	switch {
 	case old == next:

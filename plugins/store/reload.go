@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -36,6 +37,42 @@ func (c *change) checkKept(managed *managedStore, next *Planned) error {
 		return fmt.Errorf("%w: the new plugin has other capabilities or limits, and needs a restart", errStoreChanges)
 	}
 	c.kept = append(c.kept, keptStore{managed, *old, *next})
+	return nil
+}
+
+// CheckReload returns why a reload from p to next would refuse the settings of a store. It opens nothing, so it also
+// refuses a change in the block of a plugin, which only the running plugin can judge.
+func (p *Plan) CheckReload(next *Plan) error {
+	if len(p.Stores) > 0 && len(next.Stores) > 0 && p.dir != next.dir {
+		return errDirChanges
+	}
+	for _, is := range next.Stores {
+		was := p.find(is.Name)
+		if was == nil {
+			continue
+		}
+		if err := checkPlanned(was, &is); err != nil {
+			return fmt.Errorf("%v: store %q: %w", is.Pos, is.Name, err)
+		}
+	}
+	return nil
+}
+
+func checkPlanned(old, next *Planned) error {
+	if old.origin != "" || next.origin != "" {
+		if option.Same(old.written, next.written) {
+			return nil
+		}
+		return fmt.Errorf("%w, unless its plugin allows the change; this check runs no plugin", errStoreChanges)
+	}
+	was, is := old.Driver.Describe(), next.Driver.Describe()
+	if was.Name != is.Name {
+		return fmt.Errorf("%w. %s", errStoreChanges, moveAdvice(old.Name))
+	}
+	before := withoutCredentials(old.written, was.Options, "", nil)
+	if !option.Same(before, withoutCredentials(next.written, is.Options, "", nil)) {
+		return errStoreChanges
+	}
 	return nil
 }
 

@@ -10,8 +10,8 @@ import (
 	stanserver "github.com/trellismq/trellis/plugins/streaming/internal/server"
 )
 
-// validate applies the rules of the streaming server that need no driver.
-func validate(o, _ *config.Options) error {
+// validate applies the rules of the streaming server that need no driver. active is nil at the start.
+func validate(o, active *config.Options) error {
 	s := o.Streaming
 	if s == nil {
 		return nil
@@ -22,8 +22,14 @@ func validate(o, _ *config.Options) error {
 	if _, err := externalURL(s.NATSURL); err != nil {
 		return err
 	}
-	if _, err := configuredStreamingUser(o); err != nil {
+	user, err := configuredStreamingUser(o)
+	if err != nil {
 		return err
+	}
+	if user == nil && active != nil && active.Streaming != nil && active.Streaming.User == s.User {
+		if was, _ := configuredStreamingUser(active); was != nil {
+			return userRemovedError(active)
+		}
 	}
 	storeType := cmp.Or(s.Store, streaming.StoreMemory)
 	if o.Storage != nil {

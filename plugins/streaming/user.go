@@ -85,6 +85,10 @@ func (s *service) applyUser(name string, u *streamingUser) {
 	s.user.SetPermissions(name, permissions, s.Clock)
 }
 
+func userRemovedError(old *config.Options) error {
+	return fmt.Errorf("config reload not supported for removing %q, the user of NATS Streaming", old.Streaming.User)
+}
+
 // prepareUser follows the permissions of the streaming user through a reload.
 func (s *service) prepareUser(_ context.Context, old, next *config.Options) (config.Change, error) {
 	if was, _ := configuredStreamingUser(old); was == nil { // its connections are checked again like any client's
@@ -95,8 +99,7 @@ func (s *service) prepareUser(_ context.Context, old, next *config.Options) (con
 		return nil, err
 	}
 	if user == nil {
-		return nil, fmt.Errorf("config reload not supported for removing %q, the user of NATS Streaming",
-			old.Streaming.User)
+		return nil, userRemovedError(old)
 	}
 	user.account = s.account // a running server does not move
 	return module.OnCommit(func() { s.applyUser(next.Streaming.User, user) }), nil

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
@@ -31,6 +32,7 @@ type storeManager struct {
 func storesComponent(h streamhost.Host) module.Component {
 	m := &storeManager{Host: h}
 	module.Provide[wiring.PrivateStoreDir](h.Contract(), func() string { return m.privateDir })
+	module.Provide[wiring.StoreChange](h.Contract(), checkStoreChange)
 	module.Provide[wiring.Backup](h.Contract(), http.HandlerFunc(m.serveBackup))
 	return module.Component{
 		Name:    "stores",
@@ -43,6 +45,18 @@ func storesComponent(h streamhost.Host) module.Component {
 			return []system.Endpoint{system.About(wiring.Storez.Serve(m.answerStorez))}
 		},
 	}
+}
+
+func checkStoreChange(old, next *config.Options, plugins *host.Plugins) error {
+	before, err := store.NewPlan(old, plugins)
+	if err != nil {
+		return err
+	}
+	after, err := store.NewPlan(next, plugins)
+	if err != nil {
+		return err
+	}
+	return before.CheckReload(after)
 }
 
 func (m *storeManager) start(ctx context.Context, o *config.Options) error {

@@ -11,11 +11,12 @@ import (
 func Command(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "config",
-		Usage: "check, show, convert and explain configuration",
+		Usage: "check, show, convert, reload and explain configuration",
 		Commands: []*cli.Command{
 			checkCommand(drivers),
 			showCommand(drivers),
 			convertCommand(),
+			reloadCommand(),
 			docsCommand(drivers),
 		},
 	}

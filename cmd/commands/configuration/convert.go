@@ -248,6 +248,9 @@ func (c *converter) listResults(dir string) ([]string, error) {
 
 // write writes the main result to target, and the included files to the same relative paths as before.
 func (c *converter) write(target string) error {
+	if _, err := os.Stat(filepath.Dir(target)); err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.results)) {
 		path := target
 		if name != c.renamed(c.main) {

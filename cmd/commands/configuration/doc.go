@@ -1,5 +1,6 @@
 // Package configuration holds the commands for configuration files. check reports errors, show prints the effective
-// options and their sources, convert translates to the other syntax, and docs explains options.
+// options and their sources, convert translates to the other syntax, reload has a running server read its file again,
+// and docs explains options.
 //
 // All of them use the option table of core/config, and none prints a secret.
 //

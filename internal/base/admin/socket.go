@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 
 	"github.com/trellismq/trellis/internal/base/hostnet"
 )
+
+// ErrOlderRelease means that the server has no such verb.
+var ErrOlderRelease = errors.New("the server does not know the request: it runs an older release")
 
 // Socket is the path of the admin socket of a server on this machine.
 type Socket string
@@ -37,7 +41,7 @@ func (s Socket) Exchange(ctx context.Context, verb string, body []byte, data any
 	}
 	defer response.Body.Close() //nolint:errcheck // it was read
 	if response.StatusCode == http.StatusNotFound {
-		return fmt.Errorf("%s: the server does not know the request: it runs an older release", s)
+		return fmt.Errorf("%s: %w", s, ErrOlderRelease)
 	}
 	var answer struct {
 		Data  json.RawMessage

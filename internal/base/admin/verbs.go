@@ -17,6 +17,7 @@ var (
 	AuthTest         = declare(Verb{name: "AUTH.TEST", module: core, socketOnly: true})
 	Build            = declare(Verb{name: "BUILDZ", module: core})
 	Consumerz        = declare(Verb{name: "CONSUMERZ", module: core})
+	ConfigReload     = declare(Verb{name: "CONFIG.RELOAD", module: core})
 	PluginLogs       = declare(Verb{name: "PLUGIN.LOGS", module: core})
 	PluginQuarantine = declare(Verb{name: "PLUGIN.QUARANTINE", module: core})
 	PluginReload     = declare(Verb{name: "PLUGIN.RELOAD", module: core})
