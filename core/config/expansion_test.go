@@ -76,7 +76,7 @@ func TestVariablesInStrings(t *testing.T) {
 	s := setup{
 		"$A": "a", "$N": "42", "$ON": "true",
 		"$LIST": "[1, 2]", "$REF": "$A ${A}", "$QUOTED": `"${A}"`, "$LINE": "l\r\n",
-		"secret": "\ufeffs \r\n", "two": "1\n2\n\n", "empty": "\n", "sub/secret": "inner",
+		"secret": "\ufeffs\r\n", "two": "1\n2\n\n", "empty": "\n", "sub/secret": "inner", "padded": "s\n\n",
 	}
 	for _, extension := range []string{".conf", ".toml"} {
 		s["sub/in"+extension], s["on"+extension] = `x = "${A}${file:secret}"`, expanding
@@ -90,7 +90,7 @@ func TestVariablesInStrings(t *testing.T) {
 			expanding + `x = ["${LIST}", "${REF}"]`:    `{"x":["[1, 2]","$A ${A}"]}`,
 			expanding + `x = ["${N}", "${ON}"]`:        `{"x":[42,true]}`,
 			expanding + `x = ["${U:-007}","${U:-2m}"]`: `{"x":["007","2m"]}`,
-			expanding + `x = "${LINE}${file:secret}"`:  `{"x":"ls "}`,
+			expanding + `x = "${LINE}${file:secret}"`:  `{"x":"ls"}`,
 			expanding + `x = "${file:two}"`:            `{"x":"1\n2\n"}`,
 			expanding + "A = 7\nx = \"n${A}\"":         `{"A":7,"x":"n7"}`,
 			expanding + "K = '$${A}'\nx = \"${K}\"":    `{"K":"${A}","x":"${A}"}`,
@@ -103,6 +103,7 @@ func TestVariablesInStrings(t *testing.T) {
 			expanding + `x = "pw${"`:            main + `:2:1: "${" has no closing brace`,
 			expanding + `x = "${file:none}"`:    main + ":2:1: open none",
 			expanding + `x = "${file:empty}"`:   main + ":2:1: the file empty is empty",
+			expanding + `x = "${file:padded}"`:  "has blanks or empty lines around its text",
 			expanding + "L = []\nx = \"${L}\"":  main + ":3:1: the key L is no string",
 			expanding + `x = { "${A}" = true }`: `the key "${A}" has a reference`,
 		})
@@ -156,13 +157,14 @@ func TestAValueAddsNoSyntax(t *testing.T) {
 	proptest.Check(t, func(t *rapid.T) {
 		value := strings.Join(rapid.SliceOfN(pieces, 1, 6).Draw(t, "value"), "")
 		main := rapid.SampledFrom([]string{"c.conf", "c.toml"}).Draw(t, "main")
-		s := setup{"$A": value, "secret": value + "\n", main: text}
+		s := setup{"$A": value, "secret": "<" + value + ">\n", main: text}
 		tree, err := ParseFrom(s.inMemory(), main, s.env)
 		if err != nil {
 			t.Fatal(err)
 		}
 		o, report := Read(main, tree)
-		if !report.Clean() || o.Authorization.User != value || o.Authorization.Password != value || o.Client.Port != 1 {
+		a := o.Authorization
+		if !report.Clean() || a.User != value || a.Password != "<"+value+">" || o.Client.Port != 1 {
 			t.Fatalf("got %+v, %v", o.Authorization, report)
 		}
 	})

@@ -163,6 +163,9 @@ func (r resolver) File(path string) (string, error) {
 	if text == "" { // it may be half written, and an empty token turns authentication off
 		return "", errors.New("the file " + path + " is empty")
 	}
+	if line := strings.TrimSpace(text); line != text && !strings.Contains(line, "\n") { // a secret would differ unseen
+		return "", errors.New("the file " + path + " has blanks or empty lines around its text: remove them")
+	}
 	return text, r.count(text)
 }
 
