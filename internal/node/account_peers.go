@@ -70,6 +70,9 @@ func (l *logins) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.
 		}
 		l.awaitJetStream(ctx, verdict.Identity.Account)
 	}
+	if isLogin {
+		l.node.holdLogin(attempt, verdict.Identity.Account)
+	}
 	return verdict, err
 }
 

@@ -92,6 +92,7 @@ func (a authentication) accountChanged(changed *auth.Account) {
 	if observer, found := module.Find[wiring.AccountObserver](a.host); found {
 		observer(changed)
 	}
+	a.announceAccount(changed.Name)
 	_, exists := a.accounts.Lookup(changed.Name)
 	if !exists && a.listening.Load() && !configured.MayDeploy(a.Options(), changed.Name) { // its transforms stay
 		a.budgets().Forget(changed.Name)

@@ -48,6 +48,7 @@ func (n *Node) newHost(m module.Module) *module.Host {
 			noteResource()
 			n.background.Go(run)
 		},
+		AskPeers: n.askMembers,
 		Fail:     n.fail,
 		Provided: &n.provided,
 	}

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -10,20 +12,27 @@ import (
 // maxFindings is how many findings of one component are reported, so that a report fits into a message.
 const maxFindings = 100
 
-// Findings implements [wiring.Control].
-func (c control) Findings(ctx context.Context) (all []module.Finding) {
-	for _, part := range c.components {
-		if part.Findings == nil || !part.running.Load() {
-			continue
-		}
-		findings := part.Findings(ctx)
-		for _, f := range findings[:min(len(findings), maxFindings)] {
-			f.Name = part.module + ":" + f.Name
-			all = append(all, f)
-		}
-		if more := len(findings) - maxFindings; more > 0 {
-			all = append(all, module.Finding{Name: part.module, Summary: fmt.Sprintf("has %d more findings", more)})
+// Findings implements [wiring.Control]. It asks the components concurrently, so that a slow one takes no other's time.
+func (c control) Findings(ctx context.Context) []module.Finding {
+	lists := make([][]module.Finding, len(c.components))
+	var asking sync.WaitGroup
+	for i, part := range c.components {
+		if part.Findings != nil && part.running.Load() {
+			asking.Go(func() { lists[i] = part.findings(ctx) })
 		}
 	}
-	return all
+	asking.Wait()
+	return slices.Concat(lists...)
+}
+
+func (c *component) findings(ctx context.Context) (named []module.Finding) {
+	findings := c.Findings(ctx)
+	for _, f := range findings[:min(len(findings), maxFindings)] {
+		f.Name = c.module + ":" + f.Name
+		named = append(named, f)
+	}
+	if more := len(findings) - maxFindings; more > 0 {
+		named = append(named, module.Finding{Name: c.module, Summary: fmt.Sprintf("has %d more findings", more)})
+	}
+	return named
 }

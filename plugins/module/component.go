@@ -49,6 +49,14 @@ type Component struct {
 	// Stop releases what Start and Listen acquired. The context bounds how long it may wait.
 	Stop func(ctx context.Context)
 
+	// BeforeLogin may delay an accepted login to an account until ctx ends, after 10 seconds. Stock clients give up
+	// after two. It is called from any goroutine, also while the component does not run, but not for Host.ForAccount.
+	BeforeLogin func(ctx context.Context, account string)
+	// AccountChanged is called when an account of a template, a JWT or a plugin may have appeared, changed or gone.
+	// Broker.InspectAccount says which. It is called from any goroutine, also while the component does not run, and
+	// must not block.
+	AccountChanged func(account string)
+
 	// Metrics returns the component's series on /metrics. It is called while the component runs, from any goroutine.
 	Metrics func() []Metric
 	// Health returns why the component cannot do its work, or nil. An error fails /healthz, but not the checks that

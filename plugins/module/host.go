@@ -53,6 +53,11 @@ type Host struct {
 	// that ends with a slash includes those below it. Call it from Module.New. A path that is taken fails the start.
 	HandleHTTP func(path string, handler http.Handler)
 
+	// AskPeers sends a JSON request to one of Component.Endpoints on each other JetStream server of this server's
+	// cluster, and waits until ctx ends. The result has an entry for each, also if it is offline, in the order of their
+	// names. It is empty without routes. An error means that this server does not know the members, or is none.
+	AskPeers func(ctx context.Context, endpoint string, request any) ([]PeerAnswer, error)
+
 	// Go runs a goroutine that the shutdown waits for. It must return when Context ends.
 	Go func(func())
 	// Fail logs an error and shuts the server down, with exit code 1.
