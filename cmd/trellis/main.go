@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/trellismq/trellis/cmd/commands"
 	"github.com/trellismq/trellis/plugins/console"
+	"github.com/trellismq/trellis/plugins/declare"
 	"github.com/trellismq/trellis/plugins/deployments"
 	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/jetstream"
@@ -22,6 +23,7 @@ func main() {
 		jetstream.Module(),
 		deployments.Module(),
 		migration.Module(),
+		declare.Module(),
 		streaming.Module(),
 		mqtt.Module(),
 		console.Module(),

@@ -104,7 +104,7 @@ func (ms Modules) String() string {
 // and their drivers, because scripts expect one line from that program.
 func (ms Modules) VersionLine() string {
 	builtIn := len(Modules{}.Missing())
-	for _, name := range []string{"httpapi", "webhooks"} { // the core treats them like modules from elsewhere
+	for _, name := range []string{"declare", "httpapi", "webhooks"} { // the core treats them like outside ones
 		if ms.Has(name) {
 			builtIn++
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/console"
+	"github.com/trellismq/trellis/plugins/declare"
 	"github.com/trellismq/trellis/plugins/deployments"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/httpapi"
@@ -20,7 +21,7 @@ import (
 // list returns the built-in modules, which have no drivers.
 func list() []module.Module {
 	return []module.Module{
-		streams.Module(), jetstream.Module(), deployments.Module(), migration.Module(),
+		streams.Module(), jetstream.Module(), deployments.Module(), migration.Module(), declare.Module(),
 		streaming.Module(), mqtt.Module(), console.Module(), httpapi.Module(), webhooks.Module(),
 	}
 }

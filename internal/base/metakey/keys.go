@@ -31,6 +31,9 @@ const (
 	InactiveThreshold = Prefix + "inactive_threshold"
 )
 
+// Declared has the digest of the declaration that the module declare has applied last, on a stream or a consumer.
+const Declared = Prefix + "declared"
+
 // ReportPrefix starts the keys with which a response describes a state. They are never stored.
 const ReportPrefix = "_" + Prefix
 
@@ -60,6 +63,7 @@ var table = []Key{
 	{Name: Transform, Owner: Consumer},
 	{Name: OrderBy, Owner: Consumer},
 	{Name: DeadLetter, Owner: Consumer},
+	{Name: Declared, Owner: Stream, Internal: true},
 	{Name: Origin, Owner: Stream, Internal: true},
 	{Name: Closed, Owner: Stream, Internal: true},
 	{Name: InactiveThreshold, Owner: Consumer, Internal: true},

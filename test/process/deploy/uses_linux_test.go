@@ -124,7 +124,7 @@ func TestInstalledPackageSwapsStorageAndRunsPlugins(t *testing.T) {
 	m.followInOneShell(t, storagePage, "Leaving the implicit store")
 	m.write("/tmp/home/readme.conf", codeBlock(t, readme, "Swap the storage", "driver: sqlite"))
 	stop := m.serve("trellis -c readme.conf")
-	m.expect(createOrders, `..."did_create":true...`)
+	m.expect("trellis request -raw orders.new tea", `..."stream":"ORDERS"...`)
 	stop()
 
 	t.Log("write an auth plugin")

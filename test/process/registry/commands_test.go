@@ -306,22 +306,28 @@ func TestReadmeSwapsTheStorage(t *testing.T) {
 	s := server.Start(t, server.Options{Config: text, Dir: w.dir})
 	js, err := natsgo.Connect(t, s.URL("")).JetStream(nats.MaxWait(server.Patience))
 	if err == nil {
-		_, err = js.AddStream(&nats.StreamConfig{Name: "orders"})
+		_, err = js.AddStream(&nats.StreamConfig{Name: "notes"})
 	}
-	if err == nil {
-		_, err = js.Publish("orders", []byte("tea"))
+	for _, subject := range []string{"notes", "orders.new"} {
+		if err == nil {
+			_, err = js.Publish(subject, []byte("tea"))
+		}
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	s.Write("server.conf", strings.Replace(text, "default: main", "default: archive", 1))
+	swapped := strings.NewReplacer("store: main", "store: archive", "default: main", "default: archive").Replace(text)
+	s.Write("server.conf", swapped)
 	reload, move, _ := strings.Cut(blocks(t, "README.md", heading, "sh")[0], "\n")
 	w.run(reload).succeeds()
 	s.WaitFor("Reloaded server configuration")
+	s.WaitFor("Stream was moved to another store")
 	w.run(move).succeeds()
-	if m, err := js.GetMsg("orders", 1); err != nil || string(m.Data) != "tea" {
-		t.Errorf("message %v, error %v", m, err)
+	for _, stream := range []string{"notes", "ORDERS"} {
+		if m, err := js.GetMsg(stream, 1); err != nil || string(m.Data) != "tea" {
+			t.Errorf("%s: message %v, error %v", stream, m, err)
+		}
 	}
 }
 

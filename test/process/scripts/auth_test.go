@@ -22,7 +22,7 @@ func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 	admin := natsgo.Connect(t, s.URL(""), nats.UserInfo("admin", adminPassword))
 	js, err := admin.JetStream(nats.MaxWait(server.Patience))
 	must(t, err)
-	keys, err := js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
+	keys, err := js.KeyValue("keys")
 	must(t, err)
 	key := fmt.Sprintf("%x", sha256.Sum256([]byte("key-of-ann")))
 	_, err = keys.PutString(key, `{"user": "ann.lee"}`)
@@ -62,7 +62,13 @@ func TestNewAuthProjectPassesItsCasesAndServes(t *testing.T) {
 		t.Fatal(out, err)
 	}
 	dir := filepath.Join(above, "mine")
-	checkDoor(t, start(t, server.Options{Dir: dir, Args: []string{"-c", "mine.conf"}}), "open sesame")
+	s := start(t, server.Options{Dir: dir, Args: []string{"-c", "mine.conf"}})
+	admin := natsgo.Connect(t, s.URL(""), nats.UserInfo("admin", "open sesame"))
+	js, err := admin.JetStream(nats.MaxWait(server.Patience))
+	must(t, err)
+	_, err = js.CreateKeyValue(&nats.KeyValueConfig{Bucket: "keys"})
+	must(t, err)
+	checkDoor(t, s, "open sesame")
 	for command, want := range map[string]string{"build": "built", "test": "conforms to its contract"} {
 		out, err = trellis(t, dir, "plugin", command)
 		if err != nil || !strings.Contains(out, want) {

@@ -95,7 +95,7 @@ func TestModuleLinksOnlyThoseThatItNeeds(t *testing.T) {
 func TestModulesOnThePublicContractImportNoInternalPackage(t *testing.T) {
 	t.Parallel()
 	graph := graphOf(packages(t))
-	for _, pkg := range []string{"plugins/httpapi", "plugins/webhooks"} {
+	for _, pkg := range []string{"plugins/declare", "plugins/httpapi", "plugins/webhooks"} {
 		if !slices.Contains(graph[pkg], "plugins/module") {
 			t.Fatalf("%s imports %q", pkg, graph[pkg])
 		}

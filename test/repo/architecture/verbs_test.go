@@ -23,6 +23,9 @@ func TestAdministrativeVerbsAreDeclaredOnce(t *testing.T) {
 		if within(p.path(), "test") || within(p.path(), "examples") || p.path() == "internal/base/admin" {
 			continue
 		}
+		if p.path() == "plugins/declare" { // like any module from elsewhere, it cannot import package admin
+			continue
+		}
 		for _, path := range p.files() {
 			for node := range ast.Preorder(parse(t, path)) {
 				if literal, ok := node.(*ast.BasicLit); ok && slices.Contains(declared, literal.Value) {

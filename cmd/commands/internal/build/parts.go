@@ -51,6 +51,7 @@ var parts = []part{
 	{kind: moduleKind, name: "deployments", folder: "plugins/deployments", value: "Module()",
 		implies: []string{"mapping", "identity", "ratelimit", "schema", "rule", "wasm", "script"}},
 	{kind: moduleKind, name: "migration", folder: "plugins/migration", value: "Module()"},
+	{kind: moduleKind, name: "declare", folder: "plugins/declare", value: "Module()"},
 	{kind: moduleKind, name: "streaming", folder: "plugins/streaming", value: "Module()"},
 	{kind: moduleKind, name: "mqtt", folder: "plugins/mqtt", value: "Module()"},
 	{kind: moduleKind, name: "console", folder: "plugins/console", value: "Module()"},

@@ -1,0 +1,32 @@
+package api
+
+import (
+	"log/slog"
+
+	"github.com/trellismq/trellis/internal/base/metakey"
+)
+
+// Keys in the metadata of streams and consumers.
+const (
+	// StoreKey names a stream's store.
+	StoreKey = metakey.Store
+	// FilterKey has the condition that the messages of a consumer must meet.
+	FilterKey = metakey.Filter
+	// DeclaredKey has the digest of the declaration that the module declare has applied last.
+	DeclaredKey = metakey.Declared
+)
+
+// Migrating reports whether the stream is the closed original or the copy of an online migration.
+func (c *StreamConfig) Migrating() bool {
+	return c.Metadata[metakey.Origin] != "" || c.Metadata[metakey.Closed] != ""
+}
+
+// CheckKeys refuses metadata with a misspelt trellis.* key, as the server does for a new stream.
+func (c *StreamConfig) CheckKeys() error {
+	return metakey.Stream.Check(slog.New(slog.DiscardHandler), c.Name, c.Metadata, nil)
+}
+
+// CheckKeys refuses metadata with a misspelt trellis.* key, as the server does for a new consumer.
+func (c *ConsumerConfig) CheckKeys() error {
+	return metakey.Consumer.Check(slog.New(slog.DiscardHandler), c.Name, c.Metadata, nil)
+}
