@@ -27,7 +27,7 @@ type result struct {
 	Cents int    `json:"cents"`
 }
 
-// startBilling creates the stream of all customers' orders, and charges each order in it.
+// startBilling charges each order in the stream of all customers' orders.
 func startBilling(ctx context.Context, b brokers) (stop func(), err error) {
 	js, err := b.connect(nats.UserInfo("billing", "change-me"))
 	if err != nil {
@@ -35,15 +35,7 @@ func startBilling(ctx context.Context, b brokers) (stop func(), err error) {
 	}
 	nc := js.Conn()
 	err = retry(ctx, func(ctx context.Context) error {
-		orders, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{
-			Name: "ORDERS", Subjects: []string{"orders.>"}, MaxAge: 720 * time.Hour, Replicas: b.replicas(),
-		})
-		if err != nil {
-			return err
-		}
-		billing, err := orders.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{
-			Durable: "billing", AckWait: 5 * time.Second,
-		})
+		billing, err := js.Consumer(ctx, "ORDERS", "billing")
 		if err != nil {
 			return err
 		}

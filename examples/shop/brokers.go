@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -12,9 +11,6 @@ import (
 
 // brokers lists the URLs of the servers, separated by commas.
 type brokers string
-
-// replicas is three in a cluster, and otherwise one.
-func (b brokers) replicas() int { return min(strings.Count(string(b), ",")+1, 3) }
 
 func (b brokers) connect(login nats.Option) (jetstream.JetStream, error) {
 	nc, err := nats.Connect(string(b), login,

@@ -4,20 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	_ "modernc.org/sqlite"
 )
 
 // customers owns the table in which the broker looks up tokens.
-type customers struct {
-	db      *sql.DB
-	brokers brokers
-}
+type customers struct{ db *sql.DB }
 
 func openDatabase(ctx context.Context, file string) (*sql.DB, error) {
 	db, err := sql.Open("sqlite", file+"?_pragma=busy_timeout(5000)")
@@ -41,25 +35,7 @@ func (c *customers) add(ctx context.Context, name string) (token string, err err
 	if err != nil {
 		return "", err
 	}
-	if err := c.createNews(ctx, token); err != nil {
-		return "", errors.Join(err, c.remove(context.WithoutCancel(ctx), token))
-	}
 	return token, nil
-}
-
-// createNews creates the stream that a customer's page reads, in her account.
-func (c *customers) createNews(ctx context.Context, token string) error {
-	js, err := c.brokers.connect(nats.Token(token))
-	if err != nil {
-		return err
-	}
-	defer js.Conn().Close()
-	return retry(ctx, func(ctx context.Context) error {
-		_, err := js.CreateStream(ctx, jetstream.StreamConfig{
-			Name: "NEWS", Subjects: []string{"news.>"}, MaxMsgs: 1000, Replicas: c.brokers.replicas(),
-		})
-		return err
-	})
 }
 
 // name returns sql.ErrNoRows for an unknown token.

@@ -67,7 +67,7 @@ func run(ctx context.Context) error {
 		return fmt.Errorf("starting billing: %w", err)
 	}
 	defer stopBilling()
-	return serve(ctx, newSite(&customers{db: db, brokers: b}, *api))
+	return serve(ctx, newSite(&customers{db: db}, *api))
 }
 
 // enter changes to the folder of the data, since the paths in the configuration are relative. Without a name it makes

@@ -78,7 +78,7 @@ func newShopCluster(t *testing.T, site *shoptest.Site, apis []string) *shopClust
 		name := fmt.Sprint("n", i)
 		c.options[name] = server.Options{
 			Dir: t.TempDir(), Listen: freeport.Addr(t), Args: web.AnyPort,
-			Config: site.Config(t, apis[i]) + fmt.Sprintf(`
+			Config: strings.Replace(site.Config(t, apis[i]), "REPLICAS: 1", "REPLICAS: 3", 1) + fmt.Sprintf(`
 				server_name: %s
 				cluster { name: shop, listen: %q, routes: ["nats://%s"] }`,
 				name, route, strings.Join(routes, `", "nats://`)),
