@@ -55,6 +55,8 @@ func (o options) tenantRows() []tenantRow {
 		{"memory, against configured accounts with connections", "MiB", 1, "aim", tenantSuite.againstConnected},
 		{"memory, against configured accounts without", "MiB", 1, "aim", tenantSuite.againstIdle},
 		{"memory kept after leaving, against that taken", "MiB", keptShare, "aim", tenantSuite.keptAfterLeaving},
+		{"start with unchanged declarations, against a tenth", "ms of CPU", 12, "aim", tenantSuite.declaredStart},
+		{"reload with unchanged declarations, against a tenth", "ms of CPU", 12, "aim", tenantSuite.declaredReload},
 	}, func(r tenantRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 
