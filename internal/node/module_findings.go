@@ -12,11 +12,11 @@ import (
 // maxFindings is how many findings of one component are reported, so that a report fits into a message.
 const maxFindings = 100
 
-// Findings implements [wiring.Control]. It asks the components concurrently, so that a slow one takes no other's time.
-func (c control) Findings(ctx context.Context) []module.Finding {
-	lists := make([][]module.Finding, len(c.components))
+// findings implements [wiring.Findings]. It asks the components concurrently, so that a slow one takes no other's time.
+func (n *Node) findings(ctx context.Context) []module.Finding {
+	lists := make([][]module.Finding, len(n.components))
 	var asking sync.WaitGroup
-	for i, part := range c.components {
+	for i, part := range n.components {
 		if part.Findings != nil && part.running.Load() {
 			asking.Go(func() { lists[i] = part.findings(ctx) })
 		}

@@ -153,6 +153,7 @@ func New(ctx context.Context, c Config) *Node {
 	n.setOptions(c.Options)
 	n.host = n.newHost(module.Module{})
 	module.Provide[wiring.Control](n.host, control{n})
+	module.Provide[wiring.Findings](n.host, n.findings)
 	if c.Provide != nil {
 		c.Provide(n.host)
 	}

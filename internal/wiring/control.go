@@ -56,9 +56,6 @@ type Control interface {
 	// AwaitAdmission returns when clients no longer wait for the cluster's deployed transforms, or ctx ends.
 	AwaitAdmission(ctx context.Context)
 
-	// Findings returns those of the running components, with the modules' names in front.
-	Findings(context.Context) []module.Finding
-
 	// CloseUnpinned disconnects the clients of a listener, which have the given types, whose keys are no longer pinned.
 	CloseUnpinned(old, next *config.TLS, types ...auth.ConnectionType)
 	// ObserveFor serves a user's request about the transforms that the user's account has deployed.
@@ -70,6 +67,9 @@ type Control interface {
 	// Ask sends such a request, and returns the response.
 	Ask(ctx context.Context, id, verb string, body []byte) ([]byte, error)
 }
+
+// Findings returns those of the running components, with the modules' names in front. The core provides it.
+type Findings func(context.Context) []module.Finding
 
 // Need is what a component's start may have to wait for.
 type Need int

@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/monitor"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -173,7 +174,8 @@ func (s *doctorService) probeStores(ctx context.Context, statuses []store.Status
 
 // addModules adds the findings of components.
 func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
-	for _, f := range s.Findings(ctx) {
+	findings := wiring.Get[wiring.Findings](s.Contract())
+	for _, f := range findings(ctx) {
 		r.Findings = append(r.Findings, s.finding(f.Name, diagnosis.Wait("", f.Summary, f.Advice)))
 	}
 }
