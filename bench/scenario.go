@@ -54,7 +54,8 @@ const herdSize = 5_000
 // scenarios lists all scenarios in the order of the table.
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
-		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios(), httpScenarios())
+		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios(), httpScenarios(),
+		webhookScenarios())
 }
 
 // deliveryScenarios are those without streams.
