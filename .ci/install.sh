@@ -138,6 +138,13 @@ install_linters() {
     mkdir -p "$tools/node" && cp .ci/lint/package.json "$tools/node/" && npm_install "$tools/node"
 }
 
+# install_webhook_verifiers installs the packages with which the interop tests verify signatures. It follows
+# install_linters, which makes the Python environment.
+install_webhook_verifiers() {
+  local folder=test/compat/interop/webhooks
+  "$tools/python/bin/pip" install -q -r $folder/requirements.txt && npm_install $folder
+}
+
 npm_install() { (cd "$1" && npm install --silent --no-audit --no-fund --no-package-lock); }
 
 # install_go_tool PACKAGE@VERSION builds a program unless that version is installed. It does not write debug
@@ -161,7 +168,7 @@ install_go_tools() {
 install_all() {
   local downloads failed=0
   { install_system_packages && install_node && require_versions && install_linters && install_deployment_tools &&
-    npm_install examples/guests/schema && npm_install test/process/scripts/testdata; } &
+    install_webhook_verifiers && npm_install examples/guests/schema && npm_install test/process/scripts/testdata; } &
   downloads=$!
   go mod download && GOGC=$compiler_gc install_go_tools || failed=1
   wait "$downloads" && return $failed

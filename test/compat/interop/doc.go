@@ -13,6 +13,8 @@
 //
 // The page of examples/shop runs there too, on three servers.
 //
+// The packages standardwebhooks of Python and npm verify the requests of the module webhooks.
+//
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose
 // toolchain is missing is skipped too. The tools of NATS, nats and nsc, are run where they are installed. Rust, Java and nsc
 // run at full size only.
