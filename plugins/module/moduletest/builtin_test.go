@@ -3,8 +3,10 @@ package moduletest
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,6 +23,7 @@ import (
 	"github.com/trellismq/trellis/plugins/mqtt"
 	"github.com/trellismq/trellis/plugins/streaming"
 	"github.com/trellismq/trellis/plugins/streams"
+	"github.com/trellismq/trellis/plugins/webhooks"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/storage-drivers/file"
 	"github.com/trellismq/trellis/storage-drivers/memory"
@@ -174,4 +177,35 @@ func TestHTTPAPI(t *testing.T) {
 			},
 		}
 	}})
+}
+
+func TestWebhooks(t *testing.T) {
+	t.Parallel()
+	Run(t, Suite{Modules: []module.Module{webhooks.Module()}, Setup: func(t *testing.T) Setup {
+		monitor := freeport.Addr(t)
+		const block = `http: %q
+			modules { webhooks { endpoints: [{ name: %s, stream: S, consumer: c
+				url: "http://127.0.0.1:1", secrets: "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIz" }] } }`
+		return Setup{
+			Enabled: fmt.Sprintf(block, monitor, "first"), Changed: fmt.Sprintf(block, monitor, "second"),
+			Disabled: fmt.Sprintf("http: %q", monitor),
+			Observe: func(*program.Server) State {
+				connz := pageOf(monitor, "/connz")
+				onFirst, onSecond := strings.Contains(connz, "webhook first"), strings.Contains(connz, "webhook second")
+				return stateOf(onFirst || onSecond, onSecond && !onFirst)
+			},
+		}
+	}})
+}
+
+// pageOf returns a monitoring page, or "" while the server does not run.
+func pageOf(monitor, path string) string {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Get("http://" + monitor + path)
+	if err != nil {
+		return ""
+	}
+	defer response.Body.Close()
+	page, _ := io.ReadAll(response.Body)
+	return string(page)
 }
