@@ -53,7 +53,24 @@ func (c *customer) send(method, url, body string, status int) io.Reader {
 // order places an order, and expects its result as the next event.
 func (c *customer) order(item, want string) {
 	c.t.Helper()
+	c.place(item)
+	c.expect(want)
+}
+
+func (c *customer) place(item string) {
+	c.t.Helper()
 	c.send(http.MethodPost, c.api+"/v1/store/orders.new", fmt.Sprintf(`{"item":%q}`, item), http.StatusOK)
+}
+
+// limitNews sets the largest message that her stream takes.
+func (c *customer) limitNews(size int) {
+	c.t.Helper()
+	config := fmt.Sprintf(`{"name":"NEWS","subjects":["news.>"],"max_msgs":1000,"max_msg_size":%d}`, size)
+	c.send(http.MethodPost, c.api+"/v1/request/$JS.API.STREAM.UPDATE.NEWS?timeout=30s", config, http.StatusOK)
+}
+
+func (c *customer) expect(want string) {
+	c.t.Helper()
 	for c.news.Scan() {
 		data, isData := strings.CutPrefix(c.news.Text(), "data: ")
 		if !isData {
@@ -87,5 +104,13 @@ func TestShopShowsEachCustomerHerOwnResultsUntilSheLeaves(t *testing.T) {
 		t.Errorf("the server has not ended the events of a removed customer: %v", err)
 	}
 	bob.order("coffee", `{"order":4,"item":"coffee","paid":true,"cents":700}`)
+
+	// Billing takes only signed orders, and gets one again until its result is stored.
+	bob.send(http.MethodPost, site.Origin+"/orders", `{"item":"tea"}`, http.StatusUnauthorized)
+	bob.limitNews(1)
+	bob.place("tea")
+	shop.WaitFor("message size exceeds")
+	bob.limitNews(-1)
+	bob.expect(`{"order":5,"item":"tea","paid":true,"cents":450}`)
 	stop(t, shop)
 }

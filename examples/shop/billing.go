@@ -2,14 +2,27 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
+	"fmt"
+	"io"
 	"log/slog"
+	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
+	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
+)
+
+const (
+	// The password and the secret are those of shop.conf.
+	billingPassword = "change-me"
+	webhookSecret   = "whsec_Y2hhbmdlLW1lLWNoYW5nZS1tZS1jaGFuZ2UtbWU="
+	maxOrderSize    = 1 << 20
+	// receiptTimeout is below the endpoint's timeout.
+	receiptTimeout = 3 * time.Second
 )
 
 // prices are in cents.
@@ -27,54 +40,83 @@ type result struct {
 	Cents int    `json:"cents"`
 }
 
-// startBilling charges each order in the stream of all customers' orders.
-func startBilling(ctx context.Context, b brokers) (stop func(), err error) {
-	js, err := b.connect(nats.UserInfo("billing", "change-me"))
-	if err != nil {
-		return nil, err
-	}
-	nc := js.Conn()
-	err = retry(ctx, func(ctx context.Context) error {
-		billing, err := js.Consumer(ctx, "ORDERS", "billing")
-		if err != nil {
-			return err
-		}
-		_, err = billing.Consume(func(m jetstream.Msg) {
-			if err := charge(nc, m); err != nil {
-				slog.Warn("An order will be delivered again", "subject", m.Subject(), "error", err)
-			}
-		}, jetstream.PullExpiry(5*time.Second))
-		return err
-	})
-	if err != nil {
-		nc.Close()
-		return nil, err
-	}
-	return nc.Close, nil
+// billing receives the webhook. It answers with 2xx only when the result is in the customer's stream, so the broker
+// repeats the order until then.
+type billing struct {
+	nc       *nats.Conn
+	verifier *standardwebhooks.Webhook
 }
 
-// charge publishes the result of an order to its customer.
-func charge(nc *nats.Conn, m jetstream.Msg) error {
-	stored, err := m.Metadata()
+// newBilling takes the URLs of the servers, separated by commas. They need not run yet.
+func newBilling(servers string) (*billing, error) {
+	verifier, err := standardwebhooks.NewWebhook(webhookSecret)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	nc, err := nats.Connect(servers, nats.UserInfo("billing", billingPassword),
+		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(250*time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+	return &billing{nc: nc, verifier: verifier}, nil
+}
+
+func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxOrderSize))
+	if err != nil || b.verifier.Verify(body, r.Header) != nil {
+		http.Error(w, "The request is not from the broker.", http.StatusUnauthorized)
+		return
+	}
+	// The import has put the account into the subject, so a customer cannot order in another's name.
+	tokens := strings.Split(r.Header.Get("Nats-Subject"), ".")
+	number, err := strconv.ParseUint(r.Header.Get("Nats-Sequence"), 10, 64)
 	var o order
-	if err := json.Unmarshal(m.Data(), &o); err != nil {
-		return m.TermWithReason(err.Error())
+	if err != nil || len(tokens) < 3 || json.Unmarshal(body, &o) != nil {
+		http.Error(w, "This is no order.", http.StatusBadRequest)
+		return
+	}
+	if !b.nc.IsConnected() { // 503 holds all orders back, and uses up none of their deliveries
+		http.Error(w, "Billing has no connection to the broker.", http.StatusServiceUnavailable)
+		return
 	}
 	cents, known := prices[o.Item]
-	// The import has put the account into the subject, so a customer cannot order in another's name.
-	account := strings.Split(m.Subject(), ".")[1]
-	news := nats.NewMsg("news." + account + ".orders")
-	// With the order's number as its ID, the result of a repeated delivery is stored once.
-	news.Header.Set(jetstream.MsgIDHeader, strconv.FormatUint(stored.Sequence.Stream, 10))
-	news.Data, err = json.Marshal(result{Order: stored.Sequence.Stream, Item: o.Item, Paid: known, Cents: cents})
+	news := result{Order: number, Item: o.Item, Paid: known, Cents: cents}
+	if err := b.store(r.Context(), tokens[1], r.Header.Get("Webhook-Id"), news); err != nil {
+		slog.Warn("An order will be delivered again", "order", number, "error", err)
+		http.Error(w, "The result is not stored.", http.StatusInternalServerError) // other orders go on
+	}
+}
+
+// store returns when a customer's stream has acknowledged a result. With the same ID, a repeated one is stored once.
+func (b *billing) store(ctx context.Context, account, id string, r result) error {
+	data, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	if err := nc.PublishMsg(news); err != nil {
+	// The stream acknowledges in the customer's account, from where only an imported subject leads back.
+	receipts, err := b.nc.SubscribeSync("receipts." + account + "." + rand.Text())
+	if err != nil {
 		return err
 	}
-	return m.Ack()
+	defer receipts.Unsubscribe()
+	err = b.nc.PublishMsg(&nats.Msg{
+		Subject: "news." + account + ".orders", Reply: receipts.Subject, Header: nats.Header{nats.MsgIdHdr: {id}},
+		Data: data,
+	})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, receiptTimeout)
+	defer cancel()
+	receipt, err := receipts.NextMsgWithContext(ctx)
+	if err != nil {
+		return err
+	}
+	var ack struct {
+		Sequence uint64 `json:"seq"`
+	}
+	if json.Unmarshal(receipt.Data, &ack) != nil || ack.Sequence == 0 {
+		return fmt.Errorf("the stream answers %.200q", receipt.Data)
+	}
+	return nil
 }

@@ -20,7 +20,7 @@ import (
 var (
 	configFile = flag.String("c", "examples/shop/shop.conf", "the configuration of the broker")
 	dir        = flag.String("dir", "", "the folder of shop.db and the broker's data (default: a temporary one)")
-	listen     = flag.String("listen", "127.0.0.1:9000", "the address of the page")
+	listen     = flag.String("listen", "127.0.0.1:9000", "the address of the page and of billing's webhook")
 	api        = flag.String("api", "http://127.0.0.1:8080", "where browsers find the broker's HTTP API")
 	servers    = flag.String("servers", "", "URLs of running brokers, separated by commas (default: start one)")
 )
@@ -53,21 +53,21 @@ func run(ctx context.Context) error {
 	}
 	defer db.Close()
 
-	b := brokers(*servers)
-	if b == "" {
+	urls := *servers
+	if urls == "" {
 		srv, err := startBroker(config)
 		if err != nil {
 			return err
 		}
 		defer srv.Shutdown()
-		b = brokers(srv.URL())
+		urls = srv.URL()
 	}
-	stopBilling, err := startBilling(ctx, b)
+	b, err := newBilling(urls)
 	if err != nil {
 		return fmt.Errorf("starting billing: %w", err)
 	}
-	defer stopBilling()
-	return serve(ctx, newSite(&customers{db: db}, *api))
+	defer b.nc.Close()
+	return serve(ctx, newSite(&customers{db: db}, b, *api))
 }
 
 // enter changes to the folder of the data, since the paths in the configuration are relative. Without a name it makes

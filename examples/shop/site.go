@@ -18,13 +18,13 @@ const cookieName = "session"
 
 var validName = regexp.MustCompile(`^\pL[\pL\pM\pN .'-]{0,39}$`)
 
-// site serves the page and signs customers up. Orders and their results do not pass through it.
+// site serves the page and signs customers up. The page sends its orders to the broker.
 type site struct {
 	customers *customers
 	api       string
 }
 
-func newSite(c *customers, api string) http.Handler {
+func newSite(c *customers, b *billing, api string) http.Handler {
 	s := &site{customers: c, api: api}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", serveFile("page/index.html"))
@@ -32,6 +32,7 @@ func newSite(c *customers, api string) http.Handler {
 	mux.HandleFunc("POST /session", s.signUp)
 	mux.HandleFunc("GET /session", s.describe)
 	mux.HandleFunc("DELETE /session", s.leave)
+	mux.Handle("POST /orders", b)
 	return http.NewCrossOriginProtection().Handler(mux)
 }
 

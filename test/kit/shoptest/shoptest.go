@@ -17,7 +17,7 @@ const Ready = "The shop is at "
 // Site is where one shop runs.
 type Site struct {
 	Dir     string // holds shop.db
-	Backend string // the address of the page
+	Backend string // the address of the page and of billing
 	Origin  string // the URL at which browsers open the page
 }
 
@@ -43,11 +43,12 @@ func (s *Site) Config(tb testing.TB, api string) string {
 	}
 	config := string(file)
 	for old, replacement := range map[string]string{
-		"127.0.0.1:4222":        "127.0.0.1:-1",
-		`"127.0.0.1:8080"`:      `"` + api + `"`,
-		"http://127.0.0.1:9000": s.Origin,
-		"dsn: shop.db":          "dsn: '" + s.Database() + "'",
-		`recheck: "1m"`:         `recheck: "1s"`,
+		"127.0.0.1:4222":          "127.0.0.1:-1",
+		`"127.0.0.1:8080"`:        `"` + api + `"`,
+		`"http://127.0.0.1:9000"`: `"` + s.Origin + `"`,
+		"127.0.0.1:9000/orders":   s.Backend + "/orders",
+		"dsn: shop.db":            "dsn: '" + s.Database() + "'",
+		`recheck: "1m"`:           `recheck: "1s"`,
 	} {
 		if !strings.Contains(config, old) {
 			tb.Fatalf("shop.conf lacks %s", old)
