@@ -167,7 +167,8 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 	}()
 	ctx, batch = s.scope(ctx, batch)
 	if s.hidesSubject {
-		batch = withoutSubjects(batch)
+		batch = borrowNarrowed(batch, ^transform.Subject)
+		defer returnNarrowed(batch)
 	}
 	if t, ok := s.transformer.(restartable); ok {
 		return t.TransformWithin(ctx, s.timeout, batch, answer)

@@ -112,13 +112,3 @@ func (p *Plan) checkRejects(account string, t *config.Transform) error {
 	}
 	return nil
 }
-
-// withoutSubjects returns a copy of a batch for a driver that does not read subjects.
-func withoutSubjects(batch *transform.Batch) *transform.Batch {
-	blank := *batch
-	blank.Messages = slices.Clone(batch.Messages)
-	for i := range blank.Messages {
-		blank.Messages[i].Subject = nil
-	}
-	return &blank
-}

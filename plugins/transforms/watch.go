@@ -100,17 +100,27 @@ func recordedForConsumer(s passage.Stage, parts transform.Parts, see func(sighti
 
 var narrowedBatches = sync.Pool{New: func() any { return new(transform.Batch) }}
 
+// borrowNarrowed returns some parts of a batch without allocating. The caller passes the result to returnNarrowed.
+func borrowNarrowed(batch *transform.Batch, parts transform.Parts) *transform.Batch {
+	narrowed := narrowedBatches.Get().(*transform.Batch)
+	narrow(narrowed, batch, parts)
+	return narrowed
+}
+
+func returnNarrowed(narrowed *transform.Batch) {
+	clear(narrowed.Messages)
+	narrowedBatches.Put(narrowed)
+}
+
 // Transform calls the transform with the parts that it reads.
 func (r *recorder) Transform(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
-	narrowed := narrowedBatches.Get().(*transform.Batch)
-	narrow(narrowed, batch, r.inner.Reads)
+	narrowed := borrowNarrowed(batch, r.inner.Reads)
 	began := time.Now()
 	err := r.inner.Transformer.Transform(ctx, narrowed, answer)
 	handled := *batch
 	handled.Messages = batch.Messages[:pipeline.Handled(answer, len(batch.Messages))]
 	r.see(sighting{batch: &handled, stage: stageOf(&r.inner), answer: answer, took: time.Since(began)})
-	clear(narrowed.Messages)
-	narrowedBatches.Put(narrowed)
+	returnNarrowed(narrowed)
 	return err
 }
 
