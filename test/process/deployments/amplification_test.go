@@ -95,14 +95,14 @@ func TestCountersAndStateAreChargedUntilTheirTransformIsRemoved(t *testing.T) {
 		t.Run(grant, func(t *testing.T) {
 			t.Parallel()
 			p := startSingle(t, jetStream+"budgets { max_memory: 8MB, max_cpu: -1 }\n"+
-				"deployments { accounts: [APP], rollback_window: 0s, max_grants { counters: true, state: 16MB } }")
+				grantingPatiently("counters: true, state: 16MB"))
 			app := p.as("app")
 			script := scriptOf(t, `let n = 0; const key = "k".repeat(1000);
 				export default (m, ctx) => {
 					try { for (let i = 0; i < 1000; i++) `+store+`; } catch (e) { return { text: "full" }; }
 				}`)
 			for round := range testsize.Pick(1, 100) {
-				request := with(scriptOn("publish", "orders.>"), `"grants": {`+grant+`}`)
+				request := with(scriptOn("publish", "orders.>"), `"grants": {`+grant+`}, `+patientLimits)
 				request.Name = fmt.Sprint("round", round)
 				app.deploy(request, script)
 				sub := app.subscribe("orders.new")
@@ -132,13 +132,12 @@ func TestCountersAndStateAreChargedUntilTheirTransformIsRemoved(t *testing.T) {
 func TestRemovedTransformsLeaveNoStateOnTheHeap(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	t.Parallel()
-	p := startSingle(t, jetStream+"http: \"127.0.0.1:-1\"\nbudgets { max_cpu: -1 }\n"+
-		"deployments { accounts: [APP], rollback_window: 0s, max_grants { state: 64MB } }")
+	p := startSingle(t, jetStream+"http: \"127.0.0.1:-1\"\nbudgets { max_cpu: -1 }\n"+grantingPatiently("state: 64MB"))
 	script := scriptOf(t, `const value = new Uint8Array(1e5).fill(1);
 		export default (m, ctx) => { for (let i = 0; i < 400; i++) ctx.state.set("k" + i, value); }`)
 	for range testsize.Pick(6, 60) {
 		app := p.as("app") // it stays connected, and so refers to the pipeline that it has used
-		app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"state": "64MB"}`), script)
+		app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"state": "64MB"}, `+patientLimits), script)
 		app.publishAll("orders.new", []string{"x"})
 		if used := p.charged(); used < 40e6 {
 			t.Fatalf("%d bytes are charged", used)

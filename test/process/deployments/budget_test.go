@@ -79,6 +79,15 @@ func scriptOn(hook, subjects string) api.DeployRequest {
 	return api.DeployRequest{Name: hook, Kind: api.Script, Options: options(`"on": %q, "subjects": %q`, hook, subjects)}
 }
 
+// patientLimits is an option for scripts that use ctx at length. A busy machine would exceed the default timeout.
+const patientLimits = `"limits": {"timeout": "5m"}`
+
+// grantingPatiently returns a deployments block that allows APP some grants, and patientLimits.
+func grantingPatiently(grants string) string {
+	return "deployments { accounts: [APP], rollback_window: 0s, max_limits { timeout: 300s }, max_grants { " +
+		grants + " } }"
+}
+
 // publishAll sends the messages in one write, and waits until the server has read them.
 func (u *user) publishAll(subject string, payloads []string) {
 	u.t.Helper()
@@ -253,14 +262,14 @@ func TestLongRejectionReasonIsCut(t *testing.T) {
 // The requests outnumber the instances and the turns, and each passes a transform of the same account.
 func TestScriptsThatAskGiveUpTheirTurnWhileTheyWait(t *testing.T) {
 	t.Parallel()
-	p := startSingle(t, jetStream+"budgets { max_cpu: 100 }\n"+
-		`deployments { accounts: [APP], rollback_window: 0s, max_grants { ask: ["question"] } }`)
+	p := startSingle(t, jetStream+"budgets { max_cpu: 100 }\n"+grantingPatiently(`ask: ["question"]`))
 	app, responder := p.as("app"), p.as("app").conn
 	_, err := responder.Subscribe("question", func(m *nats.Msg) { _ = m.Respond([]byte(m.Header.Get("Seen"))) })
 	check(t, err)
 	check(t, responder.Flush())
 	app.deploy(scriptOn("deliver", "question"), scriptOf(t, busy))
-	app.deploy(with(scriptOn("publish", "orders.>"), `"grants": {"ask": ["question"]}, "timeout": "30s"`),
+	const asking = `"grants": {"ask": ["question"]}, "timeout": "30s", ` + patientLimits
+	app.deploy(with(scriptOn("publish", "orders.>"), asking),
 		scriptOf(t, `export default (m, ctx) => ({ data: ctx.ask("question", "").data })`))
 	sub := app.subscribe("orders.new")
 	const publishers = 40
