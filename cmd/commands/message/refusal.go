@@ -37,7 +37,7 @@ func refusal(m *nats.Msg, earlier int) error {
 
 // apiError is the error in a response of JetStream or the system account.
 type apiError struct {
-	Status      int    `json:"code"`
+	Status      any    `json:"code"`     // a number, or a word in a response about deployments
 	Code        int    `json:"err_code"` // only JetStream has one
 	Description string `json:"description"`
 }
@@ -62,13 +62,16 @@ func rejection(body []byte) error {
 // reportedError returns the error that a reply of JetStream, the system account or a service reports, if any.
 func reportedError(m *nats.Msg) error {
 	code, text := m.Header.Get("Nats-Service-Error-Code"), m.Header.Get("Nats-Service-Error")
-	switch e := errorIn(m.Data); {
+	e := errorIn(m.Data)
+	number, _ := e.Status.(float64)
+	word, _ := e.Status.(string)
+	switch {
 	case code != "" || text != "":
 		return fmt.Errorf("service error %s %q", printable.Line(code), text)
 	case e.Code != 0:
 		return fmt.Errorf("JetStream error %d %q", e.Code, e.Description)
-	case e.Status >= firstErrorStatus:
-		return fmt.Errorf("error %d %q", e.Status, e.Description)
+	case number >= firstErrorStatus || word != "":
+		return fmt.Errorf("error %s %q", printable.Line(fmt.Sprint(e.Status)), e.Description)
 	}
 	return nil
 }

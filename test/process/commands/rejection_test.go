@@ -83,6 +83,7 @@ func TestRequestWithFailFailsOnAReportedError(t *testing.T) {
 		`JetStream error 10059 "stream not found"`: {"$JS.API.STREAM.INFO.NONE", ""},
 		"JetStream error 10071":                    {"open", "x", "-H", "Nats-Expected-Last-Sequence: 7"},
 		`error 400 "bad"`:                          {"echo", `{"error": {"code": 400, "description": "bad"}}`},
+		`error invalid "bad"`:                      {"echo", `{"error": {"code": "invalid", "description": "bad"}}`},
 		`service error 500 "down"`: {
 			"echo", "", "-H", "Nats-Service-Error: down", "-H", "Nats-Service-Error-Code: 500",
 		},
