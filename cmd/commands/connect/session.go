@@ -94,15 +94,16 @@ func (s *Session) Ask(ctx context.Context, verb string, request, data any) error
 }
 
 // request sends the request in every role at once, because a client cannot tell which account is the system account,
-// and a subscriber to all subjects suppresses the "no responders" status.
+// and a subscriber to all subjects suppresses the "no responders" status. An error in a later role counts only if the
+// first gets no response: an older server refuses the system account's users a request that it serves to no tenant.
 func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.Msg, error) {
 	type attempt struct {
-		role role
+		role int // in s.roles
 		m    *nats.Msg
 		err  error
 	}
 	attempts := make(chan attempt, len(s.roles))
-	for _, r := range s.roles {
+	for i, r := range s.roles {
 		request := &nats.Msg{Subject: r(s.conn, verb), Data: body}
 		go func() {
 			m, err := s.watchers.Request(ctx, s.conn, request, func(err error) error {
@@ -111,14 +112,17 @@ func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.
 				}
 				return nil
 			})
-			attempts <- attempt{r, m, err}
+			attempts <- attempt{i, m, err}
 		}()
 	}
 	failure := ErrNotServed
+	var refused *nats.Msg
 	for range s.roles {
 		switch a := <-attempts; {
+		case a.err == nil && a.role > 0 && readResponse(a.m, new(json.RawMessage)) != nil:
+			refused = a.m
 		case a.err == nil:
-			s.roles = []role{a.role}
+			s.roles = []role{s.roles[a.role]}
 			return a.m, nil
 		case refusal.OfSubscription(a.err):
 			return nil, fmt.Errorf("the user may not receive the response: %w", a.err)
@@ -127,6 +131,9 @@ func (s *Session) request(ctx context.Context, verb string, body []byte) (*nats.
 		case !errors.Is(a.err, nats.ErrNoResponders) && !errors.Is(a.err, context.DeadlineExceeded):
 			return nil, a.err
 		}
+	}
+	if refused != nil {
+		return refused, nil
 	}
 	return nil, failure
 }

@@ -1,0 +1,33 @@
+package commands
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/test/kit/natsgo"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+// An older server sends a user of the system account both, in either order.
+func TestResponseForTheOperatorOutranksAnEarlierErrorForATenant(t *testing.T) {
+	t.Parallel()
+	url := server.Start(t, server.Options{Config: "deployments { rollback_window: 0s }"}).URL("")
+	run(t, "plugin", "quarantine", "-s", url, "mask").expect(t, fails, "$G")
+
+	nc := natsgo.Connect(t, url)
+	responses, err := nc.SubscribeSync("_INBOX.>")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = nc.Subscribe("$SYS.REQ.SERVER.*.PLUGIN.QUARANTINE", func(m *nats.Msg) {
+		if _, err := responses.NextMsg(server.Patience); err == nil { // the server has refused the tenant's request
+			_ = m.Respond([]byte(`{"data": [{"reason": "trap"}]}`))
+		}
+	})
+	if err := errors.Join(err, nc.FlushTimeout(server.Patience)); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "plugin", "quarantine", "-s", url, "mask").expect(t, succeeds, "trap")
+}
