@@ -123,7 +123,7 @@ func TestConformance(t *testing.T) {
 			answered("accepted into another account", auth.NotMine, auth.Attempt{User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
 			answered("leaf node in another account", auth.Accept, auth.Attempt{Type: auth.Leafnode, User: "joe", Judged: earlier(auth.Identity{User: "joe", Key: "joe", Account: "OTHER"})}),
 			answered("the service itself", auth.NotMine, auth.Attempt{User: "service", Judged: earlier(auth.Identity{User: "service", Key: "service", Account: "AUTH"})}),
-			answered("networks of issued users do not count", auth.Accept, auth.Attempt{User: "far"}),
+			rejected("outside the issued networks", auth.SourceNotAllowed, auth.Attempt{User: "far"}),
 			rejected("the service with a wrong password", auth.BadCredentials, auth.Attempt{User: "service", Judged: &auth.Verdict{Outcome: auth.Reject, Reason: auth.BadCredentials}}),
 			rejected("the service's name, unknown", auth.UnknownCredentials, auth.Attempt{User: "service", Judged: new(auth.Verdict)}),
 			rejected("without the proxy that was required before", auth.ProxyRequired, auth.Attempt{User: "carol", Judged: &auth.Verdict{Outcome: auth.Reject, Reason: auth.ProxyRequired}}),

@@ -104,10 +104,16 @@ func (t *trust) verify(text, key string, now time.Time) (*record, error) {
 	if err := validate(claims); err != nil {
 		return nil, invalid("%w", err)
 	}
+	if err := checkDenials(claims); err != nil {
+		return nil, invalid("%w", err)
+	}
 	claims.Subject = key // shares one copy of the string
 	r := &record{
 		sum: sha256.Sum256([]byte(text)), account: t.describe(claims, now),
 		revoked: claims.Revocations, disallowBearer: claims.Limits.DisallowBearer, read: now,
+	}
+	if err := replaceHashes(r.account); err != nil {
+		return nil, invalid("%w", err)
 	}
 	r.signers, err = newSigners(claims, !t.strict[claims.Issuer])
 	if err != nil {

@@ -120,6 +120,6 @@ func (t loginTracer) rights(id *auth.Identity) (_ *observe.Rights, refusal strin
 	if limit := in.Limits().MaxConnections; limit >= 0 && in.Connections() >= limit {
 		return nil, fmt.Sprintf("the account %q has reached its limit of %d connections", name, limit)
 	}
-	permissions := cmp.Or(in.Permits(id.Permissions), new(auth.Permissions))
+	permissions := cmp.Or(session.RulesOf(id, in), new(auth.Permissions))
 	return &observe.Rights{User: id.User, Account: name, Permissions: *permissions, Expires: id.Expires}, ""
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/snapshot"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
@@ -25,7 +26,7 @@ func (r *request) snapshotStream(response *api.SnapshotResponse) error {
 	if err := r.decode(&body); err != nil {
 		return err
 	}
-	if !subject.ValidPublish(body.DeliverSubject) {
+	if !subject.ValidPublish(body.DeliverSubject) || reserved.NoDestination([]byte(body.DeliverSubject)) {
 		return api.ErrSnapshotDeliverSubjectInvalid
 	}
 	taken, err := s.takeSnapshot(r, !body.NoConsumers)

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -288,7 +289,7 @@ func (c *compiledConfig) appendRepublished(
 ) ([]broker.Outgoing, []byte) {
 	start := len(arena)
 	arena, ok := c.republishMapping.Append(arena, m.Subject)
-	if !ok {
+	if !ok || reserved.NoDestination(arena[start:]) {
 		return out, arena
 	}
 	republished := broker.Outgoing{Subject: slices.Clip(arena[start:]), Body: m.Body}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"github.com/trellismq/trellis/internal/base/accounthash"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -24,6 +25,9 @@ var ErrTypes = errors.New("none of the allowed connection types is known")
 
 // Terms converts the permissions and restrictions of claims.
 func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
+	if err := CheckDenials(granted.Permissions); err != nil {
+		return nil, err
+	}
 	terms := &auth.Terms{Permissions: Permissions(granted.Permissions)}
 	r := &terms.Restrictions
 	r.ProxyRequired = granted.ProxyRequired
@@ -61,6 +65,13 @@ func Terms(granted *jwt.UserPermissionLimits) (*auth.Terms, error) {
 		}
 	}
 	return terms, nil
+}
+
+// CheckDenials refuses an account hash function in a deny list. Permissions take it for a literal token, so the entry
+// would deny nothing.
+func CheckDenials(p jwt.Permissions) error {
+	_, err := accounthash.Names{}.ReplaceAll(slices.Concat(p.Pub.Deny, p.Sub.Deny))
+	return err
 }
 
 // parseNetwork reads every CIDR form that the validation of claims accepts, IPv4-mapped networks included.

@@ -18,7 +18,7 @@ import (
 // Place is the account that a user is bound to, and the user's permissions there.
 type Place struct {
 	Account string
-	Granted *jwt.UserPermissionLimits // its source networks and limits are ignored
+	Granted *jwt.UserPermissionLimits
 	// Proof is copied to the identity.
 	Proof string
 }
@@ -89,9 +89,10 @@ func (s *Service) admit(user *jwt.UserClaims, to *Place, attempt *auth.Attempt, 
 		return auth.Verdict{}, refuse("Error validating user JWT: %v", err)
 	}
 	terms.Account = to.Account
-	terms.Restrictions.Sources = nil // ignored for an issued user
 	id := identity(user, attempt)
 	id.Proof = to.Proof
+	// A service that leaves a limit out has sent a 0. To an identity that means none, as -1 does to claims.
+	id.Limits = auth.Limits{MaxPayload: max(to.Granted.Payload, 0), MaxSubscriptions: max(to.Granted.Subs, 0)}
 	verdict := terms.Admit(attempt, now, id)
 	switch {
 	case verdict.Identity != nil:
@@ -99,6 +100,9 @@ func (s *Service) admit(user *jwt.UserClaims, to *Place, attempt *auth.Attempt, 
 		return verdict, nil
 	case verdict.Reason == auth.ProxyRequired:
 		return auth.Verdict{}, Refuse(auth.ProxyRequired, ProxyRequired)
+	case verdict.Reason == auth.SourceNotAllowed:
+		return auth.Verdict{}, Refuse(auth.SourceNotAllowed,
+			"Authorized user on account %q not allowed from its source address", s.Account)
 	case verdict.Reason == auth.OutsideHours:
 		return auth.Verdict{}, Refuse(auth.OutsideHours, "Authorized user on account %q outside of valid connect times",
 			s.Account)

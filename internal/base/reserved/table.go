@@ -3,6 +3,12 @@ package reserved
 // ReaderInbox begins the reply subjects of the connections on which modules read streams for users.
 const ReaderInbox = "$JS._READER"
 
+// CalloutRequest and CalloutResponses are the subjects of an auth callout, in the account of its service.
+const CalloutRequest, CalloutResponses = "$SYS.REQ.USER.AUTH", "$SYS._INBOX.>"
+
+// NoDestination reports whether a stream must not send its messages to a subject that a user has chosen.
+func NoDestination(name []byte) bool { return Command.Covers(name) || NoPublish.Covers(name) }
+
 // Rule is a column of the table.
 type Rule uint8
 
@@ -27,6 +33,8 @@ const (
 	NoWildcard
 	// Request means that any message there is a request, so responses and deliveries need the user's permission.
 	Request
+	// Command means that the server acts on a message there, or is taken for its author. It includes Request.
+	Command
 	// Inbox means that responses are expected there, so a publish transform does not keep stored messages out.
 	Inbox
 
@@ -47,11 +55,12 @@ var table = []Row{
 
 	// JetStream. Other subjects below "$JS." get the deliveries for mirrors and sources, with their stored subjects.
 	{Prefix: "$JS.", Rules: []Rule{NoAck, NoDelegation, NoEmit}, API: "jetstream", Events: "$JS.EVENT.>"},
-	{Prefix: "$JS.API.", Rules: []Rule{NoStoredSubject, Request}},
-	{Prefix: "$JS.*.API.", Rules: []Rule{NoStoredSubject, Request}},
-	{Prefix: "$JS.ACK.>", Rules: []Rule{NoStoredSubject, NoReply}},
-	{Prefix: "$JS.FC.", Rules: []Rule{NoStoredSubject}},
-	{Prefix: "$JS.SNAPSHOT.", Rules: []Rule{NoStoredSubject}},
+	{Prefix: "$JS.API.", Rules: []Rule{NoStoredSubject, Request, Command}},
+	{Prefix: "$JS.*.API.", Rules: []Rule{NoStoredSubject, Request, Command}},
+	{Prefix: "$JS.ACK.>", Rules: []Rule{NoStoredSubject, NoReply, Command}},
+	{Prefix: "$JS.FC.", Rules: []Rule{NoStoredSubject, Command}},
+	{Prefix: "$JS.SNAPSHOT.", Rules: []Rule{NoStoredSubject, Command}},
+	{Prefix: "$JS.EVENT.", Rules: []Rule{Command}},
 
 	// Buckets hold the data of applications, so users and transforms may send there.
 	{Prefix: "$KV.", Rules: []Rule{NoStoredSubject}},
@@ -68,7 +77,7 @@ var table = []Row{
 		Prefix: "$SYS.", Rules: []Rule{NoAck, NoDelegation, NoEmit, NoStoredSubject},
 		API: "system", Events: "$SYS.ACCOUNT.>",
 	},
-	{Prefix: "$SYS.REQ.", Rules: []Rule{Request}},
+	{Prefix: "$SYS.REQ.", Rules: []Rule{Request, Command}},
 
 	// Loop detection and the routing of responses through gateways. No service reads these subjects.
 	{Prefix: "$LDS.", Rules: []Rule{NoDelegation, NoEmit}},

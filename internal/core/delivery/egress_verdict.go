@@ -106,7 +106,7 @@ func (s *Source) facts(kind verdict.Kind, h *hop) verdict.Selection {
 		case verdict.ToProtocol:
 			return reserved.NoDelegation.Covers(h.subject)
 		case verdict.ToRequest:
-			return reserved.Request.Covers(h.subject)
+			return reserved.Command.Covers(h.subject)
 		case verdict.ToDeadLetters: // only the request tells
 			return false
 		}

@@ -81,7 +81,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		m.Subject, queues = m.Subject[replyPrefixLen:], everyQueue
 	}
 	e := s.matcher.lookup(m.Subject)
-	if e.gated && !s.sender.UseResponse(m.Subject) {
+	if e.gated && !e.useResponse(s, m) {
 		s.sender.DeniedSubject(m.Subject)
 		s.reportRefusal()
 		return netio.More

@@ -334,7 +334,7 @@ func needsAuthorization(e *matchEntry, m *Message) bool {
 func (p *Publisher) authorize(e *matchEntry, m *Message) bool {
 	s := &p.source
 	switch delegated := s.deniedDelegation(e, m); {
-	case e.reserved, e.denied && !s.sender.UseResponse(m.Subject):
+	case e.reserved, e.denied && !e.useResponse(s, m):
 		s.trace.Refuse(s.sender.DeniedSubject(m.Subject))
 	case s.deniesReply(m.Reply):
 		s.trace.Refuse(s.sender.DeniedReply(m.Reply))

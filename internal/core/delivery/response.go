@@ -2,13 +2,13 @@ package delivery
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/accounthash"
 )
 
 // responseMapping leads from the reply subject that a service was given back to the requester's own.
@@ -141,11 +141,4 @@ func appendToken(dst []byte) []byte {
 }
 
 // ShortHash returns the eight-character hash that NATS uses for the name of a server or account.
-func ShortHash(name string) string {
-	sum := sha256.Sum256([]byte(name))
-	hash := sum[:8]
-	for i, b := range hash {
-		hash[i] = base62[int(b)%len(base62)]
-	}
-	return string(hash)
-}
+func ShortHash(name string) string { return accounthash.Of(name) }

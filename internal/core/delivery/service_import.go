@@ -118,6 +118,9 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
 		return false // with another reply subject it would be an ordinary message that no transform has judged
 	}
+	if im.mayBeLeafResponse(m) && r.isAliasOfCommand(im.source, m.Subject) {
+		return false
+	}
 	v := im.source.decideRequest(r, m)
 	if v == verdict.Refuse {
 		return false
@@ -230,7 +233,9 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	}
 	e.buildInScope(s, []byte(r.reply))
 	// An account that imports ">" also imports its inboxes, but a response is no request to the same service.
-	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool { return route.service.Export == r.export })
+	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool {
+		return route.service.Export == r.export || route.isAliasOfCommand(s, e.subject)
+	})
 	if e.mayJoinBatch() {
 		e = e.detached()
 	}

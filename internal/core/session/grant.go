@@ -2,9 +2,11 @@ package session
 
 import (
 	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -34,9 +36,23 @@ func (g *grant) clone() *grant {
 // anonymous applies before a login.
 var anonymous = &grant{identity: new(auth.Identity)}
 
+// RulesOf returns the effective permissions of an identity in its account. A user whom an auth callout has put into the
+// account of a callout service can neither read nor answer the logins of others.
+func RulesOf(id *auth.Identity, in *account.Account) *auth.Permissions {
+	rules := in.Permits(id.Permissions)
+	if !id.Delegated || !slices.Contains(in.Permits(new(auth.Permissions)).Publish.Deny, reserved.CalloutRequest) {
+		return rules
+	}
+	narrowed := *rules
+	narrowed.Publish.Deny = slices.Concat(rules.Publish.Deny, []string{reserved.CalloutResponses})
+	narrowed.Subscribe.Deny = slices.Concat(
+		rules.Subscribe.Deny, []string{reserved.CalloutRequest, reserved.CalloutResponses})
+	return &narrowed
+}
+
 // newGrant compiles the permissions of an identity. It reuses those of previous, which may be nil, if they are equal.
 func (m *Manager) newGrant(a *auth.Attempt, id *auth.Identity, in *account.Account, previous *grant) (*grant, error) {
-	g := &grant{attempt: a, identity: id, account: in, rules: in.Permits(id.Permissions)}
+	g := &grant{attempt: a, identity: id, account: in, rules: RulesOf(id, in)}
 	if previous != nil && reflect.DeepEqual(g.rules, previous.rules) {
 		g.rules, g.permissions, g.replies = previous.rules, previous.permissions, previous.replies
 		return g, nil

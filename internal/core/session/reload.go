@@ -94,7 +94,7 @@ func (l *login) review() {
 	case !l.conn.manager.settings.Load().TrustedProxies.trusts(g.attempt.Proxy):
 		l.conn.withdrawn.Store(true)
 		l.revoke(g, ErrAuthorization, ProxyNotTrusted, auth.Verdict{})
-	case !reflect.DeepEqual(g.rules, g.account.Permits(g.identity.Permissions)):
+	case !reflect.DeepEqual(g.rules, RulesOf(g.identity, g.account)):
 		l.regrant(g, g.identity)
 	}
 }

@@ -54,7 +54,7 @@ const (
 	MissesPublish
 	// ToProtocol means that the destination belongs to a protocol of the server.
 	ToProtocol
-	// ToRequest means that JetStream or the system account takes requests at the destination.
+	// ToRequest means that JetStream or the system account takes requests or other commands at the destination.
 	ToRequest
 	// ToGuarded means that a publish transform names the destination, which is no inbox.
 	ToGuarded

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/internal/base/accounthash"
 	"github.com/trellismq/trellis/internal/base/outage"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/lease"
@@ -31,7 +32,7 @@ type login struct {
 
 // stillGrants reports whether an identity has the permissions with which the connection was established.
 func (g *login) stillGrants(id *auth.Identity, a *account.Account) bool {
-	return reflect.DeepEqual(g.rules, a.Permits(id.Permissions))
+	return reflect.DeepEqual(g.rules, session.RulesOf(id, a))
 }
 
 func (m *Manager) accept(socket *netio.Conn) {
@@ -260,9 +261,14 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		l.conn.Refuse(peer.MissingAccount, session.ErrRegistration.Text)
 		return nil
 	}
-	g.rules = a.Permits(id.Permissions)
+	g.rules = session.RulesOf(id, a.Account)
+	unwanted, err := accounthash.Names{Own: c.Account, LeafRemote: a.Name()}.ReplaceAll(c.Unwanted)
+	if err != nil {
+		l.conn.Fail(peer.ProtocolViolation, err.Error())
+		return nil
+	}
 	extended := m.grantsExtension(c, a.Account)
-	gate, err := l.newGate(a.Account, gateRules{user: g.rules, denyOutbound: c.Unwanted, extended: extended})
+	gate, err := l.newGate(a.Account, gateRules{user: g.rules, denyOutbound: unwanted, extended: extended})
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/reserved"
 )
 
 // Limits of a consumer's configuration.
@@ -130,7 +131,7 @@ func (c *ConsumerConfig) checkPush(place *ConsumerPlace) error {
 	switch {
 	case subject.HasWildcard(c.DeliverSubject):
 		return ErrConsumerDeliverToWildcards
-	case !validSubject(c.DeliverSubject):
+	case !validSubject(c.DeliverSubject), reserved.NoDestination([]byte(c.DeliverSubject)):
 		return ErrConsumerInvalidDeliverSubject
 	}
 	for _, taken := range place.Stream.Subjects {

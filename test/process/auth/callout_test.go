@@ -310,7 +310,7 @@ func TestCallout(t *testing.T) {
 			for _, limit := range []func(u *jwt.UserClaims, now time.Time){
 				func(u *jwt.UserClaims, now time.Time) {
 					u.Expires = now.Add(lifetime).Unix()
-					u.Src.Add("192.0.2.0/24")
+					u.Src.Add("127.0.0.0/8")
 				},
 				func(u *jwt.UserClaims, now time.Time) {
 					u.Locale = "UTC"

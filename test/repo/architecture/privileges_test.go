@@ -21,6 +21,7 @@ var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
 	"internal/base/jsonindex", "internal/base/mistake", "internal/base/pattern", "internal/base/redact",
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
+	"internal/base/accounthash",
 	"internal/base/accountname",
 	"internal/base/certnames",
 	"internal/base/diskspace",

@@ -216,7 +216,8 @@ func (f *retainedFeed) receive(m *broker.Message) {
 	a := r.account
 	info, isDelivery := jsclient.ParseDelivery(m.Reply)
 	if !isDelivery { // flow control, or a heartbeat that repeats it
-		if reply := cmp.Or(string(m.Reply), string(header.Get(m.Header(), "Nats-Consumer-Stalled"))); reply != "" {
+		reply := cmp.Or(string(m.Reply), string(header.Get(m.Header(), "Nats-Consumer-Stalled")))
+		if header.HasPrefix([]byte(reply), "$JS.FC.") || header.HasPrefix(m.Reply, "_R_.") { // a client may name others
 			b := newBatch()
 			b.publish(reply, nil)
 			a.requester.send(b)
