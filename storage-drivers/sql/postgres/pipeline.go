@@ -16,7 +16,7 @@ import (
 )
 
 // pipeline uses the protocol's pipeline mode. A statement that fails aborts the transaction, so all later ones fail,
-// and its COMMIT rolls back.
+// and its COMMIT rolls back. If BEGIN itself fails, the guard undoes them.
 var pipeline = rowstore.Pipeline{Send: send, RequireRow: requireRow, MaxBytes: 4 << 20}
 
 // requireRow divides by the number of updated rows. Raising an error of our own would take server-side code.
@@ -55,25 +55,61 @@ func senderOf(conn *pgx.Conn) *sender {
 }
 
 func (s *sender) send(ctx context.Context, statements []rowstore.Statement, into []any) error {
-	if err := s.describe(ctx, statements); err != nil {
+	steps, last := plan(statements)
+	if err := s.describe(ctx, steps); err != nil {
 		return err
 	}
 	p := s.conn.PgConn().StartPipeline(ctx)
 	defer func() { s.builder = pgx.ExtendedQueryBuilder{} }() // it holds the largest statement
-	for i, statement := range statements {
-		if err := s.queue(p, statement); err != nil {
+	for _, step := range steps {
+		if err := s.queue(p, step.Statement); err != nil {
 			_ = s.conn.Close(ctx) // nothing else discards the queued statements
 			return cmp.Or(err, p.Close())
 		}
-		if i == len(statements)-1 || !isSetting(statement.Text) {
+		if step.sync {
 			p.SendPipelineSync()
 		}
 	}
 	err := p.Flush()
 	if err == nil {
-		err = s.receive(p, len(statements), into)
+		err = s.receive(p, last+1, into)
 	}
-	return cmp.Or(err, p.Close())
+	return cmp.Or(err, p.Close()) // which reads the results of the last guard
+}
+
+// step is a statement of a pipeline, and whether a Sync follows it.
+type step struct {
+	rowstore.Statement
+	sync bool
+}
+
+// guard fails outside a transaction block, and has no effect inside one. The server skips statements after an error
+// only until the next Sync, so if BEGIN fails, each later Sync would commit its statement without the fence. The guard
+// rolls that statement back. It must follow the statement: a message before it would stop the idle timeout.
+var guard = []step{
+	{Statement: rowstore.Statement{Text: "SAVEPOINT guard"}},
+	{Statement: rowstore.Statement{Text: "RELEASE SAVEPOINT guard"}},
+}
+
+// plan adds the guards and Syncs to statements, and returns the index of the last statement's step.
+func plan(statements []rowstore.Statement) (steps []step, last int) {
+	skippedWithBegin := false // no Sync lies between BEGIN and this statement
+	for i, statement := range statements {
+		last = len(steps)
+		steps = append(steps, step{Statement: statement})
+		if strings.HasPrefix(statement.Text, "BEGIN") {
+			skippedWithBegin = true
+		}
+		if i < len(statements)-1 && isSetting(statement.Text) {
+			continue
+		}
+		if !skippedWithBegin && statement.Text != "COMMIT" {
+			steps = append(steps, guard...)
+		}
+		steps[len(steps)-1].sync = true
+		skippedWithBegin = false
+	}
+	return steps, last
 }
 
 // isSetting reports whether a statement is one that only sets up the transaction, and so takes no lock.
@@ -83,11 +119,11 @@ func isSetting(text string) bool {
 }
 
 // describe asks for the parameter types of new statements, and prepares them if the connection keeps statements.
-func (s *sender) describe(ctx context.Context, statements []rowstore.Statement) error {
+func (s *sender) describe(ctx context.Context, steps []step) error {
 	if s.mode == pgx.QueryExecModeExec || s.mode == pgx.QueryExecModeSimpleProtocol {
 		return nil
 	}
-	for _, statement := range statements {
+	for _, statement := range steps {
 		if s.described[statement.Text] != nil {
 			continue
 		}
