@@ -27,4 +27,8 @@ package buildinfo
 //	jumps of the clock      a stream's Timeline, and an MQTT session's clock
 //	recovery                the bit "provisional" of a replica's position; next in meta-identity; in the catalogue,
 //	                        notes on set-aside streams with one replica
-const StoredFormat = 5
+//
+// Format 6 stores this beyond format 5, once a cluster has begun a move into or out of a shared store:
+//
+//	moves of shared stores  in cluster-meta, the format level 4; to and to_shared in an assignment's store_move
+const StoredFormat = 6
