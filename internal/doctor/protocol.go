@@ -70,10 +70,11 @@ const (
 
 // The actions of the servers that a remedy names.
 const (
-	DeclareLost    Action = "declare_lost"
-	DiscardStray   Action = "discard_stray"
-	Rejoin         Action = "rejoin"
-	GiveUpSetAside Action = "give_up_set_aside"
+	DeclareLost     Action = "declare_lost"
+	DiscardStray    Action = "discard_stray"
+	DiscardUnserved Action = "discard_unserved"
+	Rejoin          Action = "rejoin"
+	GiveUpSetAside  Action = "give_up_set_aside"
 )
 
 // Remedy is an action with its arguments.

@@ -14,6 +14,8 @@ import (
 // ErrUndecided is the result of a commit of a [SharedMove] that may or may not take effect.
 var ErrUndecided = errors.New("it is unknown whether the stream has moved")
 
+var errUnservedCopy = errors.New("the target has another copy of the stream, which may be newer; run `trellis doctor`")
+
 // SharedMove is one attempt to move a stream into or out of a store that other servers can take over. The catalogue
 // of this server cannot be its commit point, so the caller supplies one. For the same reason the stream's document
 // does not record the move, and the engine never resumes it. Its methods must not be called concurrently.
@@ -36,9 +38,24 @@ func (sm *SharedMove) Copy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := m.checkNoUnservedCopy(ctx); err != nil {
+		return errors.Join(err, storeio.Close(ctx, m.opened))
+	}
 	m.shared = true
 	sm.move = m
 	return m.copyMost(ctx)
+}
+
+// checkNoUnservedCopy fails if the move would overwrite an unserved copy in a shared store.
+func (m *move) checkNoUnservedCopy(ctx context.Context) error {
+	if m.opened.Description.Capabilities&storage.Local != 0 {
+		return nil
+	}
+	found, err := m.stream.engine.HasUnservedCopy(ctx, m.stream.id, m.to)
+	if found {
+		return errUnservedCopy
+	}
+	return err
 }
 
 // Finish locks the stream, completes the copy, and calls commit. If that succeeds, the stream continues in the target.
@@ -126,6 +143,29 @@ func (e *Engine) LoadCopy(ctx context.Context, id [15]byte, store string) (*Stre
 func (e *Engine) DiscardMovedCopy(ctx context.Context, id [15]byte, store string) error {
 	marker, err := e.readDocument(ctx, store, layout.StreamID(id).MoveKey())
 	if marker == nil {
+		return err
+	}
+	return e.cleanUpMove(ctx, id, store)
+}
+
+// HasUnservedCopy reports whether a store has a copy of a stream that is not loaded, and that no move has left. It may
+// be the newest, as when a backup from before the stream's move was restored. Internal use, as [SharedMove].
+func (e *Engine) HasUnservedCopy(ctx context.Context, id [15]byte, store string) (bool, error) {
+	if live, _ := e.liveCopy(id); live.Store == store {
+		return false, nil
+	}
+	marker, err := e.readDocument(ctx, store, layout.StreamID(id).MoveKey())
+	if marker != nil || err != nil {
+		return false, err
+	}
+	document, err := e.readDocument(ctx, store, layout.StreamID(id).StreamKey())
+	return document != nil, err
+}
+
+// DiscardUnservedCopy deletes the copy that HasUnservedCopy reports. Internal use, as [SharedMove].
+func (e *Engine) DiscardUnservedCopy(ctx context.Context, id [15]byte, store string) error {
+	found, err := e.HasUnservedCopy(ctx, id, store)
+	if !found {
 		return err
 	}
 	return e.cleanUpMove(ctx, id, store)

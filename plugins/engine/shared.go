@@ -48,9 +48,10 @@ func (e *Engine) LoadCurrentCopies(
 		_, elsewhere := e.liveCopy(id)
 		moved := len(found.moving[id]) > 0
 		switch status := statusOf(id); {
-		case status == StaleCopy:
-			e.log.Warn("The store has an old copy of a stream, which is not served", "id", id.String(), "store", store)
-		case status == UnknownCopy && (elsewhere || moved):
+		case status == StaleCopy, status == UnknownCopy && elsewhere && !moved:
+			e.log.Warn("The store has another copy of a stream, which is not served; run `trellis doctor`",
+				"id", id.String(), "store", store)
+		case status == UnknownCopy && moved:
 			e.log.Error("Stream is offline: a move between stores was interrupted; start the server once without its "+
 				"cluster block", "id", id.String(), "store", store)
 		case !elsewhere:

@@ -107,6 +107,12 @@ func (s *doctorService) applyToCluster(ctx context.Context, r *streamhost.Replic
 			c.Discard(remedy.ID, nil)
 			return nil
 		}
+	case doctor.DiscardUnserved:
+		if c := s.jetStreamController(); c != nil {
+			if found, err := c.DiscardUnservedCopies(ctx, remedy.ID); found {
+				return err
+			}
+		}
 	default:
 		return fmt.Errorf("it does not know the remedy %q", remedy.Action)
 	}

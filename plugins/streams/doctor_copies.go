@@ -56,6 +56,7 @@ func (s *doctorService) addCopies(ctx context.Context, r *doctor.Report) {
 	if c := s.jetStreamController(); c != nil {
 		r.Copies = s.assignedCopies(ctx, jetStreamKind, c)
 		r.Findings = append(r.Findings, s.strays(c)...)
+		r.Findings = append(r.Findings, s.unservedCopies(c)...)
 		r.Findings = append(r.Findings, s.unassignedReplicas(c)...)
 	} else if r.Cluster == nil {
 		s.addLoneReplicas(r)
@@ -178,6 +179,23 @@ func (s *doctorService) strays(c *controller.Controller) (findings []doctor.Find
 			f.Loss = "this copy, which is deleted"
 			f.Remedy = s.remedy(doctor.DiscardStray, stray.ID)
 		}
+		findings = append(findings, f)
+	}
+	return findings
+}
+
+// unservedCopies describes the copies in shared stores whose streams are served from elsewhere.
+func (s *doctorService) unservedCopies(c *controller.Controller) (findings []doctor.Finding) {
+	for unserved, a := range c.UnservedCopies() {
+		stream := findingName(engine.Name{Kind: jetStreamKind, Account: a.Account, Stream: a.Name})
+		f := doctor.Finding{
+			Name: strayName(unserved.Store, stream),
+			Condition: diagnosis.Wait("an operator",
+				fmt.Sprintf("is in the shared store %q, and may be newer than the copy that serves", unserved.Store),
+				"To keep its messages, run `trellis store export` on that store."),
+		}
+		f.Loss = "this copy, which is deleted"
+		f.Remedy = s.remedy(doctor.DiscardUnserved, unserved.ID)
 		findings = append(findings, f)
 	}
 	return findings

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -19,6 +20,7 @@ type sharedStores struct {
 	// mu is held for reading while a copy in a shared store is reconciled, and for writing while a store comes or goes.
 	mu       sync.RWMutex
 	attached map[string]bool
+	unserved unservedCopies
 }
 
 // holding returns the store of a stream if that is an attached one, or "".
@@ -36,10 +38,17 @@ func (f *Feed) AttachStore(ctx context.Context, store string) error {
 	c := f.controller
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
-	statusOf := func(id [15]byte) engine.CopyStatus { return f.copyStatus(id, store) }
+	stored := make(map[meta.ID]bool)
+	statusOf := func(id [15]byte) engine.CopyStatus {
+		stored[id] = true
+		return f.copyStatus(id, store)
+	}
 	streams, err := c.options.Engine.LoadCurrentCopies(ctx, store, statusOf)
 	if err != nil {
 		return err
+	}
+	if err := c.findUnservedCopies(ctx, store, stored); err != nil {
+		return errors.Join(err, c.options.Engine.UnloadStore(ctx, store))
 	}
 	if c.shared.attached == nil {
 		c.shared.attached = make(map[string]bool)
@@ -77,6 +86,7 @@ func (f *Feed) DetachStore(ctx context.Context, store string) {
 	c.shared.mu.Lock()
 	defer c.shared.mu.Unlock()
 	delete(c.shared.attached, store)
+	c.shared.unserved.forget(func(u UnservedCopy) bool { return u.Store == store })
 	c.mu.Lock()
 	maps.DeleteFunc(c.strays, func(_ meta.ID, s *Stray) bool { return s.SharedStore == store })
 	c.mu.Unlock()
