@@ -171,6 +171,9 @@ func (e *Engine) DiscardUnservedCopy(ctx context.Context, id [15]byte, store str
 	return e.cleanUpMove(ctx, id, store)
 }
 
+// UnloadCopy unloads a stream that is not in use, and keeps its data. Internal use, as [SharedMove].
+func UnloadCopy(ctx context.Context, s *Stream) error { return unload(ctx, s) }
+
 // DiscardCopy unloads a stream that lives on in another store, and deletes this copy. Unlike Delete, it keeps the
 // stream's high-water mark. Internal use, as [SharedMove].
 func DiscardCopy(ctx context.Context, s *Stream) error {

@@ -192,7 +192,7 @@ func (s *doctorService) unservedCopies(c *controller.Controller) (findings []doc
 			Name: strayName(unserved.Store, stream),
 			Condition: diagnosis.Wait("an operator",
 				fmt.Sprintf("is in the shared store %q, and may be newer than the copy that serves", unserved.Store),
-				"To keep its messages, run `trellis store export` on that store."),
+				"To keep its messages, run `trellis store backup` for that store on server "+s.Broker().Name()+"."),
 		}
 		f.Loss = "this copy, which is deleted"
 		f.Remedy = s.remedy(doctor.DiscardUnserved, unserved.ID)

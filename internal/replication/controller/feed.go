@@ -220,6 +220,9 @@ func (f *Feed) settleStrays() {
 
 func (f *Feed) settle(s *Stray, compare func() *comparison) error {
 	c := f.controller
+	if unserved, err := f.unloadIfUnserved(s); unserved {
+		return err
+	}
 	discarded := f.discardIfDisowned(s)
 	if discarded {
 		return nil

@@ -57,7 +57,8 @@ func (f *Feed) AttachStore(ctx context.Context, store string) error {
 	for _, plain := range streams {
 		id := meta.ID(plain.ID())
 		a := f.meta.Get(id)
-		if c.owns(plain.Name()) && (a == nil || a.Deleted && len(a.Obsolete) == 0) {
+		unassigned := a == nil || a.Deleted && len(a.Obsolete) == 0
+		if c.owns(plain.Name()) && (unassigned || servedElsewhere(a, store)) {
 			c.addStray(&Stray{ID: id, Name: plain.Name(), Stream: plain, SharedStore: store})
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/replication/meta"
+	"github.com/trellismq/trellis/plugins/engine"
 )
 
 // UnservedCopy is a shared store's copy of a stream that the cluster serves from another store. It may be the newer
@@ -55,12 +56,36 @@ func (c *Controller) findUnservedCopies(ctx context.Context, store string, store
 	return nil
 }
 
+// servedElsewhere reports whether a stream exists, and is not in a shared store.
+func servedElsewhere(a *meta.Assignment, store string) bool {
+	return a != nil && !a.Deleted && a.SharedStore != store
+}
+
+// unloadIfUnserved turns a stray of a shared store into an unserved copy, if another copy has joined the cluster since
+// the stray was loaded.
+func (f *Feed) unloadIfUnserved(s *Stray) (unserved bool, err error) {
+	if s.SharedStore == "" || !servedElsewhere(f.meta.Get(s.ID), s.SharedStore) {
+		return false, nil
+	}
+	c := f.controller
+	c.shared.mu.RLock()
+	defer c.shared.mu.RUnlock()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !slices.Contains(c.listStrays(), s) { // its store was detached, or a copy has taken it
+		return true, nil
+	}
+	c.dropStray(s.ID)
+	c.shared.unserved.add([]UnservedCopy{{ID: s.ID, Store: s.SharedStore}})
+	return true, engine.UnloadCopy(c.ctx, s.Stream)
+}
+
 // UnservedCopies returns the unserved copies in the shared stores that this server owns, each with its stream's
 // assignment.
 func (c *Controller) UnservedCopies() map[UnservedCopy]*meta.Assignment {
 	copies := make(map[UnservedCopy]*meta.Assignment)
 	for _, u := range c.shared.unserved.list() {
-		if a := c.options.Moves.Get(u.ID); a != nil && !a.Deleted && a.SharedStore != u.Store {
+		if a := c.options.Moves.Get(u.ID); servedElsewhere(a, u.Store) {
 			copies[u] = a
 		}
 	}
