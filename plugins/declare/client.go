@@ -14,8 +14,13 @@ import (
 	"github.com/trellismq/trellis/plugins/module"
 )
 
-// requestTimeout bounds one request to the JetStream API.
-const requestTimeout = 15 * time.Second
+const (
+	// requestTimeout bounds one request to the JetStream API.
+	requestTimeout = 15 * time.Second
+	// inboxPrefix is closed to the clients of an account. One who sees a request could otherwise answer it with a
+	// configuration of her choice, which the update would then store.
+	inboxPrefix = "$NRG.declare."
+)
 
 var (
 	errNoJetStream = errors.New("JetStream does not answer")
@@ -47,11 +52,11 @@ func (c *client) info(ctx context.Context, d *declaration) (*response, error) {
 	return c.request(ctx, "CONSUMER.INFO."+d.stream+"."+d.consumer, nil)
 }
 
-func (c *client) create(ctx context.Context, d *declaration) (*response, error) {
+func (c *client) create(ctx context.Context, d *declaration, config document) (*response, error) {
 	if d.consumer == "" {
-		return c.request(ctx, "STREAM.CREATE."+d.stream, d.over(d.defaults))
+		return c.request(ctx, "STREAM.CREATE."+d.stream, config)
 	}
-	return c.putConsumer(ctx, d, "create", d.over(d.defaults))
+	return c.putConsumer(ctx, d, "create", config)
 }
 
 func (c *client) update(ctx context.Context, d *declaration, config document) (*response, error) {
@@ -127,7 +132,7 @@ func (c *client) open() error {
 	if err != nil {
 		return err
 	}
-	inbox := "_INBOX." + rand.Text()
+	inbox := inboxPrefix + rand.Text()
 	if err := service.Subscribe(c.account, inbox, ""); err != nil {
 		service.Close()
 		return err

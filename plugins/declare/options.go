@@ -178,7 +178,7 @@ func checkMetadata(n *option.Node, entries map[string]string) {
 	for _, entry := range n.Fields() {
 		isReport := strings.HasPrefix(entry.Key, "_nats.") || strings.HasPrefix(entry.Key, api.ReportPrefix)
 		alone := api.StreamConfig{Metadata: map[string]string{entry.Key: entries[entry.Key]}}
-		if isReport || alone.Migrating() || entry.Key == api.DeclaredKey {
+		if isReport || alone.Migrating() || entry.Key == api.DeclaredKey || entry.Key == api.AppliedKey {
 			entry.Errorf("the server sets the metadata key %q", entry.Key)
 		}
 	}

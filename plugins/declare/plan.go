@@ -174,3 +174,24 @@ func (p *plan) isClustered() bool {
 	extendsHub := o.JetStream != nil && strings.EqualFold(o.JetStream.ExtensionHint, "will_extend")
 	return hasRoutes || hasGateways || extendsHub
 }
+
+// cluster returns the name of this server's cluster, or "" for a single server.
+func (p *plan) cluster() string {
+	o := p.options
+	switch {
+	case !p.isClustered():
+		return ""
+	case o.Cluster != nil && o.Cluster.Name != "":
+		return o.Cluster.Name
+	case o.Gateway != nil && o.Gateway.Name != "":
+		return o.Gateway.Name
+	}
+	return o.Identity.Name
+}
+
+// yieldsTo reports whether a cluster that has applied a declaration may be another one with the same JetStream. Its
+// servers are not asked for their agreement, so each side would undo the other's updates.
+func (p *plan) yieldsTo(cluster string) bool {
+	hasOtherClusters := p.isClustered() && (p.options.Gateway != nil || p.options.LeafNodes != nil)
+	return hasOtherClusters && cluster != "" && cluster != p.cluster()
+}

@@ -1,7 +1,9 @@
 package declare
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -58,6 +60,7 @@ func TestBadDeclarationsAreRefusedWithTheirPosition(t *testing.T) {
 		{plain, stream(`store: memory, metadata { "trellis.store": memory }`), "either store or"},
 		{plain, stream(`metadata { "trellis.storage": a }`), "did you mean"},
 		{plain, stream(`metadata { "trellis.declared": a }`), "the server sets"},
+		{plain, stream(`metadata { "trellis.applied": a }`), "the server sets"},
 		{plain, stream("retention: work"), "one of limits"},
 		{plain, stream("max_age: 60"), "a duration"},
 		{plain, stream("max_msgs: -2"), "at least -1"},
@@ -130,7 +133,7 @@ func checkSettles(t rapid.TB, body string) {
 		if err := convert(&created, &stored); err != nil {
 			t.Fatal(err)
 		}
-		u, err := d.update(stored)
+		u, err := d.update(stored, applied{Fields: slices.Collect(maps.Keys(d.fields))}, nil)
 		if names := d.differences(stored); err != nil || len(names) > 0 || u.immutable != nil || len(u.discarding) > 0 {
 			t.Fatalf("%s differs in %q, and needs %+v, %v", body, names, u, err)
 		}

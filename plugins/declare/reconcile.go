@@ -68,6 +68,8 @@ type reconciler struct {
 	*round
 	client
 	isTenant bool
+	// streamConfig is the stream's latest configuration, from which its consumers inherit.
+	streamConfig document
 }
 
 // reconcile takes a stream, followed by its consumers.
@@ -130,7 +132,9 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 		o.set(missing, "it was deleted")
 	case mode != inspect:
 		o.existed = false
-		created, err := r.create(ctx, o.declaration)
+		config := o.over(o.defaults)
+		o.markApplied(config, r.round.service.plan.Load().cluster())
+		created, err := r.create(ctx, o.declaration, config)
 		r.record(o, "Created a declared object", created, err)
 	case o.state != failed:
 		o.set(missing, "it has not been created yet")
@@ -150,6 +154,9 @@ func (r *reconciler) isVacant(ctx context.Context, o *object) (bool, error) {
 }
 
 func (r *reconciler) compare(ctx context.Context, o *object, found *response) {
+	if o.consumer == "" {
+		r.streamConfig = found.Config
+	}
 	mode := r.modeFor(o)
 	differences := strings.Join(o.differences(found.Config), ", ")
 	isApplied := found.Config.metadata()[api.DeclaredKey] == o.digest
@@ -174,13 +181,24 @@ func isMigrating(config document) bool {
 
 func (r *reconciler) change(ctx context.Context, o *object, current document) {
 	mode := r.modeFor(o)
-	u, err := o.update(current)
+	last, err := lastApplied(current)
+	if err != nil {
+		o.set(blocked, err.Error())
+		return
+	}
+	p := r.round.service.plan.Load()
+	if p.yieldsTo(last.Cluster) && mode < apply {
+		o.set(waiting, fmt.Sprintf("it follows the declaration of cluster %q, until `apply` is run here", last.Cluster))
+		return
+	}
+	u, err := o.update(current, last, r.streamConfig)
 	if err != nil {
 		o.fail(unknown, err)
 		return
 	}
 	if u.immutable != nil {
-		o.set(blocked, fmt.Sprintf("it differs in %s: %v", strings.Join(o.differences(current), ", "), u.immutable))
+		differences := strings.Join(append(o.differences(current), o.removed(last)...), ", ")
+		o.set(blocked, fmt.Sprintf("it differs in %s: %v", differences, u.immutable))
 		return
 	}
 	if len(u.discarding) > 0 && mode != applyDiscarding {
@@ -192,6 +210,7 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 	case err != nil:
 		o.set(waiting, err.Error())
 	case mode >= apply, mode != inspect && updater == r.host.Broker().Name():
+		o.markApplied(u.config, p.cluster())
 		updated, err := r.update(ctx, o.declaration, u.config)
 		r.record(o, "Updated a declared object", updated, err)
 	case o.state != failed:
@@ -206,6 +225,9 @@ func (r *reconciler) record(o *object, message string, result *response, err err
 		return
 	}
 	o.existed = true
+	if o.consumer == "" {
+		r.streamConfig = result.Config
+	}
 	r.writes.Add(1)
 	r.host.Log.Info(message, "name", r.account+"/"+o.name())
 	if differences := o.differences(result.Config); len(differences) > 0 {

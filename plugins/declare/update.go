@@ -17,27 +17,44 @@ type update struct {
 	discarding []string
 }
 
-func (d *declaration) update(current document) (update, error) {
-	u := update{config: d.over(current)}
+// update takes the object's configuration, its record, and for a consumer the configuration of its stream.
+func (d *declaration) update(current document, last applied, stream document) (update, error) {
+	config := d.over(d.reset(current, last))
 	if d.consumer != "" {
-		var old, next api.ConsumerConfig
-		err := cmp.Or(convert(current, &old), convert(u.config, &next))
-		u.immutable = old.CheckUpdate(&next)
-		u.discarding = discardingForConsumer(&old, &next)
-		return u, err
+		return consumerUpdate(current, config, stream)
 	}
 	var old, next api.StreamConfig
-	err := cmp.Or(convert(current, &old), convert(u.config, &next))
-	_, declaresWindow := d.fields["duplicate_window"]
-	if !declaresWindow && next.MaxAge > 0 && next.Window > next.MaxAge { // the server then chooses one that fits
-		delete(u.config, "duplicate_window")
+	if err := cmp.Or(convert(current, &old), convert(config, &next)); err != nil {
+		return update{}, err
 	}
-	u.discarding = discardingForStream(&old, &next)
+	next.Replicas = max(next.Replicas, 1)
+	_, declaresWindow := d.fields["duplicate_window"]
+	isTooLong := next.MaxAge > 0 && next.Window > next.MaxAge
+	wasShortened := slices.Contains(last.Fields, "max_age") && old.Window == old.MaxAge && old.Window < d.config.Window
+	if !declaresWindow && (isTooLong || wasShortened) { // the server then chooses one that fits
+		delete(config, "duplicate_window")
+	}
+	u := update{config: config, discarding: discardingForStream(&old, &next)}
 	u.immutable = next.Succeed(&old)
 	if old.FirstSeq != next.FirstSeq {
 		u.immutable = errors.New("the first sequence can not be updated")
 	}
-	return u, err
+	return u, nil
+}
+
+// consumerUpdate judges a configuration as the server will store it, with what a consumer inherits from its stream.
+func consumerUpdate(current, config, stream document) (update, error) {
+	var old, next api.ConsumerConfig
+	var parent api.StreamConfig
+	if err := cmp.Or(convert(current, &old), convert(config, &next), convert(stream, &parent)); err != nil {
+		return update{}, err
+	}
+	if err := next.Complete(&api.ConsumerPlace{Stream: &parent}, false); err != nil {
+		return update{}, err
+	}
+	old.Replicas = cmp.Or(old.Replicas, parent.Replicas)
+	next.Replicas = cmp.Or(next.Replicas, parent.Replicas)
+	return update{config: config, immutable: old.CheckUpdate(&next), discarding: discardingForConsumer(&old, &next)}, nil
 }
 
 func discardingForStream(old, next *api.StreamConfig) []string {
@@ -52,6 +69,8 @@ func discardingForStream(old, next *api.StreamConfig) []string {
 		"discard":              old.Discard == api.DiscardNew && next.Discard != api.DiscardNew,
 		// Without it, a subject at its limit loses its oldest message.
 		"discard_new_per_subject": old.DiscardNewPerSubject && !next.DiscardNewPerSubject,
+		// Each consumer without a threshold gets it at its next update.
+		"consumer_limits": lowers(old.ConsumerLimits.InactiveThreshold, next.ConsumerLimits.InactiveThreshold),
 		// Only such a stream can move to a store that a restart empties.
 		"store": changesStore && next.Storage == api.MemoryStorage,
 	})
@@ -64,7 +83,7 @@ func discardingForConsumer(old, next *api.ConsumerConfig) []string {
 		api.FilterKey:        old.Metadata[api.FilterKey] != next.Metadata[api.FilterKey],
 		"max_deliver":        lowers(old.MaxDeliver, next.MaxDeliver),
 		"inactive_threshold": lowers(old.InactiveThreshold, next.InactiveThreshold),
-		"num_replicas":       old.Replicas > 0 && lowers(old.Replicas, next.Replicas),
+		"num_replicas":       lowers(old.Replicas, next.Replicas),
 	})
 }
 

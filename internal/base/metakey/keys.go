@@ -31,8 +31,13 @@ const (
 	InactiveThreshold = Prefix + "inactive_threshold"
 )
 
-// Declared has the digest of the declaration that the module declare has applied last, on a stream or a consumer.
-const Declared = Prefix + "declared"
+// The keys that the module declare sets, on a stream or a consumer.
+const (
+	// Declared has the digest of the declaration that was applied last.
+	Declared = Prefix + "declared"
+	// Applied has the field names of that declaration, and the cluster that has applied it. Its value is JSON.
+	Applied = Prefix + "applied"
+)
 
 // ReportPrefix starts the keys with which a response describes a state. They are never stored.
 const ReportPrefix = "_" + Prefix
@@ -64,6 +69,7 @@ var table = []Key{
 	{Name: OrderBy, Owner: Consumer},
 	{Name: DeadLetter, Owner: Consumer},
 	{Name: Declared, Owner: Stream, Internal: true},
+	{Name: Applied, Owner: Stream, Internal: true},
 	{Name: Origin, Owner: Stream, Internal: true},
 	{Name: Closed, Owner: Stream, Internal: true},
 	{Name: InactiveThreshold, Owner: Consumer, Internal: true},

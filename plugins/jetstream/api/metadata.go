@@ -14,6 +14,8 @@ const (
 	FilterKey = metakey.Filter
 	// DeclaredKey has the digest of the declaration that the module declare has applied last.
 	DeclaredKey = metakey.Declared
+	// AppliedKey has the field names of that declaration, and the cluster that has applied it.
+	AppliedKey = metakey.Applied
 )
 
 // Migrating reports whether the stream is the closed original or the copy of an online migration.

@@ -1,12 +1,14 @@
 package jscluster
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/realm"
@@ -127,5 +129,29 @@ func TestOperatorAccountGetsItsDeclaredStreamOnceItsJWTIsThere(t *testing.T) {
 		_, err := sys.nc.Request("$SYS.REQ.CLAIMS.UPDATE", []byte(late.JWT()), testcluster.Patience)
 		check(t, err)
 		newClient(t, s.Connect(late.User().Option())).publishOnce("S")
+	})
+}
+
+func TestClientCannotAnswerTheRequestsOfTheDeclareModule(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startDeclaring(t, 1, declaredS("")).Servers[0]
+		app := connect(t, s, "app")
+		refusals := make(chan error, 1)
+		app.nc.SetErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { refusals <- err })
+		requests, err := app.nc.SubscribeSync("$JS.API.STREAM.INFO.S")
+		check(t, err)
+		check(t, app.nc.Flush())
+		s.Reload()
+		request, err := requests.NextMsg(testcluster.Patience)
+		check(t, err)
+		check(t, request.Respond([]byte(`{"config":{"name":"S","max_msgs":1}}`)))
+		select {
+		case err := <-refusals:
+			if !errors.Is(err, nats.ErrPermissionViolation) {
+				t.Errorf("the response has failed with %v", err)
+			}
+		case <-time.After(testcluster.Patience):
+			t.Errorf("a client may publish on %s", request.Reply)
+		}
 	})
 }

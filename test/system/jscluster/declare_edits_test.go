@@ -17,13 +17,24 @@ import (
 // messages, so that no other one covers for it.
 func randomDeclarations(r *rand.Rand, step int) string {
 	pick := func(choices ...string) string { return choices[r.IntN(len(choices))] }
-	stream := fmt.Sprintf("description: d%d\n", step) + pick("", "replicas: 3", "replicas: 1", "max_msgs: 2",
+	stream := fmt.Sprintf("description: d%d\n", step) + pick("", "replicas: 1", "discard: new", "max_msgs: 2",
 		"max_msgs: -1", "max_bytes: 100", `max_age: "1s"`, "max_msgs_per_subject: 1", "retention: interest",
 		"retention: workqueue", "storage: memory", "first_seq: 100", "compression: s2") + "\n" +
 		pick("", "consumers: [{ name: c }]", `consumers: [{ name: c, filter_subject: "S.none" }]`)
 	bucket := pick("", "history: 1", "history: 64", `ttl: "1s"`, "max_bytes: 50", "replicas: 1", "storage: memory")
+	// Removing the replicas or the history would discard too.
+	if !strings.Contains(stream, "replicas") {
+		stream += "\nreplicas: 3"
+	}
+	if !strings.Contains(bucket, "replicas") {
+		bucket += "\nreplicas: 3"
+	}
+	if !strings.Contains(bucket, "history") {
+		bucket += "\nhistory: 64"
+	}
 	both := declaredS("\n"+stream) + "\nbuckets: [{ account: APP, name: B\n" + bucket + " }]"
-	return pick(both, both, both, both, declaredS("\n"+stream), "")
+	bare := declaredS("") + "\nbuckets: [{ account: APP, name: B }]"
+	return pick(both, both, both, both, both, declaredS("\n"+stream), bare, "")
 }
 
 func TestRandomEditsOfDeclarationsLoseNoMessage(t *testing.T) {
@@ -82,7 +93,8 @@ func editAtRandom(t *testing.T, r *rand.Rand) {
 			}
 		}
 	}
-	redeclare(declaredS("max_msgs: 2"), c.Servers...)
+	// With discard: new, a lower limit would remove nothing. If an edit has set it, this one resets it.
+	redeclare(declaredS("replicas: 3, max_msgs: 2"), c.Servers...)
 	d := doctorOf(t, c.Servers[0])
 	poll.Until(t, func() error {
 		result, err := d.declareCommand("APPLY", true)
