@@ -23,7 +23,7 @@ func TestRollbackOfADeclarationResetsTheFieldsThatItAdded(t *testing.T) {
 		c := startDeclaring(t, 1, old)
 		s := c.Servers[0]
 		app, d := connect(t, s, "app"), doctorOf(t, s)
-		app.edit("S", func(c *api.StreamConfig) {
+		app.editByHand("S", func(c *api.StreamConfig) {
 			c.Description = "by hand"
 			c.Metadata["team"] = "tea"
 		})

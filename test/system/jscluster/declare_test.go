@@ -105,7 +105,7 @@ func (c *cluster) expectUpdates(want int) {
 	}
 }
 
-func (c *client) edit(stream string, change func(*api.StreamConfig)) {
+func (c *client) editByHand(stream string, change func(*api.StreamConfig)) {
 	c.t.Helper()
 	config := c.info(stream).Config
 	change(&config)
@@ -160,7 +160,7 @@ func TestDeclarationsLeaveDriftAndDiscardingChangesToApply(t *testing.T) {
 		c := startDeclaring(t, 1, declaredS(`max_msgs: 5, consumers: [{ name: c }]`))
 		s := c.Servers[0]
 		app, d := connect(t, s, "app"), doctorOf(t, s)
-		app.edit("S", func(c *api.StreamConfig) {
+		app.editByHand("S", func(c *api.StreamConfig) {
 			c.MaxMsgs = 100
 			c.Description = "by hand"
 			c.Metadata["team"] = "tea"
