@@ -54,7 +54,9 @@ func consumerUpdate(current, config, stream document) (update, error) {
 	}
 	old.Replicas = cmp.Or(old.Replicas, parent.Replicas)
 	next.Replicas = cmp.Or(next.Replicas, parent.Replicas)
-	return update{config: config, immutable: old.CheckUpdate(&next), discarding: discardingForConsumer(&old, &next)}, nil
+	u := update{config: config, discarding: discardingForConsumer(&old, &next)}
+	u.immutable = old.CheckUpdate(&next)
+	return u, nil
 }
 
 func discardingForStream(old, next *api.StreamConfig) []string {
