@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/plugins/engine/internal/ackstate"
 	"github.com/trellismq/trellis/plugins/engine/internal/index"
+	"github.com/trellismq/trellis/plugins/engine/internal/seqset"
 	"github.com/trellismq/trellis/plugins/engine/internal/ttl"
 )
 
@@ -37,6 +38,8 @@ type Consumer struct {
 	selection selection
 	charge    heldCharge
 	activity  Activity
+
+	uncounted seqset.Set // the consumer sequences of the latest uncounted naks; not stored
 
 	missed      missedMessages
 	inOrder     bool  // see DeliverInOrder

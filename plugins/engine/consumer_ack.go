@@ -18,6 +18,8 @@ type Acknowledgement struct {
 	Answered bool          // the caller responds to the acknowledgement, so Foreign matters even if it has no effect
 	Delay    time.Duration // Nak: time until the redelivery; 0 or less: none
 	Reason   string        // Term: the client's reason
+	// Uncounted makes a Nak take its Attempt back, which then does not count as a delivery. Delay does not apply.
+	Uncounted bool
 }
 
 // AckKind is the type of an acknowledgement.
@@ -73,6 +75,9 @@ func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
 	case Ack:
 		r = c.acks.Ack(a.Seq)
 	case Nak:
+		if a.Uncounted {
+			return c.nakUncountedLocked(a)
+		}
 		r = c.acks.Nak(a.Seq, a.Position, a.Delay, c.nowLocked())
 	case Progress:
 		r = c.acks.Progress(a.Seq, c.nowLocked())
@@ -87,6 +92,28 @@ func (c *Consumer) applyLocked(a *Acknowledgement) (r ackstate.Result) {
 	if r.Effective && r.Attempts > 0 && !c.inOrder && !c.acks.Holds(a.Seq) { // it may have been lost since its delivery
 		c.missed.remove(seqset.One(a.Seq))
 	}
+	return r
+}
+
+// maxUncountedRanges bounds how many uncounted naks a consumer remembers.
+const maxUncountedRanges = 1024
+
+// nakUncountedLocked takes a delivery back. The next one then has the same attempt number, so only the consumer
+// sequence tells a repeat of this nak from an answer to that delivery.
+func (c *Consumer) nakUncountedLocked(a *Acknowledgement) ackstate.Result {
+	if c.uncounted.Contains(a.Position) {
+		return ackstate.Result{}
+	}
+	r := c.acks.NakUncounted(a.Seq, a.Attempt)
+	if !r.Effective {
+		return r
+	}
+	if len(c.uncounted) == maxUncountedRanges {
+		c.uncounted = slices.Delete(c.uncounted, 0, 1)
+	}
+	c.uncounted.Add(seqset.One(a.Position))
+	c.cursor.epoch++ // the front of the redelivery queue has changed
+	c.exhaustOverLimitLocked(1)
 	return r
 }
 

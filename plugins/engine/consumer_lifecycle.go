@@ -292,6 +292,7 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	}
 	lowest := c.lowestHeldLocked()
 	c.acks.Reset(cmp.Or(seq, c.floorLocked().Stream+1))
+	c.uncounted = nil
 	if !c.inOrder {
 		c.missed.remove(storage.Range{First: 1, Last: storage.MaxSequence})
 	}

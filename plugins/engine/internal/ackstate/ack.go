@@ -75,6 +75,17 @@ func (s *State) Nak(seq, consumerSeq uint64, delay time.Duration, now int64) Res
 	return result
 }
 
+// NakUncounted queues a message for redelivery, and takes back the given attempt. It has no effect unless that attempt
+// is the latest one, and still awaits its acknowledgement.
+func (s *State) NakUncounted(seq uint64, attempt int) Result {
+	at, result := s.lookup(seq)
+	result.Effective = result.Effective && s.at(at).Phase == AwaitingAck && attempt == result.Attempts
+	if result.Effective {
+		s.do(opReturn, s.back(seq))
+	}
+	return result
+}
+
 // Progress restarts the ack wait of a message at now, in Unix nanoseconds.
 func (s *State) Progress(seq uint64, now int64) Result {
 	at, result := s.lookup(seq)

@@ -78,6 +78,7 @@ func (c *Consumer) handleAck(m *broker.Message) {
 		return
 	case wire.Nak:
 		ack.Kind, ack.Delay = engine.Nak, wire.ParseNakDelay(argument)
+		ack.Uncounted = string(argument) == wire.NakUncounted
 	case wire.AckProgress:
 		ack.Kind = engine.Progress
 	case wire.AckTerm:

@@ -19,6 +19,10 @@ const (
 	AckTerm             // "+TERM": never redeliver the message, optionally with a reason
 )
 
+// NakUncounted is the argument of a Nak whose delivery does not count towards max_deliver. nats-server and earlier
+// releases treat it as a plain Nak.
+const NakUncounted = "uncounted"
+
 // ParseAck parses the body of an acknowledgement. argument is the text after the verb, without surrounding blanks.
 func ParseAck(body []byte) (kind AckKind, argument []byte) {
 	switch string(body) {
