@@ -68,11 +68,16 @@ func (c *component) enabled(o *config.Options) bool { return c.Enabled == nil ||
 
 // stop gives the component its own deadline, so that a slow one takes no time from the stores.
 func (c *component) stop() {
-	if c.Stop != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), wiring.StopTimeout)
-		defer cancel()
-		c.Stop(ctx)
+	if c.Stop == nil {
+		return
 	}
+	timeout := wiring.StopTimeout
+	if c.DrainTime != nil {
+		timeout += max(c.DrainTime(), 0)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c.Stop(ctx)
 }
 
 // prepareFunc adapts a function to config.Owner.

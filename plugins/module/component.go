@@ -2,6 +2,7 @@ package module
 
 import (
 	"context"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/monitor"
@@ -48,6 +49,9 @@ type Component struct {
 	LameDuck func()
 	// Stop releases what Start and Listen acquired. The context bounds how long it may wait.
 	Stop func(ctx context.Context)
+	// DrainTime returns how long the component's open work may still take. It is called just before Stop, whose context
+	// lasts that much longer than the usual 10 seconds.
+	DrainTime func() time.Duration
 
 	// BeforeLogin may delay an accepted login to an account until ctx ends, after 10 seconds. Stock clients give up
 	// after two. It is called from any goroutine, also while the component does not run, but not for Host.ForAccount.

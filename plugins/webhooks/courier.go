@@ -15,6 +15,8 @@ const (
 	// An acknowledgement is repeated for about as long as the election of a leader takes.
 	ackAttempts = 10
 	ackTimeout  = 2 * time.Second
+	// drainAckTime limits the repeats of a draining endpoint, since the other servers may be stopping too.
+	drainAckTime = 5 * time.Second
 	// pauseYears stands for "until an operator resumes it", since a pause needs an end.
 	pauseYears = 100
 )
@@ -23,6 +25,8 @@ const (
 const (
 	ack = "+ACK"
 	nak = "-NAK"
+	// giveBack does not count as a delivery.
+	giveBack = "-NAK uncounted"
 )
 
 // delivery is one delivery of a message by the consumer. A transform may have split it.
@@ -36,7 +40,7 @@ type delivery struct {
 type courier struct {
 	*endpoint
 	js jetstream.JetStream
-	// ctx ends when the endpoint drains or the connection closes. That ends waits, but not requests.
+	// ctx ends when the endpoint drains or the connection closes. That ends waits, but not open requests.
 	ctx        context.Context
 	confirming chan struct{} // a semaphore
 }
@@ -55,7 +59,7 @@ func (c *courier) postParts(d *delivery) string {
 	for i, part := range d.parts {
 		r, decided := c.post(event{Msg: part, id: eventID(c.source, d.stored, i), sequence: d.stored.Sequence.Stream})
 		if !decided {
-			return nak // for another server, or the next start
+			return giveBack // for another server, or the next start
 		}
 		if r.outcome == failed {
 			return c.answerFailure(d.stored, r.reason)
@@ -66,7 +70,7 @@ func (c *courier) postParts(d *delivery) string {
 
 // post repeats a request until it is accepted or fails. It reports false if the courier ends before that.
 func (c *courier) post(e event) (r result, decided bool) {
-	for {
+	for c.ctx.Err() == nil {
 		for c.watcher.current().paused {
 			if !sleep(c.ctx, retryInterval) {
 				return r, false
@@ -87,6 +91,7 @@ func (c *courier) post(e event) (r result, decided bool) {
 			}
 		}
 	}
+	return r, false
 }
 
 // pauseConsumer stops the endpoint on all servers. If that fails, the next 410 causes another attempt.
@@ -124,9 +129,11 @@ func (c *courier) answerFailure(stored *nats.MsgMetadata, reason string) string 
 
 // acknowledge waits for the confirmation. Without one, the message is delivered again after ack_wait.
 func (c *courier) acknowledge(reply, body string) {
+	start := time.Now()
 	for range ackAttempts {
 		_, err := c.js.Conn().Request(reply, []byte(body), ackTimeout)
-		if err == nil || !sleep(c.ctx, retryInterval) {
+		isOutOfTime := c.ctx.Err() != nil && time.Since(start) >= drainAckTime
+		if err == nil || isOutOfTime || c.js.Conn().IsClosed() || !sleep(c.requests, retryInterval) {
 			return
 		}
 	}

@@ -88,7 +88,7 @@ func (e *endpoint) serve() error {
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	ctx, cancel := context.WithCancel(e.active)
+	ctx, cancel := context.WithCancel(e.requests)
 	defer cancel()
 	tasks.Go(func() { e.watcher.run(ctx, js) })
 	c := &courier{endpoint: e, js: js, ctx: ctx, confirming: make(chan struct{}, maxUnconfirmed)}

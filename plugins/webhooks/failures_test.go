@@ -182,6 +182,27 @@ func TestSlowOrEndlessResponseCostsOneSlotUntilTheTimeout(t *testing.T) {
 	})
 }
 
+func TestResponseThatEchoesTheRequestRevealsNoSecret(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		r := newReceiver(t).start(func(w http.ResponseWriter, got request) {
+			conn, _, err := http.NewResponseController(w).Hijack()
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			defer conn.Close()
+			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\n\r\n", got.RequestURI)
+		})
+		s := startSite(t, 1, endpoints(r.endpoint("billing", "")))
+		s.createConsumer("billing", 1)
+		s.publish("a")
+		if got := s.awaitDeadLetters(1); got["a"] != "no valid HTTP response" {
+			t.Errorf("the dead letters are %q", got)
+		}
+		s.expectNoSecret(strings.Join(s.last().Log.Lines(), "\n"))
+	})
+}
+
 func TestSlowReceiverGetsNoMoreThanTheConcurrencyAndIsReportedAsBehind(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		var open atomic.Int32

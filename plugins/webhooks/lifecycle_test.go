@@ -3,6 +3,7 @@ package webhooks_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,8 +25,8 @@ func TestOpenRequestsAreFinishedAndAcknowledged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
-				r := newReceiver(t).start(func(http.ResponseWriter, request) { time.Sleep(3 * time.Second) })
-				config := endpoints(r.endpoint("billing", "concurrency: 2"))
+				r := newReceiver(t).start(func(http.ResponseWriter, request) { time.Sleep(24 * time.Second) })
+				config := endpoints(r.endpoint("billing", `concurrency: 2, timeout: "25s"`))
 				s := startSite(t, 1, config)
 				s.createConsumer("billing", 1)
 				s.publish("a", "b", "c")
@@ -33,7 +34,7 @@ func TestOpenRequestsAreFinishedAndAcknowledged(t *testing.T) {
 				s.js.Conn().Close()
 				s.sys.Close()
 				interrupt(s)
-				time.Sleep(5 * time.Second)
+				time.Sleep(25 * time.Second)
 				if got := len(r.all()); got != 2 {
 					t.Errorf("got %d requests, want only the 2 open ones", got)
 				}
@@ -41,6 +42,7 @@ func TestOpenRequestsAreFinishedAndAcknowledged(t *testing.T) {
 				s.last().Settings.Config = s.config(s.last(), config)
 				s.last().Start()
 				s.connect()
+				time.Sleep(24 * time.Second)
 				s.expectDeliveries("billing", 3)
 				s.awaitDeadLetters(0)
 			})
@@ -52,7 +54,7 @@ func TestShutdownDuringAnOutageIsQuickAndLosesNothing(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		r := newReceiver(t)
 		s := startSite(t, 1, endpoints(r.endpoint("billing", "")))
-		s.createConsumer("billing", 2)
+		s.createConsumer("billing", 1)
 		s.publish("a", "b")
 		s.awaitDoctor("is down")
 		vnet.ExpectDuration(t, 0, time.Second, s.last().Stop)
@@ -62,6 +64,80 @@ func TestShutdownDuringAnOutageIsQuickAndLosesNothing(t *testing.T) {
 		s.awaitDone("billing")
 		r.await(2)
 		s.awaitDeadLetters(0)
+	})
+}
+
+func TestRollingRestartsDuringAnOutageUseUpNoDeliveries(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		r := newReceiver(t)
+		s := startSite(t, 3, endpoints(r.endpoint("billing", "concurrency: 2")))
+		s.createConsumer("billing", 1)
+		const keys = 4
+		for i := range 2 * keys {
+			s.publish(fmt.Sprint(i%keys, i/keys))
+		}
+		s.js.Conn().Close()
+		s.sys.Close()
+		for _, isLameDuck := range []bool{false, true} {
+			for _, server := range s.Servers {
+				time.Sleep(10 * time.Second)
+				if isLameDuck {
+					server.Node().LameDuck()
+				}
+				server.Stop()
+				server.Start()
+			}
+		}
+		time.Sleep(10 * time.Second)
+		r.start(accept)
+		s.connect()
+		s.awaitDone("billing")
+		s.awaitDeadLetters(0)
+		next := make(map[string]int)
+		for _, got := range r.await(2 * keys) {
+			key, number, _ := strings.Cut(got.body, " ")
+			if number != fmt.Sprint(next[key]) {
+				t.Errorf("got %q, want number %d of that key", got.body, next[key])
+			}
+			next[key]++
+		}
+	})
+}
+
+func TestUncountedNakTakesBackOneDeliveryEvenIfItIsRepeated(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startSite(t, 1, "")
+		s.createConsumer("billing", 2)
+		s.publish("a")
+		consumer, err := s.js.Consumer(t.Context(), "ORDERS", "billing")
+		check(t, err)
+		next := func(want uint64) jetstream.Msg {
+			t.Helper()
+			m, err := consumer.Next()
+			check(t, err)
+			stored, err := m.Metadata()
+			check(t, err)
+			if stored.NumDelivered != want {
+				t.Fatalf("got delivery %d, want %d", stored.NumDelivered, want)
+			}
+			return m
+		}
+		answer := func(m jetstream.Msg, body string) {
+			t.Helper()
+			_, err := s.js.Conn().Request(m.Reply(), []byte(body), time.Minute)
+			check(t, err)
+		}
+		first := next(1)
+		answer(first, "-NAK uncounted")
+		second := next(1)
+		answer(first, "-NAK uncounted")
+		if _, err := consumer.Next(jetstream.FetchMaxWait(time.Second)); err == nil {
+			t.Fatal("the repeated nak has taken the message from its next worker")
+		}
+		answer(second, "-NAK")
+		answer(next(2), "-NAK uncounted")
+		answer(next(2), "-NAK")
+		s.awaitDeadLetters(1)
 	})
 }
 

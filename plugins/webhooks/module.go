@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
@@ -32,6 +33,7 @@ func Module() module.Module {
 				Prepare:         s.prepare,
 				LameDuck:        s.drain,
 				Stop:            s.stop,
+				DrainTime:       func() time.Duration { return s.longestTimeout },
 				Metrics:         s.metrics,
 				Findings:        s.findings,
 			}}
@@ -46,6 +48,8 @@ type service struct {
 	running   sync.WaitGroup              // also counts removed endpoints that are finishing their requests
 	requests  context.Context             // ends when open requests are no longer waited for
 	abort     context.CancelFunc
+	// longestTimeout includes earlier settings, since a request may have begun before a reload.
+	longestTimeout time.Duration
 }
 
 func (s *service) start(o *config.Options) error {
@@ -72,6 +76,9 @@ func (s *service) prepare(_ context.Context, _, next *config.Options) (config.Ch
 
 // apply keeps the endpoints whose source is unchanged, drains the others, and starts the new ones.
 func (s *service) apply(targets map[source]*target) {
+	for _, t := range targets {
+		s.longestTimeout = max(s.longestTimeout, t.timeout)
+	}
 	var next []*endpoint
 	added := maps.Clone(targets)
 	for _, e := range *s.endpoints.Load() {
@@ -92,10 +99,13 @@ func (s *service) apply(targets map[source]*target) {
 	s.endpoints.Store(&next)
 }
 
+// drain waits for the open requests, each of which has a timeout. Lame duck mode would otherwise close the connections
+// that their acknowledgements need.
 func (s *service) drain() {
 	for _, e := range *s.endpoints.Load() {
 		e.drain()
 	}
+	s.running.Wait()
 }
 
 func (s *service) stop(ctx context.Context) {

@@ -69,7 +69,7 @@ func (p *puller) run() error {
 	if err != nil {
 		return err
 	}
-	draining := p.ctx.Done()
+	draining := p.active.Done()
 	for messages != nil || len(p.held) > 0 {
 		p.fillSlots()
 		if len(messages) == 0 {
@@ -96,6 +96,8 @@ func (p *puller) run() error {
 			draining = nil
 			p.state = pullEnded
 			_ = sub.Drain() // likewise
+			// Only now may messages be given back, or the open pull request could get them again.
+			p.cancel()
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strconv"
@@ -56,8 +57,11 @@ func resultOfError(err error, connected bool) result {
 		return result{outcome: unavailable, label: "no_connection", reason: fmt.Sprintf("no connection: %.200v", err)}
 	case errors.Is(err, context.DeadlineExceeded):
 		return result{outcome: failed, label: "timeout", reason: "no response within the timeout"}
+	case network != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return result{outcome: failed, label: "error", reason: "the connection was closed without a response"}
 	}
-	return result{outcome: failed, label: "error", reason: fmt.Sprintf("no valid response: %.200v", err)}
+	// err may quote the response, and that may echo the request with its URL and credentials.
+	return result{outcome: failed, label: "error", reason: "no valid HTTP response"}
 }
 
 // parseRetryAfter reads seconds or a date, and returns 0 for anything else.
