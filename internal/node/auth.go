@@ -103,6 +103,9 @@ func (a authentication) runRechecks() { a.auth.RunRechecks(a.ctx, a.broker.Sessi
 
 // awaitRechecks lets the users' new rights take effect before a reload reports its success.
 func (n *Node) awaitRechecks() {
+	if n.broker == nil { // a node without the core's components
+		return
+	}
 	ctx, cancel := context.WithTimeout(n.ctx, recheckTimeout)
 	defer cancel()
 	n.broker.Sessions().AwaitRechecks(ctx)
