@@ -139,6 +139,42 @@ func TestAReferenceServesAsTheTypeOfItsOption(t *testing.T) {
 	}
 }
 
+func TestAnEmptyVariableIsNoCredential(t *testing.T) {
+	t.Parallel()
+	s := setup{"$E": "", "$LINE": "\n", "$A": "a"}
+	for text, refused := range map[string]bool{
+		`authorization = { token = "${E}" }`:                              true,
+		`authorization = { Token = "${LINE}" }`:                           true,
+		`authorization = { users = [{ user = "u", pass = "${E}" }] }`:     true,
+		`cluster = { authorization = { user = "u", password = "${E}" } }`: true,
+		`authorization = { token = "${E:-}" }`:                            false,
+		`authorization = { token = "${E}${A}" }`:                          false,
+		`authorization = { token = "" }`:                                  false,
+		`server_name = "${E}"`:                                            false,
+	} {
+		for _, main := range []string{"c.conf", "c.toml"} {
+			_, report, err := Load(s.write(t, main, expanding+text), s.env)
+			got := fmt.Sprint(err, report)
+			reported := strings.Contains(got, main+":2:") && strings.Contains(got, "is empty, because ${")
+			if refused && !reported {
+				t.Errorf("%s: %s is not refused: %s", main, text, got)
+			}
+			if !refused && (err != nil || !report.Clean()) {
+				t.Errorf("%s: %s is refused: %s", main, text, got)
+			}
+		}
+	}
+}
+
+func TestAnEmptyVariableIsNoCredentialThroughAKey(t *testing.T) {
+	t.Parallel()
+	s := setup{"$E": ""}
+	_, report, err := Load(s.write(t, "c.conf", expanding+"K = '${E}'\nauthorization { token: $K }"), s.env)
+	if got := fmt.Sprint(err, report); !strings.Contains(got, `c.conf:3:17: "token" is empty, because ${E} is`) {
+		t.Error(got)
+	}
+}
+
 func TestExpansionIsBounded(t *testing.T) {
 	t.Parallel()
 	text := expanding + "K0 = 'x'\n"

@@ -80,6 +80,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
 	refuseAccountHashes(tree, report)
+	refuseEmptyCredentials(tree, report)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
 	if len(report.Errors) == 0 {
 		checkAccountTemplates(options, report)

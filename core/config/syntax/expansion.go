@@ -106,6 +106,9 @@ func (e *Expansion) Expand(
 	if InvisibleEdge(v.Text) == 0 {
 		expanded.Invisible = InvisibleEdge(text)
 	}
+	if text == "" { // some options refuse that, and name the reference
+		expanded.Variable = &option.Variable{Name: v.Text, Literal: true, Parsed: &option.Value{Kind: option.String}}
+	}
 	return expanded, nil
 }
 
