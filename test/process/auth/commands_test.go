@@ -146,6 +146,48 @@ func TestResponseFromALeafNodeIsNoCommand(t *testing.T) {
 	natsgo.Expect(t, commands, "$JS.API.STREAM.INFO.S", "own")
 }
 
+func TestMirrorOnALeafNodeDeletesItsConsumerThroughARenamedImport(t *testing.T) {
+	t.Parallel()
+	address := freeport.Addr(t)
+	hub := start(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: hub }
+		leafnodes { listen: %q, authorization { timeout: 30 } }
+		accounts {
+		  A {
+		    jetstream: enabled, users: [{user: a, password: s}]
+		    exports: [{service: "$JS.API.>"}, {service: "$JS.FC.>"}, {stream: "copies.>"}]
+		  }
+		  B {
+		    users: [{user: b, password: s}]
+		    imports: [
+		      {service: {account: A, subject: "$JS.API.>"}, to: "alias.>"}
+		      {service: {account: A, subject: "$JS.FC.>"}}, {stream: {account: A, subject: "copies.>"}}
+		    ]
+		  }
+		}`, t.TempDir(), address))
+	leaf := start(t, fmt.Sprintf(`jetstream { store_dir: %q, domain: edge }
+		leafnodes { remotes: [{url: "nats://b:s@%s"}] }`, t.TempDir(), address))
+	upstream, edge := natsgo.Connect(t, hub.URL("a:s")), natsgo.Connect(t, leaf.URL(""))
+	await := func(nc *nats.Conn, subject, body, want string) {
+		t.Helper()
+		poll.Until(t, func() error {
+			m, err := nc.Request(subject, []byte(body), natsgo.Patience)
+			if err == nil && !strings.Contains(string(m.Data), want) {
+				return fmt.Errorf("%s: %s lacks %s", subject, m.Data, want)
+			}
+			return err
+		})
+	}
+	await(upstream, "$JS.API.STREAM.CREATE.W", `{"name":"W","storage":"memory","retention":"workqueue"}`, `"created"`)
+	await(upstream, "W", "x", `"seq":1`)
+	await(edge, "$JS.API.STREAM.CREATE.M",
+		`{"name":"M","storage":"memory","mirror":{"name":"W","external":{"api":"alias","deliver":"copies"}}}`,
+		`"created"`)
+	await(edge, "$JS.API.STREAM.INFO.M", "", `"messages":1`)
+	await(upstream, "$JS.API.CONSUMER.NAMES.W", "", `"total":1`)
+	await(edge, "$JS.API.STREAM.DELETE.M", "", `"success":true`)
+	await(upstream, "$JS.API.CONSUMER.NAMES.W", "", `"total":0`)
+}
+
 func TestHubReplacesAccountHashesInTheDeniedImportsOfALeafNode(t *testing.T) {
 	t.Parallel()
 	s, leaf := leafOfB(t, `,"deny_pub":["x.{{account-hash-leaf-remote()}}"]`)

@@ -23,9 +23,13 @@ func (w *worker) apiSubject(endpoint string) []byte {
 	return []byte(wire.APIPrefix + endpoint)
 }
 
-// deleteConsumer asks the upstream to delete a consumer, and does not wait for the result.
+// deleteConsumer asks the upstream to delete a consumer, and does not wait for the result. The request has a reply
+// subject all the same: without one, a hub does not pass it from a leaf node to a renamed import of the API.
 func (w *worker) deleteConsumer(name string) {
-	w.send(broker.Outgoing{Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name)})
+	w.send(broker.Outgoing{
+		Subject: w.apiSubject("CONSUMER.DELETE." + w.upstream.Name + "." + name),
+		Reply:   []byte(wire.InboxPrefix + wire.RandomName()),
+	})
 }
 
 // consumerRequest returns the API request that creates the worker's consumer, or resets the configured one. Delivery
