@@ -44,7 +44,7 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 	}
 	c.Refusal = s.refusal(q)
 	if s.isShared(s.Stores.NameOf(store.Default)) && s.Stores.LocalNameOf(store.Default) == q.From {
-		c.Notes = []string{fmt.Sprintf("new streams with several replicas still go to store %q", q.From)}
+		c.Notes = []string{noteOnNewReplicas(q.From)}
 	}
 	if source == nil || target == nil {
 		return c, nil

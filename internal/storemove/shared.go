@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/shellword"
+	"github.com/trellismq/trellis/plugins/store"
 )
 
 // This file has what differs if a store is shared between the servers of a cluster.
@@ -27,6 +28,15 @@ func (s *Server) sharedRefusal(q Selection) string {
 		return "a move into or out of a shared store needs all servers of the cluster to be upgraded"
 	}
 	return ""
+}
+
+// noteOnNewReplicas is the note on a source that takes new replicated streams in place of a shared default store.
+func noteOnNewReplicas(source string) string {
+	if source == store.Implicit {
+		return "new streams with several replicas go to the implicit store, unless `replicated` names another"
+	}
+	return fmt.Sprintf("new streams with several replicas go to store %q until you remove it; that reload logs "+
+		"which local store takes them then, if any", source)
 }
 
 // canEnterShared reports whether a stream can move into a shared store.

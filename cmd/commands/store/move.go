@@ -97,7 +97,7 @@ func printVerdict(out io.Writer, name string, result storemove.Result) error {
 	case len(result.Holders) > 0:
 		fmt.Fprintf(out, "Do not remove store %q yet. It is still held by:\n", name)
 	case name == store.Implicit:
-		fmt.Fprintln(out, "The implicit store is empty on every server, and is no longer used. Keep store_dir.")
+		fmt.Fprintln(out, "The implicit store is empty on every server. Keep store_dir.")
 		return nil
 	default:
 		fmt.Fprintf(out, "Store %q is empty on every server, and can be removed from the configuration.\n", name)

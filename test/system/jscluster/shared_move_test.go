@@ -255,6 +255,9 @@ func testSharedMoveByCommand(t *testing.T, block string) {
 		if result.Incomplete || len(result.Staying) != 1 || !strings.Contains(result.Staying[0], advice) {
 			t.Fatalf("got %+v", result)
 		}
+		if !strings.Contains(strings.Join(result.Notes, "\n"), `go to store "main" until you remove it`) {
+			t.Fatalf("got the notes %q", result.Notes)
+		}
 	}
 	load.during(app, moveAllButR)
 	moveAllButR()
