@@ -72,7 +72,7 @@ func (u *unit) needsRetry(isTenant bool) bool {
 	}
 	return slices.ContainsFunc(u.objects, func(o object) bool {
 		switch o.state {
-		case unchecked, waiting, migrating:
+		case unchecked, waiting, migrating, moving:
 			return true
 		case failed, unknown:
 			return o.err != nil && !(isTenant && isRefusal(o.err))

@@ -20,6 +20,7 @@ const (
 	held      state = "held"      // the change can discard messages
 	blocked   state = "blocked"   // an immutable field differs
 	migrating state = "migrating" // `trellis migrate` owns it
+	moving    state = "moving"    // it is not in its store yet
 	failed    state = "failed"    // the server has refused to create or update it
 	unknown   state = "unknown"   // it cannot be read now
 
@@ -28,7 +29,7 @@ const (
 	vacant    state = "vacant" // its account has neither clients nor streams
 )
 
-var reportedStates = []state{matches, missing, waiting, drifted, held, blocked, migrating, failed, unknown}
+var reportedStates = []state{matches, missing, waiting, drifted, held, blocked, migrating, moving, failed, unknown}
 
 // object is what this server last knew of a declared stream or consumer in one account.
 type object struct {
@@ -45,6 +46,15 @@ func (o *object) set(s state, detail string) {
 	o.state = s
 	o.detail = detail
 	o.err = nil
+}
+
+// setApplied takes a configuration that has all declared values. A change of the store takes effect only later.
+func (o *object) setApplied(config document) {
+	if move, isMoving := config.metadata()[api.MovingKey].(string); isMoving {
+		o.set(moving, move)
+		return
+	}
+	o.set(matches, "")
 }
 
 func (o *object) fail(s state, err error) {
@@ -164,7 +174,7 @@ func (r *reconciler) compare(ctx context.Context, o *object, found *response) {
 	case isMigrating(found.Config):
 		o.set(migrating, "")
 	case isApplied && differences == "":
-		o.set(matches, "")
+		o.setApplied(found.Config)
 	case isApplied && mode < apply:
 		o.set(drifted, "it has other values of "+differences)
 	case found.Cluster != nil && found.Cluster.Leader == "": // a follower's configuration may be out of date
@@ -234,5 +244,5 @@ func (r *reconciler) record(o *object, message string, result *response, err err
 		o.set(drifted, "the server has chosen other values of "+strings.Join(differences, ", "))
 		return
 	}
-	o.set(matches, "")
+	o.setApplied(result.Config)
 }

@@ -116,7 +116,7 @@ func (r *round) logState(ctx context.Context, account string, o object, isTenant
 		return
 	case o.state == unknown, isTenant && o.state != failed: // a forming cluster or a template would flood the log
 		level = slog.LevelDebug
-	case o.state == waiting:
+	case o.state == waiting, o.state == moving:
 		level = slog.LevelInfo
 	}
 	r.service.host.Log.Log(ctx, level, "A declared object does not match",

@@ -127,8 +127,31 @@ func (s *stream) detailedInfo() *api.StreamInfo {
 	if err := s.engine.Unavailable(); err != nil {
 		metadata[api.UnavailableKey] = wire.DescribeUnavailable(err)
 	}
+	delete(metadata, api.MovingKey) // an earlier release stores it if a client sends the info back
+	if move := s.describeMove(); move != "" {
+		metadata[api.MovingKey] = move
+	}
 	info.Config.Metadata = metadata
 	return info
+}
+
+// describeMove describes the stream's unfinished move to another store, or returns "".
+func (s *stream) describeMove() string {
+	describe := func(target string, hasFailed bool) string {
+		if hasFailed {
+			return "to " + target + ", which has failed and will be retried"
+		}
+		return "to " + target
+	}
+	if s.local != nil {
+		if a := s.local.Assignment(); a.StoreMove != nil {
+			return describe(describeTarget(a), a.StoreMove.Failure != "")
+		}
+	}
+	if status := s.engine.MoveStatus(); status.Destination != "" {
+		return describe("store '"+status.Destination+"'", status.Err != nil)
+	}
+	return ""
 }
 
 // state returns the stream's committed state.

@@ -15,6 +15,9 @@ const RequiredLevelKey = "_nats.req.level"
 // RefusingKey is the metadata key for the reason why a stream currently refuses messages. It is never stored.
 const RefusingKey = "_trellis.refusing"
 
+// MovingKey is the metadata key that describes a stream's unfinished move to another store. It is never stored.
+const MovingKey = "_trellis.moving"
+
 // UnavailableKey is the metadata key for the reason why messages currently cannot be read. It is never stored.
 const UnavailableKey = "_trellis.unavailable"
 
@@ -44,6 +47,7 @@ func stampedMetadata(metadata map[string]string, required int) map[string]string
 	delete(stamped, metadataVersion)
 	delete(stamped, metadataLevel)
 	delete(stamped, RefusingKey)
+	delete(stamped, MovingKey)
 	delete(stamped, UnavailableKey)
 	stamped[RequiredLevelKey] = strconv.Itoa(required)
 	return stamped

@@ -234,6 +234,38 @@ func TestOneReloadAdoptsAStreamMovesItAndHandsASubjectOver(t *testing.T) {
 	})
 }
 
+func TestDeclaredStoreMatchesOnlyOnceTheStreamIsThere(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) { testDeclaredStoreMatchesOnlyOnceTheStreamIsThere(t, size) })
+		})
+	}
+}
+
+func testDeclaredStoreMatchesOnlyOnceTheStreamIsThere(t *testing.T, size int) {
+	const stores = `storage { default: default, tiny { driver: memory, max_bytes: 64KB }, roomy { driver: memory } }`
+	const messages = 20
+	c := startDeclaring(t, size, declaredS(`storage: memory`), stores)
+	app, d := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0])
+	d.awaitDeclared()
+	for n := range messages {
+		_, err := app.tryPublish("S.x", fmt.Sprintf("%-10000d.", n))
+		check(t, err)
+	}
+	declareStore := func(name string) {
+		redeclare(declaredS(`storage: memory, store: `+name), c.Servers...)
+		_, err := d.declareCommand("APPLY", true)
+		check(t, err)
+	}
+	declareStore("tiny")
+	d.awaitDeclared("APP/S moving", "to store 'tiny', which has failed")
+	d.applyDeclared(true, false)
+
+	declareStore("roomy")
+	d.awaitDeclared()
+	app.awaitMessages("S", messages)
+}
+
 func TestMigratedStreamIsLeftAlone(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startDeclaring(t, 1, "")
