@@ -37,6 +37,15 @@ func (d *declaration) markApplied(config document, cluster string) {
 	config.metadata()[api.AppliedKey] = string(text)
 }
 
+// wasMovedByHand reports whether a stream without a digest names another store than its declaration. The command
+// `nats stream edit --metadata` replaces all entries, so such a move removes the digest.
+func (d *declaration) wasMovedByHand(current document) bool {
+	_, hasDigest := current.metadata()[api.DeclaredKey]
+	declared, isDeclared := d.metadata[api.StoreKey]
+	named, isNamed := current.metadata()[api.StoreKey]
+	return !hasDigest && isDeclared && isNamed && named != declared
+}
+
 // reset returns a configuration in which what was declared last is as in a new object. The declared values go over it.
 func (d *declaration) reset(current document, last applied) document {
 	next := maps.Clone(current)

@@ -170,12 +170,13 @@ func (r *reconciler) compare(ctx context.Context, o *object, found *response) {
 	mode := r.modeFor(o)
 	differences := strings.Join(o.differences(found.Config), ", ")
 	isApplied := found.Config.metadata()[api.DeclaredKey] == o.digest
+	isChangedByHand := isApplied || o.wasMovedByHand(found.Config)
 	switch {
 	case isMigrating(found.Config):
 		o.set(migrating, "")
 	case isApplied && differences == "":
 		o.setApplied(found.Config)
-	case isApplied && mode < apply:
+	case isChangedByHand && mode < apply:
 		o.set(drifted, "it has other values of "+differences)
 	case found.Cluster != nil && found.Cluster.Leader == "": // a follower's configuration may be out of date
 		o.fail(unknown, errors.New("it has no leader"))

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
+
+// extensionPrefix starts the metadata keys that change how the server treats an object.
+const extensionPrefix = "trellis."
 
 // update is the change that would bring an object in line with its declaration.
 type update struct {
@@ -21,7 +25,7 @@ type update struct {
 func (d *declaration) update(current document, last applied, stream document) (update, error) {
 	config := d.over(d.reset(current, last))
 	if d.consumer != "" {
-		return consumerUpdate(current, config, stream)
+		return d.consumerUpdate(current, config, stream)
 	}
 	var old, next api.StreamConfig
 	if err := cmp.Or(convert(current, &old), convert(config, &next)); err != nil {
@@ -43,7 +47,7 @@ func (d *declaration) update(current document, last applied, stream document) (u
 }
 
 // consumerUpdate judges a configuration as the server will store it, with what a consumer inherits from its stream.
-func consumerUpdate(current, config, stream document) (update, error) {
+func (d *declaration) consumerUpdate(current, config, stream document) (update, error) {
 	var old, next api.ConsumerConfig
 	var parent api.StreamConfig
 	if err := cmp.Or(convert(current, &old), convert(config, &next), convert(stream, &parent)); err != nil {
@@ -51,6 +55,10 @@ func consumerUpdate(current, config, stream document) (update, error) {
 	}
 	if err := next.Complete(&api.ConsumerPlace{Stream: &parent}, false); err != nil {
 		return update{}, err
+	}
+	_, declaresTimeout := d.fields["priority_timeout"]
+	if !declaresTimeout && next.PriorityPolicy == api.PriorityNone { // the server refuses that of an earlier policy
+		delete(config, "priority_timeout")
 	}
 	old.Replicas = cmp.Or(old.Replicas, parent.Replicas)
 	next.Replicas = cmp.Or(next.Replicas, parent.Replicas)
@@ -80,13 +88,21 @@ func discardingForStream(old, next *api.StreamConfig) []string {
 
 func discardingForConsumer(old, next *api.ConsumerConfig) []string {
 	filters := func(c *api.ConsumerConfig) []string { return slices.Sorted(slices.Values(c.Filters())) }
-	return namesOf(map[string]bool{
+	changes := map[string]bool{
 		"filter_subjects":    !slices.Equal(filters(old), filters(next)),
 		api.FilterKey:        old.Metadata[api.FilterKey] != next.Metadata[api.FilterKey],
 		"max_deliver":        lowers(old.MaxDeliver, next.MaxDeliver),
 		"inactive_threshold": lowers(old.InactiveThreshold, next.InactiveThreshold),
 		"num_replicas":       lowers(old.Replicas, next.Replicas),
-	})
+	}
+	// Extensions can settle messages without the client: a transform drops them, and a dead letter takes them away.
+	for key, value := range next.Metadata {
+		isExtension := strings.HasPrefix(key, extensionPrefix) && key != api.DeclaredKey
+		if isExtension && value != old.Metadata[key] {
+			changes[key] = true
+		}
+	}
+	return namesOf(changes)
 }
 
 // lowers compares two limits, for which a value below 1 means none.

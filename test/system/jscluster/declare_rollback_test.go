@@ -1,11 +1,13 @@
 package jscluster
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -62,6 +64,57 @@ func TestRemovalOfADeclaredFieldCanBeHeldOrBlocked(t *testing.T) {
 		d.awaitDeclared("APP/S/c held", "filter")
 		d.awaitDeclared("APP/KV_B held", "max_msgs_per_subject")
 		c.expectUpdates(0)
+	})
+}
+
+func TestRollbackOfAPriorityPolicyRemovesItsDefaultTimeout(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		pinned := declaredS(`consumers: [{ name: c, priority_policy: pinned_client, priority_groups: a }]`)
+		s := startDeclaring(t, 1, pinned).Servers[0]
+		redeclare(declaredS(`consumers: [{ name: c }]`), s)
+		doctorOf(t, s).awaitDeclared()
+		got := connect(t, s, "app").consumerConfig("S.c")
+		if got.PriorityPolicy != api.PriorityNone || got.PriorityTimeout != 0 {
+			t.Errorf("after the rollback, the consumer is %+v", got)
+		}
+	})
+}
+
+// With interest retention, a message that the transform drops leaves the stream.
+func TestNewTransformOfADeclaredConsumerIsHeld(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startDeclaring(t, 1, declaredS(`retention: interest, consumers: [{ name: c }]`))
+		s := c.Servers[0]
+		redeclare(declaredS(`retention: interest
+			consumers: [{ name: c, metadata { "trellis.transform": lean } }]`), s)
+		doctorOf(t, s).awaitDeclared("APP/S/c held", "trellis.transform")
+		c.expectUpdates(0)
+	})
+}
+
+func TestMoveByHandThatReplacesTheMetadataIsUndoneOnlyByApply(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		stores := fmt.Sprintf(`storage { default: main, main { driver: file, dir: %q }
+			other { driver: file, dir: %q } }`, t.TempDir(), t.TempDir())
+		c := startDeclaring(t, 1, declaredS(`store: main`), stores)
+		s := c.Servers[0]
+		app, d := connect(t, s, "app"), doctorOf(t, s)
+		app.publish("S", 1, 5)
+		app.editByHand("S", func(c *api.StreamConfig) { c.Metadata = map[string]string{api.StoreKey: "other"} })
+		s.Log.Await("Stream was moved to another store")
+		d.awaitDeclared("APP/S drifted", api.StoreKey)
+		c.expectUpdates(0)
+
+		poll.Until(t, func() error {
+			r, err := d.declareCommand("APPLY", false)
+			if r.OK {
+				return nil
+			}
+			time.Sleep(100 * time.Millisecond)
+			return cmp.Or(err, fmt.Errorf("apply has returned %+v", r))
+		})
+		c.expectUpdates(1)
+		app.expectMessages("S", 5)
 	})
 }
 
