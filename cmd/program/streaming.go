@@ -54,7 +54,7 @@ func (p Process) printUsage(modules node.Modules) {
 		fmt.Fprintf(p.Stdout, "Usage: %s [flags]\n", streamingProgram)
 		printFlags(p.Stdout, config.StreamingFlags(), modules)
 	} else {
-		printUsage(p.Stdout, modules)
+		printUsage(p.Stdout, modules, !p.replacesAnother())
 	}
 }
 

@@ -17,9 +17,9 @@ const (
 )
 
 // printUsage prints the output of --help: the commands, and then every flag with its description, by group.
-func printUsage(w io.Writer, modules node.Modules) {
+func printUsage(w io.Writer, modules node.Modules, runsCommands bool) {
 	fmt.Fprintf(w, "Usage: %s [flags]\n", name)
-	if len(modules.Commands()) > 0 {
+	if runsCommands && len(modules.Commands()) > 0 {
 		fmt.Fprintf(w, "       %s COMMAND [arguments]\n", name)
 		printCommands(w, commandsOf(modules, w))
 	}
