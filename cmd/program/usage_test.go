@@ -18,7 +18,7 @@ var documented = [][]string{
 	{"T", "logtime"}, {"logtime_utc"}, {"s", "syslog"}, {"r", "remote_syslog"}, {"D", "debug"}, {"V", "trace"}, {"VV"}, {"DV"}, {"DVV"},
 	{"max_traced_msg_len"}, {"js", "jetstream"}, {"sd", "store_dir"}, {"user"}, {"pass"}, {"auth"}, {"tls"}, {"tlscert"}, {"tlskey"},
 	{"tlscacert"}, {"tlsverify"}, {"routes"}, {"cluster", "cluster_listen"}, {"cluster_name"}, {"cluster_advertise"}, {"no_advertise"},
-	{"connect_retries"}, {"profile"}, {"h", "help"}, {"help_tls"}, {"v", "version"},
+	{"connect_retries"}, {"profile"}, {"h", "help"}, {"help_tls"}, {"v", "version"}, {"test_reload"},
 }
 
 // additional are the flags that nats-server does not have.
