@@ -70,8 +70,12 @@ func TestRequestFailsWhenItIsRefused(t *testing.T) {
 func TestRequestWithFailFailsOnAReportedError(t *testing.T) {
 	t.Parallel()
 	url, _, _ := startRejecting(t)
-	nc := natsgo.Connect(t, url)
-	_, err := nc.Subscribe("echo", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Header: m.Header, Data: m.Data}) })
+	nc, err := nats.Connect(url, nats.Timeout(server.Patience)) // not recorded: it gets imitations of JetStream's errors
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	_, err = nc.Subscribe("echo", func(m *nats.Msg) { _ = m.RespondMsg(&nats.Msg{Header: m.Header, Data: m.Data}) })
 	if err := errors.Join(err, nc.FlushTimeout(server.Patience)); err != nil {
 		t.Fatal(err)
 	}
