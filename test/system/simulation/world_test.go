@@ -111,6 +111,7 @@ func (w *world) startServers() {
 // disturb runs the operations and the faults, and waits for their end.
 func (w *world) disturb() {
 	chosenOperations, chosenFaults := w.choose(operations), w.choose(faults)
+	lastFault := time.Now().Add(faultPeriod) // also if a finale is still waiting for the servers to recover
 	w.repeat("operator", 3*poll, 3*time.Second, func(d dice) {
 		if len(chosenOperations) > 0 && !w.repairing.Load() {
 			pick(d, chosenOperations...).run(w, d)
@@ -120,7 +121,7 @@ func (w *world) disturb() {
 		w.repeat(fmt.Sprint("faults ", i), 200*time.Millisecond, 5*time.Second, func(d dice) {
 			w.activeFaults.Add(1)
 			defer w.activeFaults.Add(-1)
-			if len(chosenFaults) > 0 && !w.paused.Load() {
+			if len(chosenFaults) > 0 && !w.paused.Load() && time.Now().Before(lastFault) {
 				pick(d, chosenFaults...).run(w, d)
 			}
 		})
