@@ -48,6 +48,7 @@ type puller struct {
 	queue    []*delivery
 	held     map[*delivery]bool // those in the queue and in the slots
 	finished chan *delivery
+	idle     chan *delivery // to the workers that wait for their next delivery
 
 	ackWait  time.Duration
 	progress *time.Ticker
@@ -56,13 +57,14 @@ type puller struct {
 func newPuller(c *courier, cancel context.CancelFunc, tasks *sync.WaitGroup) *puller {
 	return &puller{
 		courier: c, cancel: cancel, tasks: tasks, nc: c.js.Conn(), inbox: nats.NewInbox() + ".",
-		held: make(map[*delivery]bool), finished: make(chan *delivery),
+		held: make(map[*delivery]bool), finished: make(chan *delivery), idle: make(chan *delivery),
 		timer: time.NewTimer(pullExpiry), progress: time.NewTicker(time.Hour),
 	}
 }
 
 // run returns when the endpoint drains or the connection has closed, and all slots are free.
 func (p *puller) run() error {
+	defer close(p.idle)
 	defer p.timer.Stop()
 	defer p.progress.Stop()
 	sub, messages, err := p.subscribe()
@@ -208,6 +210,18 @@ func (p *puller) fillSlots() {
 		d := p.queue[0]
 		p.queue[0] = nil
 		p.queue = p.queue[1:]
-		p.tasks.Go(func() { p.deliver(d, p.finished) })
+		select {
+		case p.idle <- d:
+		default:
+			p.tasks.Go(func() { p.work(d) })
+		}
+	}
+}
+
+// work delivers until run returns. A new goroutine for each delivery would have to grow its stack each time.
+func (p *puller) work(first *delivery) {
+	p.deliver(first, p.finished)
+	for d := range p.idle {
+		p.deliver(d, p.finished)
 	}
 }
