@@ -168,7 +168,7 @@ func silentServers(reports []Report, q Request) (silent silenceError) {
 	return silent
 }
 
-// ownerless describes a shared store that no server has open, so that nobody can tell what it holds.
+// ownerless describes a shared store that no server has open, so that its contents are unknown.
 func ownerless(reports []Report, q Request) silenceError {
 	shared := ""
 	for _, r := range reports {

@@ -151,7 +151,7 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 	}
 }
 
-// isVacant reports whether a missing stream belongs to a tenant that has been purged, or that nobody uses.
+// isVacant reports whether a missing stream belongs to a tenant that has been purged, or is not in use.
 func (r *reconciler) isVacant(ctx context.Context, o *object) (bool, error) {
 	if !r.isTenant || r.mode == login || o.consumer != "" {
 		return false, nil

@@ -35,7 +35,7 @@
 //
 // A lease without a verdict for the grace period ends in two cases:
 //
-//   - The backend has answered nobody for that long, in at least 3 tries.
+//   - The backend has answered no call for that long, in at least 3 tries.
 //   - The backend has failed for this lease for that long, in at least 8 tries, 2 seconds or more apart. Tries that get
 //     Retry-After count for all leases of the user.
 package lease

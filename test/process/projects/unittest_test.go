@@ -34,7 +34,7 @@ func passesUnitTests(t *testing.T, folder string) {
 	}
 }
 
-// trackProject adds a new project to a Git repository. The result checks that no file has appeared since then which Git
+// trackProject adds a new project to a Git repository. The result checks that the folder has no further file which Git
 // would list, other than a lock file.
 func trackProject(t *testing.T, folder string) (expectClean func()) {
 	t.Helper()

@@ -60,7 +60,7 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 			return
 		}
 	}
-	// Whoever may publish on the delivery subject can name the reply subject. A service import replaces it.
+	// Any publisher on the delivery subject can name the reply subject. A service import replaces it.
 	if !header.HasPrefix(reply, wire.FlowPrefix) && !header.HasPrefix(m.Reply, "_R_.") {
 		return
 	}
