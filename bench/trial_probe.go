@@ -37,17 +37,24 @@ no_auth_user: probe
 
 // bulkLoad is one connection for each of some replicated streams.
 type bulkLoad struct {
-	size     int // of a message
-	inFlight int // messages of a connection that may wait for their acks; 0 if it does not ask for acks
+	size     int  // of a message
+	inFlight int  // messages of a connection that may wait for their acks; 0 if it does not ask for acks
+	inBursts bool // it waits for all of those acks before it sends more
 }
 
 // probeTrials are those that measure the latency of a light load at a fixed rate.
 func probeTrials() []trial {
+	bursts := bulkLoad{size: 512, inFlight: 5_000, inBursts: true}
 	return []trial{
 		{size: 4, config: twoAccounts, run: bulkLoad{size: 4 << 10, inFlight: 1_000}.probeBeside, rows: []target{
 			{name: "probe beside acknowledged bulk: median"},
 			{name: "probe beside acknowledged bulk: p99", aim: 0.5},
 			{name: "probe beside acknowledged bulk: bulk rate", unit: perSecond, higher: true},
+		}},
+		{size: 4, config: twoAccounts, run: bursts.probeBeside, rows: []target{
+			{name: "probe beside bursts: median"},
+			{name: "probe beside bursts: p99", floor: 2.2, aim: 1.2},
+			{name: "probe beside bursts: bulk rate", unit: perSecond, higher: true},
 		}},
 		{size: 16, config: twoAccounts, run: bulkLoad{size: 16 << 10}.probeBeside, rows: []target{
 			{name: "probe beside a flood: median", floor: 1, aim: 0.2},
@@ -239,12 +246,33 @@ func (b bulkLoad) connect(c *clusterSite, i int) (jetstream.JetStream, error) {
 func (b bulkLoad) publish(js jetstream.JetStream, subject string, stopping *atomic.Bool) {
 	payload := filler(b.size)
 	for err := error(nil); !stopping.Load() && !errors.Is(err, nats.ErrConnectionClosed); {
-		if b.inFlight > 0 {
+		switch {
+		case b.inBursts:
+			err = b.publishBurst(js, subject, payload, stopping)
+		case b.inFlight > 0:
 			_, err = js.PublishAsync(subject, payload)
-		} else {
+		default:
 			err = js.Conn().Publish(subject, payload)
 		}
 	}
+}
+
+// publishBurst sends inFlight messages, and waits for their acks for at most lateLimit.
+func (b bulkLoad) publishBurst(js jetstream.JetStream, subject string, payload []byte, stopping *atomic.Bool) error {
+	for i := 0; i < b.inFlight && !stopping.Load(); i++ {
+		if _, err := js.PublishAsync(subject, payload); err != nil {
+			return err
+		}
+	}
+	complete := js.PublishAsyncComplete()
+	for end := time.Now().Add(lateLimit); !stopping.Load() && time.Now().Before(end); {
+		select {
+		case <-complete:
+			return nil
+		case <-time.After(probeInterval):
+		}
+	}
+	return nil
 }
 
 // bulkStored returns how many messages the bulk streams have stored so far, on the first server.
