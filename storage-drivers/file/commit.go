@@ -224,7 +224,11 @@ func (s *Store) persist(g *group) error {
 	}
 	s.outOfLineTotal.Add(g.outOfLine)
 	outOfLineBytes := s.outOfLineBytes.Add(g.outOfLine)
-	if s.ring.Position().File != file || im.Erasing() || outOfLineBytes >= s.effective.journal {
+	switched := s.ring.Position().File != file
+	if switched {
+		s.syncSoon()
+	}
+	if switched || im.Erasing() || outOfLineBytes >= s.effective.journal {
 		s.needCheckpoint()
 	}
 	im.Throttle()

@@ -12,6 +12,10 @@
 // The maintainer goroutine writes the checkpoints and reclaims space: it compacts segments, removes spare files and
 // shrinks the journal. Under a size limit, writers wait for it; see budget.go.
 //
+// With sync: interval, the journal is synced beside the commits: at each interval, and after each file switch. Writers
+// wait for the disk only if the journal file is full before the next one is ready, if the buffers are full, or if the
+// store is close to its size limit. One such sync runs at a time, and a journal file is not reused during it.
+//
 // After any disk error the store acknowledges nothing more, and serves reads from the image. Reopen recovers as Open
 // does: it loads the last checkpoint and replays the journal up to the last completed group. It then begins a new epoch
 // with its own checkpoint, so that nothing an earlier epoch left in the journal is read again.
@@ -35,6 +39,11 @@
 //   - Runs of one-page groups use O_DIRECT on ext4 and XFS, followed by fdatasync. Larger groups are slower that way.
 //   - Unsynced groups are packed by rewriting the last header, and not by dropping the padding. That costs a second
 //     small write, but every release can replay the journal.
+//   - The header of the next journal file holds the number of its first group. To sync it ahead, the ring chooses that
+//     number in advance, and fills a gap with empty groups. A new kind of file switch would need no padding, but
+//     earlier releases could not replay it.
+//   - With sync: interval, records go through the journal while their segment file is not durable in the directory.
+//     Storing them out of line regardless would make a deleted file look like the result of a power loss.
 //   - With sync: always, large Raft entries go out of line although they are short-lived. Sending them through the
 //     journal costs more CPU time, and so does O_DIRECT.
 //   - Recovery rewrites the records that were stored out of line like any journalled record, so that a second power

@@ -34,7 +34,7 @@ func (s *Store) startWorkers(im *image.Image) {
 	}()
 	if !s.always {
 		s.workers.Add(1)
-		go s.syncPeriodically(ctx)
+		go s.syncInBackground(ctx)
 	}
 }
 
@@ -46,6 +46,7 @@ func (s *Store) stopWorkers() {
 	s.cancelWorkers()
 	s.image.Load().Stop()
 	s.workers.Wait()
+	s.ring.Quiesce()
 	s.cancelWorkers = nil
 }
 
@@ -102,6 +103,8 @@ func (m *maintainer) run(ctx context.Context) error {
 			err = m.tick(ctx)
 		case <-m.store.checkpointWanted:
 			err = m.round(ctx)
+		case <-m.store.ring.Prepared():
+			err = m.maintainJournal()
 		}
 		if err != nil {
 			return err

@@ -95,8 +95,11 @@ func (s *Store) syncOutOfLine() error {
 // releaseOutOfLine syncs the journal if files with out-of-line records wait for that. Until then they are in use and
 // cannot be removed; with sync: interval that may be minutes. The caller holds the commit lock.
 func (s *Store) releaseOutOfLine() error {
-	if err := s.dropFreedFiles(); err != nil || len(s.unsyncedFiles) == 0 {
+	if err := s.dropFreedFiles(); err != nil {
 		return err
+	}
+	if len(s.unsyncedFiles) == 0 && !s.syncsOutOfLine.Load() {
+		return nil
 	}
 	return s.ring.Sync()
 }

@@ -20,15 +20,25 @@ func (s *Store) rotateIfWanted(im *image.Image) error {
 	if !s.rotationWanted.Load() {
 		return nil
 	}
-	defer s.rotationWanted.Store(false)
-	if err := s.releaseOutOfLine(); err != nil {
-		return err
+	overLimit := s.ring.Length() > 2*s.effective.journal // a writer may wait for that space
+	background := !s.always && !overLimit
+	if background && s.journalIsLong() && !s.ring.PrepareRotation() {
+		return nil
 	}
-	if !s.journalIsLong() && s.ring.Length() <= 2*s.effective.journal {
+	defer s.rotationWanted.Store(false)
+	if !background {
+		if err := s.releaseOutOfLine(); err != nil {
+			return err
+		}
+	} else if len(s.unsyncedFiles) > 0 {
+		s.syncSoon()
+	}
+	if !s.journalIsLong() && !overLimit {
 		return nil
 	}
 	rotated, err := s.rotate(im)
 	if rotated {
+		s.syncSoon()
 		s.rotated.Store(true)
 		s.needCheckpoint()
 	}

@@ -51,6 +51,7 @@ type Store struct {
 	image          atomic.Pointer[image.Image]
 	extents        *segment.Rows   // out-of-line writes in flight; guarded by the commit lock
 	unsyncedFiles  []*segment.File // with unsynced out-of-line records; guarded by the commit lock
+	syncsOutOfLine atomic.Bool     // the sync in the background has such files in use
 	outOfLineBytes atomic.Int64    // written since the last checkpoint
 	outOfLineTotal atomic.Int64    // bytes of out-of-line records written so far
 	journalForData atomic.Int64    // the journal file size that suits the live data; see fitJournal
@@ -59,6 +60,7 @@ type Store struct {
 
 	commitWanted     chan struct{} // wakes the committer
 	checkpointWanted chan struct{} // asks the maintainer for a checkpoint
+	earlySyncWanted  chan struct{} // see syncSoon
 	cancelWorkers    func()        // nil if no workers run
 	workers          sync.WaitGroup
 
@@ -91,7 +93,8 @@ func newStore(ctx context.Context, c config, d disk.Disk, log *slog.Logger) *Sto
 	s := &Store{
 		config: c, disk: d, log: log,
 		commitWanted: make(chan struct{}, 1), checkpointWanted: make(chan struct{}, 1),
-		open: &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
+		earlySyncWanted: make(chan struct{}, 1),
+		open:            &group{id: 1}, spare: &group{}, thresholds: tuning.From(ctx), cache: pagecache.From(ctx),
 		packer:  packer{lock: make(chan struct{}, 1)},
 		limiter: limiter{limit: space.Limit, waste: space.MaxWaste, progress: make(chan struct{}, 1)},
 	}

@@ -2,15 +2,19 @@ package file
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 )
 
 // syncRequest asks the holder of the commit lock to sync the journal between two groups. Waiting for the lock instead
-// could take forever, because the committer keeps it for as long as batches arrive.
+// could take forever, because the committer keeps it for as long as batches arrive. With sync: interval, the holder
+// only begins the sync, and syncInBackground runs it.
 type syncRequest struct {
 	done chan struct{}
-	err  error // valid once done is closed
+	// The fields below are valid once done is closed.
+	err error
+	run func() error // the rest of the sync; nil if nothing is left
 }
 
 // Sync implements [storage.Store].
@@ -24,14 +28,20 @@ func (s *Store) Sync(ctx context.Context) error {
 	s.mu.Lock()
 	stopped, synced := s.stopped, s.synced >= target
 	s.mu.Unlock()
-	if stopped != nil || synced {
+	if stopped != nil || synced || !s.always {
 		return stopped
 	}
-	return s.syncNow(ctx)
+	request := s.requestSync()
+	select {
+	case <-request.done:
+		return request.err
+	case <-ctx.Done():
+		return fmt.Errorf("waiting for the store: %w", ctx.Err())
+	}
 }
 
-// syncNow syncs the journal, or has the holder of the commit lock do it.
-func (s *Store) syncNow(ctx context.Context) error {
+// requestSync serves a sync request, or leaves it to the holder of the commit lock.
+func (s *Store) requestSync() *syncRequest {
 	s.mu.Lock()
 	if s.syncWanted == nil {
 		s.syncWanted = &syncRequest{done: make(chan struct{})}
@@ -41,12 +51,7 @@ func (s *Store) syncNow(ctx context.Context) error {
 	if s.tryLockCommit() {
 		s.unlockCommit() // serves the request
 	}
-	select {
-	case <-request.done:
-		return request.err
-	case <-ctx.Done():
-		return fmt.Errorf("waiting for the store: %w", ctx.Err())
-	}
+	return request
 }
 
 // serveSyncRequest syncs the journal if that was requested. The caller holds the commit lock.
@@ -63,6 +68,10 @@ func (s *Store) serveSyncRequest() {
 		request.err = stoppedBy(diskErr)
 		return
 	}
+	if !s.always {
+		request.run = s.beginSync()
+		return
+	}
 	if err := s.ring.Sync(); err != nil {
 		err = diskError(err)
 		s.fail(err)
@@ -74,8 +83,45 @@ func (s *Store) serveSyncRequest() {
 	s.mu.Unlock()
 }
 
-// syncPeriodically syncs the journal at each interval, until the workers stop.
-func (s *Store) syncPeriodically(ctx context.Context) {
+// beginSync returns the sync of all groups so far and of their out-of-line records, or nil if they are durable. The
+// caller holds the commit lock, which the sync does not need.
+func (s *Store) beginSync() (run func() error) {
+	if !s.ring.Unsynced() {
+		return nil
+	}
+	files := s.unsyncedFiles
+	s.unsyncedFiles = nil
+	pending := s.ring.BeginSync(func() error {
+		unfreed, err := s.files.DoneIfRecycled(files)
+		files = nil
+		if len(unfreed) == 0 {
+			return err
+		}
+		return errors.Join(err, s.files.Settle(unfreed))
+	})
+	s.syncsOutOfLine.Store(len(files) > 0)
+	return func() error {
+		err := pending.Run()
+		for _, file := range files { // the journal's sync has failed
+			err = errors.Join(err, s.files.Done(file))
+		}
+		s.syncsOutOfLine.Store(false)
+		return err
+	}
+}
+
+// syncSoon has the journal synced in the background, without waiting for the interval. It does nothing with sync:
+// always.
+func (s *Store) syncSoon() {
+	select {
+	case s.earlySyncWanted <- struct{}{}:
+	default:
+	}
+}
+
+// syncInBackground syncs the journal at each interval and after syncSoon, until the workers stop or the disk fails.
+// One sync runs at a time, and the next covers all that was written meanwhile.
+func (s *Store) syncInBackground(ctx context.Context) {
 	defer s.workers.Done()
 	ticker := time.NewTicker(s.interval)
 	defer ticker.Stop()
@@ -84,9 +130,19 @@ func (s *Store) syncPeriodically(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			if s.syncNow(ctx) != nil {
-				return
-			}
+		case <-s.earlySyncWanted:
+		}
+		request := s.requestSync()
+		<-request.done // a sync that has begun must run, even if the workers stop
+		if request.err != nil {
+			return
+		}
+		if request.run == nil {
+			continue
+		}
+		if err := request.run(); err != nil {
+			s.fail(err)
+			return
 		}
 	}
 }

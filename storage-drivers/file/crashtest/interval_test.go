@@ -47,8 +47,9 @@ func runInVirtualTime(t *testing.T, check *Check, seed uint64) (err error) {
 	return err
 }
 
-// A store that syncs at intervals packs its groups, and deletes short-lived files without syncing them. A kill loses
-// nothing that it has acknowledged, and a power loss only a suffix from after the last sync.
+// A store that syncs at intervals packs its groups, deletes short-lived files without syncing them, and writes to the
+// next journal file before the last is durable. A kill loses nothing that it has acknowledged, and a power loss only a
+// suffix from after the last sync.
 func TestPowerLossBetweenSyncs(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	want, every := testsize.Pick(120, 8000), testsize.Pick(71, 3)
@@ -56,16 +57,19 @@ func TestPowerLossBetweenSyncs(t *testing.T) {
 		sizes    sizes
 		interval time.Duration
 		faults   bool
+		slow     bool
 	}{
-		"frequent syncs":         {tiny, 5 * time.Second, false},
-		"frequent syncs, faults": {roomy, 5 * time.Second, true},
-		"rare syncs, faults":     {tiny, time.Hour, true},
+		"frequent syncs":         {tiny, 5 * time.Second, false, false},
+		"frequent syncs, faults": {roomy, 5 * time.Second, true, false},
+		"rare syncs, faults":     {tiny, time.Hour, true, false},
+		"slow syncs":             {tiny, 5 * time.Second, false, true},
+		"slow syncs, faults":     {roomy, 5 * time.Second, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			open, states := syncingEvery(c.sizes, c.interval), new(States)
-			packed, neverSynced := 0, 0
-			seen := func() bool { return packed > 0 && (neverSynced > 0 || c.interval < time.Hour) }
+			packed, neverSynced, switches := 0, 0, 0
+			seen := func() bool { return packed > 0 && switches > 0 && (neverSynced > 0 || c.interval < time.Hour) }
 			for seed := firstSeed() + 1; (states.Distinct() < want || !seen()) && !t.Failed(); seed++ {
 				var worked *faulty.Disk
 				check := Check{
@@ -73,6 +77,9 @@ func TestPowerLossBetweenSyncs(t *testing.T) {
 					Pause: time.Sleep, SyncInterval: c.interval,
 					Work: func(d disk.Disk) (storage.Store, storage.Opening, error) {
 						worked = d.(*faulty.Disk)
+						if c.slow {
+							return open(slowJournal{d})
+						}
 						return open(d)
 					},
 				}
@@ -81,11 +88,14 @@ func TestPowerLossBetweenSyncs(t *testing.T) {
 				}
 				p, n := countShortcuts(worked)
 				packed, neverSynced = packed+p, neverSynced+n
+				switches += countUnsyncedSwitches(worked)
 				if seed > firstSeed()+40 && !seen() {
-					t.Fatalf("%d packed groups, %d files that were never synced", packed, neverSynced)
+					t.Fatalf("%d packed groups, %d files that were never synced, %d unsynced switches",
+						packed, neverSynced, switches)
 				}
 			}
-			t.Logf("%d different disks, %d packed groups, %d unsynced files", states.Distinct(), packed, neverSynced)
+			t.Logf("%d different disks, %d packed groups, %d unsynced files, %d unsynced switches",
+				states.Distinct(), packed, neverSynced, switches)
 		})
 	}
 }

@@ -29,7 +29,7 @@ type largeAppend struct {
 
 // Place starts to write records out of line, directly to their segments, for each log to which a group appends at least
 // least bytes. It appends the frames for the journal, which hold the locations of those records, to a buffer. Without
-// such a log it does nothing.
+// such a log it does nothing. If syncs are rare, it also does nothing while the directory needs a sync first.
 //
 // Readers see the records when the journal frames are applied. That must wait for the writes, and precede the next
 // group. The caller must keep the original frames until then, and cannot use them afterwards.
@@ -39,6 +39,9 @@ func (im *Image) Place(frames []byte, batches, least int, journal []byte, durabl
 		return journal, Placed{}, err
 	}
 	journal, extents, err := im.reserve(frames, batches, logs, journal, durable)
+	if err == nil && extents == nil {
+		return journal, Placed{}, nil
+	}
 	if err == nil {
 		err = im.files.Link(extents, durable)
 	}
@@ -89,6 +92,9 @@ func (im *Image) reserve(
 	if err := im.flushAligned(logs); err != nil {
 		return journal, nil, err
 	}
+	if im.settings.RareSyncs && !linkable(im.files, logs, im.settings.SegmentSize) {
+		return journal, nil, nil
+	}
 	for _, p := range logs {
 		p.log.reserved = true
 		im.reserved = append(im.reserved, p.log)
@@ -128,6 +134,24 @@ func (im *Image) reserve(
 		p.close()
 	}
 	return journal[:start], extents, err
+}
+
+// linkable reports whether the files for the records of logs are durable in the directory. The number of new files is
+// an estimate; if it is too low, Link waits for a sync.
+func linkable(files *segment.Files, logs map[storage.LogID]*largeAppend, segmentSize uint32) bool {
+	var open []uint64
+	more := 0
+	for _, p := range logs {
+		room := 0
+		if p.segment != nil {
+			open = append(open, p.segment.File)
+			room = p.segment.Room()
+		}
+		if p.bytes > room {
+			more += 1 + p.bytes/int(segmentSize-segment.Page)
+		}
+	}
+	return files.Linkable(open, more)
 }
 
 func (p *largeAppend) close() {

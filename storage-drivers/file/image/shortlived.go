@@ -49,8 +49,11 @@ func (im *Image) outgrown(l *log, s *segment.Segment) bool {
 // takeFile assigns the file for out-of-line records of a log. A small file that may never be synced is deleted after
 // use, because the kernel then drops its dirty pages, but would write those of a spare.
 func (im *Image) takeFile(l *log) uint64 {
-	if !im.settings.RareSyncs || !im.shortLived(l) {
+	if !im.settings.RareSyncs {
 		return im.files.Take()
+	}
+	if !im.shortLived(l) {
+		return im.files.TakeLinked()
 	}
 	file := im.files.TakeNew()
 	im.files.Spend(file)

@@ -6,13 +6,13 @@ import "hash/crc32"
 // then, and a power loss discards a torn group as a whole.
 const maxAppendedBody = 128 << 10
 
-// CanAppend reports whether Append can add that many bytes of frames to the last group. That requires a group that has
-// not been synced, and space for it in the file as it is.
+// CanAppend reports whether Append can add that many bytes of frames to the last group. That requires a group whose
+// sync has not begun, and space for it in the file as it is.
 func (r *Ring) CanAppend(bytes int) bool {
 	length := int(r.last.length) + bytes
 	end := r.lastOffset + padded(length)
 	return r.unsynced && r.last.batches > 0 && length <= maxAppendedBody &&
-		end < r.current.written && end+Page <= r.size.Load()
+		end < r.current.written && r.fits(end)
 }
 
 // Append adds the frames of the next batches to the last group, so that they need no page of their own. With sync, it
@@ -48,7 +48,7 @@ func (r *Ring) Append(frames []byte, batches int, sync bool) error {
 	r.at.Previous = sum
 	r.written.Add(end - oldEnd)
 	if !sync {
-		r.startWriteback(oldEnd)
+		r.startWriteback()
 	}
 	return nil
 }

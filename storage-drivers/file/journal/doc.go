@@ -8,5 +8,10 @@
 // header, so that stale content of a file is never taken for a successor. It also has the number of the last group that
 // was durable when it was written, which tells damage apart from a write that a power loss interrupted.
 //
-// Only one goroutine writes at a time: the one that commits. Release and Fail may be called from any.
+// A replay does not depend on one file being durable before the next is written: it ends at the first missing group,
+// and the later groups say whether that one had been durable. It does depend on the header of a file being durable
+// before a file switch names it. A ring whose writer must not wait (Ring.Unhurried) therefore prepares the next file
+// ahead; see switch.go.
+//
+// Only one goroutine writes at a time: the one that commits. Release, Fail and PendingSync.Run may be called from any.
 package journal

@@ -10,6 +10,7 @@ import (
 	"path"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/storage-drivers/file/disk"
 )
@@ -44,9 +45,10 @@ type file struct {
 	id      uint64
 	epoch   uint64 // from the header, like entry
 	entry   uint64
-	durable int64 // length that is known to be durable
-	written int64 // current length
-	bad     error // a write or sync failed, so the file is not used again
+	durable atomic.Int64 // length that is known to be durable
+	written int64        // current length
+	bad     error        // a write or sync failed, so the file is not used again; guarded by Ring.mu
+	lease   *lease       // of the chain that last entered the file; guarded by Ring.mu
 }
 
 func fileName(dir string, id uint64) string {
@@ -94,7 +96,7 @@ func (f *file) sync() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	f.durable = f.written
+	f.durable.Store(f.written)
 	return nil
 }
 
@@ -120,7 +122,7 @@ func (f *file) putHead(store Store) error {
 	binary.LittleEndian.PutUint64(page[atFile:], f.id)
 	binary.LittleEndian.PutUint64(page[atChainEpoch:], f.epoch)
 	binary.LittleEndian.PutUint64(page[atEntry:], f.entry)
-	binary.LittleEndian.PutUint64(page[atSize:], uint64(f.durable))
+	binary.LittleEndian.PutUint64(page[atSize:], uint64(f.durable.Load()))
 	binary.LittleEndian.PutUint32(page[atFileSum:], crc32.Checksum(page[:atFileSum], castagnoli))
 	_, err := f.WriteAt(page, 0)
 	return err
@@ -145,6 +147,17 @@ func (f *file) grow(to int64) error {
 		return err
 	}
 	f.written = to
+	return nil
+}
+
+// shorten truncates a free file. No replay enters it, and enter makes the new length durable before the header records
+// it.
+func (f *file) shorten(to int64) error {
+	if err := f.Truncate(to); err != nil {
+		return err
+	}
+	f.written = to
+	f.durable.Store(min(f.durable.Load(), to))
 	return nil
 }
 
@@ -189,6 +202,6 @@ func (f *file) identify(store Store) error {
 	}
 	f.epoch = binary.LittleEndian.Uint64(head[atChainEpoch:])
 	f.entry = binary.LittleEndian.Uint64(head[atEntry:])
-	f.durable = int64(min(binary.LittleEndian.Uint64(head[atSize:]), math.MaxInt64))
+	f.durable.Store(int64(min(binary.LittleEndian.Uint64(head[atSize:]), math.MaxInt64)))
 	return nil
 }

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -187,7 +186,7 @@ func (p *replay) enter() (bool, error) {
 		return false, fmt.Errorf("journal: %w", err)
 	}
 	p.file = f
-	p.size = f.durable
+	p.size = f.durable.Load()
 	return true, nil
 }
 
@@ -313,18 +312,18 @@ func (e *End) observe(h *header) bool {
 	return later
 }
 
-// scanOtherFiles examines the first group of each other file.
+// scanOtherFiles examines the files in which the chain has continued. The first group of such a file may have been
+// written before the previous file was durable, so all groups count.
 func (p *replay) scanOtherFiles(end *End) error {
 	return eachFile(p.disk, p.dir, p.store, func(f *file) error {
 		if f.id == end.At.File {
 			return nil
 		}
-		other := &replay{file: f, at: Position{Offset: Page}}
-		h, intact, err := other.load()
-		if err == nil && intact && end.observe(&h) && h.kind == kindFrames {
-			end.Bytes += int64(h.length)
-			p.lost(bytes.Clone(other.buf[HeaderSize:][:h.length]))
+		other := &replay{file: f, at: Position{Offset: Page}, lost: p.lost}
+		first, _, err := other.load()
+		if err != nil || !end.observe(&first) {
+			return err
 		}
-		return err
+		return other.scanRest(end)
 	})
 }

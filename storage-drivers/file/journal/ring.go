@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,8 @@ type Ring struct {
 	dir   string
 	store Store
 
+	next uint64 // ID of the next new file; owned by takeFree
+
 	size    atomic.Int64 // bytes at which the ring switches to another file
 	bytes   atomic.Int64 // total length of all files
 	written atomic.Int64 // total bytes of the groups with batches written so far
@@ -39,33 +42,43 @@ type Ring struct {
 	// Elsewhere, if set, makes durable the data that groups refer to but do not contain. It is the last step of each
 	// sync, so its writes overlap with the journal's.
 	Elsewhere func() error
-	// Unhurried means that groups are acknowledged before they are synced. A file then also grows without a sync, which
-	// would block the writer; on some file systems until all writes to other files are on the disk.
+	// Unhurried means that groups are acknowledged before they are synced. The writer then does not wait for the disk:
+	// a file grows without a sync, the next one is prepared in the background, and the chain enters that without a
+	// sync. The caller syncs with BeginSync.
 	Unhurried bool
+
+	durable   atomic.Uint64  // number of the last group that was synced
+	hastening atomic.Bool    // a goroutine is starting a writeback
+	working   sync.WaitGroup // the goroutines that the writer has started
+	prepared  chan struct{}  // see Prepared
 
 	// Owned by the writing goroutine.
 	current        *file
 	at             Position
-	durable        uint64 // number of the last group that was synced
-	unsynced       bool
-	onePageCommits int    // consecutive commits of one page, up to throughFrom
-	marked         uint64 // at.Number when Mark last wrote a marker
-	last           header // of the last group
-	lastOffset     int64  // of the last group
-	headerBuf      []byte // for Append
+	lease          *lease       // of current
+	unsynced       bool         // a group was written since the last sync began
+	left           []syncTarget // the files that the chain has left since then
+	lastSync       *PendingSync
+	successor      *successor // nil unless the next file is being prepared, or is ready
+	rotationLead   int64      // of the last attempt to rotate out of current, or 0
+	hastened       int64      // offset up to which the writeback of current was started
+	onePageCommits int        // consecutive commits of one page, up to throughFrom
+	marked         uint64     // at.Number when Mark last wrote a marker
+	last           header     // of the last group
+	lastOffset     int64      // of the last group
+	headerBuf      []byte     // for Append
 
 	mu       sync.Mutex
 	released sync.Cond // signals a change of the fields below
 	used     []*file   // in chain order; the last is current
 	free     []*file
-	begun    *file  // where the chain began, if nothing has been released since
-	next     uint64 // ID of the next new file
-	failed   error  // set by Fail: no file will be released
+	begun    *file // where the chain began, if nothing has been released since
+	failed   error // set by Fail: no file will be released
 }
 
 // Open opens the files of a journal for writing. It ignores files with an invalid header.
 func Open(d disk.Disk, dir string, store Store, size int64) (*Ring, error) {
-	r := &Ring{disk: d, dir: dir, store: store, next: 1}
+	r := &Ring{disk: d, dir: dir, store: store, next: 1, prepared: make(chan struct{}, 1)}
 	r.size.Store(size)
 	r.released.L = &r.mu
 	entries, err := d.List(dir)
@@ -102,6 +115,26 @@ func (r *Ring) wrap(id uint64, err error) error {
 // unchanged until the new position is in a checkpoint and Release is called with it, however often a chain begins
 // meanwhile.
 func (r *Ring) Begin(epoch, number uint64, replayed []uint64) (Position, error) {
+	r.Quiesce()
+	r.keep(replayed)
+	f, err := r.takeFree(epoch, number, anyLength)
+	if err != nil {
+		return Position{}, err
+	}
+	r.enter(f, Position{Epoch: epoch, Number: number})
+	r.durable.Store(number - 1)
+	r.unsynced = false
+	r.left = nil
+	r.lastSync = nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed = nil
+	r.begun = f
+	return r.at, nil
+}
+
+// keep puts the replayed files into use, and frees the file of a chain that no checkpoint has recorded.
+func (r *Ring) keep(replayed []uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	move := func(from, to *[]*file, those func(*file) bool) {
@@ -115,16 +148,6 @@ func (r *Ring) Begin(epoch, number uint64, replayed []uint64) (Position, error) 
 	needed := func(f *file) bool { return slices.Contains(replayed, f.id) }
 	move(&r.used, &r.free, func(f *file) bool { return f == r.begun && !needed(f) })
 	move(&r.free, &r.used, needed)
-	f, err := r.takeFree(epoch, number)
-	if err != nil {
-		return Position{}, err
-	}
-	r.failed = nil
-	r.begun = f
-	r.enter(f, Position{Epoch: epoch, Number: number})
-	r.durable = number - 1
-	r.unsynced = false
-	return r.at, nil
 }
 
 // dropBad closes free files that have failed. They stay on disk, because their content may still be needed; the next
@@ -141,36 +164,78 @@ func (r *Ring) dropBad() error {
 	return err
 }
 
-// takeFree takes a free file or creates one, for a chain that enters it with the given group.
-func (r *Ring) takeFree(epoch, number uint64) (*file, error) {
-	if err := r.dropBad(); err != nil {
+// anyLength is the length for takeFree that truncates no file.
+const anyLength = math.MaxInt64
+
+// takeFree takes a free file or creates one, for a chain that enters it with the given group. It truncates the file to
+// length bytes. Calls must not overlap.
+func (r *Ring) takeFree(epoch, number uint64, length int64) (*file, error) {
+	f, err := r.popFree()
+	if err == nil && f == nil {
+		f, err = r.create()
+	}
+	if err != nil {
 		return nil, err
 	}
-	if len(r.free) == 0 {
-		f, err := createFile(r.disk, r.dir, r.store, r.next, r.size.Load())
-		if err != nil {
-			_ = r.disk.Remove(fileName(r.dir, r.next)) // if this fails, the next attempt overwrites the partial file
-			return nil, r.wrap(r.next, err)
-		}
-		r.next++
-		r.bytes.Add(f.written)
-		r.free = append(r.free, f)
+	if before := f.written; before > length {
+		err = f.shorten(length)
+		r.bytes.Add(f.written - before)
+	}
+	if err == nil {
+		err = f.enter(r.store, epoch, number)
+	}
+	if err != nil {
+		r.putBack(f, err)
+		return nil, r.wrap(f.id, err)
+	}
+	return f, nil
+}
+
+// popFree removes the first usable file from the free ones. It returns nil if there is none.
+func (r *Ring) popFree() (*file, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.dropBad(); err != nil || len(r.free) == 0 {
+		return nil, err
 	}
 	f := r.free[0]
-	f.bad = f.enter(r.store, epoch, number)
-	if f.bad != nil {
-		return nil, r.wrap(f.id, f.bad)
-	}
 	r.free = slices.Delete(r.free, 0, 1)
 	return f, nil
 }
 
+// putBack frees a file that was taken and that nothing refers to. bad is its failure, if any.
+func (r *Ring) putBack(f *file, bad error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f.bad = bad
+	r.free = slices.Insert(r.free, 0, f)
+}
+
+// create adds a file to the directory.
+func (r *Ring) create() (*file, error) {
+	f, err := createFile(r.disk, r.dir, r.store, r.next, r.size.Load())
+	if err != nil {
+		_ = r.disk.Remove(fileName(r.dir, r.next)) // if this fails, the next attempt overwrites the partial file
+		return nil, r.wrap(r.next, err)
+	}
+	r.next++
+	r.bytes.Add(f.written)
+	return f, nil
+}
+
+// enter makes a file the current one.
 func (r *Ring) enter(f *file, at Position) {
 	at.File = f.id
 	at.Offset = Page
 	at.Entry = at.Number
 	r.current = f
+	r.lease = newLease(f)
 	r.at = at
+	r.hastened = 0
+	r.rotationLead = 0
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f.lease = r.lease
 	r.used = append(r.used, f)
 }
 
@@ -183,21 +248,9 @@ func (r *Ring) Write(group []byte, first uint64, batches int) ([]byte, error) {
 	r.onePageCommits = 0
 	group, err := r.write(group, first, batches)
 	if err == nil {
-		r.startWriteback(r.at.Offset - int64(len(group)))
+		r.startWriteback()
 	}
 	return group, err
-}
-
-// writebackStep is how many bytes of unsynced groups are passed to the disk at a time.
-const writebackStep = 2 << 20
-
-// startWriteback starts the writeback of the steps that were completed from an offset on. A file is synced completely
-// before the next one is written. Without early writeback, that sync would block every publisher while the disk writes
-// a whole file.
-func (r *Ring) startWriteback(from int64) {
-	if from, to := from-from%writebackStep, r.at.Offset-r.at.Offset%writebackStep; from < to {
-		r.current.Hasten(from, to-from)
-	}
 }
 
 // Commit is Write followed by Sync, and faster for small groups.
@@ -229,10 +282,8 @@ func (r *Ring) writePages(p []byte) (err error) {
 
 func (r *Ring) write(group []byte, first uint64, batches int) ([]byte, error) {
 	length := len(group) - HeaderSize
-	if r.at.Offset > Page && r.at.Offset+padded(length)+Page > r.size.Load() {
-		if err := r.switchFile(); err != nil {
-			return group, err
-		}
+	if err := r.makeRoom(padded(length)); err != nil {
+		return group, err
 	}
 	r.written.Add(padded(length))
 	return r.put(group, header{
@@ -258,8 +309,8 @@ func (r *Ring) put(group []byte, h header) ([]byte, error) {
 	h.epoch = r.at.Epoch
 	h.number = r.at.Number
 	h.previous = r.at.Previous
-	h.durable = r.durable
-	h.pages = uint32(r.current.durable / Page)
+	h.durable = r.durable.Load()
+	h.pages = uint32(r.current.durable.Load() / Page)
 	sum := h.put(group)
 	group = append(group, zeros[:end-r.at.Offset-int64(len(group))]...)
 	if err := r.writePages(group); err != nil {
@@ -302,15 +353,18 @@ func (r *Ring) syncGroups() error {
 			return err
 		}
 	}
-	r.durable = r.at.Number - 1
+	r.durable.Store(r.at.Number - 1)
 	r.unsynced = false
 	return nil
 }
 
 // Sync makes all written groups durable. It must not be called again after a failure.
 func (r *Ring) Sync() error {
-	if !r.unsynced {
+	if !r.Unsynced() {
 		return nil
+	}
+	if r.Unhurried {
+		return r.BeginSync(r.Elsewhere).Run()
 	}
 	if err := r.syncGroups(); err != nil {
 		return r.fail(err)
@@ -322,72 +376,46 @@ func (r *Ring) Sync() error {
 // only the next group would record that, and until then damage to the last group would look like an interrupted write.
 // The marker itself need not be durable.
 func (r *Ring) Mark() error {
-	if r.unsynced || r.marked == r.at.Number || r.at.Offset == Page || r.at.Offset+Page > r.current.written {
+	if r.Unsynced() || r.marked == r.at.Number || r.at.Offset == Page || r.at.Offset+Page > r.current.written {
 		return nil
 	}
-	page := make([]byte, Page)
-	h := header{
-		kind: kindMark, epoch: r.at.Epoch, number: r.at.Number, durable: r.durable,
-		pages: uint32(r.current.durable / Page),
-	}
-	h.put(page)
-	if err := r.writePages(page); err != nil {
+	if err := r.writePages(marker(r.at, r.current.durable.Load())); err != nil {
 		return r.fail(err)
 	}
 	r.marked = r.at.Number
 	return nil
 }
 
-// Unsynced reports whether a group was written since the last Sync.
-func (r *Ring) Unsynced() bool { return r.unsynced }
+// marker returns the page which records that all groups before a position are durable, and length bytes of its file.
+func marker(at Position, length int64) []byte {
+	page := make([]byte, Page)
+	h := header{
+		kind: kindMark, epoch: at.Epoch, number: at.Number, durable: at.Number - 1, pages: uint32(length / Page),
+	}
+	h.put(page)
+	return page
+}
+
+// Unsynced reports whether a group is not known to be durable.
+func (r *Ring) Unsynced() bool { return r.durable.Load()+1 < r.at.Number }
 
 // fail marks the current file as unusable.
-func (r *Ring) fail(err error) error {
-	r.current.bad = err
-	return r.wrap(r.current.id, err)
-}
+func (r *Ring) fail(err error) error { return r.failFile(r.current, err) }
 
-// switchFile continues the chain in another file. The last group of the old file names the new one, and the old file is
-// durable before the new one is written.
-func (r *Ring) switchFile() error {
-	f, err := r.await()
-	if err != nil {
-		return err
-	}
-	return r.switchTo(f)
-}
-
-// switchTo is switchFile with a file from takeFree.
-func (r *Ring) switchTo(f *file) error {
-	_, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindSwitch, first: f.id})
-	if err == nil {
-		err = r.Sync()
-	}
+// failFile marks a file as unusable. It may be called from any goroutine.
+func (r *Ring) failFile(f *file, err error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err != nil {
-		r.used = append(r.used, f) // enough of the group may be on disk for a replay to enter the file
-		return err
-	}
-	r.enter(f, r.at)
-	return nil
-}
-
-// await waits for a free file.
-func (r *Ring) await() (*file, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for len(r.free) == 0 && len(r.used) >= MaxFiles && r.failed == nil {
-		r.released.Wait()
-	}
-	if r.failed != nil {
-		return nil, r.failed
-	}
-	return r.takeFree(r.at.Epoch, r.at.Number+1) // the file switch itself is a group of the old file
+	f.bad = err
+	return r.wrap(f.id, err)
 }
 
 // Release frees the files before a position. It removes those that had failed, most often because the disk was full.
+// It first waits for their syncs in progress.
 func (r *Ring) Release(p Position) {
+	for _, l := range r.leasesBefore(p) {
+		l.end()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.begun = nil
@@ -402,6 +430,21 @@ func (r *Ring) Release(p Position) {
 		r.used = slices.Delete(r.used, 0, i)
 		r.released.Broadcast()
 	}
+}
+
+// leasesBefore returns the leases of the files before a position.
+func (r *Ring) leasesBefore(p Position) (leases []*lease) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, f := range r.used {
+		if f.id == p.File {
+			return leases
+		}
+		if f.lease != nil { // a replayed file has none
+			leases = append(leases, f.lease)
+		}
+	}
+	return nil
 }
 
 // Fail makes a writer that waits for a file return err.
@@ -421,6 +464,7 @@ func (r *Ring) Turned() int {
 
 // Close closes the files.
 func (r *Ring) Close() error {
+	r.Quiesce()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var err error

@@ -15,34 +15,56 @@ func (r *Ring) Usage() (bytes, written int64) { return r.bytes.Load(), r.written
 // Length returns the length of the current file.
 func (r *Ring) Length() int64 { return r.current.written }
 
+// PrepareRotation reports whether Rotate would not have to wait for the disk. Otherwise it prepares a short file in
+// the background, and must be called again. The ring must be Unhurried.
+func (r *Ring) PrepareRotation() bool {
+	next := r.successor
+	if next != nil && !next.ready() {
+		return false
+	}
+	if next != nil && next.short && !next.missed(r.at) {
+		return true
+	}
+	r.dropSuccessor()
+	r.rotationLead = min(max(2*r.rotationLead, firstRotationLead), r.maxLead())
+	r.prepare(r.rotationLead, true)
+	return false
+}
+
+// Prepared signals when a file that PrepareRotation has asked for is ready.
+func (r *Ring) Prepared() <-chan struct{} { return r.prepared }
+
 // Rotate switches to another file although the current one has space, so that a checkpoint can release it. It never
-// waits for a file. It reports false if none is available, as on a full disk; the ring remains writable then.
+// waits for a file to be released. It reports false if none is available, as on a full disk; the ring remains writable
+// then.
 //
-// The new file begins with a group without batches, so that [LastEpoch] and [Empty] do not depend on the old one.
+// The new file begins with a group without batches, so that [LastEpoch] and [Empty] do not depend on the old one. That
+// group is synced, unless PrepareRotation has provided the file.
 func (r *Ring) Rotate() (bool, error) {
-	f := r.tryFree()
-	if f == nil {
+	next := r.successor
+	prepared := next != nil && next.short && next.ready() && !next.missed(r.at)
+	var f *file
+	if prepared {
+		f = next.file
+		r.successor = nil
+	} else {
+		r.dropSuccessor()
+		f, _ = r.tryFree(r.at.Epoch, r.at.Number+1, anyLength)
+	}
+	if f == nil { // nothing refers to a file that could not be prepared, so that is not a failure
 		return false, nil
 	}
 	r.onePageCommits = 0
 	if err := r.switchTo(f); err != nil {
 		return false, err
 	}
-	if _, err := r.put(make([]byte, HeaderSize, Page), header{kind: kindFrames}); err != nil {
+	if err := r.putEmpty(header{kind: kindFrames}); err != nil {
 		return false, err
 	}
-	return true, r.Sync()
-}
-
-// tryFree is await without waiting. Nothing refers to a file that could not be prepared, so that is not a failure.
-func (r *Ring) tryFree() *file {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.failed != nil || len(r.free) == 0 && len(r.used) >= MaxFiles {
-		return nil
+	if prepared {
+		return true, nil
 	}
-	f, _ := r.takeFree(r.at.Epoch, r.at.Number+1)
-	return f
+	return true, r.Sync()
 }
 
 // Trim removes free files until at most count are left, and truncates those to length bytes. It may be called from any
@@ -65,13 +87,9 @@ func (r *Ring) Trim(count int, length int64) {
 		if f.written <= length || f.bad != nil {
 			continue
 		}
-		// No replay enters a free file, and enter makes the new length durable before the header records it.
-		f.bad = f.Truncate(length)
-		if f.bad == nil {
-			r.bytes.Add(length - f.written)
-			f.written = length
-			f.durable = min(f.durable, length)
-		}
+		before := f.written
+		f.bad = f.shorten(length)
+		r.bytes.Add(f.written - before)
 	}
 }
 

@@ -1,19 +1,26 @@
 package segment
 
-import "github.com/trellismq/trellis/storage-drivers/file/disk"
+import (
+	"slices"
 
-// Link syncs the directory for each new file, and all writers of the store wait for that. A Raft log takes a small file
-// every few megabytes, so one sync also covers empty files that are created ahead for TakeNew.
+	"github.com/trellismq/trellis/storage-drivers/file/disk"
+)
 
-// aheadFactor files are created ahead for each recent one but the first, and at most maxAhead.
+// Link syncs the directory for a new file, and all writers of the store wait for that. A Raft log takes a small file
+// every few megabytes, so one sync also covers empty files that are created ahead for TakeNew. A writer that must not
+// wait asks Linkable first, which leaves that sync to SyncBehind.
+
+// aheadFactor files are created ahead for each that was recently needed, and at most maxAhead.
 const aheadFactor, maxAhead = 4, 64
 
 // ahead is the files that were created ahead. Files.mu guards it.
 type ahead struct {
-	ready  []uint64        // not taken yet
-	linked map[uint64]bool // taken, and not yet passed to Link
-	demand int             // calls of TakeNew since the last Expire
+	ready  []uint64 // not taken yet
+	demand int      // files that were taken or that Linkable has refused, since the last Expire
 }
+
+// wanted returns how many files should be ready.
+func (a *ahead) wanted() int { return min(aheadFactor*a.demand, maxAhead) }
 
 // takeAheadLocked returns a file that was created ahead, if there is one.
 func (f *Files) takeAheadLocked() (id uint64, ok bool) {
@@ -24,30 +31,41 @@ func (f *Files) takeAheadLocked() (id uint64, ok bool) {
 	}
 	id = a.ready[0]
 	a.ready = a.ready[1:]
-	if a.linked == nil {
-		a.linked = make(map[uint64]bool)
-	}
-	a.linked[id] = true
 	return id, true
 }
 
-// wasLinkedAhead reports, once, that a file's directory entry is durable already.
-func (f *Files) wasLinkedAhead(id uint64) bool {
+// isLinked reports whether a file's directory entry is durable.
+func (f *Files) isLinked(id uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	linked := f.ahead.linked[id]
-	delete(f.ahead.linked, id)
-	return linked
+	return f.linked[id]
 }
 
-// syncDirAhead is syncDir, and first creates files ahead if they have run out.
+// Linkable reports whether Link needs no sync for the given files, and for so many more from TakeNew or TakeLinked. If
+// it does, or few files are left, SyncBehind provides for later calls.
+func (f *Files) Linkable(ids []uint64, more int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	a := &f.ahead
+	left := len(a.ready) - more
+	linkable := left >= 0 && !slices.ContainsFunc(ids, func(id uint64) bool { return !f.linked[id] })
+	if !linkable {
+		a.demand += more
+	}
+	if !linkable || left < a.wanted()/2 {
+		select {
+		case f.linkWanted <- struct{}{}:
+		default:
+		}
+	}
+	return linkable
+}
+
+// syncDirAhead is syncDir, and first creates the files that should be ready.
 func (f *Files) syncDirAhead() error {
 	f.mu.Lock()
-	first, count := f.next, 0
-	if a := &f.ahead; len(a.ready) == 0 && a.demand > 1 {
-		count = min(aheadFactor*(a.demand-1), maxAhead)
-		f.next += uint64(count)
-	}
+	first, count := f.next, max(f.ahead.wanted()-len(f.ahead.ready), 0)
+	f.next += uint64(count)
 	f.mu.Unlock()
 	var created []uint64
 	for id := first; id < first+uint64(count); id++ {
@@ -58,7 +76,9 @@ func (f *Files) syncDirAhead() error {
 		created = append(created, id)
 	}
 	f.mu.Lock()
-	f.dirDirty = f.dirDirty || len(created) > 0
+	for _, id := range created {
+		f.created(id)
+	}
 	f.mu.Unlock()
 	if err := f.syncDir(); err != nil {
 		return err // Retain finds the files

@@ -39,11 +39,14 @@ type Files struct {
 	bytes         int64            // their sum
 	next          uint64
 	ahead         ahead
-	trial         []uint64      // taken since Try; nil outside of Try
-	dirDirty      bool          // files were created since the directory was synced
-	syncErr       error         // a sync failed, so it is unknown what is durable
-	syncWanted    chan struct{} // wakes SyncBehind
-	unsyncedBytes int           // bytes written since SyncBehind was last woken
+	linked        map[uint64]bool // the files that exist; true if the directory entry is durable
+	unlinked      []uint64        // those that the next sync of the directory links
+	linkWanted    chan struct{}   // wakes SyncBehind
+	trial         []uint64        // taken since Try; nil outside of Try
+	dirDirty      bool            // files were created since the directory was synced
+	syncErr       error           // a sync failed, so it is unknown what is durable
+	syncWanted    chan struct{}   // wakes SyncBehind
+	unsyncedBytes int             // bytes written since SyncBehind was last woken
 
 	syncing   sync.Mutex // held by Sync
 	listing   sync.Mutex // held while the directory is synced
@@ -86,7 +89,7 @@ func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, 
 	f := &Files{
 		disk: d, dir: dir, max: maxOpen, keep: keep, size: size, next: 1, syncWanted: make(chan struct{}, 1),
 		open: make(map[uint64]*File), discard: make(map[uint64]bool), removed: make(map[uint64]bool),
-		sizes: make(map[uint64]int64),
+		sizes: make(map[uint64]int64), linked: make(map[uint64]bool), linkWanted: make(chan struct{}, 1),
 	}
 	entries, err := d.List(dir)
 	if err != nil {
@@ -97,7 +100,7 @@ func OpenFiles(d disk.Disk, dir string, maxOpen int, keep, size int64) (*Files, 
 			f.next = max(f.next, id+1)
 			f.sizes[id] = entry.Size
 			f.bytes += entry.Size
-			f.dirDirty = true // a process that was killed may have created it
+			f.created(id) // a process that was killed may have created it
 		}
 	}
 	return f, nil
@@ -154,7 +157,9 @@ func (f *Files) openFile(id uint64, mode disk.Mode) (*File, error) {
 	}
 	opened, err := f.disk.Open(f.name(id), mode)
 	if err == nil {
-		f.dirDirty = f.dirDirty || mode == disk.Create
+		if mode == disk.Create {
+			f.created(id)
+		}
 		return &File{File: opened, ID: id, files: f}, nil
 	}
 	if wanted == disk.ReadOnly && !errors.Is(err, fs.ErrNotExist) {
@@ -249,16 +254,21 @@ func (f *Files) Wrote(file *File, bytes int) {
 
 // SyncBehind syncs the files whenever enough has been written, until stop is closed or a sync fails. It passes the
 // error to failed. This leaves little for a Sync that a caller waits for, and never keeps the disk busy for long.
+// It also serves the requests of Linkable.
 func (f *Files) SyncBehind(stop <-chan struct{}, failed func(error)) {
 	for {
+		var err error
 		select {
 		case <-stop:
 			return
 		case <-f.syncWanted:
-			if err := f.sync(false); err != nil {
-				failed(err)
-				return
-			}
+			err = f.sync(false)
+		case <-f.linkWanted:
+			err = f.syncDirAhead()
+		}
+		if err != nil {
+			failed(err)
+			return
 		}
 	}
 }
@@ -307,20 +317,36 @@ func (f *Files) syncDir() error {
 	f.listing.Lock()
 	defer f.listing.Unlock()
 	f.mu.Lock()
-	dirDirty := f.dirDirty
+	dirDirty, unlinked := f.dirDirty, f.unlinked
 	f.dirDirty = false
+	f.unlinked = nil
 	f.mu.Unlock()
 	if !dirDirty {
 		return nil
 	}
 	err := f.disk.SyncDir(f.dir)
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if err != nil { // the next call must try again
-		f.mu.Lock()
 		f.dirDirty = true
-		f.mu.Unlock()
+		f.unlinked = append(f.unlinked, unlinked...)
 		return fmt.Errorf("syncing %s: %w", f.disk.Place(f.dir), err)
 	}
+	for _, id := range unlinked {
+		if _, exists := f.linked[id]; exists {
+			f.linked[id] = true
+		}
+	}
 	return nil
+}
+
+// created records that a file may be new to the directory. The caller holds mu.
+func (f *Files) created(id uint64) {
+	f.dirDirty = true
+	if !f.linked[id] {
+		f.linked[id] = false
+		f.unlinked = append(f.unlinked, id)
+	}
 }
 
 // Sync makes all written files durable, with their directory entries. After an error it is unknown what is durable, and

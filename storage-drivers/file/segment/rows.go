@@ -87,10 +87,7 @@ func (f *Files) Link(rows []*Row, durable bool) error {
 				return fmt.Errorf("segment: %w", err)
 			}
 		}
-		if !s.linked && !f.wasLinkedAhead(s.File) {
-			unlinked = true
-		}
-		s.linked = true // an error stops the store
+		unlinked = unlinked || !f.isLinked(s.File)
 		s.headerSynced = s.headerSynced || syncHeader
 	}
 	if !unlinked {

@@ -36,8 +36,7 @@ type Segment struct {
 
 	written      uint32 // offset up to which the file is written
 	hasHeader    bool   // the file has this segment's header
-	linked       bool   // see Files.Link, which alone uses it
-	headerSynced bool   // likewise
+	headerSynced bool   // see Files.Link, which alone uses it
 	growsFast    bool   // the buffer was large when the last write began
 	writing      chunks // being written, from the offset written on
 	tail         chunks // the buffer: entries after those being written

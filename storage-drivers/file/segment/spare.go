@@ -31,6 +31,17 @@ func (f *Files) Take() uint64 {
 	return id
 }
 
+// TakeLinked is Take, but prefers a file that was created ahead to a new ID. It must not be called during Try.
+func (f *Files) TakeLinked() uint64 {
+	f.mu.Lock()
+	hasSpare := len(f.spares) > 0
+	f.mu.Unlock()
+	if hasSpare {
+		return f.Take()
+	}
+	return f.TakeNew()
+}
+
 // TakeNew is Take for a small segment, which would waste most of a spare. It must not be called during Try.
 func (f *Files) TakeNew() uint64 {
 	f.mu.Lock()
@@ -163,7 +174,7 @@ func (f *Files) Expire(maxAge int) {
 // remove closes a file and leaves it to unlink. One that is in use stays, and is found again by Retain.
 func (f *Files) remove(id uint64) {
 	delete(f.discard, id)
-	delete(f.ahead.linked, id)
+	delete(f.linked, id)
 	if file := f.open[id]; file != nil {
 		file.dirty = false
 		if file.users > 0 || f.close(file) != nil {
