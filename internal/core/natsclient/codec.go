@@ -47,8 +47,11 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 	for n < len(p) && status == netio.More {
 		size, err := c.parser.Next(p[n:], &op)
 		if err != nil {
-			c.failParse(err, &op, p[n:])
-			status = netio.Closed
+			status = c.conn.Drain() // after a wait, the error is found again
+			if status == netio.More {
+				c.failParse(err, &op, p[n:])
+				status = netio.Closed
+			}
 			break
 		}
 		if size == 0 {
