@@ -5,8 +5,12 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
+	"github.com/trellismq/trellis/test/kit/proptest"
 	"google.golang.org/grpc/encoding"
 	_ "google.golang.org/grpc/encoding/proto" // what plugins in other languages read and write
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
 )
 
 // Messages of all sizes are what gRPC makes of them by itself, also in memory that was used before.
@@ -49,4 +53,36 @@ func TestBuffers(t *testing.T) {
 	if buffer := b.Get(128); cap(*buffer) < 128 {
 		t.Errorf("a buffer of %d bytes is too small", cap(*buffer))
 	}
+}
+
+// checkFrame compares the codec with protobuf's own decoder, on input that is split in two, and with a used Frame.
+func checkFrame(t rapid.TB, wire []byte) {
+	want := new(pluginpb.Frame)
+	wantErr := proto.Unmarshal(wire, want)
+	got := &pluginpb.Frame{Id: 1, Frame: []byte("an earlier request"), Timeout: 2}
+	half := len(wire) / 2
+	err := codec{}.Unmarshal(mem.BufferSlice{mem.SliceBuffer(wire[:half]), mem.SliceBuffer(wire[half:])}, got)
+	if (err == nil) != (wantErr == nil) || err == nil && !proto.Equal(got, want) {
+		t.Fatalf("%x gives %v (%v), want %v (%v)", wire, got, err, want, wantErr)
+	}
+}
+
+func TestFramesAreDecodedLikeAnyMessage(t *testing.T) {
+	t.Parallel()
+	proptest.Check(t, func(t *rapid.T) {
+		var wire []byte
+		for range rapid.IntRange(0, 3).Draw(t, "merged frames") {
+			wire, _ = proto.MarshalOptions{}.MarshalAppend(wire, &pluginpb.Frame{
+				Id: rapid.Uint64().Draw(t, "id"), Frame: rapid.SliceOf(rapid.Byte()).Draw(t, "frame"),
+				Timeout: rapid.Int64().Draw(t, "timeout"),
+			})
+		}
+		checkFrame(t, wire)
+		checkFrame(t, append(wire, rapid.SliceOf(rapid.Byte()).Draw(t, "more")...))
+	})
+}
+
+func FuzzUnmarshalFrame(f *testing.F) {
+	f.Add([]byte("\x08\x07\x12\x02ab\x18\x01\x20\x05"))
+	f.Fuzz(func(t *testing.T, wire []byte) { checkFrame(t, wire) })
 }
