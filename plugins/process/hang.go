@@ -46,14 +46,22 @@ func (t *transformer) Outage() error {
 func (t *transformer) TransformWithin(
 	ctx context.Context, timeout time.Duration, batch *transform.Batch, answer *transform.Answer,
 ) error {
+	lost, err := t.askWithin(ctx, timeout, exchangeOf(batch, answer))
+	return t.handleFailure(ctx, timeout, batch, answer, lost, err)
+}
+
+// handleFailure repeats or fails a batch that a crash or a hang has left without results. err may be nil.
+func (t *transformer) handleFailure(
+	ctx context.Context, timeout time.Duration, batch *transform.Batch, answer *transform.Answer, lost bool, err error,
+) error {
 	single := len(batch.Messages) == 1
-	lost, err := t.askWithin(ctx, timeout, batch, answer)
 	if lost && single && !t.effects && !errors.Is(err, errInterrupted) {
-		lost, err = t.askWithin(ctx, timeout, batch, answer)
+		lost, err = t.askWithin(ctx, timeout, exchangeOf(batch, answer))
 	}
 	stuck := errors.Is(err, errStuck)
 	switch {
 	case (stuck || errors.Is(err, errInterrupted)) && !t.effects:
+		answer.Truncate(0)
 		return t.repeatSingly(ctx, timeout, batch, answer)
 	case single && stuck:
 		failMessage(answer, reasonTimeout)
@@ -64,9 +72,7 @@ func (t *transformer) TransformWithin(
 }
 
 // askWithin is ask with a timeout, after which it restarts a plugin that is stuck.
-func (t *transformer) askWithin(
-	ctx context.Context, timeout time.Duration, batch *transform.Batch, answer *transform.Answer,
-) (lost bool, err error) {
+func (t *transformer) askWithin(ctx context.Context, timeout time.Duration, e *exchange) (lost bool, err error) {
 	deadline := time.Now().Add(timeout)
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
@@ -74,7 +80,7 @@ func (t *transformer) askWithin(
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 	}
-	lost, err = t.askSession(ctx, current, lateAnswer, batch, answer)
+	lost, err = t.askSession(ctx, current, lateAnswer, e)
 	switch {
 	case err == nil:
 	case errors.Is(err, errStuck) && current.reportStuck():
@@ -106,7 +112,7 @@ func (t *transformer) repeatSingly(
 		}
 		one.Messages = batch.Messages[i : i+1]
 		result.Reset()
-		lost, err := t.askWithin(ctx, timeout, &one, &result)
+		lost, err := t.askWithin(ctx, timeout, exchangeOf(&one, &result))
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)

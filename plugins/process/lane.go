@@ -57,7 +57,7 @@ func (l *lane) listen() {
 }
 
 // ask sends a frame and returns its response. It waits for grace beyond the deadline of ctx, and a response in that
-// time gives errLate.
+// time comes with errLate.
 func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]byte, error) {
 	question := &pluginpb.Frame{Frame: frame}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -88,9 +88,9 @@ func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]by
 	defer l.forget(question.Id)
 	if grace > 0 && deadlinePassed(ctx) {
 		select {
-		case _, ok := <-answer:
+		case frame, ok := <-answer:
 			if ok {
-				return nil, errLate
+				return frame, errLate
 			}
 		case <-time.After(grace):
 		}

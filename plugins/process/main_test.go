@@ -61,6 +61,7 @@ var behaviours = map[string]func(){
 		plugin.Serve(plugin.Drivers{Auth: doorkeeper{}})
 	},
 	"talks nonsense": serveNonsense,
+	"counts":         func() { plugin.Serve(plugin.Drivers{Transform: new(counter)}) },
 }
 
 func serveNonsense() {

@@ -19,7 +19,6 @@ import (
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/proto"
-	"github.com/trellismq/trellis/sdk/proto/frame"
 	"github.com/trellismq/trellis/sdk/proto/pluginpb"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -59,6 +58,8 @@ type transformer struct {
 	scoped  *transformHost
 	effects bool // a batch is never sent twice
 	next    atomic.Uint64
+	// coalesces is set if the session of the lanes accepts several batches in a request.
+	coalesces atomic.Bool
 	// repeating is held while a batch is repeated after a hang.
 	repeating chan struct{}
 
@@ -108,30 +109,37 @@ func (t *transformer) ask(
 	if err != nil {
 		return false, fmt.Errorf("%w: %w", transform.ErrUnavailable, err)
 	}
-	return t.askSession(ctx, current, 0, batch, answer)
+	return t.askSession(ctx, current, 0, exchangeOf(batch, answer))
 }
 
 // askSession is ask with a session. See lane.ask for grace.
 func (t *transformer) askSession(
-	ctx context.Context, current *session, grace time.Duration, batch *transform.Batch, answer *transform.Answer,
+	ctx context.Context, current *session, grace time.Duration, e *exchange,
 ) (lost bool, err error) {
 	l, err := t.lane(current)
 	if err != nil {
 		return current.failure(ctx, err)
 	}
-	if batch.Account != "" { // as it is with any grant
-		t.scoped.begin(ctx, batch.Account)
-		defer t.scoped.end(batch.Account)
+	if !t.Coalesces() { // a remote plugin may have been replaced by an older one
+		e.batches = e.batches[:1]
+		e.answers = e.answers[:1]
+	}
+	if account := e.batches[0].Account; account != "" { // as it is with any grant
+		t.scoped.begin(ctx, account)
+		defer t.scoped.end(account)
 	}
 	question := questions.Get().(*[]byte)
 	defer questions.Put(question)
-	*question = frame.AppendBatch((*question)[:0], batch)
+	*question = e.appendRequest((*question)[:0])
 	private := t.opening.privacy
 	if !private.hasMessages() {
 		private.messages.Store(true)
 	}
 	reply, err := l.ask(ctx, *question, grace)
-	if grace > 0 && err != nil && deadlinePassed(ctx) && !errors.Is(err, errLate) {
+	if errors.Is(err, errLate) {
+		return false, private.hide(e.read(reply, true))
+	}
+	if grace > 0 && err != nil && deadlinePassed(ctx) {
 		return false, errStuck
 	}
 	if err != nil {
@@ -139,7 +147,7 @@ func (t *transformer) askSession(
 		return lost, private.hide(err)
 	}
 	current.served.Store(true)
-	return false, private.hide(new(frame.AnswerReader).Read(reply, answer))
+	return false, private.hide(e.read(reply, false))
 }
 
 // failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not
@@ -162,6 +170,7 @@ func (t *transformer) lane(current *session) (*lane, error) {
 	defer t.mu.Unlock()
 	if t.of != current {
 		t.of, t.lanes = current, [lanes]*lane{}
+		t.coalesces.Store(acceptsBatches(current.opened.GetOpening()))
 	}
 	endpoint := &t.lanes[t.next.Add(1)%lanes]
 	if *endpoint == nil || (*endpoint).ended() {

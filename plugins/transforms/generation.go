@@ -20,6 +20,7 @@ type generation struct {
 	transformer transform.Transformer
 	verdicts    verdictCounters
 	history     history
+	pace        pace
 	// renamedUnexpectedly is set once the driver has changed a subject that it was taken to keep.
 	renamedUnexpectedly atomic.Bool
 }

@@ -120,6 +120,12 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	}
 	defer s.Release()
 	err := s.evaluateMetered(ctx, batch, answer)
+	s.recordResults(batch, answer)
+	return err
+}
+
+// recordResults counts and samples the results for real messages.
+func (s *stage) recordResults(batch *transform.Batch, answer *transform.Answer) {
 	s.countVerdicts(answer, pipeline.Handled(answer, len(batch.Messages)))
 	if s.checksRenames && !s.markers {
 		s.checkRenames(batch, answer)
@@ -127,7 +133,6 @@ func (s *stage) Transform(ctx context.Context, batch *transform.Batch, answer *t
 	if s.history.due.Load() && !s.markers {
 		s.history.record(batch, answer)
 	}
-	return err
 }
 
 // evaluate calls the transformer. If the call fails, it isolates the messages that cause the failure, so that the
@@ -137,7 +142,13 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 		return s.evaluateMarkers(ctx, batch, answer)
 	}
 	began := s.stats.beginCall()
-	err := s.callAndCheck(ctx, batch, answer)
+	return s.finishCall(ctx, batch, answer, began, s.callAndCheck(ctx, batch, answer))
+}
+
+// finishCall isolates the cause of a call's error, if it has one, and counts the call.
+func (s *stage) finishCall(
+	ctx context.Context, batch *transform.Batch, answer *transform.Answer, began time.Time, err error,
+) error {
 	if err != nil {
 		s.stats.failures.Add(1)
 		err = s.isolate(ctx, batch, answer, err)
@@ -147,8 +158,12 @@ func (s *stage) evaluate(ctx context.Context, batch *transform.Batch, answer *tr
 }
 
 // callAndCheck calls the transformer, and voids its invalid results. A panic becomes an error.
-func (s *stage) callAndCheck(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
-	err = s.call(ctx, batch, answer)
+func (s *stage) callAndCheck(ctx context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	return s.check(batch, answer, s.call(ctx, batch, answer))
+}
+
+// check voids the invalid results of a call that has returned err.
+func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err error) error {
 	fault := s.description.Check(answer, len(batch.Messages))
 	if err == nil && fault != nil {
 		err = fmt.Errorf("%w: %w", errInvalidResult, fault)
@@ -171,7 +186,10 @@ func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transf
 		defer returnNarrowed(batch)
 	}
 	if t, ok := s.transformer.(restartable); ok {
-		return t.TransformWithin(ctx, s.timeout, batch, answer)
+		began := time.Now()
+		err = t.TransformWithin(ctx, s.timeout, batch, answer)
+		s.pace.record(batch, time.Since(began), err)
+		return err
 	}
 	return s.transformer.Transform(ctx, batch, answer)
 }

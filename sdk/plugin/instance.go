@@ -96,12 +96,11 @@ type sourceLister interface{ Sources() []string }
 
 // transformOpening returns Opened.Opening for a transformer.
 func transformOpening(t transform.Transformer) []byte {
-	lister, ok := t.(sourceLister)
-	if !ok {
-		return nil
+	opening := map[string]any{"batches": true}
+	if lister, ok := t.(sourceLister); ok {
+		opening["renames"] = append([]string{}, lister.Sources()...) // null would stand for all subjects
 	}
-	sources := append([]string{}, lister.Sources()...)               // null would stand for all subjects
-	text, _ := json.Marshal(map[string][]string{"renames": sources}) // strings always encode
+	text, _ := json.Marshal(opening) // these values always encode
 	return text
 }
 

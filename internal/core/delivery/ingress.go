@@ -28,6 +28,7 @@ type ingressQueue struct {
 	io        *transformCall
 	call      *blockingCall    // in progress, or nil
 	charges   pipeline.Charges // by index in results
+	ahead     *lookahead       // holds earlier messages, or is nil
 
 	// postponed is a message that arrived while the queue had to wait, and postponedEntry its entry or nil.
 	postponed      Message
@@ -56,6 +57,9 @@ func (q *ingressQueue) release() {
 	if q.call != nil {
 		q.endCall()
 	}
+	if q.ahead != nil {
+		q.ahead.release()
+	}
 	q.arena.Free()
 	q.charges.Release(len(q.results))
 	pipeline.Recycle(&q.io.answer)
@@ -67,10 +71,13 @@ func (q *ingressQueue) release() {
 }
 
 // busy reports whether messages are queued. q may be nil.
-func (q *ingressQueue) busy() bool { return q != nil && q.head < len(q.items) }
+func (q *ingressQueue) busy() bool { return q != nil && (q.head < len(q.items) || q.ahead != nil) }
 
 // drain transforms and delivers the queued messages until none is left or a blocking call parks the connection.
 func (q *ingressQueue) drain() netio.Status {
+	if q.ahead != nil {
+		return netio.Parked
+	}
 	for q.head < len(q.items) {
 		it := &q.items[q.head]
 		if it.verdict != transform.Unanswered {

@@ -21,6 +21,25 @@ type blockingCall struct {
 	returned bool // valid after finish
 }
 
+// start calls a transform on another goroutine.
+func (c *blockingCall) start(s *Source, timeout time.Duration, call func(context.Context)) {
+	s.link.Detach()
+	c.done = make(chan struct{})
+	ctx, cancel := context.WithTimeout(s.dispatcher.ctx, timeout)
+	s.dispatcher.config.Clock.Arm(&c.deadline, timeout, func(time.Time) { c.finish(false) })
+	go func() {
+		defer cancel()
+		call(ctx)
+		c.finish(true)
+	}()
+}
+
+// stop ends the wait for the call, whether or not it has returned.
+func (c *blockingCall) stop(s *Source) {
+	s.dispatcher.config.Clock.Stop(&c.deadline)
+	c.finish(false)
+}
+
 func (c *blockingCall) finish(returned bool) {
 	c.once.Do(func() {
 		c.returned = returned
@@ -43,7 +62,7 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 		q.applyAnswer(n)
 		return netio.More
 	}
-	call := &blockingCall{messages: n, done: make(chan struct{})}
+	call := &blockingCall{messages: n}
 	for i := range n {
 		call.bytes += int64(len(q.items[q.head+i].Payload))
 	}
@@ -53,15 +72,10 @@ func (q *ingressQueue) callStage(n int) netio.Status {
 		return netio.More
 	}
 	s.Flush()
-	s.link.Detach()
 	q.call = call
-	ctx, cancel := context.WithTimeout(d.ctx, stage.Timeout)
-	d.config.Clock.Arm(&call.deadline, stage.Timeout, func(time.Time) { call.finish(false) })
-	go func() {
-		defer cancel()
+	call.start(s, stage.Timeout, func(ctx context.Context) {
 		_ = stage.Transformer.Transform(ctx, &io.batch, &io.answer)
-		call.finish(true)
-	}()
+	})
 	return netio.Parked
 }
 
@@ -139,15 +153,46 @@ func (q *ingressQueue) chargeAnswer(n int) {
 // skew weighted mappings.
 func (q *ingressQueue) postpone(e *matchEntry, m *Message) { q.postponed, q.postponedEntry = *m, e }
 
-// resume continues after a blocking call has ended. It may start the next one.
+// await blocks until the queued messages are complete. It returns More or Closed.
+func (q *ingressQueue) await() netio.Status {
+	if q.ahead != nil {
+		if q.finishAhead() == netio.Closed {
+			return netio.Closed
+		}
+		q.resume()
+	}
+	for q.call != nil {
+		if !q.publisher.waitFor(q.call) {
+			return netio.Closed
+		}
+		call := q.endCall()
+		if !call.returned {
+			q.timeOut(call.messages)
+		}
+		q.applyAnswer(call.messages)
+		q.resume()
+	}
+	return netio.More
+}
+
+// waitFor blocks until a call has ended, and reports whether the connection is still open.
+func (p *Publisher) waitFor(call *blockingCall) bool {
+	select {
+	case <-call.done:
+	case <-p.source.sender.Done():
+	}
+	return !p.source.sender.IsClosed()
+}
+
+// timeOut answers the first n items in place of a call that has not returned.
+func (q *ingressQueue) timeOut(n int) {
+	q.publisher.source.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
+	pipeline.FailRest(&q.io.answer, n, pipeline.TimedOut)
+}
+
+// resume continues after a wait. It may start a blocking call.
 func (q *ingressQueue) resume() {
 	p := q.publisher
-	call := q.endCall()
-	if !call.returned {
-		p.source.sender.Errorf("Transform %s: %v", q.items[q.head].stage.Name, pipeline.ErrTimeout)
-		pipeline.FailRest(&q.io.answer, call.messages, pipeline.TimedOut)
-	}
-	q.applyAnswer(call.messages)
 	if q.drain() != netio.More || q.postponedEntry == nil {
 		return
 	}
@@ -165,10 +210,16 @@ func (q *ingressQueue) resume() {
 func (q *ingressQueue) endCall() *blockingCall {
 	s, call := &q.publisher.source, q.call
 	q.call = nil
-	s.dispatcher.config.Clock.Stop(&call.deadline)
+	call.stop(s)
 	s.dispatcher.releaseBlocked(s.account, call.bytes)
-	if call.finish(false); !call.returned {
-		q.io, q.arena = new(transformCall), nil
+	if !call.returned {
+		q.abandonInput()
 	}
 	return call
+}
+
+// abandonInput leaves the input and the answer of a call to a transform that has not returned.
+func (q *ingressQueue) abandonInput() {
+	q.io = new(transformCall)
+	q.arena = nil
 }

@@ -104,17 +104,10 @@ func (p *Publisher) Drain() netio.Status {
 
 // Await blocks after Parked until the queued messages are complete. It returns More or Closed.
 func (p *Publisher) Await() netio.Status {
-	for q := p.queue; q != nil && q.call != nil; {
-		select {
-		case <-q.call.done:
-		case <-p.source.sender.Done():
-		}
-		if p.source.sender.IsClosed() {
-			return netio.Closed
-		}
-		q.resume()
+	if p.queue == nil {
+		return netio.More
 	}
-	return netio.More
+	return p.queue.await()
 }
 
 // End ends the batch.
@@ -219,8 +212,9 @@ func (p *Publisher) publishOrQueue(e *matchEntry, m *Message) netio.Status {
 	if e.rewrite != nil {
 		return p.publishRewritten(e, m, published)
 	}
-	if p.enqueue(e, m, published); len(p.queue.items) >= maxQueued {
-		return p.queue.drain()
+	p.enqueue(e, m, published)
+	if len(p.queue.items) >= maxQueued {
+		return p.queue.queueFull()
 	}
 	return netio.More
 }

@@ -161,6 +161,7 @@ func (s *Source) Begin() {
 	if !s.inBatch {
 		s.inUse.Lock()
 		s.inBatch = true
+		s.link.Lookahead = nil
 		s.usePipeline(s.dispatcher.acquirePipeline())
 	}
 	s.link.BatchTime = s.dispatcher.config.Clock.Now().UnixNano()

@@ -18,7 +18,8 @@
 //     CPU per request. Raw calls bypass the runtime's descriptor lock, so closing waits for a write in progress. The
 //     race detector cannot see them, so tests also run with the fast path "raw-sockets" off.
 //   - Read buffers have 128 KiB and are pooled, so an idle connection holds none. With 4 KiB, small messages cost 1.6
-//     times as much.
+//     times as much. They grow to 1 MiB while reads are full of large messages, or of a flood that works ahead of a
+//     transform: a batch must be complete before the next read, so its start and its end overlap with nothing.
 //   - After a short read the reader waits instead of reading again, so trickling input arrives in larger pieces. If a
 //     peer's last bytes and its close arrive together, no further event follows; one ppoll detects that case.
 //   - A read after a full read is announced to the scheduler. Without the monitor thread, two flooding goroutines

@@ -1,6 +1,9 @@
 package netio
 
-import "github.com/trellismq/trellis/internal/core/outbox"
+import (
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/outbox"
+)
 
 // Handler is the protocol side of a connection. Its methods are called by the goroutine that serves the connection.
 //
@@ -39,6 +42,9 @@ type Link struct {
 	BatchTime     int64          // when the latest batch began, in Unix nanoseconds
 	LargePayloads bool           // the latest batch had large messages, so larger reads pay
 	Reset         bool           // close with a TCP reset
+	// Lookahead is set if the latest batch has worked ahead of a transform, for which larger reads pay too. The larger
+	// buffer is charged to it.
+	Lookahead *budget.Server
 
 	batch *PollBatch
 }

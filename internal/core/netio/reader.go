@@ -1,6 +1,9 @@
 package netio
 
-import "github.com/trellismq/trellis/internal/core/buffer"
+import (
+	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/core/buffer"
+)
 
 // Read buffer sizes in bytes.
 const (
@@ -25,13 +28,15 @@ type Reader struct {
 	blocking bool // reads hold the buffer while they wait, so it stays small until a read fills it
 	full     bool // the last read filled the buffer
 	large    bool // the last read filled the buffer with large payloads
+	// lookahead pays for a large buffer during a flood through a transform, and is nil otherwise.
+	lookahead *budget.Server
 }
 
 // Space returns the slice into which the next bytes are read.
 func (r *Reader) Space() []byte {
 	size := normalRead
 	switch {
-	case r.large:
+	case r.large, r.lookahead != nil:
 		size = largeRead
 	case r.blocking && !r.full:
 		size = smallRead
@@ -64,8 +69,42 @@ func (r *Reader) Feed(h Handler, n int) Status {
 	r.large = r.full && h.Link().LargePayloads
 	if status == More {
 		r.compact(h, used)
+		r.followLookahead(h.Link())
 	}
 	return status
+}
+
+// followLookahead allows large reads after a full one whose handler has worked ahead, if the budget has room.
+func (r *Reader) followLookahead(link *Link) {
+	switch {
+	case !r.full || link.Lookahead == nil:
+		r.endLookahead()
+	case r.lookahead == nil && !r.blocking:
+		reserved := link.Lookahead.ReserveLookahead(largeRead)
+		if reserved {
+			r.lookahead = link.Lookahead
+		}
+	}
+}
+
+// endLookahead gives back the large buffer of a lookahead, unless an incomplete operation needs it.
+func (r *Reader) endLookahead() {
+	if r.lookahead == nil {
+		return
+	}
+	r.lookahead.ReleaseLookahead(largeRead)
+	r.lookahead = nil
+	if r.buf != nil && cap(r.buf.B) >= largeRead && len(r.buf.B) < normalRead {
+		r.moveTo(normalRead)
+	}
+}
+
+// moveTo replaces the buffer by one of another size.
+func (r *Reader) moveTo(size int) {
+	other := buffer.New(size)
+	other.B = append(other.B, r.buf.B...)
+	r.buf.Free()
+	r.buf = other
 }
 
 // extend adds the n bytes that were read into Space.
@@ -90,15 +129,13 @@ func (r *Reader) compact(h Handler, used int) {
 
 // Shrink frees the buffer, or swaps it for a small one, before the connection waits for input.
 func (r *Reader) Shrink() {
+	r.endLookahead()
 	switch {
 	case r.buf == nil:
 	case len(r.buf.B) == 0:
 		r.Release()
 	case len(r.buf.B) < smallRead/2 && cap(r.buf.B) > smallRead:
-		small := buffer.New(smallRead)
-		small.B = append(small.B, r.buf.B...)
-		r.buf.Free()
-		r.buf = small
+		r.moveTo(smallRead)
 	}
 }
 
@@ -108,4 +145,5 @@ func (r *Reader) Release() {
 		r.buf.Free()
 		r.buf = nil
 	}
+	r.endLookahead()
 }

@@ -24,6 +24,7 @@ func (r *tlsReader) Feed(h Handler, n int) Status {
 	status := r.feedRecords(h)
 	buf.B = buf.B[:copy(buf.B, r.transport.records.in)]
 	r.transport.records.in = nil // an idle connection must not keep the buffer alive
+	r.records.followLookahead(h.Link())
 	return status
 }
 

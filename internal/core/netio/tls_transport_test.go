@@ -234,8 +234,8 @@ func TestIdleTLSConnectionKeepsNoReadBuffer(t *testing.T) {
 	defer r.Release()
 	r.records.buf = buffer.New(2 * largeRead) // no pool takes it back
 	memory := weak.Make(&r.Space()[0])
-	n := copy(r.Space(), []byte{recordHandshake}) // the start of a record, which needs no handler
-	if status := r.Feed(nil, n); status != More {
+	n := copy(r.Space(), []byte{recordHandshake}) // the start of a record, of which the handler sees nothing
+	if status := r.Feed(new(leaving), n); status != More {
 		t.Fatalf("status %v", status)
 	}
 	r.Shrink()

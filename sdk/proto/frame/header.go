@@ -83,6 +83,16 @@ func ReadHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
+// Cut splits b after its first frame. If b does not begin with a whole frame, first is all of b, and decoding it
+// reports the error.
+func Cut(b []byte) (first, rest []byte) {
+	h, err := ReadHeader(b)
+	if err != nil || uint64(h.Size) > uint64(len(b)) {
+		return b, nil
+	}
+	return b[:h.Size], b[h.Size:]
+}
+
 // begin appends a header, whose size and count are filled in by end.
 func begin(b []byte, kind Kind, call uint16) []byte {
 	return append(b, 0, 0, 0, 0, Version, byte(kind), byte(call), byte(call>>8), 0, 0, 0, 0, 0, 0, 0, 0)

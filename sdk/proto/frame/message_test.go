@@ -1,6 +1,7 @@
 package frame_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -134,9 +135,22 @@ func TestDamagedFrames(t *testing.T) {
 	}
 }
 
+func TestCutSplitsOnlyAfterAWholeFrame(t *testing.T) {
+	t.Parallel()
+	one := frame.AppendBatch(nil, batch(3))
+	two := frame.AppendBatch(bytes.Clone(one), batch(1))
+	for n := range len(two) + 1 {
+		first, rest := frame.Cut(two[:n])
+		if want := min(n, len(one)); !bytes.Equal(first, two[:want]) || !bytes.Equal(rest, two[want:n]) {
+			t.Errorf("%d bytes are cut into %d and %d", n, len(first), len(rest))
+		}
+	}
+}
+
 func FuzzReadBatch(f *testing.F) {
 	f.Add(frame.AppendBatch(nil, batch(3)))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		b, _ = frame.Cut(b)
 		read := new(transform.Batch)
 		if frame.ReadBatch(b, read) != nil {
 			return

@@ -624,6 +624,7 @@ type Opened struct {
 	Complaints []*Complaint `protobuf:"bytes,3,rep,name=complaints,proto3" json:"complaints,omitempty"`
 	// Stores: a frame with the result of opening, or the storage error.
 	// Transforms, optional: JSON such as {"renames": ["old.>"]}, with the only subjects that these settings can change.
+	// With "batches": true, a request may have several frames; see docs/plugins/processes.md.
 	Opening       []byte `protobuf:"bytes,4,opt,name=opening,proto3" json:"opening,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
