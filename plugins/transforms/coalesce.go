@@ -13,7 +13,7 @@ const (
 	// maxBatchesPerTrip is the largest number of batches in one round trip to a plugin.
 	maxBatchesPerTrip = 8
 	// A round trip is sized to take at most maxTripTime, and at most one tripsPerTimeout-th of the timeout.
-	maxTripTime     = 20 * time.Millisecond
+	maxTripTime     = 100 * time.Millisecond
 	tripsPerTimeout = 16
 )
 

@@ -59,7 +59,7 @@ func TestOnlyFastPluginsWithoutEffectsShareRoundTrips(t *testing.T) {
 		want           int
 	}{
 		"fast":          {config: usual, perBatch: time.Millisecond, want: maxBatchesPerTrip},
-		"slower":        {config: usual, perBatch: 6 * time.Millisecond, want: 3},
+		"slower":        {config: usual, perBatch: 30 * time.Millisecond, want: 3},
 		"slow":          {config: usual, perBatch: time.Second, want: 1},
 		"short timeout": {config: "on: publish, timeout: 20ms", perBatch: time.Millisecond, want: 1},
 		"failed":        {config: usual, perBatch: time.Millisecond, err: errors.New("on purpose"), want: 1},
