@@ -93,6 +93,17 @@ func blocking(prefix string, t transform.Transformer) passage.Stage {
 	return s
 }
 
+// brokerOn returns a broker that sends no PING of its own into a transcript while its clock stands still.
+func brokerOn(t *testing.T, manual *clocktest.Manual) *broker.Broker {
+	t.Helper()
+	b, err := broker.New(broker.Options{DontListen: true, Clock: manual, PingInterval: 24 * time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Shutdown)
+	return b
+}
+
 func memoryOf(b *broker.Broker) *budget.Server { return b.Sessions().Dispatcher().Budgets().Server() }
 
 func awaitNoLookahead(t *testing.T, b *broker.Broker) {
@@ -151,7 +162,7 @@ func TestSharedRoundTripsChangeNothingThatAClientOrAStatefulTransformSees(t *tes
 	t.Parallel()
 	for seed := range uint64(4) {
 		run := func(perTrip int) (string, int64) {
-			b := newBroker(t)
+			b := brokerOn(t, clocktest.New())
 			first := &numberer{t: t, perTrip: perTrip}
 			stages := []passage.Stage{blocking("in", first)}
 			if seed%2 == 1 {
@@ -178,7 +189,7 @@ func TestSharedRoundTripsChangeNothingThatAClientOrAStatefulTransformSees(t *tes
 func TestProtocolErrorFollowsTheMessagesThatWaitForATransform(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{1, 5*fullBatch + 1} {
-		b := newBroker(t)
+		b := brokerOn(t, clocktest.New())
 		b.SetTransforms([]passage.Stage{blocking("in", &numberer{t: t, perTrip: batchesPerTrip})}, func() {})
 		p := plugIn(t, b, 1)
 		p.say("SUB in 1\r\n%sNONSENSE\r\n", floodOf(n))
@@ -190,7 +201,7 @@ func TestProtocolErrorFollowsTheMessagesThatWaitForATransform(t *testing.T) {
 
 func TestFloodGoesInSingleBatchesWithoutMemoryForALookahead(t *testing.T) {
 	t.Parallel()
-	b := newBroker(t)
+	b := brokerOn(t, clocktest.New())
 	for memoryOf(b).ReserveLookahead(64 << 10) {
 	}
 	n := &numberer{t: t, perTrip: batchesPerTrip}
@@ -215,7 +226,7 @@ func heldInSecondTrip(t *testing.T) (n *numberer, begun, gate chan struct{}) {
 func TestResultsAreDeliveredDuringTheNextTripAndAReloadWaitsForTheFlood(t *testing.T) {
 	t.Parallel()
 	const total = 4*batchesPerTrip*fullBatch + 7
-	b := newBroker(t)
+	b := brokerOn(t, clocktest.New())
 	old, begun, gate := heldInSecondTrip(t)
 	released := make(chan int64, 1)
 	b.SetTransforms([]passage.Stage{blocking("in", old)}, func() { released <- old.count.Load() })
@@ -240,7 +251,7 @@ func TestResultsAreDeliveredDuringTheNextTripAndAReloadWaitsForTheFlood(t *testi
 
 func TestConnectionThatClosesDuringATripGivesBackItsLookahead(t *testing.T) {
 	t.Parallel()
-	b := newBroker(t)
+	b := brokerOn(t, clocktest.New())
 	n, begun, gate := heldInSecondTrip(t)
 	defer close(gate)
 	b.SetTransforms([]passage.Stage{blocking("in", n)}, func() {})
@@ -258,11 +269,7 @@ func TestTripThatDoesNotReturnFailsOnlyItsFirstBatch(t *testing.T) {
 	t.Parallel()
 	const total = 2 * batchesPerTrip * fullBatch
 	manual := clocktest.New()
-	b, err := broker.New(broker.Options{DontListen: true, Clock: manual, PingInterval: 24 * time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Shutdown)
+	b := brokerOn(t, manual)
 	n, begun, gate := heldInSecondTrip(t)
 	defer close(gate)
 	s := blocking("in", n)
