@@ -173,7 +173,7 @@ func (c *contents) metadataMostlyObsolete(upTo int64) bool {
 	entries := c.duplicates.CountAfter(upTo) + min(c.deadlines.Len(), int(c.state.Messages))
 	live := entries*maxMetadataEntryBytes + len(c.lastID)
 	for _, o := range c.sourceOffsets {
-		live += maxMetadataEntryBytes + len(o.Name) + len(o.Identity)
+		live += 2*(maxMetadataEntryBytes+len(o.Name)) + len(o.Identity) // its time has an entry too
 	}
 	return c.metadata.bytes > 2*live
 }
@@ -220,7 +220,7 @@ func (c *contents) replayMetadata(e *metalog.Entry) {
 			c.deadlines.Add(ttl.Deadline{At: e.Time, Seq: e.Seq})
 		}
 	case metalog.SourceOffset:
-		c.sourceOffsets.set(SourceOffset{Name: string(e.Name), Identity: string(e.ID), Seq: e.Seq})
+		c.sourceOffsets.replay(e)
 	case metalog.LastMessage:
 		if e.Seq >= c.state.Last {
 			c.state.Last, c.state.LastTime, c.metadata.lastMessage = e.Seq, e.Time, e.Seq

@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/trellismq/trellis/plugins/engine/internal/metalog"
 )
@@ -14,7 +16,14 @@ type SourceOffset struct {
 	Name     string // the frontend's name for the source
 	Identity string // of the upstream stream; a new identity restarts the sequences
 	Seq      uint64 // upstream sequence of the last copied message; 0: none
+	// Time is the highest upstream timestamp of the copied messages, in Unix nanoseconds, or 0 if it is unknown. A
+	// later message is new even if its sequence is not: the upstream has gone back, and uses the sequence again.
+	Time int64
 }
+
+// timeSuffix is appended to the name of an offset for the entry of the metadata log that has its time as the identity.
+// Earlier releases take that for another offset, and do not update it. So it counts only if it has the same sequence.
+const timeSuffix = "\ntime"
 
 // sourceOffsets holds a stream's source offsets by name.
 type sourceOffsets map[string]SourceOffset
@@ -30,7 +39,23 @@ func (all sourceOffsets) set(o SourceOffset) {
 // covers reports whether the message at an offset has already been copied.
 func (all sourceOffsets) covers(o *SourceOffset) bool {
 	current := all[o.Name]
-	return current.Identity == o.Identity && current.Seq >= o.Seq
+	later := current.Time != 0 && o.Time > current.Time
+	return current.Identity == o.Identity && current.Seq >= o.Seq && !later
+}
+
+// replay applies an entry of the metadata log.
+func (all sourceOffsets) replay(e *metalog.Entry) {
+	name, isTime := strings.CutSuffix(string(e.Name), timeSuffix)
+	if !isTime {
+		all.set(SourceOffset{Name: name, Identity: string(e.ID), Seq: e.Seq})
+		return
+	}
+	o := all[name]
+	time, err := strconv.ParseInt(string(e.ID), 10, 64)
+	if err == nil && o.Seq == e.Seq {
+		o.Time = time
+		all.set(o)
+	}
 }
 
 func (all sourceOffsets) names() []string { return slices.Sorted(maps.Keys(all)) }
@@ -38,7 +63,11 @@ func (all sourceOffsets) names() []string { return slices.Sorted(maps.Keys(all))
 // log writes the current offsets of some sources to the metadata log.
 func (all sourceOffsets) log(out *metalog.Encoder, names []string) {
 	for _, name := range names {
-		out.SourceOffset(name, all[name].Identity, all[name].Seq)
+		o := all[name]
+		out.SourceOffset(name, o.Identity, o.Seq)
+		if o.Time != 0 {
+			out.SourceOffset(name+timeSuffix, strconv.FormatInt(o.Time, 10), o.Seq)
+		}
 	}
 }
 
