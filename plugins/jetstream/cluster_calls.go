@@ -14,6 +14,7 @@ const (
 	methodPulls         = "js.pulls"
 	methodStepDown      = "js.stepdown"
 	methodMirrorCurrent = "js.mirror_current"
+	methodMirrorStopped = "js.mirror_stopped"
 )
 
 // calls are the calls between the JetStream servers.
@@ -64,7 +65,8 @@ func (c *cluster) serveCalls() {
 	c.calls.holdAtHubs.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
 	c.Transport.OnNotify(methodStepDown, c.receiveStepDown)
-	c.Transport.OnNotify(methodMirrorCurrent, c.receiveMirrorCurrent)
+	c.Transport.OnNotify(methodMirrorCurrent, c.mirrorReceiver(true))
+	c.Transport.OnNotify(methodMirrorStopped, c.mirrorReceiver(false))
 }
 
 func (c *cluster) stopCalls() {
@@ -77,4 +79,5 @@ func (c *cluster) stopCalls() {
 	c.Transport.OnNotify(methodPulls, nil)
 	c.Transport.OnNotify(methodStepDown, nil)
 	c.Transport.OnNotify(methodMirrorCurrent, nil)
+	c.Transport.OnNotify(methodMirrorStopped, nil)
 }

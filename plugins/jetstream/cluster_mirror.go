@@ -9,27 +9,43 @@ import (
 // A mirror with mirror_direct answers its upstream's direct gets once it has caught up. Only its leader knows the lag,
 // so the leader tells the followers when they may answer too.
 
-// reportMirrorCurrent notifies the followers if this server leads a mirror that answers for its upstream.
+// reportMirrorCurrent notifies the followers if this server leads a mirror that answers for its upstream, or has
+// stopped because it differs from its upstream.
 func (l *localCopy) reportMirrorCurrent() {
 	s, c := l.leader(), l.cluster
-	if s == nil || !s.replicated || !s.Config().MirrorDirect || !s.upstreams.ServesDirectGets() {
+	if s == nil || !s.replicated || !s.Config().MirrorDirect {
 		return
 	}
-	l.mirrorCurrent.Store(true)
+	method := methodMirrorCurrent
+	switch {
+	case s.upstreams.Conflict() != nil:
+		method = methodMirrorStopped
+	case !s.upstreams.ServesDirectGets():
+		return
+	}
+	l.mirrorCurrent.Store(method == methodMirrorCurrent)
 	id := l.ID()
 	for _, server := range c.onlineOf(l.Assignment().Members) {
 		if server != c.name {
-			c.Transport.Notify(server, methodMirrorCurrent, id[:])
+			c.Transport.Notify(server, method, id[:])
 		}
 	}
 }
 
-func (c *cluster) receiveMirrorCurrent(_ string, id []byte) {
-	if len(id) != len(meta.ID{}) {
-		return
-	}
-	if l := c.localCopy(meta.ID(id)); l != nil && !l.mirrorCurrent.Swap(true) {
-		l.Wake()
+// mirrorReceiver returns the handler of the notification that a mirror is current, or that it has stopped.
+func (c *cluster) mirrorReceiver(current bool) func(from string, id []byte) {
+	return func(_ string, id []byte) {
+		if len(id) != len(meta.ID{}) {
+			return
+		}
+		l := c.localCopy(meta.ID(id))
+		if l == nil {
+			return
+		}
+		was := l.mirrorCurrent.Swap(current)
+		if was != current {
+			l.Wake()
+		}
 	}
 }
 

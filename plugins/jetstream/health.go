@@ -140,12 +140,16 @@ func readIssues(e *engine.Stream) (issues []HealthIssue) {
 	return issues
 }
 
-// health reports a stream that cannot be written, or has messages that cannot be read.
+// health reports a stream that cannot be written, has messages that cannot be read, or has stopped mirroring.
 func (s *stream) health() (issues []HealthIssue) {
 	if err := s.engine.Refusing(); err != nil {
 		text := fmt.Sprintf("JetStream stream '%s > %s' write error: %s", s.Account, s.Name,
 			diagnosis.Explain(diagnosis.StreamName(s.Account, s.Name), err))
 		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Text: text})
+	}
+	if err := s.upstreams.Conflict(); err != nil {
+		text := fmt.Sprintf("JetStream stream '%s > %s' has stopped mirroring: %v", s.Account, s.Name, err)
+		issues = append(issues, HealthIssue{Account: s.Account, Stream: s.Name, Warning: true, Text: text})
 	}
 	issues = append(issues, readIssues(s.engine)...)
 	return append(issues, s.ingestIssues()...)

@@ -11,6 +11,10 @@ import (
 // scanPage is how many sequences scanOffset examines at a time.
 const scanPage = 1 << 12
 
+// mirrorOffset names the source offset that has the time of a mirror's position, where its last message does not: there
+// has been none, or the upstream's timestamps have gone back.
+const mirrorOffset = "mirror"
+
 // lastCopy is the last message that a scan found to be copied from a source.
 type lastCopy struct {
 	upstreamSeq uint64
@@ -23,10 +27,12 @@ func (c *lastCopy) covers(seq uint64, time int64) bool {
 	return c != nil && seq <= c.upstreamSeq && time <= c.storedAt
 }
 
-// loadOffset returns the upstream sequence after which copying continues, or 0 if nothing was copied.
-func (w *worker) loadOffset(ctx context.Context) (uint64, error) {
-	if w.isMirror { // a mirror keeps the upstream's sequences
-		return w.stream.Engine().State().Last, nil
+// loadOffset returns the position after which copying continues. It is zero if nothing was copied.
+func (w *worker) loadOffset(ctx context.Context) (position, error) {
+	if w.isMirror { // a mirror keeps the upstream's sequences and timestamps
+		stored, err := w.stream.Engine().SourceOffset(ctx, mirrorOffset)
+		state := w.stream.Engine().State()
+		return position{state.Last, max(state.LastTime, stored.Time)}, err
 	}
 	if offset, known := w.progress.offset(); known {
 		return offset, nil
@@ -35,10 +41,23 @@ func (w *worker) loadOffset(ctx context.Context) (uint64, error) {
 	if err == nil && stored.Seq == 0 { // the stream was restored from a snapshot, or had this source before
 		stored.Seq, stored.Identity, err = w.scanOffset(ctx)
 	}
+	offset := position{stored.Seq, stored.Time}
 	if err == nil {
-		w.progress.reset(stored.Seq, stored.Identity)
+		w.progress.reset(offset, stored.Identity)
 	}
-	return stored.Seq, err
+	return offset, err
+}
+
+// skipTo advances a mirror over the sequences that its consumer does not deliver.
+func (w *worker) skipTo(ctx context.Context, from position, seq uint64) error {
+	stream := w.stream.Engine()
+	if from.seq == 0 && seq > 0 {
+		err := stream.SetSourceOffsets(ctx, []engine.SourceOffset{{Name: mirrorOffset, Seq: seq, Time: beforeAll}})
+		if err != nil {
+			return err
+		}
+	}
+	return stream.Skip(ctx, seq)
 }
 
 // scanOffset searches the stream backwards for the last message copied from this source. It returns that message's

@@ -14,7 +14,7 @@ type progress struct {
 	mu        sync.Mutex
 	drained   sync.Cond // broadcast when inFlight reaches 0
 	inFlight  int       // messages received and not committed
-	stored    uint64    // the offset: every wanted message up to this upstream sequence is stored
+	stored    position  // every wanted message up to here is stored
 	known     bool      // stored has been loaded from the stream
 	identity  string    // of the upstream; empty if unknown
 	callbacks []callback
@@ -28,17 +28,17 @@ type callback struct {
 
 func (p *progress) init() { p.drained.L = &p.mu }
 
-func (p *progress) offset() (seq uint64, known bool) {
+func (p *progress) offset() (at position, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.stored, p.known
 }
 
 // reset sets the offset and the identity of the upstream that it refers to.
-func (p *progress) reset(seq uint64, identity string) {
+func (p *progress) reset(at position, identity string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.stored, p.known, p.identity = seq, true, identity
+	p.stored, p.known, p.identity = at, true, identity
 }
 
 func (p *progress) setIdentity(identity string) {
@@ -52,7 +52,7 @@ func (p *progress) setIdentity(identity string) {
 func (p *progress) identityHeader() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.identity == "" || p.stored == 0 {
+	if p.identity == "" || p.stored.seq == 0 {
 		return nil
 	}
 	w := header.New(nil)
@@ -73,10 +73,10 @@ func (p *progress) drain(ctx context.Context) error {
 }
 
 // begin counts a message as in flight. It returns false for one that is already stored.
-func (p *progress) begin(seq uint64) bool {
+func (p *progress) begin(at position) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if seq <= p.stored {
+	if at.seq <= p.stored.seq && !p.stored.reusedBy(at) {
 		return false
 	}
 	p.inFlight++
@@ -84,10 +84,10 @@ func (p *progress) begin(seq uint64) bool {
 }
 
 // finish ends the flight of a message, advances the offset if it was stored, and runs the callbacks that are due.
-func (p *progress) finish(seq uint64, stored bool) {
+func (p *progress) finish(at position, stored bool) {
 	p.mu.Lock()
 	if stored {
-		p.stored = max(p.stored, seq)
+		p.stored = p.stored.advance(at)
 	}
 	if p.inFlight--; p.inFlight == 0 {
 		p.drained.Broadcast()

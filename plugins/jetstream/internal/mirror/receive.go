@@ -51,12 +51,17 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 			w.interrupt(s, lag, errGap)
 			return
 		}
-		if reason := header.Get(m.Header(), wire.HeaderUnavailable); len(reason) > 0 {
+		reason := header.Get(m.Header(), wire.HeaderUnavailable)
+		if len(reason) > 0 {
 			w.blocked.Store(w.setupError("in the upstream, " + string(reason)))
 		} else {
 			w.unblock()
 		}
-		if reply = header.Get(m.Header(), wire.HeaderStalled); len(reply) == 0 {
+		reply = header.Get(m.Header(), wire.HeaderStalled)
+		if len(reply) == 0 && len(reason) == 0 { // the upstream has nothing more to deliver
+			w.clearConflict()
+		}
+		if len(reply) == 0 {
 			return
 		}
 	}
@@ -89,11 +94,23 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 		return
 	}
 	w.unblock()
+	delivered := position{at.StreamSeq, int64(at.Timestamp)}
+	if w.isMirror && w.conflicts(s.from, delivered) {
+		w.interrupt(s, at.Pending+1, w.reportConflict(s.from, delivered))
+		return
+	}
 	s.consumerSeq, s.streamSeq = at.ConsumerSeq, at.StreamSeq
-	if w.scanned.Load().covers(at.StreamSeq, int64(at.Timestamp)) || !w.progress.begin(at.StreamSeq) {
+	if w.scanned.Load().covers(delivered.seq, delivered.time) || !w.progress.begin(delivered) {
 		w.lag.Store(at.Pending)
 		return
 	}
+	if w.isMirror && delivered.seq > s.from.seq {
+		w.clearConflict()
+	}
+	if !w.isMirror && s.reached.reusedBy(delivered) {
+		w.reportRewind(s.reached, delivered)
+	}
+	s.reached = s.reached.advance(delivered)
 	if w.batch == nil {
 		w.batch = intake.NewBatch()
 	}
@@ -102,13 +119,15 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	copied := w.batch.Add(name, block, m.Body(), nil)
 	copied.Refusals[engine.OnArrival] = refusal
 	tag := &Tag{
-		worker: w, session: s, offset: engine.SourceOffset{Name: w.offsetName, Identity: s.identity, Seq: at.StreamSeq},
-		pending: at.Pending, mapped: !bytes.Equal(copied.Subject, m.Subject),
+		worker: w, session: s, pending: at.Pending, mapped: !bytes.Equal(copied.Subject, m.Subject),
+		offset: engine.SourceOffset{Name: w.offsetName, Identity: s.identity, Seq: delivered.seq, Time: s.reached.time},
 	}
 	copied.Tag, copied.Chain = tag, &s.chain
 	if w.isMirror {
-		copied.Seq, copied.Time = at.StreamSeq, int64(at.Timestamp)
-	} else {
+		copied.Seq, copied.Time = delivered.seq, delivered.time
+		tag.offset.Name = mirrorOffset
+	}
+	if !w.isMirror || delivered.time < s.reached.time {
 		copied.Bookmark = &tag.offset
 	}
 }
@@ -173,5 +192,5 @@ func (t *Tag) Committed(err error) {
 		}
 		t.session.fail(errRejected)
 	}
-	w.progress.finish(t.offset.Seq, done)
+	w.progress.finish(position{t.offset.Seq, t.offset.Time}, done)
 }

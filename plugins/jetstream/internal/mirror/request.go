@@ -33,13 +33,14 @@ func (w *worker) deleteConsumer(name string) {
 }
 
 // consumerRequest returns the API request that creates the worker's consumer, or resets the configured one. Delivery
-// starts after offset, or at the configured start if offset is 0.
-func (w *worker) consumerRequest(s *session, offset uint64) (endpoint string, body []byte) {
+// starts after the session's position, or at the configured start if nothing was copied.
+func (w *worker) consumerRequest(s *session) (endpoint string, body []byte) {
 	u := w.upstream
+	afterSequence := s.from.seq > 0 && !s.byTime
 	if !w.ownsConsumer() {
 		var reset api.ConsumerResetRequest
-		if offset > 0 {
-			reset.Sequence = offset + 1
+		if afterSequence { // otherwise it returns to its ack floor
+			reset.Sequence = s.from.seq + 1
 		}
 		return "CONSUMER.RESET." + u.Name + "." + u.Consumer.Name, wire.MustMarshal(&reset)
 	}
@@ -50,8 +51,10 @@ func (w *worker) consumerRequest(s *session, offset uint64) (endpoint string, bo
 		FlowControl: true, IdleHeartbeat: heartbeatInterval, InactiveThreshold: 10 * time.Second,
 	}
 	switch {
-	case offset > 0:
-		config.DeliverPolicy, config.StartSequence = api.DeliverByStartSequence, offset+1
+	case afterSequence:
+		config.DeliverPolicy, config.StartSequence = api.DeliverByStartSequence, s.from.seq+1
+	case s.byTime && s.from.time != beforeAll:
+		config.DeliverPolicy, config.StartTime = api.DeliverByStartTime, new(time.Unix(0, s.from.time+1).UTC())
 	case u.StartSeq > 0:
 		config.DeliverPolicy, config.StartSequence = api.DeliverByStartSequence, u.StartSeq
 	case u.StartTime != nil:

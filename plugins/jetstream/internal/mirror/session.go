@@ -39,6 +39,9 @@ type session struct {
 	failed    chan error  // receives the first failure
 	ended     atomic.Bool // nothing more is accepted or confirmed
 
+	from   position // after which it starts
+	byTime bool     // it asks for the messages after the time of from, whatever their sequences
+
 	// Set before the deliver subject is subscribed to.
 	consumer string // its name
 	identity string // of the upstream, which changes if that is recreated; empty if it sends none
@@ -48,6 +51,7 @@ type session struct {
 
 	// The last delivery. Owned by the service goroutine.
 	consumerSeq, streamSeq uint64
+	reached                position // from, advanced by the accepted deliveries
 }
 
 // response is a response of the upstream's API.
@@ -69,9 +73,9 @@ func (s *session) fail(err error) {
 	}
 }
 
-func (w *worker) newSession() *session {
+func (w *worker) newSession(from position, byTime bool) *session {
 	s := &session{
-		number: 1, reply: wire.InboxPrefix + wire.RandomName(),
+		number: 1, reply: wire.InboxPrefix + wire.RandomName(), from: from, reached: from, byTime: byTime,
 		responses: make(chan response, 1), failed: make(chan error, 1),
 	}
 	if previous := w.session.Load(); previous != nil {
@@ -92,19 +96,25 @@ func (w *worker) newSession() *session {
 	return s
 }
 
-// openSession makes the upstream deliver the messages after offset. A push consumer sends nothing until it has a
+// openSession makes the upstream deliver the messages after s.from. A push consumer sends nothing until it has a
 // subscriber, so the session is complete when the first message arrives.
-func (w *worker) openSession(ctx context.Context, s *session, offset uint64) error {
+func (w *worker) openSession(ctx context.Context, s *session) error {
 	w.session.Store(s)
 	if err := w.service.SubscribeTagged(s.tag(tagResponse), w.env.Account, s.reply, ""); err != nil {
 		return err
 	}
-	info, err := w.requestConsumer(ctx, s, offset)
-	if err != nil {
+	info, err := w.requestConsumer(ctx, s)
+	searchFailed := s.byTime && errors.Is(err, api.ErrConsumerCreate) // as it does at unavailable messages
+	switch {
+	case searchFailed && w.conflict.Load() == nil:
+		return errTimeNotFound
+	case err != nil:
 		return err
+	case s.byTime && info.Delivered.Stream > s.from.seq && !w.durable.Load():
+		return errStartsLate
 	}
 	if w.isMirror && !w.stream.Config().Sealed { // no message up to the consumer's start will arrive
-		if err := w.stream.Engine().Skip(ctx, info.Delivered.Stream); err != nil {
+		if err := w.skipTo(ctx, s.from, info.Delivered.Stream); err != nil {
 			return err
 		}
 	}
@@ -127,8 +137,8 @@ func (w *worker) closeSession(s *session) {
 }
 
 // requestConsumer creates or resets the consumer, and records its name and the upstream's identity in the session.
-func (w *worker) requestConsumer(ctx context.Context, s *session, offset uint64) (*api.ConsumerInfo, error) {
-	endpoint, body := w.consumerRequest(s, offset)
+func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.ConsumerInfo, error) {
+	endpoint, body := w.consumerRequest(s)
 	wasDurable := w.durable.Swap(w.ownsConsumer()) // assume that the request creates one, until the response is in
 	request := broker.Outgoing{
 		Subject: w.apiSubject(endpoint), Reply: []byte(s.reply), Header: w.progress.identityHeader(), Body: body,
@@ -151,7 +161,7 @@ func (w *worker) requestConsumer(ctx context.Context, s *session, offset uint64)
 	case result.Error != nil:
 		w.durable.Store(wasDurable)
 		if errors.Is(result.Error, api.ErrConsumerStreamIdentityMismatch) {
-			w.progress.reset(0, "") // the upstream was recreated, and its sequences start over
+			w.progress.reset(position{}, "") // the upstream was recreated, and its sequences start over
 		}
 		return nil, result.Error
 	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:

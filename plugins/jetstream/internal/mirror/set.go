@@ -64,6 +64,9 @@ func (s *Set) Configure(c *api.StreamConfig) error {
 	var offsets []string
 	for _, w := range next {
 		offsets = append(offsets, w.offsetName, w.offsetName+importedSuffix)
+		if w.isMirror {
+			offsets = append(offsets, mirrorOffset)
+		}
 	}
 	s.stream.Engine().KeepSourceOffsets(append(offsets, wire.RosterOffset))
 	return nil
@@ -89,6 +92,18 @@ func (s *Set) ServesDirectGets() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.workers, func(w *worker) bool { return w.servesDirect.Load() })
+}
+
+// Conflict returns an error if the stream is a mirror that has stopped because its upstream uses sequences again.
+func (s *Set) Conflict() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.workers {
+		if err := w.conflict.Load(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Info returns the state of the mirror, or nil, and that of each source.

@@ -38,7 +38,15 @@ var (
 	errGap         = errors.New("messages from the upstream were missed")
 	errNewLeader   = errors.New("the upstream has a new leader")
 	errRejected    = errors.New("the stream rejected a copied message")
+	errConflict    = errors.New("the upstream uses sequences again that the mirror has passed")
 	errRemoved     = errors.New("the mirror or source was removed")
+)
+
+// Reasons why the next session starts by sequence.
+var (
+	// The messages in between may be gone, or have earlier timestamps because the upstream's clock was set back.
+	errStartsLate   = errors.New("a start by time would skip sequences")
+	errTimeNotFound = errors.New("the upstream cannot start a consumer by time")
 )
 
 // worker copies one upstream. Its run goroutine opens sessions, and its service goroutine receives the messages.
@@ -69,6 +77,7 @@ type worker struct {
 	blocked   atomic.Pointer[api.Error] // why the consumer's deliveries do not arrive; outlives the session
 	wasLinked atomic.Bool               // the API of the external upstream had subscribers when the session opened
 	rejection atomic.Pointer[api.Error] // why the stream rejects the next message
+	conflict  atomic.Pointer[api.Error] // the mirror's upstream has other messages under its sequences
 	durable   atomic.Bool               // the upstream may have a durable consumer that the worker must delete
 
 	// Owned by the service goroutine.
@@ -126,7 +135,8 @@ func (w *worker) remove(successors []*worker) {
 		return
 	}
 	for _, next := range successors {
-		if next.ownsConsumer() && (next.offsetName == w.offsetName || next.consumerName() == w.consumerName()) {
+		sameSource := next.offsetName == w.offsetName && next.isMirror == w.isMirror
+		if next.ownsConsumer() && (sameSource || next.consumerName() == w.consumerName()) {
 			next.durable.Store(true)
 			return
 		}
@@ -139,13 +149,20 @@ func (w *worker) run(ctx context.Context) {
 	defer close(w.done)
 	defer w.serveDirectGets(false)
 	failures := 0
+	var err error
 	for delay := firstAttemptDelay; w.awaitRetry(ctx, delay); {
-		err := w.reportable(w.runSession(ctx))
+		err = w.reportable(w.runSession(ctx, err))
 		if ctx.Err() != nil {
 			return
 		}
 		var apiErr *api.Error
 		switch {
+		case err == errStartsLate, err == errTimeNotFound:
+			delay = firstAttemptDelay
+			continue
+		case err == errConflict:
+			w.serveDirectGets(false)
+			failures++
 		case errors.As(err, &apiErr):
 			w.openErr.Store(apiErr)
 			failures++
@@ -161,8 +178,8 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// runSession opens a session and monitors it. It returns why the session ended.
-func (w *worker) runSession(ctx context.Context) error {
+// runSession opens a session and monitors it. It returns why the session ended, which the next call gets as previous.
+func (w *worker) runSession(ctx context.Context, previous error) error {
 	if err := w.progress.drain(ctx); err != nil {
 		return err
 	}
@@ -176,10 +193,15 @@ func (w *worker) runSession(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s := w.newSession()
+	timeFailed := previous == errStartsLate || previous == errTimeNotFound
+	s := w.newSession(offset, offset.hasTime() && !timeFailed && !w.stream.Config().Sealed)
 	defer w.closeSession(s)
-	if err := w.openSession(ctx, s, offset); err != nil {
+	if err := w.openSession(ctx, s); err != nil {
 		return err
+	}
+	if previous == errTimeNotFound {
+		w.env.Log.Warn("Copying continues without a check for sequences that the upstream uses again",
+			"upstream", w.upstream.Name, "reason", previous)
 	}
 	w.openErr.Store(nil)
 	w.wasLinked.Store(w.linked())
@@ -199,7 +221,7 @@ func (w *worker) runSession(ctx context.Context) error {
 			if w.env.Now()-w.activeAt.Load() > int64(heartbeatTimeout) {
 				return w.silent()
 			}
-			if w.isMirror && w.lag.Load() <= maxDirectLag {
+			if w.isMirror && w.lag.Load() <= maxDirectLag && w.conflict.Load() == nil {
 				w.serveDirectGets(w.stream.Config().MirrorDirect)
 			}
 		}
@@ -225,7 +247,8 @@ func (w *worker) info() *api.SourceInfo {
 	u := w.upstream
 	info := &api.SourceInfo{
 		Name: u.Name, External: u.External, FilterSubject: u.FilterSubject, Transforms: u.Transforms,
-		Lag: w.lag.Load(), Active: -1, Error: cmp.Or(w.openErr.Load(), w.blocked.Load(), w.rejection.Load()),
+		Lag: w.lag.Load(), Active: -1,
+		Error: cmp.Or(w.openErr.Load(), w.conflict.Load(), w.blocked.Load(), w.rejection.Load()),
 	}
 	if w.linkLost() { // the run goroutine may not have noticed yet
 		info.Error = w.unreachable()
@@ -234,7 +257,8 @@ func (w *worker) info() *api.SourceInfo {
 		info.Active = time.Duration(max(w.env.Now()-activeAt, 0))
 	}
 	if !w.isMirror {
-		info.Seq, _ = w.progress.offset()
+		offset, _ := w.progress.offset()
+		info.Seq = offset.seq
 	}
 	return info
 }
