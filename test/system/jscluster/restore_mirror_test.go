@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -199,5 +201,37 @@ func TestCopiesTakeNoRemovedMessagesOrNewLeadersForARewind(t *testing.T) {
 		if n := c.logged("sequences again"); n > 0 {
 			t.Errorf("%d alarms", n)
 		}
+	})
+}
+
+// proxyWithoutTimeSearch serves the API under the prefix PROXY, and fails to create consumers that start by time.
+func (c *client) proxyWithoutTimeSearch() {
+	c.t.Helper()
+	_, err := c.Conn().Subscribe("PROXY.>", func(m *nats.Msg) {
+		if strings.Contains(string(m.Data), "by_start_time") {
+			_ = m.Respond([]byte(`{"error":{"code":500,"err_code":10012,"description":"unavailable"}}`))
+			return
+		}
+		_ = c.Conn().PublishRequest("$JS.API"+strings.TrimPrefix(m.Subject, "PROXY"), m.Reply, m.Data)
+	})
+	check(c.t, err)
+}
+
+func TestMirrorResumesWithAWarningIfItsOriginCannotSearchByTime(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startAlone(t)
+		app := connect(t, s, "app")
+		app.proxyWithoutTimeSearch()
+		app.must("STREAM.CREATE.S", streamConfig("S", 1, ""), nil)
+		app.must("STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S","external":{"api":"PROXY"}}}`, nil)
+		app.storeWords("S.x", "a")
+		app.expectWords("M", "a")
+		s.Stop()
+		s.Start()
+		app = connect(t, s, "app")
+		app.proxyWithoutTimeSearch()
+		app.storeWords("S.x", "b")
+		app.expectWords("M", "a b")
+		s.Log.Await("Copying continues without a check")
 	})
 }
