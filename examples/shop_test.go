@@ -51,15 +51,16 @@ func (c *customer) send(method, url, body string, status int) io.Reader {
 }
 
 // order places an order, and expects its result as the next event.
-func (c *customer) order(item, want string) {
+func (c *customer) order(item, country, want string) {
 	c.t.Helper()
-	c.place(item)
+	c.place(item, country)
 	c.expect(want)
 }
 
-func (c *customer) place(item string) {
+func (c *customer) place(item, country string) {
 	c.t.Helper()
-	c.send(http.MethodPost, c.api+"/v1/store/orders.new", fmt.Sprintf(`{"item":%q}`, item), http.StatusOK)
+	body := fmt.Sprintf(`{"item":%q,"country":%q}`, item, country)
+	c.send(http.MethodPost, c.api+"/v1/store/orders.new", body, http.StatusOK)
 }
 
 // limitNews sets the largest message that her stream takes.
@@ -93,9 +94,10 @@ func TestShopShowsEachCustomerHerOwnResultsUntilSheLeaves(t *testing.T) {
 	shop.WaitFor(shoptest.Ready)
 
 	ann, bob := signUp(t, site, api, "Ann"), signUp(t, site, api, "Bob")
-	ann.order("tea", `{"order":1,"item":"tea","paid":true,"cents":450}`)
-	bob.order("cake", `{"order":2,"item":"cake","paid":false,"cents":0}`)
-	ann.order("cocoa", `{"order":3,"item":"cocoa","paid":true,"cents":520}`)
+	ann.order("tea", "DE", `{"order":1,"item":"tea","region":"eu","paid":true,"cents":450}`)
+	bob.order("cake", "US", `{"order":2,"item":"cake","region":"us","paid":false,"cents":0}`)
+	ann.send(http.MethodPost, api+"/v1/store/orders.new", `{"item":"tea","country":"Japan"}`, http.StatusForbidden)
+	ann.order("cocoa", "JP", `{"order":3,"item":"cocoa","region":"world","paid":true,"cents":520}`)
 
 	ann.send(http.MethodDelete, site.Origin+"/session", "", http.StatusNoContent)
 	for ann.news.Scan() {
@@ -103,14 +105,31 @@ func TestShopShowsEachCustomerHerOwnResultsUntilSheLeaves(t *testing.T) {
 	if err := ann.news.Err(); err != nil {
 		t.Errorf("the server has not ended the events of a removed customer: %v", err)
 	}
-	bob.order("coffee", `{"order":4,"item":"coffee","paid":true,"cents":700}`)
+	// The country decides the region, whatever the subject says and however the JSON is spelled.
+	bob.send(http.MethodPost, api+"/v1/store/orders.us", `{"country": "\u0046R", "item": "coffee"}`, http.StatusOK)
+	bob.expect(`{"order":4,"item":"coffee","region":"eu","paid":true,"cents":700}`)
 
 	// Billing takes only signed orders, and gets one again until its result is stored.
 	bob.send(http.MethodPost, site.Origin+"/orders", `{"item":"tea"}`, http.StatusUnauthorized)
 	bob.limitNews(1)
-	bob.place("tea")
+	bob.place("tea", "US")
 	shop.WaitFor("message size exceeds")
 	bob.limitNews(-1)
-	bob.expect(`{"order":5,"item":"tea","paid":true,"cents":450}`)
+	bob.expect(`{"order":5,"item":"tea","region":"us","paid":true,"cents":450}`)
 	stop(t, shop)
+}
+
+func TestShopRefusesRegionsThatItsTransformCannotUse(t *testing.T) {
+	t.Parallel()
+	site := shoptest.New(t)
+	for mistake, want := range map[string]string{
+		"Germany: eu": "a country has two capital letters",
+		`DE: "e.u"`:   "a region has 1 to 15 lower-case letters",
+	} {
+		config := strings.Replace(site.Config(t, freeport.Addr(t)), "DE: eu", mistake, 1)
+		shop := site.Launch(t, config)
+		if code := shop.Wait(); code == 0 || !strings.Contains(shop.Stderr(), want) {
+			t.Errorf("%s: exit code %d, want a failure with %q:\n%s", mistake, code, want, shop.Stderr())
+		}
+	}
 }

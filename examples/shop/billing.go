@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -17,10 +18,7 @@ import (
 )
 
 const (
-	// The password and the secret are those of shop.conf.
-	billingPassword = "change-me"
-	webhookSecret   = "whsec_Y2hhbmdlLW1lLWNoYW5nZS1tZS1jaGFuZ2UtbWU="
-	maxOrderSize    = 1 << 20
+	maxOrderSize = 1 << 20
 	// receiptTimeout is below the endpoint's timeout.
 	receiptTimeout = 3 * time.Second
 )
@@ -34,10 +32,11 @@ type order struct {
 
 // result is what the customer's page shows.
 type result struct {
-	Order uint64 `json:"order"`
-	Item  string `json:"item"`
-	Paid  bool   `json:"paid"`
-	Cents int    `json:"cents"`
+	Order  uint64 `json:"order"`
+	Item   string `json:"item"`
+	Region string `json:"region"`
+	Paid   bool   `json:"paid"`
+	Cents  int    `json:"cents"`
 }
 
 // billing receives the webhook. It answers with 2xx only when the result is in the customer's stream, so the broker
@@ -49,16 +48,30 @@ type billing struct {
 
 // newBilling takes the URLs of the servers, separated by commas. They need not run yet.
 func newBilling(servers string) (*billing, error) {
-	verifier, err := standardwebhooks.NewWebhook(webhookSecret)
+	password, err := readSecret("billing.secret")
 	if err != nil {
 		return nil, err
 	}
-	nc, err := nats.Connect(servers, nats.UserInfo("billing", billingPassword),
+	secret, err := readSecret("webhook.secret")
+	if err != nil {
+		return nil, err
+	}
+	verifier, err := standardwebhooks.NewWebhook(secret)
+	if err != nil {
+		return nil, fmt.Errorf("webhook.secret: %w", err)
+	}
+	nc, err := nats.Connect(servers, nats.UserInfo("billing", password),
 		nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(250*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}
 	return &billing{nc: nc, verifier: verifier}, nil
+}
+
+// readSecret reads a file that shop.conf reads too. Like the broker, it drops a byte order mark and the line ending.
+func readSecret(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	return strings.TrimRight(strings.TrimPrefix(string(text), "\ufeff"), "\r\n"), err
 }
 
 func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -67,7 +80,7 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "The request is not from the broker.", http.StatusUnauthorized)
 		return
 	}
-	// The import has put the account into the subject, so a customer cannot order in another's name.
+	// The subject is orders.ACCOUNT.REGION. The import has added the account, so nobody can order in another's name.
 	tokens := strings.Split(r.Header.Get("Nats-Subject"), ".")
 	number, err := strconv.ParseUint(r.Header.Get("Nats-Sequence"), 10, 64)
 	var o order
@@ -79,12 +92,15 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Billing has no connection to the broker.", http.StatusServiceUnavailable)
 		return
 	}
+	account, region := tokens[1], tokens[len(tokens)-1]
 	cents, known := prices[o.Item]
-	news := result{Order: number, Item: o.Item, Paid: known, Cents: cents}
-	if err := b.store(r.Context(), tokens[1], r.Header.Get("Webhook-Id"), news); err != nil {
+	news := result{Order: number, Item: o.Item, Region: region, Paid: known, Cents: cents}
+	if err := b.store(r.Context(), account, r.Header.Get("Webhook-Id"), news); err != nil {
 		slog.Warn("An order will be delivered again", "order", number, "error", err)
 		http.Error(w, "The result is not stored.", http.StatusInternalServerError) // other orders go on
+		return
 	}
+	slog.Info("Billed", "order", number, "account", account)
 }
 
 // store returns when a customer's stream has acknowledged a result. With the same ID, a repeated one is stored once.

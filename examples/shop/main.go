@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	configFile = flag.String("c", "examples/shop/shop.conf", "the configuration of the broker")
+	configFile = flag.String("c", "examples/shop/shop.conf", "the configuration of the broker, beside its files")
 	dir        = flag.String("dir", "", "the folder of shop.db and the broker's data (default: a temporary one)")
 	listen     = flag.String("listen", "127.0.0.1:9000", "the address of the page and of billing's webhook")
 	api        = flag.String("api", "http://127.0.0.1:8080", "where browsers find the broker's HTTP API")
@@ -38,16 +38,16 @@ func main() {
 
 // run serves the shop until ctx ends.
 func run(ctx context.Context) error {
-	config, err := filepath.Abs(*configFile)
+	state, cleanUp, err := makeStateFolder(*dir)
 	if err != nil {
 		return err
 	}
-	leave, err := enter(*dir)
-	if err != nil {
+	defer cleanUp()
+	// The configuration names its files relative to its own folder, and finds the data by the variable.
+	if err := errors.Join(os.Chdir(filepath.Dir(*configFile)), os.Setenv("STATE", state)); err != nil {
 		return err
 	}
-	defer leave()
-	db, err := openDatabase(ctx, "shop.db")
+	db, err := openDatabase(ctx, filepath.Join(state, "shop.db"))
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func run(ctx context.Context) error {
 
 	urls := *servers
 	if urls == "" {
-		srv, err := startBroker(config)
+		srv, err := startBroker(filepath.Base(*configFile))
 		if err != nil {
 			return err
 		}
@@ -70,17 +70,15 @@ func run(ctx context.Context) error {
 	return serve(ctx, newSite(&customers{db: db}, b, *api))
 }
 
-// enter changes to the folder of the data, since the paths in the configuration are relative. Without a name it makes
-// a temporary folder, which leave removes.
-func enter(folder string) (leave func(), err error) {
-	if folder != "" {
-		return func() {}, errors.Join(os.MkdirAll(folder, 0o700), os.Chdir(folder))
+// makeStateFolder returns the absolute path of the data's folder. Without a name it makes a temporary one, which
+// cleanUp removes.
+func makeStateFolder(name string) (path string, cleanUp func(), err error) {
+	if name == "" {
+		path, err = os.MkdirTemp("", "trellis-shop-")
+		return path, func() { os.RemoveAll(path) }, err
 	}
-	folder, err = os.MkdirTemp("", "trellis-shop-")
-	if err != nil {
-		return nil, err
-	}
-	return func() { os.RemoveAll(folder) }, os.Chdir(folder)
+	path, err = filepath.Abs(name)
+	return path, func() {}, errors.Join(err, os.MkdirAll(name, 0o700))
 }
 
 // startBroker does in this process what "trellis -c" does.

@@ -1,7 +1,7 @@
 // The page asks the backend only who is signed in. Orders and results go to and from the broker, with the cookie.
 
 /** @typedef {{ name: string, api: string }} Session */
-/** @typedef {{ order: number, item: string, paid: boolean, cents: number }} Result */
+/** @typedef {{ order: number, item: string, region: string, paid: boolean, cents: number }} Result */
 
 const retryMilliseconds = 1000;
 
@@ -53,7 +53,7 @@ function follow() {
   const source = new EventSource(`${api}/v1/streams/NEWS/events?after=${lastEventId}`, { withCredentials: true });
   news = source;
   source.addEventListener("open", () => {
-    element("status").textContent = "Connected";
+    showStatus("Connected");
   });
   for (const name of ["message", "gap", "problem"]) {
     source.addEventListener(name, (event) => {
@@ -62,23 +62,34 @@ function follow() {
   }
   source.addEventListener("message", (event) => show(JSON.parse(JSON.parse(event.data).data)));
   source.addEventListener("error", () => {
-    element("status").textContent = "Reconnecting";
+    showStatus("Reconnecting");
     // The browser resumes by itself, except after an error status: a proxy's 502, or 401 for a removed customer.
     if (source.readyState === EventSource.CLOSED) setTimeout(start, retryMilliseconds);
   });
+}
+
+/** @param {"Connected" | "Reconnecting"} status */
+function showStatus(status) {
+  element("status").textContent = status;
+  element("status").className = status.toLowerCase();
 }
 
 /** @param {Result} result */
 function show(result) {
   const line = document.createElement("li");
   const outcome = result.paid ? `paid €${(result.cents / 100).toFixed(2)}` : "not in stock";
-  line.textContent = `Order ${result.order}: ${result.item}, ${outcome}`;
+  for (const text of [`Order ${result.order}`, result.item, result.region, outcome]) {
+    const cell = document.createElement("span");
+    cell.textContent = text;
+    line.append(cell, " ");
+  }
   element("results").prepend(line);
 }
 
 /** @param {Response} response */
 async function report(response) {
-  element("problem").textContent = response.ok ? "" : await response.text();
+  const text = await response.text();
+  element("problem").textContent = response.ok ? "" : text;
 }
 
 element("order").addEventListener("submit", async (event) => {
@@ -87,7 +98,8 @@ element("order").addEventListener("submit", async (event) => {
   // With this key, a repeated request stores the order once. Without TLS, a page has no crypto.randomUUID.
   const key = crypto.getRandomValues(new Uint32Array(4)).join("-");
   const headers = { "Content-Type": "application/json", "Idempotency-Key": key };
-  const body = JSON.stringify({ item });
+  const country = /** @type {HTMLSelectElement} */ (element("country")).value;
+  const body = JSON.stringify({ item, country });
   await report(await persist(`${api}/v1/store/orders.new`, { method: "POST", credentials: "include", headers, body }));
 });
 

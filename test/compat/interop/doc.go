@@ -11,7 +11,8 @@
 // An EventSource there reads a stream from the HTTP API, directly and behind nginx. The API also has to tell listed
 // pages from foreign ones.
 //
-// The page of examples/shop runs there too, on three servers.
+// The page of examples/shop runs there too, on three servers that are reconfigured, restarted and killed while its
+// customers order.
 //
 // The packages standardwebhooks of Python and npm verify the requests of the module webhooks.
 //

@@ -1,132 +1,104 @@
 package interop
 
 import (
-	"database/sql"
 	"fmt"
-	"net/http"
-	"os"
+	"regexp"
 	"strings"
 	"testing"
 
-	_ "modernc.org/sqlite"
-
-	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
-	"github.com/trellismq/trellis/test/kit/server"
-	"github.com/trellismq/trellis/test/kit/shoptest"
-	"github.com/trellismq/trellis/test/kit/web"
 )
 
-// shopProxy serves the page and the API under one name.
-const shopProxy = `
-	upstream api { server %s; server %s; server %s; }
-	server {
-		listen %s;
-		location / { proxy_pass http://%s; }
-		location /v1/ { proxy_pass http://api; }
-	}`
-
-// node/shop.mjs has the checks. The stock program runs shop.conf on three servers.
+// node/shop.mjs has the checks. Set TRELLIS_SCREENSHOTS to a folder to keep a picture of the page.
 func TestShopPageLogsInByCookieAndResumesAcrossRestarts(t *testing.T) {
 	chromium := installPlaywright(t)
 	for _, path := range []string{"directly", "behind nginx"} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
-			site := shoptest.New(t)
-			apis := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
-			api := "http://" + apis[0]
-			if path == "behind nginx" {
-				proxy := freeport.Addr(t)
-				startNginx(t, proxy, fmt.Sprintf(shopProxy, apis[0], apis[1], apis[2], proxy, site.Backend))
-				site.Origin, api = "http://"+proxy, ""
-			}
-			cluster := newShopCluster(t, site, apis)
-			shop := site.Launch(t, "", "-api", api, "-servers", cluster.urls())
-			poll.Until(t, func() error {
-				_, err := os.Stat(site.Database())
-				return err
-			})
-			cluster.start("all")
-			shop.WaitFor(shoptest.Ready)
-
-			urls := map[string]string{"page": site.Origin}
+			shop := startShop(t, path == "behind nginx")
+			urls := map[string]string{"page": shop.site.Origin}
 			runConsoleScript(t, "shop.mjs", chromium, urls, func(command, argument string) {
 				switch command {
 				case "stop":
-					cluster.stop(argument)
+					shop.stop(argument)
 				case "start":
-					cluster.start(argument)
+					shop.start(argument)
 				case "remove":
-					removeCustomer(t, site, argument)
+					shop.removeCustomer(argument)
+				default:
+					t.Fatalf("unknown command %s", command)
 				}
 			})
 		})
 	}
 }
 
-// shopCluster has the servers n0, n1 and n2. Its methods take one of these names, or "all".
-type shopCluster struct {
-	t       *testing.T
-	options map[string]server.Options
-	running map[string]*server.Server
-}
-
-func newShopCluster(t *testing.T, site *shoptest.Site, apis []string) *shopCluster {
-	c := &shopCluster{t: t, options: make(map[string]server.Options), running: make(map[string]*server.Server)}
-	routes := []string{freeport.Addr(t), freeport.Addr(t), freeport.Addr(t)}
-	for i, route := range routes {
-		name := fmt.Sprint("n", i)
-		c.options[name] = server.Options{
-			Dir: t.TempDir(), Listen: freeport.Addr(t), Args: web.AnyPort,
-			Config: strings.Replace(site.Config(t, apis[i]), "REPLICAS: 1", "REPLICAS: 3", 1) + fmt.Sprintf(`
-				server_name: %s
-				cluster { name: shop, listen: %q, routes: ["nats://%s"] }`,
-				name, route, strings.Join(routes, `", "nats://`)),
+// node/shop-operations.mjs has the order of the steps, and checks the pages.
+func TestShopLosesNoOrderWhileItIsOperated(t *testing.T) {
+	chromium := installPlaywright(t)
+	shop := startShop(t, true)
+	urls := map[string]string{"page": shop.site.Origin}
+	var killed string
+	runConsoleScript(t, "shop-operations.mjs", chromium, urls, func(command, argument string) {
+		switch command {
+		case "remove":
+			shop.removeCustomer(argument)
+		case "deploy":
+			shop.administer("plugin", "deploy", "--on", "publish", "--accounts", "c-*", "--subjects", "orders.>",
+				"--config", fmt.Sprintf(`{"countries":{"JP":%q}}`, argument), "japan", "region/region.wasm")
+		case "rollback":
+			shop.administer("plugin", "rollback", argument)
+		case "limit":
+			shop.reconfigure("max_msgs: 1000", "max_msgs: "+argument)
+			shop.expectNewsLimit(argument)
+		case "swap":
+			shop.swapStore(argument)
+		case "stop-billing":
+			shop.backend().Stop()
+			shop.awaitFinding("billing")
+		case "start-billing":
+			shop.startBackend()
+		case "stop":
+			shop.stop(argument)
+		case "kill-leader":
+			killed = shop.streamInfo(shop.asBilling(), argument).Cluster.Leader
+			shop.running[killed].Kill()
+		case "revive":
+			shop.start(killed)
+		case "start":
+			shop.start(argument)
+		case "audit":
+			auditShop(t, shop, strings.Split(argument, ","))
+		default:
+			t.Fatalf("unknown command %s", command)
 		}
-	}
-	return c
+	})
 }
 
-func (c *shopCluster) urls() string {
-	var urls []string
-	for _, options := range c.options {
-		urls = append(urls, "nats://"+options.Listen)
-	}
-	return strings.Join(urls, ",")
-}
+var billedOrder = regexp.MustCompile(`Billed order=(\d+)`)
 
-// start returns when all servers are healthy.
-func (c *shopCluster) start(which string) {
-	for name, options := range c.options {
-		if which == name || which == "all" {
-			c.running[name] = server.Start(c.t, options)
-		}
-	}
-	for name, s := range c.running {
-		poll.Until(c.t, func() error {
-			if health := web.Of(s, c.t).Request(http.MethodGet, "/healthz"); health.Status != http.StatusOK {
-				return fmt.Errorf("%s says %s", name, health.Body)
+// auditShop checks that billing has got each acknowledged order, and that nothing is left to attend to.
+func auditShop(t *testing.T, shop *clusteredShop, acknowledged []string) {
+	poll.Until(t, func() error {
+		billed := make(map[string]bool)
+		for _, backend := range shop.backends {
+			for _, match := range billedOrder.FindAllStringSubmatch(backend.Stderr(), -1) {
+				billed[match[1]] = true
 			}
-			return nil
-		})
-	}
-}
-
-func (c *shopCluster) stop(which string) {
-	for name, s := range c.running {
-		if which == name || which == "all" {
-			s.Stop()
 		}
+		for _, order := range acknowledged {
+			if !billed[order] {
+				return fmt.Errorf("order %s has not reached billing", order)
+			}
+		}
+		return nil
+	})
+	if dead := shop.streamInfo(shop.asBilling(), "DEAD").State.Msgs; dead != 0 {
+		t.Errorf("%d orders have become dead letters", dead)
 	}
-}
-
-func removeCustomer(t *testing.T, site *shoptest.Site, name string) {
-	db, err := sql.Open("sqlite", site.Database()+"?_pragma=busy_timeout(30000)")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	if _, err := db.ExecContext(t.Context(), "DELETE FROM sessions WHERE user = ?", name); err != nil {
-		t.Fatal(err)
+	for name := range shop.running {
+		if output := shop.repeat(name, "doctor"); !strings.Contains(output, "All is well") {
+			t.Errorf("doctor says on %s: %s", name, output)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/gotool"
 	"github.com/trellismq/trellis/test/kit/server"
+	"github.com/trellismq/trellis/test/kit/shortdir"
 )
 
 // Ready begins the line that the shop prints when it serves its page.
@@ -19,50 +20,79 @@ type Site struct {
 	Dir     string // holds shop.db
 	Backend string // the address of the page and of billing
 	Origin  string // the URL at which browsers open the page
+
+	program string
 }
 
-// New reserves a folder and an address.
+// New builds the shop's program, and reserves a folder and an address.
 func New(tb testing.TB) *Site {
 	backend := freeport.Addr(tb)
-	return &Site{Dir: tb.TempDir(), Backend: backend, Origin: "http://" + backend}
+	return &Site{
+		Dir: tb.TempDir(), Backend: backend, Origin: "http://" + backend,
+		program: server.Build(tb, "github.com/trellismq/trellis/examples/shop"),
+	}
 }
 
 // Database returns the path of the customers' database.
 func (s *Site) Database() string { return filepath.Join(s.Dir, "shop.db") }
 
-// Config returns shop.conf for a server with its HTTP API at an address. It re-checks logins every second.
-func (s *Site) Config(tb testing.TB, api string) string {
+// Copy returns a new folder with the files of examples/shop, in which the configuration can run.
+func Copy(tb testing.TB) string {
+	tb.Helper()
+	dir := shortdir.New(tb)
+	if err := os.CopyFS(dir, os.DirFS(source(tb))); err != nil {
+		tb.Fatal(err)
+	}
+	return dir
+}
+
+func source(tb testing.TB) string {
 	tb.Helper()
 	root, err := gotool.ModuleRoot()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	file, err := os.ReadFile(filepath.Join(root, "examples", "shop", "shop.conf"))
+	return filepath.Join(root, "examples", "shop")
+}
+
+// Config returns shop.conf for a server with its HTTP API at an address. It re-checks logins every second.
+func (s *Site) Config(tb testing.TB, api string) string {
+	tb.Helper()
+	file, err := os.ReadFile(filepath.Join(source(tb), "shop.conf"))
 	if err != nil {
 		tb.Fatal(err)
 	}
 	config := string(file)
 	for old, replacement := range map[string]string{
-		"127.0.0.1:4222":          "127.0.0.1:-1",
-		`"127.0.0.1:8080"`:        `"` + api + `"`,
-		`"http://127.0.0.1:9000"`: `"` + s.Origin + `"`,
-		"127.0.0.1:9000/orders":   s.Backend + "/orders",
-		"dsn: shop.db":            "dsn: '" + s.Database() + "'",
-		`recheck: "1m"`:           `recheck: "1s"`,
+		"127.0.0.1:4222":            "127.0.0.1:-1",
+		`"127.0.0.1:8080"`:          `"` + api + `"`,
+		`"http://127.0.0.1:9000"`:   `"` + s.Origin + `"`,
+		"127.0.0.1:9000/orders":     s.Backend + "/orders",
+		`"${STATE:-state}/shop.db"`: "'" + s.Database() + "'",
+		`recheck: "1m"`:             `recheck: "1s"`,
 	} {
-		if !strings.Contains(config, old) {
-			tb.Fatalf("shop.conf lacks %s", old)
-		}
-		config = strings.Replace(config, old, replacement, 1)
+		config = Edit(tb, config, old, replacement)
 	}
 	return config
+}
+
+// Edit replaces a text that the configuration has once.
+func Edit(tb testing.TB, config, old, replacement string) string {
+	tb.Helper()
+	if count := strings.Count(config, old); count != 1 {
+		tb.Fatalf("the configuration has %s %d times, want once", old, count)
+	}
+	return strings.Replace(config, old, replacement, 1)
 }
 
 // Launch runs the shop's program, without waiting for [Ready]. The configuration is empty if the flags name servers.
 func (s *Site) Launch(tb testing.TB, config string, flags ...string) *server.Server {
 	tb.Helper()
+	args := []string{"-dir", s.Dir, "-listen", s.Backend}
+	if config == "" {
+		args = append(args, "-c", "shop.conf") // for the secrets beside it
+	}
 	return server.Launch(tb, server.Options{
-		Program: server.Build(tb, "github.com/trellismq/trellis/examples/shop"), Config: config, Listen: "none",
-		Args: append([]string{"-dir", s.Dir, "-listen", s.Backend}, flags...),
+		Program: s.program, Dir: Copy(tb), Config: config, Listen: "none", Args: append(args, flags...),
 	})
 }
