@@ -18,7 +18,7 @@ import (
 // loginClients connect at the same time, each as another user, so that no two logins can share a look-up.
 const loginClients = 16
 
-// loginScript finds a token in a bucket, as the script in the project's README does.
+// loginScript finds a token in a bucket, as the script in docs/plugins/auth.md does.
 const loginScript = `export default function (attempt, ctx) {
   const entry = ctx.kv("STREAMS/keys").get(ctx.sha256(attempt.token))?.json();
   if (!entry) return;

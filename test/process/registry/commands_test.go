@@ -286,9 +286,9 @@ func TestReadmeRewritesSubjectsAndRollsBack(t *testing.T) {
 	events := natsgo.Subscribe(t, nc, "*.events.>")
 
 	commands := blocks(t, "README.md", heading, "sh")
-	upgrade, rollback, _ := strings.Cut(commands[2], "\n")
+	upgrade, rollback, _ := strings.Cut(commands[1], "\n")
 	for _, step := range []struct{ command, subject string }{
-		{commands[1], "ACME.events.login"},
+		{commands[0], "ACME.events.login"},
 		{upgrade, "GLOBEX.events.login"},
 		{rollback, "ACME.events.login"},
 	} {
@@ -331,14 +331,14 @@ func TestReadmeSwapsTheStorage(t *testing.T) {
 	}
 }
 
-func TestReadmeDeploysWithOneCommand(t *testing.T) {
+func TestGuideDeploysWithOneCommand(t *testing.T) {
 	t.Parallel()
-	const heading = "Deploy a WASM transform"
 	w := newWorkspace(t)
-	w.write(redactModule, readSource(t, redactModule))
-	s := server.Start(t, server.Options{Config: blocks(t, "README.md", heading, "nats")[0]})
-	w.env = append(w.env, "NATS_URL="+s.URL(""))
-	w.run(blocks(t, "README.md", heading, "sh")[0]).succeeds("Deployed ")
+	w.write("redact.wasm", readSource(t, redactModule))
+	s := server.Start(t, server.Options{Config: blocks(t, "README.md", "Deploy a WASM transform", "nats")[0]})
+	w.env = append(w.env, "NATS_URL="+s.URL("app:secret"))
+	deploy, _, _ := strings.Cut(blocks(t, "docs/guides/transforms/deploy.md", "Commands", "sh")[0], "\n")
+	w.run(deploy).succeeds("Deployed ")
 
 	nc := natsgo.Connect(t, s.URL("app:secret"))
 	orders := natsgo.Subscribe(t, nc, "orders.>")

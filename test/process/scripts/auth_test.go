@@ -48,10 +48,11 @@ func checkDoor(t *testing.T, s *server.Server, adminPassword string) {
 	})
 }
 
-func TestReadmeAuthScriptFollowsItsBucket(t *testing.T) {
+func TestDocumentedAuthScriptFollowsItsBucket(t *testing.T) {
 	t.Parallel()
-	dir := folder(t, "door.ts", block(t, "README.md", "attempt.token"))
-	checkDoor(t, start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "door.ts"`)}), "secret")
+	const authPage = "docs/plugins/auth.md"
+	dir := folder(t, "door.ts", block(t, authPage, "attempt.token"))
+	checkDoor(t, start(t, server.Options{Dir: dir, Config: block(t, authPage, `script: "door.ts"`)}), "secret")
 }
 
 func TestNewAuthProjectPassesItsCasesAndServes(t *testing.T) {
