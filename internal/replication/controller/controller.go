@@ -173,7 +173,7 @@ func (c *Controller) retry() {
 // the stream.
 func (c *Controller) Assign(a *meta.Assignment) *Copy { return c.assign(a, c.Trust() == Confirmed) }
 
-// AssignNew is Assign for a stream that is being created at this moment, and so has had no group yet.
+// AssignNew is Assign for a stream that was created after this server's start, and so had no group before that.
 func (c *Controller) AssignNew(a *meta.Assignment) *Copy { return c.assign(a, true) }
 
 func (c *Controller) assign(a *meta.Assignment, fresh bool) *Copy {

@@ -10,9 +10,9 @@
 // A server cannot tell whether its store is an old backup, so it trusts nothing that it finds at the start:
 //
 //  1. It acts on assignments only once they are confirmed to be current.
-//  2. It founds a group only if the assignment began to ask for that group after the confirmation. Otherwise the group
-//     may have run already, so the copy joins without a vote. If no server has a group, the automatic rescue starts one
-//     from the best copy.
+//  2. It founds a group only if the assignment began to ask for that group after the confirmation, or if the cluster
+//     itself was founded since the start. Otherwise the group may have run already, so the copy joins without a vote.
+//     If no server has a group, the automatic rescue starts one from the best copy.
 //  3. It deletes data only when a committed change says so. Data without an assignment is a [Stray]: it is deleted if
 //     the cluster has disowned it, adopted if the cluster has never had it, and otherwise kept offline.
 //

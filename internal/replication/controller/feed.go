@@ -80,6 +80,7 @@ func (f *Feed) Close() {
 	for _, stop := range f.stop {
 		stop()
 	}
+	meta.Founding{Cluster: f.meta}.Forget()
 }
 
 func (f *Feed) poke() {
@@ -106,7 +107,11 @@ func (f *Feed) assignLocked(known *meta.Assignment) {
 		f.noteDeletion(known.ID)
 	}
 	f.checkGenerationLocked()
-	f.controller.Assign(latest)
+	if (meta.Founding{Cluster: f.meta}).Witnessed() {
+		f.controller.AssignNew(latest)
+	} else {
+		f.controller.Assign(latest)
+	}
 	f.noteRestartLocked(latest)
 }
 

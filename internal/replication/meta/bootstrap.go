@@ -56,6 +56,7 @@ type bootstrap struct {
 	accepted *proposal // this server's proposal from the last promise until it is stored
 
 	obstacle atomic.Pointer[error] // of the last step that failed
+	agreed   atomic.Pointer[ID]    // the last cluster that this process has founded, or promised to found
 
 	mu      wait.Mutex // serializes changes of the identity
 	pending ID         // this server's proposal until it is refused or stored
@@ -280,6 +281,7 @@ func (b *bootstrap) found(ctx context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	p := b.accepted
+	b.agreed.Store(&p.Cluster)
 	founded := identity{Cluster: p.Cluster, Founders: p.Founders, Bringing: p.Bringing}
 	if err := b.saveIdentity(ctx, founded); err != nil {
 		return err
@@ -317,6 +319,7 @@ func (b *bootstrap) handlePromise(ctx context.Context, from string, body []byte)
 	if id.Cluster != (ID{}) || b.pending != (ID{}) || !free || b.ctx.Err() != nil {
 		return nil, fmt.Errorf("server %q takes part in another cluster", b.name)
 	}
+	b.agreed.Store(&p.Cluster)
 	return nil, b.saveIdentity(ctx, identity{Promise: p})
 }
 

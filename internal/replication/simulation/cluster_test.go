@@ -31,6 +31,8 @@ type cluster struct {
 	moves    moveTrace
 	mistakes invariant.Mistakes
 	logBytes int64
+	// prepare, if set before the start, gives each server's feed its Prepare.
+	prepare func(server string) error
 
 	delays, identifiers, deployments *rand.Rand
 

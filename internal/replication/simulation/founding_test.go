@@ -2,8 +2,12 @@ package simulation
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/trellismq/trellis/internal/replication/invariant"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -26,6 +30,43 @@ func TestStreamWhoseStoreChangesBeforeItsFoundersStartGetsALeader(t *testing.T) 
 		s.settle()
 		s.moveBeforeFounding()
 		s.heal()
+		s.settle()
+	})
+}
+
+// A server creates its declared streams as soon as it is ready, which the others may be only later.
+func TestStreamCreatedWhileANewClusterStartsNeedsNoRescue(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		names := []string{"a", "b", "c"}
+		s := &simulation{cluster: newCluster(t, 1, names, invariant.Mistakes{}), random: simkit.Random(1, 0)}
+		defer s.close()
+		defer func() {
+			if cause := recover(); cause != nil || len(s.Violations()) > 0 || s.Count("Restarted the group") > 0 {
+				t.Errorf("%v: %q\n%s", cause, s.Violations(), s.Journal)
+			}
+		}()
+		var created atomic.Bool
+		s.prepare = func(server string) error {
+			if server == "a" || created.Load() {
+				return nil
+			}
+			return errors.New("not yet")
+		}
+		s.start(names...)
+		s.await("the stream's creation", time.Second, func() error {
+			return s.ask("a", func(m *meta.Cluster, ctx context.Context) error {
+				_, err := m.Create(ctx, specOf("S", 3), "")
+				return err
+			})
+		})
+		s.await("the assignment on all servers", time.Second, func() error {
+			if slices.ContainsFunc(s.running(), func(other *server) bool { return len(other.controller.Copies()) == 0 }) {
+				return errors.New("one lacks it")
+			}
+			return nil
+		})
+		created.Store(true)
 		s.settle()
 	})
 }

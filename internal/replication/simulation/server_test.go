@@ -155,6 +155,9 @@ func (s *server) open(level int) error {
 	s.feed = controller.NewFeed(s.controller, s.meta, func(e *engine.Stream) (meta.Spec, error) {
 		return specOf(e.Name().Stream, 1), nil
 	})
+	if c.prepare != nil {
+		s.feed.Prepare = func(context.Context) error { return c.prepare(s.name) }
+	}
 	s.feed.Start()
 	s.closers = append(s.closers, func() { s.meta.Close(ctx) }, func() { s.controller.Close(ctx) }, s.feed.Close)
 	return s.openDeployments()
