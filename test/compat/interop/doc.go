@@ -14,6 +14,8 @@
 // The page of examples/shop runs there too, on three servers that are reconfigured, restarted and killed while its
 // customers order.
 //
+// The files and commands of the guides in docs/guides/applications are run as they are printed.
+//
 // The packages standardwebhooks of Python and npm verify the requests of the module webhooks.
 //
 // The clients' packages come from the network, so the clients are skipped unless TRELLIS_INTEROP is set; .ci/run sets it. A client whose

@@ -1,7 +1,8 @@
 // Customers keep ordering on the page of examples/shop, while the Go test changes and restarts what runs it.
 import assert from "node:assert/strict";
 import { setTimeout as pause } from "node:timers/promises";
-import { ask, close, items, patience, resultOf, shownResults, signUp } from "./shop-browser.mjs";
+import { ask, close, patience } from "./chromium.mjs";
+import { items, resultOf, shownResults, signUp } from "./shop-page.mjs";
 
 const ordersBetweenSteps = 3;
 const millisecondsBetweenOrders = 200; // limits the load; no step depends on it
@@ -77,7 +78,8 @@ class Customer {
   async checkPage() {
     await this.awaitResults();
     const shown = await shownResults(this.page);
-    assert.equal(shown.length, this.orders.size, `${this.name} has ordered ${[...this.orders.keys()]}, and sees ${shown}`);
+    const ordered = [...this.orders.keys()];
+    assert.equal(shown.length, ordered.length, `${this.name} has ordered ${ordered}, and sees ${shown}`);
   }
 }
 

@@ -1,6 +1,7 @@
 // Uses the page of examples/shop in headless Chromium as two customers, while the Go test restarts the servers.
 import assert from "node:assert/strict";
-import { ask, close, resultOf, shownResults, signUp, status } from "./shop-browser.mjs";
+import { ask, close } from "./chromium.mjs";
+import { resultOf, shownResults, signUp, status } from "./shop-page.mjs";
 
 let orders = 0;
 
