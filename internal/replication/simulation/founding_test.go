@@ -61,7 +61,8 @@ func TestStreamCreatedWhileANewClusterStartsNeedsNoRescue(t *testing.T) {
 			})
 		})
 		s.await("the assignment on all servers", time.Second, func() error {
-			if slices.ContainsFunc(s.running(), func(other *server) bool { return len(other.controller.Copies()) == 0 }) {
+			lacksIt := func(other *server) bool { return len(other.controller.Copies()) == 0 }
+			if slices.ContainsFunc(s.running(), lacksIt) {
 				return errors.New("one lacks it")
 			}
 			return nil
