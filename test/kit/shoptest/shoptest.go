@@ -1,6 +1,7 @@
 package shoptest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,33 +37,38 @@ func New(tb testing.TB) *Site {
 // Database returns the path of the customers' database.
 func (s *Site) Database() string { return filepath.Join(s.Dir, "shop.db") }
 
-// Copy returns a new folder with the files of examples/shop, in which the configuration can run.
+// Copy returns a new folder with the files that shop.conf names.
 func Copy(tb testing.TB) string {
 	tb.Helper()
 	dir := shortdir.New(tb)
-	if err := os.CopyFS(dir, os.DirFS(source(tb))); err != nil {
-		tb.Fatal(err)
+	for _, name := range []string{"order.json", "region/region.wasm", "billing.secret", "webhook.secret"} {
+		path := filepath.Join(dir, name)
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, read(tb, name), 0o600))
+		if err != nil {
+			tb.Fatal(err)
+		}
 	}
 	return dir
 }
 
-func source(tb testing.TB) string {
+// read returns a file of examples/shop.
+func read(tb testing.TB, name string) []byte {
 	tb.Helper()
 	root, err := gotool.ModuleRoot()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return filepath.Join(root, "examples", "shop")
+	content, err := os.ReadFile(filepath.Join(root, "examples", "shop", name))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return content
 }
 
 // Config returns shop.conf for a server with its HTTP API at an address. It re-checks logins every second.
 func (s *Site) Config(tb testing.TB, api string) string {
 	tb.Helper()
-	file, err := os.ReadFile(filepath.Join(source(tb), "shop.conf"))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	config := string(file)
+	config := string(read(tb, "shop.conf"))
 	for old, replacement := range map[string]string{
 		"127.0.0.1:4222":            "127.0.0.1:-1",
 		`"127.0.0.1:8080"`:          `"` + api + `"`,
@@ -90,7 +96,7 @@ func (s *Site) Launch(tb testing.TB, config string, flags ...string) *server.Ser
 	tb.Helper()
 	args := []string{"-dir", s.Dir, "-listen", s.Backend}
 	if config == "" {
-		args = append(args, "-c", "shop.conf") // for the secrets beside it
+		args = append(args, "-c", "shop.conf") // names only the folder of the secrets
 	}
 	return server.Launch(tb, server.Options{
 		Program: s.program, Dir: Copy(tb), Config: config, Listen: "none", Args: append(args, flags...),
