@@ -53,11 +53,13 @@ func newDescription(a *auth.Attempt, id *auth.Identity) *description {
 func (g *grant) describe(authRequired bool) *description {
 	d := newDescription(g.attempt, g.identity)
 	d.account = g.account.Name()
+	// The password of an MQTT client is also offered as a token, so only the identity tells which one was checked.
+	isKnownByName := g.identity.Renamed || g.attempt.User != "" && g.identity.User == g.attempt.User
 	switch {
 	case !authRequired:
 	case d.isNKey:
 		d.logUser = "nkey:" + d.user
-	case g.attempt.Token != "" && !g.identity.Renamed:
+	case g.attempt.Token != "" && !isKnownByName:
 		d.logUser = "token"
 	default:
 		d.logUser = "user:" + g.identity.User

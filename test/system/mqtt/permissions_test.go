@@ -108,3 +108,18 @@ func testPermissions(t *testing.T) {
 		equal(t, "UNSUBACK", c.Unsubscribe("wide/a"), []byte{0x11})
 	})
 }
+
+func TestLogSaysWhetherAPasswordOrATokenWasAccepted(t *testing.T) {
+	for login, authorization := range map[string]string{
+		"user:pump1": "authorization { user: pump1, password: pw }",
+		"token":      "authorization { token: pw }",
+	} {
+		t.Run(login, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				b := start(t, "", authorization)
+				b.as(t, 5, "pump1").Publish(at(1, "$MQTT/sess/x", "refused"))
+				b.WaitFor(`"$G/` + login + `" - Publish Violation`)
+			})
+		})
+	}
+}
