@@ -37,6 +37,7 @@ type testCluster struct {
 	reuseIdentity bool // a new disk gets the incarnation of the old one
 	logBytes      int64
 	unsynced      bool          // see GroupOptions
+	alwaysReading bool          // see GroupOptions
 	promiseTime   time.Duration // 0 for the default
 	lineage       uint64
 	holders       []string
@@ -262,7 +263,7 @@ func (s *testServer) open(id GroupID, founders []Member) *toy {
 	m.group, err = s.node.OpenGroup(ctx, GroupOptions{
 		ID: id, Name: "toy", Store: m.session, StoreEpoch: opening.Epoch, Incarnation: c.incarnations[s.name],
 		Bootstrap: founders, Lineage: c.lineage, Machine: m, LogBytes: c.logBytes, Quota: m.quota,
-		Unsynced: c.unsynced,
+		Unsynced: c.unsynced, AlwaysReading: c.alwaysReading,
 		OnChange: func(status Status) {
 			m.locked(func() { m.published = status })
 			c.logf("%s %s", s.name, summary(status))

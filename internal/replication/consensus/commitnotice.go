@@ -16,17 +16,13 @@ const (
 	readingEntries = 256
 )
 
-// ExpectEntries tells a follower that someone will wait for entries that it does not have yet. That counts as a read.
-func (g *Group) ExpectEntries() {
-	_, last, _ := g.disk.Load().log.extent()
-	g.noteRead(last)
-}
-
 // noteRead records a read that needs the entries up to last.
 func (g *Group) noteRead(last uint64) { g.readingUntil.Store(last + readingEntries) }
 
-// reading reports whether a replica that has applied so much has served a read lately.
-func (g *Group) reading(applied uint64) bool { return applied < g.readingUntil.Load() }
+// reading reports whether a replica that has applied so much has served a read lately, or always counts as reading.
+func (g *Group) reading(applied uint64) bool {
+	return g.options.AlwaysReading || applied < g.readingUntil.Load()
+}
 
 // paceCommit lowers the commit index of an append to the last one sent, unless a new one is due. An empty append
 // follows within twice commitTimeout, and always has the new one.

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -69,6 +70,28 @@ func TestFollowerWithoutReadsAppliesTheLastOfManyEntriesPromptly(t *testing.T) {
 		for _, name := range followers {
 			if got, want := c.group(name).stored.Load(), leader.toy.group.stored.Load(); got != want {
 				t.Errorf("%s has applied entry %d of %d", name, got, want)
+			}
+		}
+	})
+}
+
+func TestFollowerThatIsAlwaysReadingAppliesEachCommitAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t, "abc", 1)
+		c.alwaysReading = true
+		defer c.close()
+		leader, followers := c.idleLeader()
+		c.crash(followers[1]) // so that the other has each entry by the time it is done
+		for range readingEntries + 1 {
+			commitOne(t, leader)
+		}
+		for range 20 {
+			time.Sleep(time.Second)
+			commitOne(t, leader)
+			time.Sleep(commitTimeout / 2)
+			if got, want := c.group(followers[0]).stored.Load(), leader.toy.group.stored.Load(); got != want {
+				t.Fatalf("the follower has applied entry %d of %d", got, want)
 			}
 		}
 	})

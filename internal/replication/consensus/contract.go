@@ -123,6 +123,9 @@ type GroupOptions struct {
 	StoreEpoch uint64
 	// Unsynced says that Store reports a write without waiting for a disk. It affects only speed.
 	Unsynced bool
+	// AlwaysReading makes a follower ask to be told of each commit at once, as if it served reads all the time. It
+	// affects only speed.
+	AlwaysReading bool
 	// BatchBytes, if not 0, limits the entries that are written to Store at once. A larger entry is written alone.
 	BatchBytes int
 	// StoreName identifies the store behind the session. Groups with the same name share Options.StoreLogBytes.

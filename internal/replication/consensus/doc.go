@@ -93,8 +93,9 @@
 //     take at least 1.5 times the CPU of nats-server, which confirms nothing. The lease is short so that followers
 //     delay a vote by at most 4 ms, and failover stays fast. Only publishes that store nothing use it, because it
 //     depends on clocks.
-//   - The leader sends the commit index at once only to followers that answer direct gets, so a get after a put does
-//     not wait. Other followers receive it every 2 ms, and apply several entries together.
+//   - The leader sends the commit index at once to followers that answer direct gets, so a get after a put does not
+//     wait, and to those of the meta group, whose changes an API request waits for on several servers. Other followers
+//     receive it every 2 ms, and apply several entries together.
 //   - Failures are detected per server, not per group. Idle groups then send almost nothing, and all groups of a dead
 //     leader elect at once.
 //   - The remaining copy is read in full before others are deleted, because a current replica can be damaged where it

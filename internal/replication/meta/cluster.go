@@ -168,7 +168,7 @@ func (c *Cluster) startGroup(ctx context.Context) error {
 	session, opening := c.store.Session()
 	group, err := c.node.OpenGroup(ctx, consensus.GroupOptions{
 		ID: consensus.GroupID(id.Cluster), Name: "meta", Store: session, StoreEpoch: opening.Epoch,
-		StoreName: c.store.Name(), DoctorName: "metadata",
+		StoreName: c.store.Name(), DoctorName: "metadata", AlwaysReading: true,
 		Incarnation: incarnation, Bootstrap: id.Founders, Machine: (*machine)(c), LogBytes: metaLogBytes,
 		OnChange: func(consensus.Status) { signal(c.wake) },
 	})

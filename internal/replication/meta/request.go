@@ -203,9 +203,6 @@ func (c *Cluster) askLeader(ctx context.Context, q *request) (r response, err er
 	if len(q.checks) > 0 {
 		return r, ErrNotLeader
 	}
-	if group := c.group.Load(); group != nil {
-		group.ExpectEntries()
-	}
 	body, _ := json.Marshal(q) // it holds nothing that fails to encode
 	body, err = c.network.Call(ctx, leader, requestMethod, body)
 	if err == nil {
