@@ -41,8 +41,8 @@ var trialSizes = [2]struct {
 // trials lists the cluster suite in the order of its table.
 func trials() []trial {
 	return slices.Concat(
-		waitingTrials(), creationTrials(), workerTrials(), probeTrials(), slowLinkTrials(), writingTrials(),
-		costTrials(),
+		waitingTrials(), creationTrials(), updateTrials(), workerTrials(), probeTrials(), slowLinkTrials(),
+		writingTrials(), costTrials(),
 	)
 }
 
