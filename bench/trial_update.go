@@ -1,44 +1,56 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-
-	"github.com/nats-io/nats.go/jetstream"
 )
 
-// updateTrials change the configuration of a replicated stream, which the meta group records.
+// updateTrials change the configuration of replicated streams, which the meta group records.
 func updateTrials() []trial {
-	return []trial{{size: 300, run: updateStream, rows: []target{
+	return []trial{{size: 300, run: updateStreams, rows: []target{
 		{name: "stream update: median"}, {name: "stream update: p90"},
 	}}}
 }
 
-// updateStream returns the median and the p90 of updates in milliseconds. As many unmeasured ones come first, so that
-// the meta group has a history. The client moves from server to server, because their ways to the leaders differ.
-func updateStream(c *clusterSite) ([]float64, error) {
-	if _, err := c.addBenchStream(jetstream.LimitsPolicy); err != nil {
+// updateStreams returns the median and the p90 of updates in milliseconds. As many unmeasured ones come first, so that
+// the meta group has a history. Each server leads one stream, because the meta leader's has a shorter way.
+func updateStreams(c *clusterSite) ([]float64, error) {
+	if err := c.connectTo(0); err != nil {
 		return nil, err
+	}
+	stream := func(i int) string { return fmt.Sprint(streamName, i%replicas) }
+	config := fmt.Sprintf(`"num_replicas":%d`, replicas)
+	for i := range replicas {
+		err := cmp.Or(c.retry(func() error { return c.createStream(stream(i), config) }), c.awaitHealth())
+		if err == nil {
+			err = c.moveLeader(stream(i), fmt.Sprint("s", i))
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
 	var took []float64
-	update := func(int) error {
-		config := fmt.Sprintf(`{"name":%q,"subjects":[%q],"num_replicas":%d,"description":"%d"}`,
-			streamName, streamSubjects, replicas, len(took))
-		milliseconds, err := timed(func() error { return c.api("STREAM.UPDATE."+streamName, config, "") })
+	err := oneByOne(2*c.size, func(i int) error {
+		body := fmt.Sprintf(`{"name":%q,"description":"%d",%s}`, stream(i), i, config)
+		milliseconds, err := timed(func() error { return c.api("STREAM.UPDATE."+stream(i), body, "") })
 		took = append(took, milliseconds)
 		return err
-	}
-	if err := oneByOne(c.size, update)(); err != nil {
+	})()
+	if err != nil {
 		return nil, err
-	}
-	for server := range replicas {
-		if err := c.connectTo(server); err != nil {
-			return nil, err
-		}
-		if err := oneByOne(max(c.size/replicas, 1), update)(); err != nil {
-			return nil, err
-		}
 	}
 	measured := slices.Sorted(slices.Values(took[c.size:]))
 	return []float64{median(measured), measured[len(measured)*9/10]}, nil
+}
+
+// moveLeader returns when a server leads a stream.
+func (c *clusterSite) moveLeader(stream, server string) error {
+	return c.retry(func() error {
+		err := c.api("STREAM.INFO."+stream, "", fmt.Sprintf(`"leader":%q`, server))
+		if err != nil { // the next attempt shows the outcome
+			_ = c.api("STREAM.LEADER.STEPDOWN."+stream, fmt.Sprintf(`{"placement":{"preferred":%q}}`, server), "")
+		}
+		return err
+	})
 }
