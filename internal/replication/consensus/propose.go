@@ -17,9 +17,9 @@ const (
 	// meanwhile, so the cost of an entry is shared under load.
 	smallEntryWindow = 2
 	entryWindow      = 8
-	// While commits take longer than slowCommit, gatherLimit ends that wait. On a long link a step then does not wait a
-	// round trip before its own begins.
-	slowCommit  = 40 * time.Millisecond
+	// While commits take longer than slowCommit, that wait ends after the share of one entry in a commit's time, and at
+	// the latest after gatherLimit. On a long link a step then does not wait a round trip before its own begins.
+	slowCommit  = 10 * time.Millisecond
 	gatherLimit = 10 * time.Millisecond
 	// maxStepBytes keeps an entry below the record limit of the built-in drivers.
 	maxStepBytes = 96 << 20
@@ -185,16 +185,17 @@ func (g *Group) proposeLocked(p *proposer, smallWindow int) {
 	}
 }
 
-// limitGatheringLocked has the waiting steps proposed if commits are slow and no entry follows within gatherLimit.
+// limitGatheringLocked has the waiting steps proposed if commits are slow and no entry follows soon; see gatherLimit.
 func (g *Group) limitGatheringLocked(p *proposer) {
 	if p.lastCommit <= slowCommit || p.gatherAfter != 0 {
 		return
 	}
 	p.gatherAfter = p.number
+	limit := min(p.lastCommit/entryWindow, gatherLimit)
 	if p.gatherTimer == nil {
-		p.gatherTimer = time.AfterFunc(gatherLimit, func() { g.endGathering(p) })
+		p.gatherTimer = time.AfterFunc(limit, func() { g.endGathering(p) })
 	} else {
-		p.gatherTimer.Reset(gatherLimit)
+		p.gatherTimer.Reset(limit)
 	}
 }
 

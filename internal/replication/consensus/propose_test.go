@@ -8,7 +8,6 @@ import (
 
 func TestBurstOfStepsOnALongLinkTakesOneRoundTrip(t *testing.T) {
 	withIdleLeader(t, func(t *testing.T, c *testCluster, leader *testServer, _ []string) {
-		c.net.SetDelay(leader.name, 100*time.Millisecond)
 		commit := func(steps int) time.Duration {
 			start := time.Now()
 			var last <-chan error
@@ -20,9 +19,12 @@ func TestBurstOfStepsOnALongLinkTakesOneRoundTrip(t *testing.T) {
 			}
 			return time.Since(start)
 		}
-		one := commit(1)
-		if burst := commit(100); burst > one*3/2 {
-			t.Errorf("one step took %v, and a burst %v", one, burst)
+		for _, delay := range []time.Duration{100 * time.Millisecond, 15 * time.Millisecond} {
+			c.net.SetDelay(leader.name, delay)
+			one := commit(1)
+			if burst := commit(100); burst > one*3/2 {
+				t.Errorf("one step took %v, and a burst %v", one, burst)
+			}
 		}
 	})
 }
