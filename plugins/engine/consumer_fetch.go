@@ -27,6 +27,9 @@ type Page struct {
 	// Tentative is set by a caller that may Return some deliveries. Messages that their delivery acknowledges then stay
 	// in the stream until [Consumer.Release].
 	Tentative bool
+	// Pipelined is set by a caller that waits for [Page.Commit] itself. It may fetch into other pages meanwhile, which
+	// it must send in the order of their fetches.
+	Pipelined bool
 
 	held   bool          // Release has work to do
 	commit commit.Waiter // the deliveries must not be sent before this commit
@@ -37,6 +40,10 @@ type Page struct {
 	borrowed *pooledFrame // holds the page's own frame until Release; nil unless frame is borrowed
 }
 
+// Commit returns a channel with the result of the commit that a pipelined page's deliveries need, or nil if they need
+// none. They must not be sent before it has given nil.
+func (p *Page) Commit() <-chan error { return p.commit.Result() }
+
 // Fetch delivers up to limit messages into p, redeliveries first. It may deliver fewer although more are available.
 // With a [Selector], or at lost messages, it may deliver none and still set p.More.
 // It may wait for the store, so it must not be called from Frontend.Ready.
@@ -45,7 +52,8 @@ type Page struct {
 // when to try again.
 //
 // In a replicated stream, deliveries that a stored consumer expects acknowledgements for are committed first, so that
-// a change of leader takes back no consumer sequence or delivery count that a client has seen.
+// a change of leader takes back no consumer sequence or delivery count that a client has seen. Fetch waits for
+// that commit unless the page is pipelined.
 func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
 	c.fetchMu.Lock()
 	defer c.fetchMu.Unlock()
@@ -54,7 +62,7 @@ func (c *Consumer) Fetch(ctx context.Context, limit int, p *Page) error {
 		c.noteFailure(err)
 		return err
 	}
-	if p.commit.Committed() {
+	if p.commit.Committed() || p.Pipelined {
 		return nil
 	}
 	if err := p.commit.Wait(ctx, &c.stream.store); err != nil {

@@ -144,11 +144,12 @@ func TestPipelinedPullsGetWhatTheyWouldGetOneByOne(t *testing.T) {
 			{"", []string{"1", noWait, noWait, noWait}},
 			{"", []string{"1", "20", noWait}},
 			{"", []string{"1", `{"batch":5,"max_bytes":120}`, "2"}},
+			{"", []string{"1", "1", `{"batch":5,"max_bytes":120}`, "1", "1"}},
 			{`,"max_waiting":1`, []string{"1", "2", "2", "3", "1"}},
 			{`,"max_batch":2`, []string{"1", "2", "3", "2"}},
 			{`,"max_ack_pending":3`, []string{"1", "20", noWait}},
 		} {
-			responses := func(name string, pause time.Duration) string {
+			responses := func(name string, firstPause, pause time.Duration) string {
 				app.createDurable(name, test.config)
 				var inboxes []*nats.Subscription
 				for range test.pulls {
@@ -156,7 +157,11 @@ func TestPipelinedPullsGetWhatTheyWouldGetOneByOne(t *testing.T) {
 				}
 				for j, body := range test.pulls {
 					check(t, app.nc.PublishRequest(next+name, inboxes[j].Subject, []byte(body)))
-					time.Sleep(pause)
+					if j == 0 {
+						time.Sleep(firstPause)
+					} else {
+						time.Sleep(pause)
+					}
 				}
 				time.Sleep(20 * replicaRoundTrip)
 				got := make([][]string, len(inboxes))
@@ -167,10 +172,14 @@ func TestPipelinedPullsGetWhatTheyWouldGetOneByOne(t *testing.T) {
 				}
 				return fmt.Sprint(got)
 			}
-			want := responses(fmt.Sprint("A", i), 5*replicaRoundTrip)
-			got := responses(fmt.Sprint("B", i), time.Millisecond)
-			if got != want || !strings.HasPrefix(got, "[[1] [2") {
-				t.Errorf("%s %v: got %s, one by one %s", test.config, test.pulls, got, want)
+			const long = 5 * replicaRoundTrip
+			want := responses(fmt.Sprint("A", i), long, long)
+			// After the first delivery, the consumer knows that commits are slow, and overlaps them.
+			for _, firstPause := range []time.Duration{time.Millisecond, long} {
+				got := responses(fmt.Sprint("B", i, "after", firstPause), firstPause, time.Millisecond)
+				if got != want || !strings.HasPrefix(got, "[[1] [2") {
+					t.Errorf("%s %v, %v: got %s, one by one %s", test.config, test.pulls, firstPause, got, want)
+				}
 			}
 		}
 	})

@@ -246,6 +246,9 @@ func (q *Queue[B, S]) Completed() uint64 {
 // Committed reports whether the entry was already committed when Watch was called.
 func (w Waiter) Committed() bool { return w.result == nil }
 
+// Result returns the channel that receives the entry's result, in place of Wait. It is nil if Committed is true.
+func (w Waiter) Result() <-chan error { return w.result }
+
 // Syncer is the part of a store that Wait needs.
 type Syncer interface {
 	Sync(ctx context.Context) error

@@ -62,6 +62,7 @@ type Consumer struct {
 	selector     *selector.Selector // nil unless it has a filter, a transform or order per key
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
+	commitTime   time.Duration      // how long the last page with deliveries took from its fetch to its commit
 	pausedUntil  int64              // a wall time; 0 unless paused
 	unserved     uint64             // connection of the latest pull request, until messages are next looked for; else 0
 	retryAt      int64              // earliest time to repeat a failed deletion for inactivity

@@ -11,9 +11,12 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
 )
 
-// step handles what is due, delivers one batch of messages and arms the timer. It reports whether clients want more
+// assignFunc reads up to limit messages from the stream and addresses each to a client.
+type assignFunc func(limit int, now int64)
+
+// step handles what is due, delivers messages with assign and arms the timer. It reports whether clients want more
 // messages.
-func (c *Consumer) step() (starved bool) {
+func (c *Consumer) step(assign assignFunc) (starved bool) {
 	now := c.env.Now()
 	if c.timerAt <= now {
 		c.timerAt = nanotime.Never
@@ -26,7 +29,7 @@ func (c *Consumer) step() (starved bool) {
 	if c.selector != nil {
 		c.selector.BeginStep()
 	}
-	starved = c.fillOutbox(now)
+	starved = c.fillOutbox(assign, now)
 	if c.selector != nil {
 		c.selector.EndFetch()
 	}
@@ -54,12 +57,12 @@ func (c *Consumer) step() (starved bool) {
 }
 
 // fillOutbox assigns as many messages as the clients want, and reports whether new messages should wake the consumer.
-func (c *Consumer) fillOutbox(now int64) (starved bool) {
+func (c *Consumer) fillOutbox(assign assignFunc, now int64) (starved bool) {
 	c.unserved = 0
 	c.awaitsBuffer = false
 	wanted := c.demand.Wanted()
 	if wanted > 0 {
-		c.assign(wanted, now)
+		assign(wanted, now)
 		starved = true
 	} else {
 		c.demand.CaughtUp()
@@ -82,51 +85,80 @@ const pageSize = 1 << 20
 // backlogPause is how long a consumer waits for the deliver transforms of its account to catch up.
 const backlogPause = 2 * time.Millisecond
 
-// assign reads up to limit messages from the stream and addresses each to a client.
+// assign is the assignFunc that fetches one page.
 func (c *Consumer) assign(limit int, now int64) {
-	if c.set.suspended.Load() {
-		return
-	}
-	if c.selector != nil && c.selector.Waiting() {
-		return
-	}
-	if c.env.Broker.Sessions().Dispatcher().BacklogCongested(c.env.Account) {
-		c.wakeAt(now + int64(backlogPause))
+	if !c.mayFetch(now) {
 		return
 	}
 	if c.selector != nil {
 		defer c.selector.Forget()
 	}
 	page := &c.out.Page
-	page.Tentative = true
-	if err := c.engine.Fetch(c.fetchCtx, limit, page); err != nil {
-		switch {
-		case errors.Is(err, selector.ErrWaiting):
-		case errors.Is(err, budget.ErrBuffersFull):
-			c.awaitsBuffer = true
-		case errors.Is(err, errDownloading):
-			c.wake(time.Time{})
-		case c.selector != nil || errors.Is(err, engine.ErrUnreadable):
-			c.stall(err, now)
-		}
+	if !c.fetch(limit, page, now) {
 		return
 	}
+	if len(page.Deliveries) > 0 {
+		c.commitTime = time.Duration(c.env.Now() - now)
+	}
+	c.returnUnassigned(c.assignDeliveries(page.Deliveries, now))
+	c.endPage(page, now)
+}
+
+// mayFetch reports whether the consumer may read messages now. If not, something wakes it later.
+func (c *Consumer) mayFetch(now int64) bool {
+	if c.set.suspended.Load() {
+		return false
+	}
+	if c.selector != nil && c.selector.Waiting() {
+		return false
+	}
+	if c.env.Broker.Sessions().Dispatcher().BacklogCongested(c.env.Account) {
+		c.wakeAt(now + int64(backlogPause))
+		return false
+	}
+	return true
+}
+
+// fetch fills a page, and reports whether that has succeeded.
+func (c *Consumer) fetch(limit int, page *engine.Page, now int64) bool {
+	page.Tentative = true
+	err := c.engine.Fetch(c.fetchCtx, limit, page)
+	switch {
+	case err == nil:
+		return true
+	case errors.Is(err, selector.ErrWaiting):
+	case errors.Is(err, budget.ErrBuffersFull):
+		c.awaitsBuffer = true
+	case errors.Is(err, errDownloading):
+		c.wake(time.Time{})
+	case c.selector != nil || errors.Is(err, engine.ErrUnreadable):
+		c.stall(err, now)
+	}
+	return false
+}
+
+// assignDeliveries addresses deliveries to clients in order, and returns the rest that no client can take.
+func (c *Consumer) assignDeliveries(deliveries []engine.Delivery, now int64) (unassigned []engine.Delivery) {
 	assign := c.assignOne
 	if c.selector != nil {
 		assign, c.stalled = c.assignSelected, false
 	}
-	if len(page.Deliveries) > 0 {
+	if len(deliveries) > 0 {
 		c.deliveredAt = now
 	}
 	if c.pull != nil && c.env.Broker.MayWithhold() {
 		c.pull.ExpectWithheld()
 	}
-	for i := range page.Deliveries {
-		if !assign(&page.Deliveries[i], now) {
-			c.returnUnassigned(page.Deliveries[i:])
-			break
+	for i := range deliveries {
+		if !assign(&deliveries[i], now) {
+			return deliveries[i:]
 		}
 	}
+	return nil
+}
+
+// endPage schedules another step if the stream has more messages, and otherwise tells the clients that it has none.
+func (c *Consumer) endPage(page *engine.Page, now int64) {
 	if !page.More {
 		c.demand.CaughtUp()
 		if c.selector != nil && c.selector.Keyed() && c.engine.HeldBackByBudget() {
@@ -154,6 +186,9 @@ func (c *Consumer) assignOne(d *engine.Delivery, now int64) bool {
 // returnUnassigned gives the engine back messages that no client could take. First deliveries go back first and in a
 // call of their own, so that they count as never delivered.
 func (c *Consumer) returnUnassigned(deliveries []engine.Delivery) {
+	if len(deliveries) == 0 {
+		return
+	}
 	seqs := make([]uint64, len(deliveries))
 	redeliveries := 0
 	for i := range deliveries {
@@ -169,22 +204,28 @@ func (c *Consumer) returnUnassigned(deliveries []engine.Delivery) {
 }
 
 // flushOutbox sends the outbox and gives the engine back the messages that reached no subscriber.
-func (c *Consumer) flushOutbox() {
+func (c *Consumer) flushOutbox() { c.returnMissed(c.sendOutbox()) }
+
+// sendOutbox sends and empties the outbox. It returns the sequences of the messages that reached no subscriber.
+func (c *Consumer) sendOutbox() (missed []uint64) {
 	if len(c.out.Messages) == 0 {
-		return
+		return nil
 	}
 	c.set.send(c.out.Messages)
-	var missed []uint64
 	for i, seq := range c.out.Seqs {
 		if m := &c.out.Messages[i]; seq != 0 && !m.Reached {
 			missed = append(missed, seq)
 			c.demand.Undeliverable(m.To)
 		}
 	}
-	if len(missed) > 0 {
-		c.engine.Return(missed)
-	}
 	c.out.Reset()
+	return missed
+}
+
+func (c *Consumer) returnMissed(seqs []uint64) {
+	if len(seqs) > 0 {
+		c.engine.Return(seqs)
+	}
 }
 
 // wakeAt arms the timer, unless it fires earlier anyway.

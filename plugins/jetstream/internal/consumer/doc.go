@@ -6,6 +6,7 @@
 //
 // A [Set] holds the consumers of one stream and receives their messages on the stream's service goroutine. Each
 // [Consumer] is an actor: other goroutines post tasks to it, and its own goroutine exists only while it has work.
+// While commits are slow, as between distant replicas, a pull consumer overlaps them; see pipeline.go.
 //
 // Lock order: Set.changeMu, the lock of a name, claims.mu, Set.mu, Consumer.mailbox.
 package consumer

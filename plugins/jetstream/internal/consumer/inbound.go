@@ -162,48 +162,64 @@ func (c *Consumer) recordAck(kind wire.AckKind, m *wire.Metadata, deliveredAt ti
 	}
 }
 
+// pullRequest is a pull request on its way to the consumer's goroutine.
+type pullRequest struct {
+	options       api.PullRequest
+	err           error // of parsing the options
+	needsNewerAPI bool
+	connection    uint64
+	inbox         []byte
+}
+
 // handlePull parses a pull request and posts it to the consumer's goroutine.
 func (c *Consumer) handlePull(connection uint64, body, reply []byte, needsNewerAPI bool) {
 	if len(reply) == 0 {
 		return
 	}
-	request, err := api.ParsePullRequest(body)
-	inbox := bytes.Clone(reply)
-	c.post(func() {
-		var status string
-		switch {
-		case c.pull == nil:
-			status = wire.StatusPushBased
-		case needsNewerAPI:
-			status = wire.StatusRequiredAPILevel
-		case err != nil:
-			status = wire.StatusBadRequest + err.Error()
-		default:
-			status = c.admitPull(connection, request, inbox)
-		}
-		if status != "" {
-			c.out.AddStatus(wire.Status(inbox, status))
-		}
-	})
+	r := &pullRequest{needsNewerAPI: needsNewerAPI, connection: connection, inbox: bytes.Clone(reply)}
+	r.options, r.err = api.ParsePullRequest(body)
+	c.postTask(r)
 }
 
-// admitPull queues a pull request or returns the status that rejects it. It runs on the consumer's goroutine.
-func (c *Consumer) admitPull(connection uint64, request api.PullRequest, inbox []byte) (status string) {
-	pipelined := c.unserved == connection && connection != 0 && c.pull.Waiting() > 0
+func (r *pullRequest) run(c *Consumer) {
+	switch {
+	case c.pull == nil:
+		r.respond(c, wire.StatusPushBased)
+	case r.needsNewerAPI:
+		r.respond(c, wire.StatusRequiredAPILevel)
+	case r.err != nil:
+		r.respond(c, wire.StatusBadRequest+r.err.Error())
+	default:
+		c.admitPull(r, func() { c.step(c.assign) })
+	}
+}
+
+// respond adds a status to the outbox, unless it is empty.
+func (r *pullRequest) respond(c *Consumer, status string) {
+	if status != "" {
+		c.out.AddStatus(wire.Status(r.inbox, status))
+	}
+}
+
+// admitPull queues a pull request or rejects it. It first calls serveEarlier if the outcome depends on what the
+// connection's earlier requests get. It runs on the consumer's goroutine.
+func (c *Consumer) admitPull(r *pullRequest, serveEarlier func()) {
+	pipelined := c.unserved == r.connection && r.connection != 0 && c.pull.Waiting() > 0
 	if pipelined && !c.stopped {
 		now := c.touch()
-		admitted := c.pull.AdmitPipelined(request, inbox, c.paused(now), now)
+		admitted := c.pull.AdmitPipelined(r.options, r.inbox, c.paused(now), now)
 		if admitted {
-			return ""
+			return
 		}
-		c.step() // the outcome depends on what the connection's earlier requests get
+		serveEarlier()
 	}
-	c.unserved = connection
+	c.unserved = r.connection
 	if c.stopped {
-		return c.set.stoppedStatus()
+		r.respond(c, c.set.stoppedStatus())
+		return
 	}
 	now := c.touch()
-	return c.pull.Admit(request, inbox, c.paused(now), now)
+	r.respond(c, c.pull.Admit(r.options, r.inbox, c.paused(now), now))
 }
 
 // handleFlowResponse handles the response to a flow control request. Under the ack policy flow_control it also
