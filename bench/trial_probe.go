@@ -51,7 +51,7 @@ func probeTrials() []trial {
 			{name: "probe beside acknowledged bulk: p99", aim: 0.5},
 			{name: "probe beside acknowledged bulk: bulk rate", unit: perSecond, higher: true},
 		}},
-		{size: 4, config: twoAccounts, run: bursts.probeBeside, rows: []target{
+		{size: 1, config: twoAccounts, run: bursts.probeBeside, rows: []target{
 			{name: "probe beside bursts: median"},
 			{name: "probe beside bursts: p99", floor: 2.2, aim: 1.2},
 			{name: "probe beside bursts: bulk rate", unit: perSecond, higher: true},
