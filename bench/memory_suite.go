@@ -40,6 +40,8 @@ func (o options) memoryRows() []memoryRow {
 		{"stays per replaced script", heap, 10_000, memorySuite.perReplacedScript},
 		{"peak in a flood of 16 streams", ofLimit, 1, flood(1)},
 		{"peak in a flood of 16 replicated streams", ofLimit, 1, flood(replicas)},
+		{"peak in a flood from a leaf node", ofLimit, 1, memorySuite.peakInLeafFlood},
+		{"time of a flood from a leaf node", "seconds", 90, memorySuite.timeOfLeafFlood},
 	}, func(r memoryRow) bool { return !o.run.MatchString(r.name) || o.skip.MatchString(r.name) })
 }
 

@@ -32,6 +32,8 @@ type program struct {
 	ws      bool     // to be started with a WebSocket listener
 	mqtt    bool     // to be started with an MQTT listener
 	storage string   // where it keeps them, one of storages; empty for its own files
+	// wrap, if set, is the command line under which a deployment runs it.
+	wrap []string
 	// more is added to its configuration.
 	more []byte
 	// baseline marks the Trellis build that another one is compared with.

@@ -95,7 +95,7 @@ func (d *deployment) startNext(ctx context.Context) error {
 	if d.topology != nil {
 		p.more = fmt.Appendf(slices.Clone(p.more), "\nserver_name: s%d\n%s", i, d.topology[i](i, d.links))
 	}
-	s, err := startServer(ctx, p, d.dir)
+	s, err := startServer(ctx, p, d.dir, slices.Clip(p.wrap)...)
 	if err == nil {
 		d.servers = append(d.servers, s)
 	}
