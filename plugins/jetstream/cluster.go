@@ -176,6 +176,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 	stream := delivery.ClusterStream{ID: a.ID.String(), Account: a.Account, Name: a.Name}
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
+		stream.MaxQueued = c.js.maxBuffered()
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}

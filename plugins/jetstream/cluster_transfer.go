@@ -25,7 +25,7 @@ import (
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
 
 const (
-	// maxDrain bounds step 2, and maxDrainStall each of its waits that makes no progress.
+	// maxDrain bounds the waits of step 2 except that for the backlog, and maxDrainStall each that makes no progress.
 	maxDrain, maxDrainStall = 10 * time.Second, 2 * time.Second
 	// drainPoll is the polling interval of those waits.
 	drainPoll = 2 * time.Millisecond
@@ -138,6 +138,7 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		s.dispatcher().FlushPeers(s.js.ctx) // the relay needs the successor's interest
 		s.flushHubs()
 		relay.Forward()
+		s.dispatcher().FlushLeaderQueue(s.Account, l.Assignment().ID.String()) // this server may be about to stop
 	}
 }
 
@@ -222,8 +223,6 @@ func (s *stream) sendHold(r delivery.HoldRequest) {
 
 // drain withdraws the stream's interest, and handles the messages and API requests that are in flight.
 func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
-	ctx, cancel := context.WithTimeout(ctx, maxDrain)
-	defer cancel()
 	d, target := s.dispatcher(), s.service.Target()
 	account := d.ActiveAccount(s.Account)
 	if account == nil { // it has been removed
@@ -241,6 +240,8 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 			break
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxDrain)
+	defer cancel()
 	s.awaitZero(ctx, s.local.transfers.requests.Load, maxDrainStall)
 	return restoreInterest
 }

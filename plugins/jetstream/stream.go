@@ -23,6 +23,10 @@ import (
 // defaultMaxBuffered is the default of Settings.MaxBuffered.
 const defaultMaxBuffered = 128 << 20
 
+func (js *JetStream) maxBuffered() int64 {
+	return cmp.Or(js.settings.Load().MaxBuffered, defaultMaxBuffered)
+}
+
 // Tags in the stream's inbox. All others belong to its consumers.
 const (
 	tagPublish uint32 = 0  // a message on one of the stream's subjects
@@ -82,7 +86,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.publisher = newPublisher(s)
 	options := broker.ServiceOptions{
 		Name: "stream " + config.Name, NoEcho: true, Handle: s.handle, Drained: s.publisher.drained, Trace: s.trace,
-		MaxPending: cmp.Or(js.settings.Load().MaxBuffered, defaultMaxBuffered),
+		MaxPending: js.maxBuffered(),
 		Refusal: broker.Refusal{
 			Header: header.AppendStatus(nil, "429 Too Many Requests"),
 			Body:   s.publisher.acks.AppendError(nil, api.ErrStreamTooManyRequests),

@@ -36,7 +36,7 @@ func (c *collector) collectMemory(to chan<- prometheus.Metric, id string) {
 	collect(to, c.memory, s, id)
 	for name, pool := range map[string]*budget.Pool{
 		"inboxes": &s.Inboxes, "routes": &s.Routes, "writes": &s.Writes, "replication": &s.Replication,
-		"clients": &s.Clients,
+		"clients": &s.Clients, "leaderless": &s.Leaderless, "hubs": &s.Hubs,
 	} {
 		collect(to, c.pools, poolUsage{pool.Used(), pool.Limit()}, id, name)
 	}

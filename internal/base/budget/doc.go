@@ -21,8 +21,10 @@
 //
 // The parts of the server's memory are upper limits, so they add up to more than the whole:
 //
-//	inboxes of services        1/16 for floods, otherwise 3/16; publishers wait for those above an equal share
+//	inboxes of services        3/16; publishers wait for those above an equal share
+//	messages for a leader      1/4; a stream takes half of what the others leave, and an account two thirds
 //	queues of routes           1/64
+//	queues to hubs             1/8
 //	queues of slow clients     1/2, at least max_pending
 //	open atomic batches        half of what is free below 13/16; at least 1/4, and 32 MiB
 //	bodies of the HTTP API     1/4
@@ -34,7 +36,8 @@
 //	samples for a rollback     1/32, and 1/16 for new versions; the last quarter is for lists of up to 64 KiB
 //	accounts                   what is free below 3/4; at least 1/3; at most 2/5 in leases
 //
-// While the live heap exceeds three quarters of the memory, the parts of 1/16 and less shrink to a quarter.
+// While the live heap exceeds three quarters of the memory, the first four parts and those of 1/16 and less shrink
+// to a quarter.
 //
 // # Watermarks
 //

@@ -6,7 +6,9 @@ import "sync/atomic"
 // copies that a write makes on its way to the disk, and the garbage collector.
 const (
 	inboxPart     = 16
+	leaderPart    = 4
 	routePart     = 64
+	hubPart       = 8
 	writePart     = 32
 	cachePart     = 32 // for each kind of cache or buffer
 	accountsPart  = 3  // and more while memory is free
@@ -29,7 +31,9 @@ const FallbackMemory = 256 << 20
 // Server is the memory budget of one server. The zero Server has no limit. It is safe for concurrent use.
 type Server struct {
 	Inboxes     Pool // messages that wait for streams and other services
+	Leaderless  Pool // messages that wait for the leader of their stream
 	Routes      Pool // messages that wait to be written to routes
+	Hubs        Pool // messages that wait to be written to the hubs of this leaf node
 	Clients     Pool // messages that wait to be written to slow clients
 	Writes      Pool // messages that streams have taken, and not yet committed
 	Replication Pool // committed Raft entries that are kept for followers
@@ -58,7 +62,9 @@ func (s *Server) SetLimit(bytes int64) {
 	s.limit.Store(bytes)
 	pressure := bytes / 4 * 3
 	s.Inboxes.set(bytes/inboxPart, pressure)
+	s.Leaderless.set(bytes/leaderPart, pressure)
 	s.Routes.set(bytes/routePart, pressure)
+	s.Hubs.set(bytes/hubPart, pressure)
 	s.Clients.set(bytes/clientsPart, 0)
 	s.Writes.set(bytes/writePart, pressure)
 	s.Replication.set(bytes/cachePart, pressure)

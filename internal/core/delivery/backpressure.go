@@ -31,9 +31,10 @@ func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
 	}
 }
 
-// canWait reports whether the source is a client that may be held until a receiver has room.
+// canWait reports whether the source has the messages of clients, and may be held until a receiver has room.
 func (s *Source) canWait() bool {
-	return s.kind == KindClient && s.sender != nil && !s.dispatcher.limits.Load().NoStall
+	fromClients := s.kind == KindClient && s.sender != nil || s.replays
+	return fromClients && !s.dispatcher.limits.Load().NoStall
 }
 
 // HeldUntil returns the last time at which back-pressure kept the client's socket from being read, in Unix nanoseconds.
@@ -44,8 +45,9 @@ func (s *Source) HeldUntil() int64 { return s.output.heldUntil.Load() }
 const minRouteWait = maxStagedPerTarget / 2
 
 // sendToRoute waits only for the server's memory budget. At its own limit, a route is a slow consumer like any other.
+// A hub is often slower than a flood, so that is also waited for at the limit of its connection.
 func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) outbox.Result {
-	return t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return true })
+	return t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return t.kind == KindRouter })
 }
 
 // inboxWaiter is the output of a client as an [outbox.Waiter].
@@ -56,6 +58,9 @@ func (w *inboxWaiter) Done() <-chan struct{} {
 	w.heldUntil.Store(math.MaxInt64)
 	w.source.link.Detach()
 	w.deferred.Flush()
+	if w.source.replays {
+		return w.source.dispatcher.ctx.Done()
+	}
 	return w.source.sender.Done()
 }
 

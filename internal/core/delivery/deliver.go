@@ -4,20 +4,28 @@ import (
 	"fmt"
 
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
-	if e.hold != nil {
+	if e.hold != nil && m.audience == peerproto.Everyone {
+		if s.admission.queueDuringHold(e, m) {
+			return s.admission.deliverWithoutStream(e, m)
+		}
 		var deferred bool
 		e, deferred = s.obeyHold(e, m)
 		if e == nil {
 			return deferred
 		}
 	}
-	if e.leaderless != nil && len(m.Reply) == 0 {
-		e = s.awaitLeader(e)
+	if e.stream != nil && e.needsAdmission(m) {
+		var admitted bool
+		e, admitted = s.admission.admit(e, m)
+		if !admitted {
+			return s.admission.deliverWithoutStream(e, m)
+		}
 	}
 	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)
@@ -25,7 +33,8 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if e.watchesCopies && e.isCopy(m) {
 		return s.deliverCopy(e, m)
 	}
-	if (len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil) && e.shape != shapeHooked {
+	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
+	if needsChecks && (e.shape != shapeHooked || m.audience == peerproto.StreamOnly) { // no hook applies to the stream
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted
 	}
@@ -73,6 +82,9 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 		return s.deliverStored(e, m).accepted
 	}
 	e = s.awaitRelease(e.forShare(s, m))
+	if e.stream != nil {
+		s.admission.flush(e.stream.queue)
+	}
 	s.output.endRun()
 	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)
@@ -98,7 +110,7 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
 	if len(s.backlogEntries) > 0 {
 		s.flushToBacklogs()
 	}
-	for i := range e.services {
+	for i := 0; i < len(e.services) && m.audience != peerproto.StreamOnly; i++ {
 		result.accepted = s.importer.request(&e.services[i], m) || result.accepted
 	}
 	if e.response {
@@ -177,6 +189,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 	switch {
 	case t == s.own && !s.echo, len(s.cluster) > 0 && s.fromCluster(d.sub) && d.shadow == nil:
 		return skipNoEcho
+	case m.audience != peerproto.Everyone && !d.belongsTo(m.audience):
+		return skipAudience
 	case d.sub.closed.Load():
 		return skipUnsubscribed
 	case s.output.canStall() && t.out.Congested() && s.dispatcher.limits.Load().NoStall:
@@ -260,6 +274,7 @@ const (
 	skipCongested
 	skipLimit
 	skipClosed
+	skipAudience
 )
 
 // String returns the text used in message traces.
@@ -273,5 +288,6 @@ func (r skipReason) String() string {
 		skipCongested:    "Not delivered because fast producer not stalled and consumer is slow",
 		skipLimit:        "Not delivered because auto-unsubscribe exceeded",
 		skipClosed:       "Not delivered because client is closed",
+		skipAudience:     "Not delivered because the stream gets the message separately",
 	}[r]
 }

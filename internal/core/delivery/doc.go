@@ -55,8 +55,9 @@
 //   - When a service's inbox is full, a client waits, and another server is asked to pause its clients. A service that
 //     never blocks, such as the transport between JetStream servers, runs on the publisher's goroutine.
 //   - A stream without a leader has no subscription. A cache miss looks the subject up in the account's stream index,
-//     so that publishers wait for the leader. That index has its own lock, because the meta group's is shared by all
-//     accounts. Reply subjects skip the lookup.
+//     so that messages are queued for the leader. That index has its own lock, because the meta group's is shared by
+//     all accounts. Reply subjects skip the lookup. Only the stream's copy waits: deferring the whole message would
+//     reorder it for subscribers.
 //   - A sweep frees what the caches of idle sources still refer to. Weak pointers would cost on every message.
 //   - A service without a Delegate gets no stored message that the account's transforms select.
 package delivery

@@ -65,9 +65,9 @@ type matchEntry struct {
 
 	safeSize int // bytes of payload and reply that need no check against the limits of peers
 
-	replyPath  *destination   // of responses to a requester in another cluster, or nil
-	leaderless *streamSubject // of a stream that captures the subject and is not subscribed to it, or nil
-	hold       *hold          // that covers the subject, or nil
+	replyPath *destination   // of responses to a requester in another cluster, or nil
+	stream    *streamSubject // of the stream in a cluster that captures the subject, or nil; see findStream
+	hold      *hold          // that covers the subject, or nil
 
 	plain    []destination
 	frames   []frameGroup // plain, grouped by encoding
@@ -79,6 +79,9 @@ type matchEntry struct {
 
 	names []byte // backs the names and prefixes of destinations
 	size  int    // approximate bytes of memory
+
+	leaderless bool // stream is not subscribed to the subject
+	separable  bool // stream can get a message later than the other receivers, and none of them twice
 
 	transformsOriginal bool // stage is that of the subject which this one is an MQTT copy of
 	watchesCopies      bool // egress transforms may select a message by its origins
@@ -214,7 +217,7 @@ func (e *matchEntry) findDestinations(s *Source, a *Account) {
 		e.mergePeers()
 	}
 	e.findSafeSize()
-	e.leaderless = e.findLeaderless(s, a, found.Plain)
+	e.findStream(s, a, found.Plain)
 	a.fanout.add(len(e.plain) + len(e.queues))
 	if len(e.plain) > 1 {
 		e.groupFrames()

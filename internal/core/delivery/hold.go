@@ -55,7 +55,8 @@ type holdTable struct {
 // hold is one request as this server applies it.
 type hold struct {
 	kind     holdKind
-	number   uint64    // in the order of their starts
+	number   uint64 // in the order of their starts
+	start    time.Time
 	leaf     *leafHold // nil unless kind is holdForLeaf
 	patterns []string
 	target   Target // of subs
@@ -104,7 +105,7 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 func (d *Dispatcher) startHoldLocked(scopes []holdScope, r HoldRequest, kind holdKind) (*hold, error) {
 	d.holds.started++
 	h := &hold{
-		kind: kind, number: d.holds.started,
+		kind: kind, number: d.holds.started, start: d.config.Clock.Now(),
 		renewed: make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if kind == holdForLeaf {

@@ -73,8 +73,8 @@ func (h *hold) patternsByAccount() map[*Account][]string {
 	return patterns
 }
 
-// withRenamed returns the patterns, and those that the account's mappings and publish transforms may rename to them.
-func (a *Account) withRenamed(patterns []string) []string {
+// withMapped returns the patterns, and those that the account's mappings may rename to them.
+func (a *Account) withMapped(patterns []string) []string {
 	all := slices.Clone(patterns)
 	rules := a.Mappings()
 	for _, source := range rules.Sources() {
@@ -88,6 +88,12 @@ func (a *Account) withRenamed(patterns []string) []string {
 			}
 		}
 	}
+	return all
+}
+
+// withRenamed returns the patterns, and those that the account's mappings and publish transforms may rename to them.
+func (a *Account) withRenamed(patterns []string) []string {
+	all := a.withMapped(patterns)
 	if p := a.leafs.pipeline.Load(); p != nil {
 		stages := p.At(transform.OnPublish)
 		for i := range stages {

@@ -61,7 +61,7 @@ func (s *Source) awaitRelease(e *matchEntry) *matchEntry {
 }
 
 func (s *Source) mayAwait(h *hold) bool {
-	if s.sender == nil || s.dispatcher.limits.Load().NoStall {
+	if s.sender == nil && !s.replays || s.dispatcher.limits.Load().NoStall {
 		return false
 	}
 	partlySent := s.split != nil && s.split.subject != nil && h.covers(s.split.subject) // its parts share one leader

@@ -8,10 +8,12 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// While a stream has no leader, no server subscribes to its subjects. A request gets "no responders". A client with a
-// message that has no reply subject waits for the next leader instead, and what is lost nevertheless is counted.
+// While a stream has no leader, no server subscribes to its subjects. A request gets "no responders". A client's
+// message without a reply subject goes to its subscribers, and waits for the next leader in a leaderQueue. Only when
+// that is full does the client wait. What is lost nevertheless is counted.
 
 const (
 	// maxLeaderWait is how long clients wait in one outage of a stream. It covers an election, and is shorter than the
@@ -20,14 +22,34 @@ const (
 	// leaderWaitWindow is how long a client must not have waited before it may wait for maxLeaderWait again. Otherwise
 	// the waits for the streams of one dead server would add up.
 	leaderWaitWindow = 30 * time.Second
+	// shortHold is how long a planned change of leader may stop a client whose messages could be queued.
+	shortHold = 250 * time.Millisecond
 	// leaderPoll is how often a waiting client checks for a leader.
 	leaderPoll = 10 * time.Millisecond
 	// maxInFlight is how long messages for a stream may still arrive at its former leader.
 	maxInFlight = 10 * time.Second
 )
 
-// findLeaderless returns the value of e.leaderless, given the plain subscriptions that match.
-func (e *matchEntry) findLeaderless(s *Source, a *Account, matches []*Subscription) *streamSubject {
+// findStream sets e.stream, e.leaderless and e.separable, given the plain subscriptions that match. A stream that has
+// a leader matters only to sources whose earlier messages may be in its queue.
+func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) {
+	e.stream, e.leaderless, e.separable = nil, false, false
+	stream := e.capturingStream(s, a)
+	if stream == nil {
+		return
+	}
+	if !e.forwarded(s) && slices.ContainsFunc(matches, stream.mayBeServedBy) {
+		stream.noteLeader()
+	} else {
+		e.leaderless = !stream.dormant.Load()
+	}
+	if e.leaderless || s.kind == KindClient || s.replays {
+		e.stream = stream
+		e.separable = e.canSeparate(matches)
+	}
+}
+
+func (e *matchEntry) capturingStream(s *Source, a *Account) *streamSubject {
 	index := a.streams.Load()
 	if index == nil || e.share != 0 || e.replyPath != nil || isReplySubject(e.subject) {
 		return nil
@@ -36,13 +58,7 @@ func (e *matchEntry) findLeaderless(s *Source, a *Account, matches []*Subscripti
 		return nil
 	}
 	stream := index.find(subject.View(e.subject))
-	switch {
-	case stream == nil, subject.HasWildcard(subject.View(e.subject)): // which the index would take for a pattern
-		return nil
-	case !e.forwarded(s) && slices.ContainsFunc(matches, stream.mayBeServedBy):
-		stream.noteLeader()
-		return nil
-	case stream.dormant.Load():
+	if stream == nil || subject.HasWildcard(subject.View(e.subject)) { // which the index would take for a pattern
 		return nil
 	}
 	return stream
@@ -73,21 +89,91 @@ func (p *streamSubject) noteLeader() {
 	}
 }
 
-// awaitLeader returns the entry with which to deliver a message for a stream that had no leader when e was built. If
-// there still is none, it counts the message as dropped.
-func (s *Source) awaitLeader(e *matchEntry) *matchEntry {
-	waiting := s.canWait() && s.split == nil // the parts of a message must share their destinations
-	for waiting && e.leaderless != nil {
-		if e.stamp.Fresh() {
-			waiting = s.pauseFor(e.leaderless)
-		} else {
-			e = e.rebuiltCopy(s)
+// needsAdmission reports whether m cannot simply be sent to e.stream.
+func (e *matchEntry) needsAdmission(m *Message) bool {
+	if m.audience == peerproto.WithoutStream {
+		return false
+	}
+	return e.stream.queue.busy.Load() || e.leaderless && len(m.Reply) == 0
+}
+
+// admission decides for one source whether a message goes to its stream now, later or never.
+type admission struct {
+	source *Source
+	waited leaderWait
+}
+
+// admit returns the entry with which to deliver m. Unless m is admitted, its stream must not get it now: it has been
+// queued, or would overtake those that are.
+func (a *admission) admit(e *matchEntry, m *Message) (next *matchEntry, admitted bool) {
+	s := a.source
+	if !s.canWait() {
+		if e.leaderless && len(m.Reply) == 0 {
+			a.reportDropped(e)
+		}
+		return e, true
+	}
+	for e.stream != nil {
+		sendable := !e.leaderless && a.flush(e.stream.queue)
+		switch {
+		case !e.stamp.Fresh() && s.split == nil: // the parts of a message must share their destinations
+			e = s.awaitRelease(e.rebuiltCopy(s))
+		case sendable:
+			return e, true
+		case len(m.Reply) > 0:
+			return e, s.split != nil || !e.stream.queue.busy.Load()
+		case s.split != nil:
+			a.reportDropped(e)
+			return e, true
+		case a.enqueue(e, m):
+			return e, false
+		case !a.pauseFor(e.stream):
+			a.reportDropped(e)
+			return e, !e.stream.queue.busy.Load()
 		}
 	}
-	if e.leaderless != nil {
-		s.reportLeaderless(e)
+	return e, true
+}
+
+func (a *admission) enqueue(e *matchEntry, m *Message) bool {
+	return e.separable && e.stream.queue.add(m)
+}
+
+// flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.
+func (a *admission) flush(q *leaderQueue) bool {
+	s := a.source
+	if !q.busy.Load() || !s.canWait() {
+		return !q.busy.Load()
 	}
-	return e
+	s.output.endRun()
+	s.output.writeStaged()
+	return q.flush((*inboxWaiter)(&s.output).Done())
+}
+
+// queueDuringHold waits out a short hold. If that lasts, it tries to queue m, and reports whether it did.
+func (a *admission) queueDuringHold(e *matchEntry, m *Message) bool {
+	s := a.source
+	queueable := e.separable && len(m.Reply) == 0 && s.split == nil
+	if !queueable || e.hold.kind != holdInCluster || !s.canWait() {
+		return false
+	}
+	clock := s.dispatcher.config.Clock
+	if left := shortHold - clock.Now().Sub(e.hold.start); left > 0 {
+		s.output.endRun()
+		s.output.writeStaged()
+		if awaitFor(clock, left, e.hold.ended, (*inboxWaiter)(&s.output).Done()) {
+			return false
+		}
+	}
+	return a.enqueue(e, m)
+}
+
+// deliverWithoutStream is deliver for all receivers but e.stream.
+func (a *admission) deliverWithoutStream(e *matchEntry, m *Message) bool {
+	m.audience = peerproto.WithoutStream
+	accepted := a.source.deliver(e, m)
+	m.audience = peerproto.Everyone
+	return accepted
 }
 
 // rebuiltCopy returns a current entry for the subject of e. Callers up the stack may still use e itself.
@@ -98,7 +184,8 @@ func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
 }
 
 // pauseFor holds a client for one polling interval. It reports false if the client cannot wait any longer.
-func (s *Source) pauseFor(stream *streamSubject) bool {
+func (a *admission) pauseFor(stream *streamSubject) bool {
+	s := a.source
 	if s.sender.IsClosed() || stream.alone.Load() {
 		return false
 	}
@@ -108,7 +195,7 @@ func (s *Source) pauseFor(stream *streamSubject) bool {
 	if since := stream.leaderlessSince.Load(); since != 0 && now-since >= int64(maxLeaderWait) {
 		return false
 	}
-	if !s.leaderWait.add(now) {
+	if !a.waited.add(now) {
 		return false
 	}
 	s.output.endRun()
@@ -136,8 +223,9 @@ func (w *leaderWait) add(now int64) bool {
 	return true
 }
 
-func (s *Source) reportLeaderless(e *matchEntry) {
-	stream, d := e.leaderless, s.dispatcher
+func (a *admission) reportDropped(e *matchEntry) {
+	s := a.source
+	stream, d := e.stream, s.dispatcher
 	if e.forwarded(s) && d.config.Clock.Now().UnixNano()-stream.resignedAt.Load() > int64(maxInFlight) {
 		return // it was sent for a subscriber that has just left
 	}

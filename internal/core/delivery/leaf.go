@@ -37,6 +37,8 @@ type LeafLink struct {
 	Gate       LeafGate
 	// Hub is set if Spoke is and the other side takes requests to hold messages.
 	Hub Hub
+	// Pauser is set if the other side is the spoke, and takes requests to pause its clients.
+	Pauser Pauser
 }
 
 // LeafGate holds the permissions of a leaf node connection. Its answers must not change.

@@ -5,6 +5,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/verdict"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -27,6 +28,7 @@ type Message struct {
 
 	queues      []byte                // the groups that a routed message is for
 	share       share                 // of a routed message
+	audience    peerproto.Audience    // of a message that its stream gets later than its subscribers
 	kind        verdict.Kind          // set by Source.classify
 	arrival     arrival               // of a message from a leaf node connection
 	schedules   bool                  // it may define a schedule whose subjects need authorization
@@ -71,6 +73,7 @@ func (m *Message) withHeader(name, value string) Message {
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix
 	next.arrival = m.arrival
+	next.audience = m.audience
 	return next
 }
 

@@ -42,8 +42,7 @@ type output struct {
 	stalled   time.Duration // in this batch
 	stalls    atomic.Int64
 	slowScore int
-	pausedOn  string       // a subject of this batch on which another server has asked for a pause
-	pausedIn  *Account     // of that subject, which an import may have reached
+	paused    *pausePath   // of messages in this batch, if another server has asked for a pause
 	heldUntil atomic.Int64 // see Source.HeldUntil
 
 	crossAccount bool           // some target may be in another account

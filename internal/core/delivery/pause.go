@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -10,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 )
 
-// A route or gateway carries the messages of many clients, and must not wait for a stream's inbox. Instead its server
-// is asked to pause the stream's publishers.
+// A connection to another server carries the messages of many clients, and must not wait for a stream's inbox. Instead
+// that server is asked to pause the stream's publishers. For leaf nodes, see pause_leaf.go.
 
 const (
 	// A request to pause is repeated every pauseRenewal, and ends after pauseDuration.
@@ -39,15 +40,19 @@ type pauseTable struct {
 	asked map[askedPause]bool
 }
 
+// askedPause identifies a request to a server of the cluster, or to a leaf node.
 type askedPause struct {
-	server string
-	sub    *Subscription
+	server  string
+	leaf    *LeafLink
+	account *Account
+	subject string
 }
 
 // pausedSubject is a request that this server has got. Only granted changes.
 type pausedSubject struct {
 	pattern string
-	backlog uint64 // that has asked, or 0 for a stream
+	backlog uint64    // that has asked, or 0 for a stream
+	hub     *LeafLink // that has asked, or nil; it pauses only the clients that publish to it
 	until   time.Time
 	ended   chan struct{} // closed when another request replaces it
 	resumed time.Time     // zero unless it is a request to resume
@@ -66,43 +71,56 @@ func (s *Source) noteDelivery(to *destination) {
 	t := to.sub.target
 	switch {
 	case s.peer != nil && t.bundles != nil:
-		if s.leaf == nil && t.out.Saturated() && to.sub.takesBundles() {
-			s.dispatcher.askToPause(s.peer.peer.ID, to)
+		if t.out.Saturated() && to.sub.takesBundles() {
+			s.dispatcher.askToPause(s, to)
 		}
-	case s.kind == KindClient && t.peer != nil && to.sub.account.paused.Load() != nil:
+	case t.peer != nil && to.sub.account.paused.Load() != nil:
 		name := bytes.TrimSuffix(to.prefix, []byte(" "))
 		name = name[bytes.LastIndexByte(name, ' ')+1:]
-		if to.sub.account.pauseOf(subject.View(name), s.account) != nil {
-			s.output.pausedOn, s.output.pausedIn = string(name), to.sub.account
+		path := pausePath{account: to.sub.account, subject: subject.View(name), hub: t.leafLink()}
+		p := path.pauseFor(s.account)
+		if p == nil {
+			return
+		}
+		path.subject = string(name)
+		if s.leaf != nil {
+			s.dispatcher.relayPause(s.leaf, path, p)
+		} else if s.canWait() {
+			s.output.paused = new(path)
 		}
 	}
 }
 
-// askToPause has a server pause until its turn in the stream's inbox has come.
-func (d *Dispatcher) askToPause(server string, to *destination) {
-	key := askedPause{server, to.sub}
-	if to.shadow != nil {
-		key.sub = to.shadow
+// askToPause has the server behind s pause until its turn in the stream's inbox has come.
+func (d *Dispatcher) askToPause(s *Source, to *destination) {
+	if s.leaf != nil && s.leaf.Pauser == nil {
+		return
 	}
-	t := &d.pauses
+	sub, stream := cmp.Or(to.shadow, to.sub), to.sub.target
+	key := askedPause{server: s.peer.peer.ID, leaf: s.leaf, account: sub.account, subject: sub.subject}
+	d.pauses.startOnce(key, func() { d.holdPause(key, stream) })
+}
+
+// startOnce runs ask on a new goroutine, unless one is running for the same key.
+func (t *pauseTable) startOnce(key askedPause, ask func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.send == nil || t.asked[key] {
+	if t.send == nil && key.leaf == nil || t.asked[key] {
 		return
 	}
 	if t.asked == nil {
 		t.asked = make(map[askedPause]bool)
 	}
 	t.asked[key] = true
-	go d.holdPause(key, to.sub.target)
+	go func() {
+		ask()
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.asked, key)
+	}()
 }
 
 func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
-	defer func() {
-		d.pauses.mu.Lock()
-		defer d.pauses.mu.Unlock()
-		delete(d.pauses.asked, key)
-	}()
 	if stream.out.Stuck() {
 		awaitFor(d.config.Clock, pauseRenewal, nil, d.ctx.Done()) // so that not every batch starts a goroutine
 		return
@@ -112,7 +130,11 @@ func (d *Dispatcher) holdPause(key askedPause, stream *Target) {
 		defer close(room)
 		stream.out.AwaitRoom(peerWaiter{d})
 	}()
-	d.pauseUntil(key.server, Pause{Account: key.sub.account.name, Subject: key.sub.subject}, room)
+	if key.leaf != nil {
+		d.pauseLeafUntil(key, room)
+	} else {
+		d.pauseUntil(key.server, Pause{Account: key.account.name, Subject: key.subject}, room)
+	}
 }
 
 // pauseUntil keeps the publishers on a server paused until room is closed.
@@ -124,11 +146,18 @@ func (d *Dispatcher) pauseUntil(server string, p Pause, room <-chan struct{}) {
 		<-room
 		return
 	}
-	for !p.Resume {
+	d.renewPause(room, func(resume bool) {
+		p.Resume = resume
 		send(server, p)
-		p.Resume = awaitFor(d.config.Clock, pauseRenewal, room, nil)
+	})
+}
+
+// renewPause sends a request to pause until room is closed, and then one to resume.
+func (d *Dispatcher) renewPause(room <-chan struct{}, send func(resume bool)) {
+	for resume := false; !resume; resume = awaitFor(d.config.Clock, pauseRenewal, room, nil) {
+		send(false)
 	}
-	send(server, p)
+	send(true)
 }
 
 // peerWaiter is the clients of another server as an [outbox.Waiter].
@@ -141,13 +170,15 @@ func (w peerWaiter) Wait(progress, resized <-chan struct{}) bool {
 }
 
 // ApplyPause obeys the request of another server.
-func (d *Dispatcher) ApplyPause(p Pause) {
+func (d *Dispatcher) ApplyPause(p Pause) { d.applyPause(p, nil) }
+
+func (d *Dispatcher) applyPause(p Pause, hub *LeafLink) {
 	a, now := d.ActiveAccount(p.Account), d.config.Clock.Now()
 	if a == nil || d.limits.Load().NoStall {
 		return
 	}
 	next := &pausedSubject{
-		pattern: p.Subject, backlog: p.Backlog, until: now.Add(pauseDuration), ended: make(chan struct{}),
+		pattern: p.Subject, backlog: p.Backlog, hub: hub, until: now.Add(pauseDuration), ended: make(chan struct{}),
 	}
 	if p.Resume {
 		next.resumed, next.until = now, now.Add(slowStart)
@@ -166,8 +197,7 @@ func (d *Dispatcher) updatePauses(a *Account, added *pausedSubject) {
 	}
 	if old := a.paused.Load(); old != nil {
 		for _, earlier := range *old {
-			replaced := added != nil && earlier.pattern == added.pattern && earlier.backlog == added.backlog
-			if !replaced && earlier.until.After(now) {
+			if !added.replaces(earlier) && earlier.until.After(now) {
 				next = append(next, earlier)
 			} else {
 				defer close(earlier.ended) // once its waiters can find the replacement
@@ -181,18 +211,30 @@ func (d *Dispatcher) updatePauses(a *Account, added *pausedSubject) {
 	}
 }
 
-// pauseOf returns a request that covers a subject for the clients of an account, or nil. A pause takes precedence over
+// replaces reports whether two requests come from the same asker, for the same subject. p may be nil.
+func (p *pausedSubject) replaces(earlier *pausedSubject) bool {
+	return p != nil && p.pattern == earlier.pattern && p.backlog == earlier.backlog && p.hub == earlier.hub
+}
+
+// pausePath says where a source has sent messages.
+type pausePath struct {
+	account *Account // which an import may have reached
+	subject string
+	hub     *LeafLink // the leaf node connection that took them, or nil
+}
+
+// pauseFor returns a request that covers the path for the clients of an account, or nil. A pause takes precedence over
 // a resumption. It may have expired.
-func (a *Account) pauseOf(name string, clients *Account) *pausedSubject {
-	all := a.paused.Load()
+func (path *pausePath) pauseFor(clients *Account) *pausedSubject {
+	all := path.account.paused.Load()
 	if all == nil {
 		return nil
 	}
 	var resumption *pausedSubject
 	for _, p := range *all {
-		applies := p.backlog == 0 || clients == a
+		applies := (p.backlog == 0 || clients == path.account) && (p.hub == nil || p.hub == path.hub)
 		switch {
-		case !applies || !subject.Matches(p.pattern, name):
+		case !applies || !subject.Matches(p.pattern, path.subject):
 		case p.resumed.IsZero():
 			return p
 		case resumption == nil:
@@ -204,13 +246,12 @@ func (a *Account) pauseOf(name string, clients *Account) *pausedSubject {
 
 // awaitResumption holds a client after a batch of some bytes, while one of its subjects is paused.
 func (s *Source) awaitResumption(bytes int64) {
-	name, d := s.output.pausedOn, s.dispatcher
-	a := s.output.pausedIn
-	s.output.pausedOn, s.output.pausedIn = "", nil
-	for p := a.pauseOf(name, s.account); p != nil && s.canWait(); p = a.pauseOf(name, s.account) {
+	path, d := s.output.paused, s.dispatcher
+	s.output.paused = nil
+	for p := path.pauseFor(s.account); p != nil && s.canWait(); p = path.pauseFor(s.account) {
 		now := d.config.Clock.Now()
 		if !p.until.After(now) {
-			d.updatePauses(a, nil)
+			d.updatePauses(path.account, nil)
 			continue
 		}
 		left := p.nextBatchAt(bytes).Sub(now)
@@ -233,3 +274,6 @@ func (p *pausedSubject) nextBatchAt(bytes int64) time.Time {
 	doublings := math.Log2(1 + float64(p.granted.Add(bytes))/slowStartBytes)
 	return p.resumed.Add(min(time.Duration(doublings*float64(slowStartDoubling)), slowStart))
 }
+
+// pauses reports whether p is a request to pause that has not expired.
+func (p *pausedSubject) pauses(now time.Time) bool { return p.resumed.IsZero() && p.until.After(now) }

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"bytes"
 	"slices"
 	"sync/atomic"
 
@@ -23,6 +24,7 @@ type Peer struct {
 	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
 	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
 	Splits         bool         // it keeps the parts of a split message together; see package split
+	Audiences      bool         // frames to or from it can name a [peerproto.Audience]
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -89,6 +91,10 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		return
 	}
 	s.count(m)
+	m.audience = peerproto.Everyone
+	if len(queues) > 0 && s.peer.peer.Audiences {
+		m.audience, queues = peerproto.CutAudience(queues)
+	}
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
@@ -294,6 +300,14 @@ func (d *destination) queueList() []byte {
 	return d.sub.key
 }
 
+// withQueues returns a destination like d whose frame has another queue list.
+func (d *destination) withQueues(queues []byte) *destination {
+	marked := *d
+	marked.count = 0
+	marked.frame = &peerFrame{queues: queues}
+	return &marked
+}
+
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
 	if s.split != nil {
@@ -301,6 +315,9 @@ func (s *Source) stageFrame(d *destination, m *Message) {
 		if d == nil {
 			return
 		}
+	}
+	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences {
+		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
 	}
 	if t := d.sub.target; t.logged.Load() {
 		line, payload := d.appendPeerLine(nil, m)

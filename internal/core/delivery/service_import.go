@@ -159,7 +159,7 @@ func (im *importer) requestOn(r *serviceRoute, e *matchEntry, m *Message) bool {
 
 // forward delivers a copy of m with a new reply subject and the request info header.
 func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
-	noReceiver := e.shape == shapeNone && e.leaderless == nil && e.hold == nil
+	noReceiver := e.shape == shapeNone && !e.leaderless && e.hold == nil
 	if noReceiver && r.service.Export.Latency == nil && im.source.observer == nil {
 		return false
 	}

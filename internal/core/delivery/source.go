@@ -21,7 +21,7 @@ import (
 // It belongs to one goroutine at a time, its owner; only Received and Stalls may be called by others. The owner alone
 // uses the fields, unless their comments say otherwise.
 type Source struct {
-	// Init sets these. Afterwards only number, cluster, sender, observer and echo change.
+	// Init sets these. Afterwards only number, cluster, sender, observer, echo and replays change.
 	dispatcher *Dispatcher
 	kind       Kind
 	number     uint64              // unique in the process; 0 until id is first called
@@ -35,6 +35,7 @@ type Source struct {
 	sender     Sender              // nil unless a Publisher owns the source
 	observer   Observer            // set during Publisher.PublishObserved
 	echo       bool                // own receives the source's messages
+	replays    bool                // it sends the messages of a leaderQueue, and waits as their clients would
 
 	account     *Account             // nil until Bind
 	permissions *account.Permissions // nil allows everything
@@ -50,18 +51,18 @@ type Source struct {
 	swept    bool        // in sweeper.sources
 	pruneDue atomic.Bool // the caches are to be pruned as soon as inUse is free; a sweep sets it too
 
-	// These four parts point back to the source, which must therefore not be copied after Init.
-	matcher  matcher
-	output   output
-	egress   egress
-	importer importer
+	// These five parts point back to the source, which must therefore not be copied after Init.
+	matcher   matcher
+	output    output
+	egress    egress
+	importer  importer
+	admission admission
 
 	returned *matchEntry     // scratch for responses with a reply prefix; nil until needed
 	random   rand.PCG        // seeded by Init
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
-	leaderWait leaderWait // limits the waits for streams without a leader
 	holdBudget holdBudget // limits the waits for holds of leaf clusters
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
@@ -111,6 +112,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 		s.cluster = []byte(s.leaf.Cluster)
 	}
 	s.matcher.source, s.output.source, s.egress.source, s.importer.source = s, s, s, s
+	s.admission.source = s
 	s.matcher.cache.budget = &d.cacheBudget
 	s.output.own.target = c.Own
 	s.random.Seed(rand.Uint64(), rand.Uint64())
@@ -273,7 +275,7 @@ func (s *Source) End() {
 		s.link.LargePayloads = false
 		s.Flush()
 	}
-	if s.output.pausedOn != "" {
+	if s.output.paused != nil {
 		s.awaitResumption(bytes)
 	}
 	if s.output.heldUntil.Load() == math.MaxInt64 {

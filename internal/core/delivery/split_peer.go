@@ -22,10 +22,7 @@ var lastSplitID atomic.Uint64
 func (s *Source) markedFor(d *destination, m *Message) *destination {
 	h := s.split.holderOf(d, m)
 	h.mark.Parts++
-	marked := *d
-	marked.count = 0
-	marked.frame = &peerFrame{queues: split.Mark{ID: h.mark.ID}.Append(bytes.Clone(d.queueList()))}
-	return &marked
+	return d.withQueues(split.Mark{ID: h.mark.ID}.Append(bytes.Clone(d.queueList())))
 }
 
 const olderPeer = "the parts would reach a server that cannot store them together; upgrade it"

@@ -12,7 +12,9 @@ const (
 )
 
 // canStall reports whether congested receivers may hold the source back.
-func (o *output) canStall() bool { return o.source.kind == KindClient || o.source.peer != nil }
+func (o *output) canStall() bool {
+	return o.source.kind == KindClient || o.source.peer != nil || o.source.replays
+}
 
 // Stall implements outbox.Producer.
 func (o *output) Stall(gate <-chan struct{}, full bool) {

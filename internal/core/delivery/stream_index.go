@@ -17,10 +17,14 @@ type ClusterStream struct {
 	Dormant bool
 	// Alone says that the stream has one replica and is not moving, so that no other server can take over.
 	Alone bool
+	// MaxQueued bounds the bytes that wait for its leader on this server.
+	MaxQueued int64
 }
 
 // streamIndex holds the subjects of one account's streams in a cluster.
 type streamIndex struct {
+	queued atomic.Int64 // bytes in the streams' leader queues
+
 	mu        sync.RWMutex // guards the fields below
 	bySubject subjectindex.Index[*streamSubject]
 	byID      map[string][]*streamSubject
@@ -29,7 +33,8 @@ type streamIndex struct {
 // streamSubject is one configured subject of a stream. Times are in Unix nanoseconds.
 type streamSubject struct {
 	stream, pattern string
-	number          uint64 // identifies it in the drop log
+	number          uint64       // identifies it in the drop log
+	queue           *leaderQueue // shared by the stream's subjects
 
 	dormant, alone  atomic.Bool
 	leaderlessSince atomic.Int64 // when a client began to wait for a leader; 0 once one is found
@@ -47,7 +52,7 @@ func (d *Dispatcher) SetClusterStream(c ClusterStream) {
 		index = &streamIndex{byID: make(map[string][]*streamSubject)}
 		d.mu.streams[c.Account] = index
 	}
-	changed := index.set(c)
+	changed := index.set(d, c)
 	if len(index.byID) == 0 { // d.mu excludes other writers
 		delete(d.mu.streams, c.Account)
 	}
@@ -71,19 +76,24 @@ func (d *Dispatcher) ClearClusterStreams() {
 }
 
 // set replaces the subjects of a stream, and returns those that were added or removed. The others keep their state.
-func (x *streamIndex) set(c ClusterStream) (changed []string) {
+func (x *streamIndex) set(d *Dispatcher, c ClusterStream) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	old := make(map[string]*streamSubject)
+	var queue *leaderQueue
 	for _, s := range x.byID[c.ID] {
 		old[s.pattern] = s
+		queue = s.queue
+	}
+	if queue == nil {
+		queue = newLeaderQueue(d, &x.queued, c)
 	}
 	var next []*streamSubject
 	for _, pattern := range c.Subjects {
 		s := old[pattern]
 		delete(old, pattern)
 		if s == nil {
-			s = &streamSubject{stream: c.Name, pattern: pattern, number: lastStreamSubject.Add(1)}
+			s = &streamSubject{stream: c.Name, pattern: pattern, number: lastStreamSubject.Add(1), queue: queue}
 			s.dormant.Store(c.Dormant)
 			x.bySubject.Add(s, pattern)
 			changed = append(changed, pattern)
@@ -120,4 +130,17 @@ func (x *streamIndex) noteResigned(pattern string, now time.Time) {
 	if s := x.find(pattern); s != nil {
 		s.resignedAt.Store(now.UnixNano())
 	}
+}
+
+// queueOf returns the queue of the stream with an ID, or nil. x may be nil.
+func (x *streamIndex) queueOf(id string) *leaderQueue {
+	if x == nil {
+		return nil
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if subjects := x.byID[id]; len(subjects) > 0 {
+		return subjects[0].queue
+	}
+	return nil
 }

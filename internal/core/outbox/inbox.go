@@ -3,7 +3,6 @@ package outbox
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
@@ -27,33 +26,22 @@ type inboxState struct {
 	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
 	waiters atomic.Int32
 
-	stallTimer clock.Timer // see wakeAtStallLocked
-
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
 	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
-	meter    floodMeter    // is reset when the inbox is empty or stalled
 }
 
 // TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
 func (o *Outbox) TakesWaiters() bool { return o.inbox != nil }
 
-// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock while the inbox is short.
+// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock.
 func (o *Outbox) Saturated() bool {
 	in := o.inbox
-	switch {
-	case o.gated.Load():
-		return true
-	case in == nil:
-		return false
-	case in.waiters.Load() > 0:
-		return true
-	case in.share.Bytes() <= floodMark && !in.share.Exceeds(floodLevel, 0):
-		return false
+	if in == nil || o.gated.Load() {
+		return o.gated.Load()
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return !o.hasRoomLocked(writeKind{})
+	level, _ := o.limits.waitLimits(writeKind{})
+	return in.waiters.Load() > 0 || in.share.Exceeds(level, 0)
 }
 
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
@@ -65,7 +53,7 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 	}
 	size := int64(Size(bufs))
 	kind := writeKind{small: size <= smallWrite}
-	level, mark := o.waitLimitsLocked(kind)
+	level, mark := o.limits.waitLimits(kind)
 	queued := o.inbox.waiters.Load() > 0 && !kind.small
 	if !queued && o.mu.pending+size <= mark && !o.inbox.share.Exceeds(level, 0) {
 		return o.sendAndUnlock(bufs, n, 0)
@@ -90,9 +78,13 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 }
 
 // SendFromPeer is Send for an inbox, from a server that must not be held up. Unless refusable returns true, the output
-// may exceed MaxPending. The pool does not bind it: some of its publishers cannot be paused.
+// may exceed MaxPending. Some of its publishers cannot be paused, so the pool binds it only once the inbox is stuck.
 func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) Result {
 	o.mu.Lock()
+	if o.inbox.stuck && o.overflowsLocked() {
+		o.mu.Unlock()
+		return Refused
+	}
 	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending && !refusable() {
 		return o.sendAndUnlock(bufs, n, overdraft)
 	}
@@ -107,7 +99,7 @@ func (o *Outbox) AwaitRoom(w Waiter) bool {
 }
 
 func (o *Outbox) hasRoomLocked(kind writeKind) bool {
-	level, mark := o.waitLimitsLocked(kind)
+	level, mark := o.limits.waitLimits(kind)
 	withinLimits := o.mu.pending <= mark && !o.inbox.share.Exceeds(level, 0)
 	return o.mu.pending == 0 || withinLimits
 }
@@ -130,7 +122,7 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 	}
 	o.mu.Lock()
 	for {
-		resized, now := in.share.Pool.Resized(), o.clock.Now() // before the check, so that no change is missed
+		resized := in.share.Pool.Resized() // before the check, so that no change is missed
 		if o.hasRoomLocked(kind) {
 			return true
 		}
@@ -139,7 +131,6 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 		}
 		progress := make(chan struct{})
 		in.progress = progress
-		o.wakeAtStallLocked(now)
 		o.mu.Unlock()
 		inTime := w.Wait(progress, resized)
 		o.mu.Lock()
@@ -172,11 +163,6 @@ func (o *Outbox) shrunkLocked() {
 		return
 	}
 	in.stuck = false
-	in.wakeLocked()
-}
-
-// wakeLocked has the waiting sender check for room.
-func (in *inboxState) wakeLocked() {
 	if in.progress != nil {
 		close(in.progress)
 		in.progress = nil

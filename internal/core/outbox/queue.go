@@ -45,9 +45,6 @@ func (o *Outbox) prependLocked(bufs [][]byte, messages int64) {
 
 func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
 	now := o.clock.Now()
-	if o.limits.Refuse {
-		o.meterLocked(bufs, now)
-	}
 	for _, b := range bufs {
 		o.mu.pending += int64(len(b))
 		for len(b) > 0 {
@@ -83,8 +80,7 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	head.off += n
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
-	inboxBehind := o.limits.Refuse && o.mu.pending > 0
-	if n > 0 && (o.mu.gate != nil || inboxBehind) {
+	if n > 0 && o.mu.gate != nil {
 		o.mu.lastWrite = o.clock.Now()
 	}
 	o.shrunkLocked()

@@ -83,9 +83,11 @@ type Extensions struct {
 	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
 	MarkedGets bool `json:"marked_gets,omitempty"` // see package getresponse
 	Splits     bool `json:"splits,omitempty"`      // see package split
+	Audiences  bool `json:"audiences,omitempty"`   // see Audience
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
-	Holds  bool `json:"holds,omitempty"` // see LeafHold
+	Holds  bool `json:"holds,omitempty"`  // see LeafHold
+	Pauses bool `json:"pauses,omitempty"` // see LeafPause
 }
 
 // Deployed says that a server runs deployed transforms.

@@ -17,6 +17,15 @@ type LeafInfo struct {
 	Extended bool `json:"trellis_extended,omitempty"`
 	// Hold is the only content of an INFO that has it.
 	Hold *LeafHold `json:"trellis_hold,omitempty"`
+	// Pause is the only content of an INFO that has it.
+	Pause *LeafPause `json:"trellis_pause,omitempty"`
+}
+
+// LeafPause asks a leaf node to pause, or to resume, its clients that publish to the hub on a subject. A pause ends by
+// itself unless it is repeated.
+type LeafPause struct {
+	Subject string `json:"subject"`
+	Resume  bool   `json:"resume,omitempty"`
 }
 
 // LeafHold asks a hub to hold the messages on some subjects, or to release them. The hub answers a request to hold with

@@ -161,7 +161,7 @@ func (d *dialer) open(u *url.URL) (*link, error) {
 			return nil, err
 		}
 	}
-	l := m.startLink(socket, ws, d, peer.Config{Solicited: true, TLS: true})
+	l := m.startLink(socket, ws, d, peer.Config{Solicited: true, ToHub: !d.remote.Load().Hub, TLS: true})
 	if l == nil {
 		return nil, net.ErrClosed
 	}

@@ -144,6 +144,9 @@ func (l *link) establish(b *binding, accepted func()) {
 	if b.Spoke && b.remote.Extensions.Holds {
 		b.Hub = l
 	}
+	if !b.Spoke && b.remote.Extensions.Pauses {
+		b.Pauser = l
+	}
 	m.mu.Lock()
 	b.loopSubject = m.loopSubjectLocked(l.ownCluster, name)
 	l.state.Store(b)
@@ -223,6 +226,8 @@ func (l *link) Info(document []byte) {
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprintf("invalid INFO: %v", err))
 	case info.Hold != nil && l.state.Load() != nil:
 		l.receiveHold(info.Hold)
+	case info.Pause != nil && l.state.Load() != nil:
+		l.receivePause(info.Pause)
 	case info.Limits.Valid() && l.state.Load() != nil:
 		l.conn.SetPeerLimits(info.Limits)
 	case l.dialer != nil:

@@ -52,6 +52,7 @@ type Limits struct {
 type Config struct {
 	Kind      delivery.Kind
 	Solicited bool // this server dialled
+	ToHub     bool // it has dialled a hub
 	TLS       bool // a handshake will precede the protocol
 	Limits    Limits
 	// AuthTimeout limits the time from Serve to CONNECT on an accepted connection; 0 for no limit.
@@ -127,8 +128,11 @@ func (h *Host) NewConn(socket *netio.Conn, role Role, config Config) *Conn {
 	}
 	c.transport.init(inner, c.clock)
 	limits := &outbox.Limits{MaxPending: config.Limits.MaxPending, Deadline: config.Limits.WriteDeadline}
-	if config.Kind == delivery.KindRouter { // a distant site must not set the pace of this one's clients
-		limits.Pool = &h.dispatcher.Budgets().Server().Routes
+	switch memory := h.dispatcher.Budgets().Server(); { // no other site may set the pace of this one's clients
+	case config.Kind == delivery.KindRouter:
+		limits.Pool = &memory.Routes
+	case config.ToHub:
+		limits.Pool = &memory.Hubs
 	}
 	c.target.Init(h.dispatcher, delivery.TargetConfig{
 		Kind: config.Kind, Transport: &c.transport, Owner: (*outboxOwner)(c), Limits: limits,
@@ -168,6 +172,7 @@ func (c *Conn) Establish(r Remote) {
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
+		Audiences: r.Extensions.Audiences,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

@@ -30,7 +30,20 @@ func rawClient(t *testing.T, s *testcluster.Server) *wire.Conn {
 
 // startReplicated returns a cluster with a stream S of three replicas on "S.>", a client, and the stream's leader.
 func startReplicated(t *testing.T) (c *cluster, app *client, leader *testcluster.Server) {
-	c = startCluster(t, 3)
+	return startCluster(t, 3).withStream()
+}
+
+// startWithoutQueues returns a cluster in which no message fits into the queue for a leader.
+func startWithoutQueues(t *testing.T) *cluster {
+	c := reserveCluster(t, 3)
+	for _, s := range c.Servers {
+		s.Settings.Config = strings.Replace(s.Settings.Config, "jetstream {", "jetstream { max_buffered_size: 200,", 1)
+	}
+	return c.start()
+}
+
+func (c *cluster) withStream() (_ *cluster, app *client, leader *testcluster.Server) {
+	t := c.t
 	app = connect(t, c.Servers[0], "app")
 	app.must("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"],"num_replicas":3,"storage":"memory"}`, nil)
 	leader = c.named(app.settled("S").Cluster.Leader)
@@ -57,7 +70,7 @@ func TestAStepDownStoresEveryMessageWithoutAReplySubject(t *testing.T) {
 	})
 }
 
-func TestPublishersWaitForTheElectionOfALeader(t *testing.T) {
+func TestMessagesWaitForTheElectionOfALeader(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const messages = 100
 		c, app, leader := startReplicated(t)
@@ -76,10 +89,10 @@ func TestPublishersWaitForTheElectionOfALeader(t *testing.T) {
 	})
 }
 
-func TestMessagesForAStreamWithoutAQuorumAreCountedAfterOneWait(t *testing.T) {
+func TestMessagesThatFindNoQuorumAndNoRoomAreCountedAfterOneWait(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const messages = 10
-		c, app, _ := startReplicated(t)
+		c, app, _ := startWithoutQueues(t).withStream()
 		s := app.server
 		publisher := rawClient(t, s)
 		publisher.Send("SUB S.x 1\r\n")
@@ -124,7 +137,7 @@ func TestTheWaitsForManyStreamsWithoutLeadersDoNotAddUp(t *testing.T) {
 		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
 				const streams = 9
-				c := startCluster(t, 3)
+				c := startWithoutQueues(t)
 				s := c.Servers[0]
 				app, publisher := connect(t, s, "app"), rawClient(t, s)
 				var remote []string

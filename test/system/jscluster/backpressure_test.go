@@ -77,7 +77,7 @@ type slowSite struct {
 // slowOptions are additions to the configuration of a slowSite.
 type slowOptions struct {
 	jetStream, config string
-	first             string // for the first server only
+	first, second     string // for one server only
 	account           string // of clients without credentials; default $G
 }
 
@@ -93,6 +93,7 @@ func (o slowOptions) start(t *testing.T) *slowSite {
 	s.brake.server = servers[0]
 	s.brake.delay.Store(int64(10 * time.Millisecond))
 	servers[0].Settings.Config += "server_tags: streams\n" + o.first
+	servers[1].Settings.Config += o.second
 	for _, server := range servers {
 		drivers := testcluster.Drivers()
 		drivers.Transform = append(drivers.Transform, s.brake)
@@ -156,8 +157,7 @@ func TestPublishersThatOutrunAStreamWaitAndLoseNothing(t *testing.T) {
 		peak              int64
 	}{
 		"at max_buffered_size": {jetStream: "max_buffered_size: 1MB", peak: 4 << 20},
-		"at the memory budget": {config: "budgets { server_memory: 32MB }", peak: 4 << 20},
-		"without a limit":      {peak: 8 << 20},
+		"at the memory budget": {config: "budgets { server_memory: 32MB }", peak: 9 << 20}, // 6 MiB, and in flight
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {

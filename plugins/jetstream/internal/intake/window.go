@@ -12,6 +12,9 @@ const (
 	WindowBytes = 8 << 20
 	// MessageOverhead estimates the bytes of memory that an uncommitted message takes besides its parts.
 	MessageOverhead = 256
+	// poolLevel is how much the windows may hold together, in percent of their pool. While a store syncs one group of
+	// batches, it collects the next.
+	poolLevel = 200
 )
 
 // Window applies backpressure: it blocks the writers of a stream while WindowBytes, or its share of a pool, are in
@@ -77,7 +80,7 @@ func (w *Window) Fits(size int) bool {
 }
 
 func (w *Window) fitsLocked(size int) bool {
-	return w.bytes == 0 || w.bytes+size <= WindowBytes && !w.share.Exceeds(100, int64(size))
+	return w.bytes == 0 || w.bytes+size <= WindowBytes && !w.share.Exceeds(poolLevel, int64(size))
 }
 
 // Release frees the room of the n oldest batches.
