@@ -20,6 +20,9 @@ func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
 	var result outbox.Result
 	switch {
 	case s.peer != nil:
+		if s.leaf != nil && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
+			t.out.AwaitMargin(o)
+		}
 		result = t.out.SendFromPeer(bufs, n, refusable)
 	case s.canWait():
 		result = t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), refusable)

@@ -91,6 +91,20 @@ func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) R
 	return o.sendAndUnlock(bufs, n, 0)
 }
 
+// AwaitMargin holds a server whose publishers are paused, but whose earlier messages would use up the memory. It does
+// so only while the inbox makes progress, because that server closes a connection that takes nothing.
+func (o *Outbox) AwaitMargin(p Producer) {
+	for o.inbox.share.Overflows(inFlightLevel) && o.makesProgress() {
+		p.Hold(nil)
+	}
+}
+
+func (o *Outbox) makesProgress() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.mu.closing && o.clock.Now().Sub(o.mu.lastWrite) < 2*maxSilence
+}
+
 // AwaitRoom waits like a sender of a large write to an inbox, and reports whether there is room.
 func (o *Outbox) AwaitRoom(w Waiter) bool {
 	o.mu.Lock()

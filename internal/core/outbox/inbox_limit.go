@@ -4,10 +4,11 @@ package outbox
 
 // The levels of a pool, in percent of its limit, at which a queue with more than its share takes no more.
 const (
-	routeLevel   = 100 // for a route or a hub
-	inboxLevel   = 300 // for an inbox, from a sender that can wait
-	smallMargin  = 50  // is added to those for a small write, such as an acknowledgement
-	refusalLevel = 400 // for an inbox, from a sender whose wait has failed
+	routeLevel    = 100 // for a route or a hub
+	inboxLevel    = 300 // for an inbox, from a sender that can wait
+	smallMargin   = 50  // is added to those for a small write, such as an acknowledgement
+	refusalLevel  = 400 // for an inbox, from a sender whose wait has failed
+	inFlightLevel = 600 // for an inbox, from a leaf node that has been asked to pause
 )
 
 // writeKind says which limits apply to a write.

@@ -35,7 +35,7 @@ type Outbox struct {
 		written int64    // bytes ever written from queue
 		sent    Traffic
 		lost    int64 // messages that were dropped from queue
-		// lastWrite is when a write last took bytes from a queue above its high-water mark.
+		// lastWrite is when a write last took bytes from a queue above its high-water mark, or left some in an inbox.
 		lastWrite time.Time
 
 		gate    chan struct{} // non-nil above the high-water mark; closed when the queue falls below it

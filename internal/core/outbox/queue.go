@@ -80,7 +80,8 @@ func (o *Outbox) writeHeadLocked(write func([][]byte) (int, error)) (complete bo
 	head.off += n
 	o.mu.pending -= int64(n)
 	o.mu.written += int64(n)
-	if n > 0 && o.mu.gate != nil {
+	inboxBehind := o.limits.Refuse && o.mu.pending > 0
+	if n > 0 && (o.mu.gate != nil || inboxBehind) {
 		o.mu.lastWrite = o.clock.Now()
 	}
 	o.shrunkLocked()
