@@ -335,7 +335,7 @@ func TestAHoldDelaysOnlyItsSubjectsAndEndsWithoutItsRequester(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		for i, subject := range []string{"free", "S.x"} {
 			began := time.Now()
-			check(t, app.nc.Publish(subject, nil))
+			check(t, app.nc.PublishRequest(subject, "unread", nil)) // without a reply subject it would be queued
 			check(t, app.nc.Flush())
 			if took := time.Since(began); took.Round(time.Second) != time.Duration(i)*3*time.Second {
 				t.Errorf("a message on %s has waited %v", subject, took)
