@@ -33,7 +33,9 @@ const (
 // findStream sets e.stream, e.leaderless and e.separable, given the plain subscriptions that match. A stream that has
 // a leader matters only to sources whose earlier messages may be in its queue.
 func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) {
-	e.stream, e.leaderless, e.separable = nil, false, false
+	e.stream = nil
+	e.leaderless = false
+	e.separable = false
 	stream := e.capturingStream(s, a)
 	if stream == nil {
 		return

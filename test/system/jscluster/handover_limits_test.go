@@ -67,7 +67,7 @@ func (h *slowHandover) awaitOutcome(messages int) (dropped int64) {
 	return dropped
 }
 
-func TestAStepDownWaitsForABacklogUpToTheLimit(t *testing.T) {
+func TestAStepDownWaitsForABacklogWhileItShrinks(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	for name, c := range map[string]struct {
 		messages, size int
@@ -77,7 +77,7 @@ func TestAStepDownWaitsForABacklogUpToTheLimit(t *testing.T) {
 		"9.5 seconds of large messages": {95, 32 << 10, 100 * time.Millisecond, 10 * time.Second, true},
 		"9.5 seconds of small messages": {9500, 100, time.Millisecond, 10 * time.Second, true},
 		"a stall of 1.9 seconds":        {1, 100, 1900 * time.Millisecond, 3 * time.Second, true},
-		"20 seconds of messages":        {200, 16 << 10, 100 * time.Millisecond, 14 * time.Second, false},
+		"20 seconds of messages":        {200, 16 << 10, 100 * time.Millisecond, 21 * time.Second, true},
 		"a stall of 20 seconds":         {1, 100, 20 * time.Second, 5 * time.Second, false},
 	} {
 		t.Run(name, func(t *testing.T) {
