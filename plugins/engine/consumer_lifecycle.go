@@ -23,7 +23,11 @@ func (s *Stream) AddConsumer(
 	if settings.Start != StartAtTime {
 		return s.consumers.create(ctx, name, settings, config, (*Consumer).startLocked)
 	}
-	first, err := s.reader.firstSince(ctx, settings.StartTime)
+	search := s.reader.firstSince
+	if settings.Hidden {
+		search = s.reader.resumeAt
+	}
+	first, err := search(ctx, settings.StartTime)
 	if err != nil {
 		return nil, err
 	}

@@ -220,6 +220,11 @@ func (r *reader) searchTime(ctx context.Context, t time.Time, read timeReader) (
 	s.mu.Lock()
 	low, high := s.state.First, s.state.Last+1
 	s.mu.Unlock()
+	return bisectTime(ctx, t, read, low, high)
+}
+
+// bisectTime is searchTime for a result that is known to lie in [low, high].
+func bisectTime(ctx context.Context, t time.Time, read timeReader, low, high uint64) (uint64, error) {
 	var f storage.Frame
 	for low < high {
 		middle := low + (high-low)/2
