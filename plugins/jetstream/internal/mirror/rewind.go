@@ -56,8 +56,8 @@ func (w *worker) conflicts(from, message position) bool {
 // reportConflict records why a mirror stops at a message, and returns the reason that ends the session.
 func (w *worker) reportConflict(from, message position) error {
 	text := fmt.Sprintf("the upstream %[1]s was restored or recreated: it has new messages from sequence %[2]d on, "+
-		"but the mirror is at %[3]d. To keep all messages, replace the mirror in this stream's configuration with "+
-		"the source %[1]s and opt_start_seq %[2]d. To keep only the upstream's, delete this stream and create it again",
+		"but the mirror is at %[3]d. To keep all messages, move the value of mirror into sources in this stream's "+
+		"configuration, with opt_start_seq %[2]d. To keep only the upstream's, delete this stream and create it again",
 		w.upstream.Name, message.seq, from.seq)
 	if w.durable.Load() {
 		text += ". If the upstream has interest retention, first add a consumer there that retains the new messages"
