@@ -3,6 +3,7 @@ package outbox
 import (
 	"sync/atomic"
 
+	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
@@ -26,22 +27,33 @@ type inboxState struct {
 	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
 	waiters atomic.Int32
 
+	stallTimer clock.Timer // see wakeAtStallLocked
+
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
 	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
+	meter    floodMeter    // is reset when the inbox is empty or stalled
 }
 
 // TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
 func (o *Outbox) TakesWaiters() bool { return o.inbox != nil }
 
-// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock.
+// Saturated reports whether an inbox needs back-pressure on its senders. It takes no lock while the inbox is short.
 func (o *Outbox) Saturated() bool {
 	in := o.inbox
-	if in == nil || o.gated.Load() {
-		return o.gated.Load()
+	switch {
+	case o.gated.Load():
+		return true
+	case in == nil:
+		return false
+	case in.waiters.Load() > 0:
+		return true
+	case in.share.Bytes() <= floodMark && !in.share.Exceeds(inboxLevel, 0):
+		return false
 	}
-	level, _ := o.limits.waitLimits(writeKind{})
-	return in.waiters.Load() > 0 || in.share.Exceeds(level, 0)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.hasRoomLocked(writeKind{})
 }
 
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
@@ -53,7 +65,7 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 	}
 	size := int64(Size(bufs))
 	kind := writeKind{small: size <= smallWrite}
-	level, mark := o.limits.waitLimits(kind)
+	level, mark := o.waitLimitsLocked(kind)
 	queued := o.inbox.waiters.Load() > 0 && !kind.small
 	if !queued && o.mu.pending+size <= mark && !o.inbox.share.Exceeds(level, 0) {
 		return o.sendAndUnlock(bufs, n, 0)
@@ -113,7 +125,7 @@ func (o *Outbox) AwaitRoom(w Waiter) bool {
 }
 
 func (o *Outbox) hasRoomLocked(kind writeKind) bool {
-	level, mark := o.limits.waitLimits(kind)
+	level, mark := o.waitLimitsLocked(kind)
 	withinLimits := o.mu.pending <= mark && !o.inbox.share.Exceeds(level, 0)
 	return o.mu.pending == 0 || withinLimits
 }
@@ -136,7 +148,7 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 	}
 	o.mu.Lock()
 	for {
-		resized := in.share.Pool.Resized() // before the check, so that no change is missed
+		resized, now := in.share.Pool.Resized(), o.clock.Now() // before the check, so that no change is missed
 		if o.hasRoomLocked(kind) {
 			return true
 		}
@@ -145,6 +157,7 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 		}
 		progress := make(chan struct{})
 		in.progress = progress
+		o.wakeAtStallLocked(now)
 		o.mu.Unlock()
 		inTime := w.Wait(progress, resized)
 		o.mu.Lock()
@@ -177,6 +190,11 @@ func (o *Outbox) shrunkLocked() {
 		return
 	}
 	in.stuck = false
+	in.wakeLocked()
+}
+
+// wakeLocked has the waiting sender check for room.
+func (in *inboxState) wakeLocked() {
 	if in.progress != nil {
 		close(in.progress)
 		in.progress = nil
