@@ -88,7 +88,7 @@ func startSlowSite(t *testing.T, jetStream, config string) *slowSite {
 func (o slowOptions) start(t *testing.T) *slowSite {
 	s := &slowSite{T: t, Cluster: testcluster.Start(t, testcluster.Options{}), brake: new(brake)}
 	config := o.config + "\njetstream { " + o.jetStream + " }\n"
-	config += "transforms: [{name: brake, driver: brake, on: ingest, subjects: slow}]\n"
+	config += "transforms: [{name: brake, driver: brake, on: ingest, subjects: [slow, \"slow.>\"]}]\n"
 	servers := s.ReserveCluster("site", 2, testcluster.Settings{Config: config})
 	s.brake.server = servers[0]
 	s.brake.delay.Store(int64(10 * time.Millisecond))
