@@ -167,7 +167,8 @@ func (c *Consumer) areNewestDeliveriesLocked(seqs []uint64) bool {
 	return true
 }
 
-// Release ends the possibility to Return deliveries of a tentative page. It must be called before the next Fetch.
+// Release ends the possibility to Return deliveries of a tentative page. It must be called before the next Fetch,
+// unless the page is pipelined.
 func (c *Consumer) Release(p *Page) {
 	p.returnFrame()
 	if !p.held {

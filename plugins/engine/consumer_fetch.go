@@ -28,7 +28,7 @@ type Page struct {
 	// in the stream until [Consumer.Release].
 	Tentative bool
 	// Pipelined is set by a caller that waits for [Page.Commit] itself. It may fetch into other pages meanwhile, which
-	// it must send in the order of their fetches.
+	// it must send in the order of their fetches. It is not for consumers with AckNone.
 	Pipelined bool
 
 	held   bool          // Release has work to do

@@ -136,3 +136,17 @@ func TestStepDownDuringOverlappingDeliveriesServesEveryPull(t *testing.T) {
 		}
 	})
 }
+
+// With the ack policy "all", the ack of a message that overtakes another would settle one that no client has seen.
+func TestOverlappingDeliveryDoesNotOvertakeOneThatReachedNobody(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		_, app := startDistantConsumer(t, 5, "")
+		leaving := app.subscribe(nats.NewInbox())
+		check(t, leaving.AutoUnsubscribe(1))
+		check(t, app.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.C", leaving.Subject, []byte("2")))
+		time.Sleep(pullSpacing)
+		staying := app.sendPulls("3")[0]
+		app.expectFirstDeliveries(leaving, 2, 2)
+		app.expectFirstDeliveries(staying, 3, 5)
+	})
+}

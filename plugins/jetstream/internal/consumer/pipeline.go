@@ -79,7 +79,9 @@ func (p *pipeline) run() {
 		case err := <-commit:
 			p.finishOldest(err)
 		case <-c.ctx.Done():
-			p.finishOldest(c.ctx.Err())
+			for len(p.pages) > 0 { // a later page must not be sent after an earlier one was dropped
+				p.finishOldest(c.ctx.Err())
+			}
 		case <-changed:
 		}
 	}
@@ -169,7 +171,7 @@ func (p *pipeline) finishOldest(commitErr error) {
 	if commitErr == nil {
 		p.send(page)
 	}
-	if commitErr != nil || len(p.unassigned) > 0 || len(p.missed) > 0 {
+	if commitErr != nil || p.hasLeftovers() {
 		p.closed = true
 	}
 	p.release(page)
@@ -177,6 +179,9 @@ func (p *pipeline) finishOldest(commitErr error) {
 		c.buffer.Release()
 	}
 }
+
+// hasLeftovers reports whether deliveries have to go back to the engine. Later ones must not overtake them.
+func (p *pipeline) hasLeftovers() bool { return len(p.unassigned) > 0 || len(p.missed) > 0 }
 
 // admit queues requests that the pipeline has taken. None depends on what earlier ones get; see Pull.WillAdmit.
 func (p *pipeline) admit(requests []*pullRequest) {
@@ -196,7 +201,7 @@ func (p *pipeline) send(page *pendingPage) {
 	}
 	c.unserved = 0
 	c.pull.RecheckInterest()
-	if len(p.unassigned) == 0 {
+	if !p.hasLeftovers() {
 		rest = c.assignDeliveries(rest, now)
 	}
 	p.unassigned = append(p.unassigned, rest...)
