@@ -288,3 +288,36 @@ func TestTripThatDoesNotReturnFailsOnlyItsFirstBatch(t *testing.T) {
 	}
 	awaitNoLookahead(t, b)
 }
+
+func TestCongestedSubscriberStallsAFloodOnceForEachBatch(t *testing.T) {
+	t.Parallel()
+	const (
+		batches    = 5 * batchesPerTrip
+		maxPending = 1 << 20
+		congesting = maxPending * 13 / 16 // above the high-water mark, with room for the flood
+	)
+	b, err := broker.New(broker.Options{DontListen: true, MaxPending: maxPending, WriteDeadline: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Shutdown)
+	n := &numberer{t: t, perTrip: batchesPerTrip}
+	b.SetTransforms([]passage.Stage{blocking("in", n)}, func() {})
+	subscriber := plugIn(t, b, 1)
+	subscriber.say("SUB * 1\r\n")
+	subscriber.barrier(t, 1)
+	subscriber.hold()
+	defer subscriber.release()
+
+	publisher := plugIn(t, b, 2)
+	publisher.say("PUB plain %d\r\n%s\r\n", congesting, strings.Repeat("p", congesting))
+	publisher.barrier(t, 1)
+	publisher.say("%s", floodOf(batches*fullBatch))
+	publisher.barrier(t, 2)
+
+	// The first trip may be over before the publisher learns of the congestion.
+	stalls := b.Sessions().Dispatcher().Stalls()
+	if stalls <= batches-batchesPerTrip || n.trips.Load() == 0 {
+		t.Errorf("%d batches in %d trips were stalled %d times", batches, n.trips.Load(), stalls)
+	}
+}

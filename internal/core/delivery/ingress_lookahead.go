@@ -32,6 +32,7 @@ type lookahead struct {
 	batches   []aheadBatch // oldest first
 	sent      int          // how many of them, from the start, have been in a trip
 	trip      *roundTrip   // with the last of those; nil if none is in flight
+	stalls    int64        // of the source, at the last flushIfStalled
 }
 
 // aheadBatch is a queue whose messages all go into one call.
@@ -126,10 +127,23 @@ func (l *lookahead) advance() netio.Status {
 		if l.batches[i].queue.complete(i < handled) == netio.Closed {
 			return netio.Closed
 		}
+		l.flushIfStalled()
 	}
 	l.publisher.source.Flush() // the output may refer to the batches' memory
 	l.free(n)
 	return netio.More
+}
+
+// flushIfStalled writes each batch on its own while a receiver is congested. A source stalls once for each write, and
+// for a limited time between flushes. With one flush for a whole trip, it would overrun a receiver that keeps up with
+// single batches.
+func (l *lookahead) flushIfStalled() {
+	stalls := l.publisher.source.Stalls()
+	if stalls == l.stalls {
+		return
+	}
+	l.stalls = stalls
+	l.publisher.source.Flush()
 }
 
 // anyYielded reports whether one of the first n batches has messages that need another call.

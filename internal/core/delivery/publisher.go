@@ -71,6 +71,7 @@ func (p *Publisher) SetModes(acks, inspect bool) { p.acks, p.inspect = acks, ack
 
 // Publish takes a message with Subject, Reply, HeaderSize, Payload and Tail set. It may change m, but does not keep
 // it. If a transform has to be waited for, it returns Parked, and the caller must call Await before anything else.
+// It returns Closed if it has waited itself, and the connection has closed meanwhile.
 func (p *Publisher) Publish(m *Message) netio.Status {
 	if m.HeaderSize > 0 && p.source.stagesActive() {
 		m = p.source.screenHeader(m)
