@@ -177,10 +177,25 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 	if !a.Deleted {
 		stream.Subjects = a.Subjects
 		stream.MaxQueued = c.js.maxBuffered()
+		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
+}
+
+// leaderCheck returns a function that reports whether a stream's leader answers. A removed server cannot ask.
+func (c *cluster) leaderCheck(account, name string) func() bool {
+	return func() bool {
+		a := c.Meta.Lookup(account, name)
+		if a == nil || c.removed.Load() {
+			return a != nil
+		}
+		ctx, cancel := context.WithTimeout(c.js.ctx, handOverTimeout) // a frozen server would not answer
+		defer cancel()
+		_, err := c.askLeader(ctx, a, "READY", readyRequest{}, new(api.StreamResponse))
+		return err == nil
+	}
 }
 
 // metaChanged runs when the meta group's leader or servers change.

@@ -123,7 +123,8 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		releaseCluster()
 		releaseHubs()
 	}
-	restoreInterest := s.drain(ctx)
+	restoreInterest := s.drain(ctx, maxDrainStall)
+	l.awaitRequests(ctx, s)
 	relay, err := s.consumers.StartRelay()
 	if err != nil { // the broker or the account is gone
 		return release
@@ -215,14 +216,19 @@ func (s *stream) holdMessages() (release func()) {
 }
 
 func (s *stream) sendHold(r delivery.HoldRequest) {
-	err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
+	var err error
+	if s.js.cluster == nil {
+		err = s.dispatcher().ApplyHold(r)
+	} else {
+		err = s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
+	}
 	if err != nil {
 		s.Log.Debug("Failed to send a request to hold messages", "error", err)
 	}
 }
 
-// drain withdraws the stream's interest, and handles the messages and API requests that are in flight.
-func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
+// drain withdraws the stream's interest, and handles the messages that are in flight.
+func (s *stream) drain(ctx context.Context, maxStall time.Duration) (restoreInterest func()) {
 	d, target := s.dispatcher(), s.service.Target()
 	account := d.ActiveAccount(s.Account)
 	if account == nil { // it has been removed
@@ -235,15 +241,19 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 		before, _ := target.Sent()
 		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)
 		d.FlushPeers(ctx)
-		emptied := s.awaitZero(ctx, target.Pending, maxDrainStall)
+		emptied := s.awaitZero(ctx, target.Pending, maxStall)
 		if after, _ := target.Sent(); after == before || !emptied {
 			break
 		}
 	}
+	return restoreInterest
+}
+
+// awaitRequests waits for the API requests that would fail if the leadership ended.
+func (l *localCopy) awaitRequests(ctx context.Context, s *stream) {
 	ctx, cancel := context.WithTimeout(ctx, maxDrain)
 	defer cancel()
-	s.awaitZero(ctx, s.local.transfers.requests.Load, maxDrainStall)
-	return restoreInterest
+	s.awaitZero(ctx, l.transfers.requests.Load, maxDrainStall)
 }
 
 // awaitStored suspends the consumers, and waits until the messages that the stream has received are committed.

@@ -177,6 +177,7 @@ func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
 // Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
 func (js *JetStream) Close() {
 	js.LameDuck()
+	js.storeBacklogs()
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()

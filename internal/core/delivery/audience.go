@@ -23,7 +23,7 @@ func (d *destination) belongsTo(audience peerproto.Audience) bool {
 }
 
 // canSeparate reports whether every server that gets the entry's messages now, and may lead its stream, obeys an
-// audience. matches are the plain subscriptions.
+// audience, and no other receiver is held. matches are the plain subscriptions.
 func (e *matchEntry) canSeparate(matches []*Subscription) bool {
 	ignoresAudience := func(sub *Subscription) bool {
 		peer := sub.target.peer
@@ -42,5 +42,11 @@ func (e *matchEntry) canSeparate(matches []*Subscription) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(matches, ignoresAudience)
+	return !slices.ContainsFunc(matches, ignoresAudience) && !slices.ContainsFunc(matches, e.stream.isOtherHold)
+}
+
+// isOtherHold reports whether sub holds messages for a consumer, or for a stream that imports them.
+func (p *streamSubject) isOtherHold(sub *Subscription) bool {
+	h := sub.target.hold
+	return h != nil && (h.account != p.queue.account || sub.subject != p.pattern)
 }

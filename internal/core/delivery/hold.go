@@ -56,6 +56,7 @@ type holdTable struct {
 type hold struct {
 	kind     holdKind
 	number   uint64 // in the order of their starts
+	account  string // of its stream
 	start    time.Time
 	leaf     *leafHold // nil unless kind is holdForLeaf
 	patterns []string
@@ -105,7 +106,7 @@ func (d *Dispatcher) applyHold(r HoldRequest, kind holdKind) (*hold, error) {
 func (d *Dispatcher) startHoldLocked(scopes []holdScope, r HoldRequest, kind holdKind) (*hold, error) {
 	d.holds.started++
 	h := &hold{
-		kind: kind, number: d.holds.started, start: d.config.Clock.Now(),
+		kind: kind, number: d.holds.started, account: r.Account, start: d.config.Clock.Now(),
 		renewed: make(chan struct{}, 1), released: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if kind == holdForLeaf {

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -14,8 +15,10 @@ import (
 const (
 	// queuedMessageSize is the approximate size of a queuedMessage in bytes, without its content.
 	queuedMessageSize = 256
-	// queuePoll is how often a queue checks for a leader. A publisher that finds one does not wait for that.
+	// queuePoll is how often a queue checks for a leader.
 	queuePoll = 100 * time.Millisecond
+	// maxConfirmation is how long a client waits for a queue to learn whether new interest is that of a leader.
+	maxConfirmation = time.Second
 )
 
 // leaderQueue holds the messages that this server's clients have published to a stream without a leader. Their
@@ -27,13 +30,22 @@ type leaderQueue struct {
 	maxBytes        int64         // whatever the budget allows
 	accountBytes    *atomic.Int64 // in all queues of the account
 	share           budget.Share  // the bytes in this one
+	hasLeader       func() bool   // see ClusterStream
 
 	busy atomic.Bool   // some message has not been written to the leader yet
 	turn chan struct{} // held during flush
 
 	mu         sync.Mutex // guards the fields below, and changes of busy
 	head, tail *queuedMessage
-	watched    bool // a goroutine runs watch
+	watched    bool      // a goroutine runs watch
+	movedAt    time.Time // when head last changed
+	outage     *outage   // nil unless the stream has been without a leader, and none has answered since
+}
+
+// outage keeps the messages in a queue. Interest in their subject does not end it, because that may be the interest of
+// a subscriber on another server.
+type outage struct {
+	interestAt time.Time // when interest was first found, or zero
 }
 
 type queuedMessage struct {
@@ -47,12 +59,12 @@ func newLeaderQueue(d *Dispatcher, accountBytes *atomic.Int64, c ClusterStream) 
 	return &leaderQueue{
 		dispatcher: d, account: c.Account, stream: c.Name, number: lastStreamSubject.Add(1), maxBytes: c.MaxQueued,
 		accountBytes: accountBytes, share: budget.Share{Pool: &d.Budgets().Server().Leaderless},
-		turn: make(chan struct{}, 1),
+		hasLeader: c.HasLeader, turn: make(chan struct{}, 1),
 	}
 }
 
 // add keeps a copy of m, and reports whether there was room for it.
-func (q *leaderQueue) add(m *Message) bool {
+func (q *leaderQueue) add(m *Message, inOutage bool) bool {
 	size := queuedSize(m)
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,10 +77,14 @@ func (q *leaderQueue) add(m *Message) bool {
 	added.message.audience = peerproto.StreamOnly
 	if q.head == nil {
 		q.head = added
+		q.movedAt = q.dispatcher.config.Clock.Now()
 	} else {
 		q.tail.next = added
 	}
 	q.tail = added
+	if inOutage && q.outage == nil {
+		q.outage = new(outage)
+	}
 	q.busy.Store(true)
 	if !q.watched {
 		q.watched = true
@@ -106,9 +122,59 @@ func (q *leaderQueue) removeFirst() {
 	defer q.mu.Unlock()
 	q.charge(-queuedSize(&q.head.message))
 	q.head = q.head.next
+	q.movedAt = q.dispatcher.config.Clock.Now()
 	if q.head == nil {
 		q.tail = nil
+		q.outage = nil
 	}
+}
+
+// noteOutage records that the stream has no leader.
+func (q *leaderQueue) noteOutage() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.outage == nil || !q.outage.interestAt.IsZero() {
+		q.outage = new(outage)
+	}
+}
+
+// noteInterest records that the stream may have a leader, and reports whether the messages may be sent.
+func (q *leaderQueue) noteInterest() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.outage != nil && q.outage.interestAt.IsZero() {
+		q.outage.interestAt = q.dispatcher.config.Clock.Now()
+	}
+	return q.outage == nil
+}
+
+// expectsLeader reports whether the outage has ended, or has had interest for less than maxConfirmation.
+func (q *leaderQueue) expectsLeader() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.outage == nil {
+		return true
+	}
+	since := q.outage.interestAt
+	return !since.IsZero() && q.dispatcher.config.Clock.Now().Sub(since) < maxConfirmation
+}
+
+// confirmLeader ends an outage that has interest if a leader answers, and reports whether one did.
+func (q *leaderQueue) confirmLeader() bool {
+	q.mu.Lock()
+	asked := q.outage
+	hasInterest := asked != nil && !asked.interestAt.IsZero()
+	q.mu.Unlock()
+	if !hasInterest || !q.hasLeader() {
+		return false
+	}
+	q.dispatcher.FlushPeers(q.dispatcher.ctx) // its subscriptions come on another connection than its answer
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.outage == asked {
+		q.outage = nil
+	}
+	return true
 }
 
 // watch flushes the queue until it is empty.
@@ -116,7 +182,9 @@ func (q *leaderQueue) watch() {
 	d := q.dispatcher
 	for watching := true; watching; watching = q.keepWatching() {
 		awaitFor(d.config.Clock, queuePoll, nil, d.ctx.Done())
-		q.flush(nil)
+		if !q.flush(nil) && q.confirmLeader() {
+			q.flush(nil)
+		}
 	}
 }
 
@@ -149,9 +217,7 @@ func (q *leaderQueue) sendBatch() (more bool) {
 	d := q.dispatcher
 	a := d.ActiveAccount(q.account)
 	if a == nil || d.ctx.Err() != nil {
-		for q.first() != nil {
-			q.dropFirst(drops.NoLeader, "it has had no leader until this server stopped serving the account")
-		}
+		q.dropAll()
 		return false
 	}
 	s := newServiceSource(d, a)
@@ -174,6 +240,9 @@ func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
 	case e.stream == nil || e.stream.queue != q:
 		q.dropFirst(drops.StreamClosed, "it was deleted, or lost the subject, before it had a leader")
 	case e.leaderless:
+		q.noteOutage()
+		return false
+	case !q.noteInterest():
 		return false
 	default:
 		s.count(m)
@@ -181,6 +250,12 @@ func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
 		q.removeFirst()
 	}
 	return true
+}
+
+func (q *leaderQueue) dropAll() {
+	for q.first() != nil {
+		q.dropFirst(drops.NoLeader, "it has had no leader until this server stopped serving the account")
+	}
 }
 
 func (q *leaderQueue) dropFirst(cause drops.Cause, reason string) {
@@ -200,4 +275,35 @@ func (d *Dispatcher) FlushLeaderQueue(account, id string) {
 		q.flush(d.ctx.Done())
 		d.FlushPeers(d.ctx)
 	}
+}
+
+// DrainLeaderQueues prepares for a shutdown. It waits for each queue as long as its clients would have waited for a
+// leader, and drops what is left.
+func (d *Dispatcher) DrainLeaderQueues(ctx context.Context) {
+	queues := d.busyQueues()
+	for _, q := range queues {
+		q.drain(ctx)
+	}
+	if len(queues) > 0 {
+		d.FlushPeers(ctx)
+	}
+}
+
+func (q *leaderQueue) drain(ctx context.Context) {
+	for q.busy.Load() && q.idleTime() < maxLeaderWait && ctx.Err() == nil {
+		awaitFor(q.dispatcher.config.Clock, leaderPoll, nil, ctx.Done())
+	}
+	select {
+	case q.turn <- struct{}{}:
+		q.dropAll()
+		<-q.turn
+	case <-ctx.Done():
+	}
+}
+
+// idleTime returns for how long the oldest message has been the oldest.
+func (q *leaderQueue) idleTime() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.dispatcher.config.Clock.Now().Sub(q.movedAt)
 }

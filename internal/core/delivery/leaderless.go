@@ -122,13 +122,14 @@ func (a *admission) admit(e *matchEntry, m *Message) (next *matchEntry, admitted
 			e = s.awaitRelease(e.rebuiltCopy(s))
 		case sendable:
 			return e, true
+		case len(m.Reply) == 0 && s.split == nil && a.enqueue(e, m):
+			return e, false
+		case a.pauseForConfirmation(e):
 		case len(m.Reply) > 0:
 			return e, s.split != nil || !e.stream.queue.busy.Load()
 		case s.split != nil:
 			a.reportDropped(e)
 			return e, true
-		case a.enqueue(e, m):
-			return e, false
 		case !a.pauseFor(e.stream):
 			a.reportDropped(e)
 			return e, !e.stream.queue.busy.Load()
@@ -138,7 +139,18 @@ func (a *admission) admit(e *matchEntry, m *Message) (next *matchEntry, admitted
 }
 
 func (a *admission) enqueue(e *matchEntry, m *Message) bool {
-	return e.separable && e.stream.queue.add(m)
+	inOutage := e.leaderless && e.hold == nil
+	return e.separable && e.stream.queue.add(m, inOutage)
+}
+
+// pauseForConfirmation holds a client for one polling interval if a leader may be about to answer the queue of e, and
+// reports whether it did.
+func (a *admission) pauseForConfirmation(e *matchEntry) bool {
+	if e.leaderless || a.source.sender.IsClosed() || !e.stream.queue.expectsLeader() {
+		return false
+	}
+	a.pause()
+	return true
 }
 
 // flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.
@@ -191,8 +203,7 @@ func (a *admission) pauseFor(stream *streamSubject) bool {
 	if s.sender.IsClosed() || stream.alone.Load() {
 		return false
 	}
-	clock := s.dispatcher.config.Clock
-	now := clock.Now().UnixNano()
+	now := s.dispatcher.config.Clock.Now().UnixNano()
 	stream.leaderlessSince.CompareAndSwap(0, now)
 	if since := stream.leaderlessSince.Load(); since != 0 && now-since >= int64(maxLeaderWait) {
 		return false
@@ -200,10 +211,15 @@ func (a *admission) pauseFor(stream *streamSubject) bool {
 	if !a.waited.add(now) {
 		return false
 	}
+	a.pause()
+	return true
+}
+
+func (a *admission) pause() {
+	s := a.source
 	s.output.endRun()
 	s.output.writeStaged()
-	awaitFor(clock, leaderPoll, nil, (*inboxWaiter)(&s.output).Done())
-	return true
+	awaitFor(s.dispatcher.config.Clock, leaderPoll, nil, (*inboxWaiter)(&s.output).Done())
 }
 
 // leaderWait is how long a client has recently waited for leaders.

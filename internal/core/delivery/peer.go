@@ -310,14 +310,14 @@ func (d *destination) withQueues(queues []byte) *destination {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
-	if s.split != nil {
+	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences {
+		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
+	}
+	if s.split != nil { // its mark comes last, because the peer cuts that first
 		d = s.partFor(d, m)
 		if d == nil {
 			return
 		}
-	}
-	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences {
-		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
 	}
 	if t := d.sub.target; t.logged.Load() {
 		line, payload := d.appendPeerLine(nil, m)

@@ -19,6 +19,8 @@ type ClusterStream struct {
 	Alone bool
 	// MaxQueued bounds the bytes that wait for its leader on this server.
 	MaxQueued int64
+	// HasLeader reports whether a leader answers. It may wait for an election.
+	HasLeader func() bool
 }
 
 // streamIndex holds the subjects of one account's streams in a cluster.
@@ -130,6 +132,20 @@ func (x *streamIndex) noteResigned(pattern string, now time.Time) {
 	if s := x.find(pattern); s != nil {
 		s.resignedAt.Store(now.UnixNano())
 	}
+}
+
+// busyQueues returns the leader queues that have messages.
+func (d *Dispatcher) busyQueues() (queues []*leaderQueue) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, index := range d.mu.streams {
+		for _, subjects := range index.byID { // d.mu excludes writers
+			if q := subjects[0].queue; q.busy.Load() {
+				queues = append(queues, q)
+			}
+		}
+	}
+	return queues
 }
 
 // queueOf returns the queue of the stream with an ID, or nil. x may be nil.
