@@ -175,9 +175,12 @@ func (js *JetStream) Configure(s Settings) { js.settings.Store(&s) }
 func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
 
 // Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
-func (js *JetStream) Close() {
+func (js *JetStream) Close() { js.close(false) }
+
+// close is Close. withServer says that the whole server shuts down.
+func (js *JetStream) close(withServer bool) {
 	js.LameDuck()
-	js.storeBacklogs()
+	js.storeBacklogs(withServer)
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 
 // This file tells a migration about transforms, which it does not move.
 
-// transformLister is the part of the server's transforms that only a migration needs.
+// transformLister is the part of the server's transforms that only a migration and a shutdown need.
 type transformLister interface {
 	Covering(account string) []*config.Transform
 }

@@ -182,7 +182,7 @@ func (s *moduleService) lameDuck() {
 func (s *moduleService) stop(context.Context) {
 	if js := s.running.Swap(nil); js != nil {
 		s.Logger.Noticef("Initiating JetStream Shutdown...")
-		js.Close()
+		js.close(s.Context.Err() != nil)
 		s.Logger.Noticef("JetStream Shutdown")
 	}
 }

@@ -3,6 +3,7 @@ package jscluster
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -129,6 +130,38 @@ func TestAShutdownStoresTheInboxOfAStream(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAShutdownDisconnectsItsClientsBeforeItStoresALongBacklog(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 1000
+		c := reserveCluster(t, 1,
+			`transforms: [{name: brake, driver: brake, on: ingest, subjects: "S.x", grants {ask: lookup}}]`)
+		addBrakes(c, 5*time.Millisecond)
+		s := c.Servers[0]
+		s.Settings.Standalone = true
+		s.Start()
+		app, bystander, stopping := connect(t, s, "app"), rawClient(t, s), s.Node().Broker()
+		service := rawClient(t, s)
+		service.Send("SUB lookup 1\r\n")
+		service.Sync()
+		app.must("STREAM.CREATE.S", streamConfig("S", 1, ""), nil)
+		publishNumbered(app, "S.x", 1, messages)
+		app.nc.Close()
+		var stop sync.WaitGroup
+		stop.Go(s.Stop)
+		promptly(t, time.Second, "the disconnection", bystander.ExpectClosed)
+		if stopping.Accepting() {
+			t.Error("the server takes new clients")
+		}
+		time.Sleep(time.Second) // of virtual time, in which the backlog of 5 seconds does not end
+		service.Sync()          // the transform may still ask it
+		stop.Wait()
+		s.Start()
+		reader := connect(t, s, "app")
+		reader.awaitMessages("S", messages)
+		reader.expectMessages("S", messages)
+	})
 }
 
 func TestAStepDownHoldsWhatAStreamImportsFromTheSubjectsOfAnother(t *testing.T) {
