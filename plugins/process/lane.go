@@ -20,13 +20,25 @@ type lane struct {
 
 	mu      sync.Mutex // guards all below
 	last    uint64
-	waiting map[uint64]chan []byte // by request ID
-	broken  error                  // why the stream has ended
+	waiting map[uint64]chan *pluginpb.Frame // by request ID
+	broken  error                           // why the stream has ended
+}
+
+// responsePool holds decoded responses of up to maxPooledResponse bytes, whose memory the codec reuses.
+var responsePool = sync.Pool{New: func() any { return new(pluginpb.Frame) }}
+
+const maxPooledResponse = 2 << 20
+
+// recycle gives back a response to which nothing refers any more. It may be nil.
+func recycle(response *pluginpb.Frame) {
+	if response != nil && cap(response.GetFrame()) <= maxPooledResponse {
+		responsePool.Put(response)
+	}
 }
 
 // openLane starts receiving on a stream.
 func openLane(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], cancel context.CancelFunc) *lane {
-	l := &lane{stream: stream, cancel: cancel, waiting: make(map[uint64]chan []byte)}
+	l := &lane{stream: stream, cancel: cancel, waiting: make(map[uint64]chan *pluginpb.Frame)}
 	go l.listen()
 	return l
 }
@@ -35,7 +47,8 @@ func openLane(stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], c
 func (l *lane) listen() {
 	defer l.cancel()
 	for {
-		m, err := l.stream.Recv()
+		m := responsePool.Get().(*pluginpb.Frame)
+		err := l.stream.RecvMsg(m)
 		l.mu.Lock()
 		if err != nil {
 			l.broken = err
@@ -51,19 +64,19 @@ func (l *lane) listen() {
 		delete(l.waiting, m.GetId())
 		l.mu.Unlock()
 		if answer != nil {
-			answer <- m.GetFrame()
+			answer <- m
 		}
 	}
 }
 
 // ask sends a frame and returns its response. It waits for grace beyond the deadline of ctx, and a response in that
 // time comes with errLate.
-func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]byte, error) {
+func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) (*pluginpb.Frame, error) {
 	question := &pluginpb.Frame{Frame: frame}
 	if deadline, ok := ctx.Deadline(); ok {
 		question.Timeout = int64(max(time.Until(deadline), 1))
 	}
-	answer := make(chan []byte, 1)
+	answer := make(chan *pluginpb.Frame, 1)
 	l.mu.Lock()
 	if l.broken != nil {
 		l.mu.Unlock()
@@ -78,19 +91,19 @@ func (l *lane) ask(ctx context.Context, frame []byte, grace time.Duration) ([]by
 		return nil, l.why(err)
 	}
 	select {
-	case frame, ok := <-answer:
+	case response, ok := <-answer:
 		if !ok {
 			return nil, l.why(nil)
 		}
-		return frame, nil
+		return response, nil
 	case <-ctx.Done():
 	}
 	defer l.forget(question.Id)
 	if grace > 0 && deadlinePassed(ctx) {
 		select {
-		case frame, ok := <-answer:
+		case response, ok := <-answer:
 			if ok {
-				return frame, errLate
+				return response, errLate
 			}
 		case <-time.After(grace):
 		}

@@ -136,8 +136,9 @@ func (t *transformer) askSession(
 		private.messages.Store(true)
 	}
 	reply, err := l.ask(ctx, *question, grace)
+	defer recycle(reply) // answers copy what they keep
 	if errors.Is(err, errLate) {
-		return false, private.hide(e.read(reply, true))
+		return false, private.hide(e.read(reply.GetFrame(), true))
 	}
 	if grace > 0 && err != nil && deadlinePassed(ctx) {
 		return false, errStuck
@@ -147,7 +148,7 @@ func (t *transformer) askSession(
 		return lost, private.hide(err)
 	}
 	current.served.Store(true)
-	return false, private.hide(e.read(reply, false))
+	return false, private.hide(e.read(reply.GetFrame(), false))
 }
 
 // failure returns whether a call has failed because the plugin ended, and the error to report. Such a call has not

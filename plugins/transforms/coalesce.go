@@ -11,7 +11,7 @@ import (
 
 const (
 	// maxBatchesPerTrip is the largest number of batches in one round trip to a plugin.
-	maxBatchesPerTrip = 8
+	maxBatchesPerTrip = 16
 	// A round trip is sized to take at most maxTripTime, and at most one tripsPerTimeout-th of the timeout.
 	maxTripTime     = 100 * time.Millisecond
 	tripsPerTimeout = 16
