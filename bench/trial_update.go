@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // updateTrials change the configuration of replicated streams, which the meta group records.
@@ -44,12 +45,14 @@ func updateStreams(c *clusterSite) ([]float64, error) {
 	return []float64{median(measured), measured[len(measured)*9/10]}, nil
 }
 
-// moveLeader returns when a server leads a stream.
+// moveLeader returns when a server leads a stream. It gives each step-down a second, since the next would undo it.
 func (c *clusterSite) moveLeader(stream, server string) error {
+	var asked time.Time
 	return c.retry(func() error {
 		err := c.api("STREAM.INFO."+stream, "", fmt.Sprintf(`"leader":%q`, server))
-		if err != nil { // the next attempt shows the outcome
+		if err != nil && time.Since(asked) > time.Second { // a later attempt shows the outcome
 			_ = c.api("STREAM.LEADER.STEPDOWN."+stream, fmt.Sprintf(`{"placement":{"preferred":%q}}`, server), "")
+			asked = time.Now()
 		}
 		return err
 	})
