@@ -506,3 +506,19 @@ func (c *client) lead(stream, server string) {
 		c.must("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
 	}
 }
+
+// leadWhenReady is lead for a server that may not accept a leadership yet, as the released program does for a moment
+// after it is healthy.
+func (c *client) leadWhenReady(stream, server string) {
+	c.t.Helper()
+	poll.Until(c.t, func() error {
+		if c.settled(stream).Cluster.Leader == server {
+			return nil
+		}
+		err := c.call("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
+		if err != nil {
+			return err
+		}
+		return nil
+	})
+}

@@ -94,22 +94,6 @@ func (c *client) expectSelection(stream string) {
 	})
 }
 
-// leadWhenReady is lead for a cluster with the released program, which can be healthy a moment before it accepts a
-// leadership.
-func (c *client) leadWhenReady(stream, server string) {
-	c.t.Helper()
-	poll.Until(c.t, func() error {
-		if c.settled(stream).Cluster.Leader == server {
-			return nil
-		}
-		err := c.call("STREAM.LEADER.STEPDOWN."+stream, `{"placement":{"preferred":"`+server+`"}}`, nil)
-		if err != nil {
-			return err
-		}
-		return nil
-	})
-}
-
 // leadMeta asks the meta leader to hand over to a server. It refuses if that is the server itself.
 func (c *client) leadMeta(p *process) {
 	c.t.Helper()
