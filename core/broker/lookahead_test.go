@@ -128,7 +128,7 @@ func numbered(n int) string {
 	return all.String()
 }
 
-// transcript returns all that a client is told after INFO, until the server closes the connection.
+// transcript returns all that a client receives after INFO, until the server closes the connection.
 func transcript(t *testing.T, p *plug) string {
 	t.Helper()
 	<-p.over

@@ -80,7 +80,7 @@ func (b *billing) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "The request is not from the broker.", http.StatusUnauthorized)
 		return
 	}
-	// The subject is orders.ACCOUNT.REGION. The import has added the account, so nobody can order in another's name.
+	// The subject is orders.ACCOUNT.REGION. The import has added the account, so a customer can order only for herself.
 	tokens := strings.Split(r.Header.Get("Nats-Subject"), ".")
 	number, err := strconv.ParseUint(r.Header.Get("Nats-Sequence"), 10, 64)
 	var o order

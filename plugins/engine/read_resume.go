@@ -10,7 +10,7 @@ import (
 )
 
 // resumeTimeout bounds the search of resumeAt. A mirror or source waits ten seconds for its consumer, and starts by
-// sequence only if it is told that the search has failed.
+// sequence only if the response says that the search has failed.
 const resumeTimeout = 8 * time.Second
 
 var errSlowSearch = errors.New("the store is too slow for a search by time")

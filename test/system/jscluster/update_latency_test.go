@@ -17,7 +17,7 @@ func TestStreamUpdateWaitsForNoTimerOfTheMetaGroup(t *testing.T) {
 		app.create("S", 3, "")
 		app.leadWhenReady("S", followers[0].Name)
 		c.separate(200 * time.Microsecond)
-		// A follower that has served a read is told of the next 256 commits in any case.
+		// A follower that has served a read gets notices of the next 256 commits in any case.
 		const earlier, measured = 260, 15
 		var took []time.Duration
 		for i := range earlier + measured {
