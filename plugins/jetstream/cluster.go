@@ -179,6 +179,7 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.MaxQueued = c.js.maxBuffered()
 		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
+		stream.Local = a.Cluster == c.clusterName() && a.Change == nil
 		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)

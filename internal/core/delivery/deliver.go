@@ -10,6 +10,9 @@ import (
 
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
+	if m.audience == peerproto.StreamOnly {
+		return s.admission.deliverToStream(e, m)
+	}
 	if e.hold != nil && m.audience == peerproto.Everyone {
 		if s.admission.queueDuringHold(e, m) {
 			return s.admission.deliverWithoutStream(e, m)
@@ -34,7 +37,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		return s.deliverCopy(e, m)
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
-	if needsChecks && (e.shape != shapeHooked || m.audience == peerproto.StreamOnly) { // no hook applies to the stream
+	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted
 	}

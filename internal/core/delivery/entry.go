@@ -103,8 +103,9 @@ type destination struct {
 	prefix []byte     // of MSG lines; see protocol.AppendPrefix
 	count  int64      // messages not yet added to sub.delivered
 
-	deferred    bool // its deliver hook is left to the backlog of its account
-	marksCopies bool // it is a stream that stores the messages under the subject of an import
+	deferred      bool // its deliver hook is left to the backlog of its account
+	marksCopies   bool // it is a stream that stores the messages under the subject of an import
+	leadsToStream bool // it is the stream that captures the subject, or a server on the way there
 }
 
 // frameGroup is destinations that receive identical bytes.

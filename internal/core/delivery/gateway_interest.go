@@ -17,6 +17,7 @@ type clusterInterest struct {
 
 	mu         sync.Mutex
 	counted    map[*Subscription]int
+	marks      countedMarks
 	counts     map[interestKey]int
 	responding bool // the reply subjects of imported services are counted
 	watchers   []InterestWatcher
@@ -76,6 +77,10 @@ func (c *clusterInterest) update(sub *Subscription, removed bool) {
 	defer c.mu.Unlock()
 	if delta := recount(c.counted, sub, removed); delta != 0 {
 		c.addLocked(interestKey{sub.subject, sub.queue}, delta)
+	}
+	delta := c.marks.recount(sub, removed)
+	if delta != 0 {
+		c.addLocked(sub.streamMarkKey(), delta)
 	}
 }
 

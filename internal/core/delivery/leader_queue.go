@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,8 +43,8 @@ type leaderQueue struct {
 	outage     *outage   // nil unless the stream has been without a leader, and none has answered since
 }
 
-// outage keeps the messages in a queue. Interest in their subject does not end it, because that may be the interest of
-// a subscriber on another server.
+// outage keeps the messages in a queue. Interest with a stream mark does not end it, because that may belong to a
+// deposed leader, or to a subscriber on a server that announces no marks.
 type outage struct {
 	interestAt time.Time // when interest was first found, or zero
 }
@@ -245,12 +246,17 @@ func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
 	case !q.noteInterest():
 		return false
 	default:
+		accepted := s.deliverEach(e, m).accepted
+		if !accepted && slices.ContainsFunc(e.plain, isClosedWayToStream) {
+			return false
+		}
 		s.count(m)
-		s.deliverEach(e, m)
 		q.removeFirst()
 	}
 	return true
 }
+
+func isClosedWayToStream(d destination) bool { return d.leadsToStream && d.sub.closed.Load() }
 
 func (q *leaderQueue) dropAll() {
 	for q.first() != nil {

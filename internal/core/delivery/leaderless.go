@@ -11,9 +11,9 @@ import (
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// While a stream has no leader, no server subscribes to its subjects. A request gets "no responders". A client's
-// message without a reply subject goes to its subscribers, and waits for the next leader in a leaderQueue. Only when
-// that is full does the client wait. What is lost nevertheless is counted.
+// While a stream has no leader, no interest in its subjects has a stream mark. A request gets "no responders". A
+// client's message without a reply subject goes to its subscribers, and waits for the next leader in a leaderQueue.
+// Only when that is full does the client wait. What is lost nevertheless is counted.
 
 const (
 	// maxLeaderWait is how long clients wait in one outage of a stream. It covers an election, and is shorter than the
@@ -37,10 +37,11 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	e.leaderless = false
 	e.separable = false
 	stream := e.capturingStream(s, a)
+	hasLeader := e.markStreamDestinations(stream, matches)
 	if stream == nil {
 		return
 	}
-	if !e.forwarded(s) && slices.ContainsFunc(matches, stream.mayBeServedBy) {
+	if hasLeader && !e.forwarded(s) {
 		stream.noteLeader()
 	} else {
 		e.leaderless = !stream.dormant.Load()
@@ -74,14 +75,20 @@ func isReplySubject(name []byte) bool {
 // forwarded reports whether the entry is for messages from a route or gateway, whose server has chosen their receivers.
 func (e *matchEntry) forwarded(s *Source) bool { return e.routed(s) && s.leaf == nil }
 
-// mayBeServedBy reports whether sub may lead to the stream's leader. A route passes the stream's subject on unchanged,
-// whereas gateways and leaf nodes may widen or narrow it.
-func (p *streamSubject) mayBeServedBy(sub *Subscription) bool {
-	if sub.target.peer == nil {
-		return sub.takesBundles()
+// mayBeLedAt reports whether a subscription with a stream mark may be that of this stream. A route passes the stream's
+// subject on unchanged, whereas gateways and leaf nodes may widen or narrow it.
+func (p *streamSubject) mayBeLedAt(sub *Subscription) bool {
+	switch {
+	case sub.target.peer == nil:
+		return true
+	case sub.isOnRoutePeer():
+		return sub.subject == p.pattern
 	}
-	return sub.subject == p.pattern || sub.leaf || sub.target.kind != KindRouter
+	return !p.local.Load()
 }
+
+// isOnRoutePeer reports whether the interest is that of another server of this cluster, and not of its leaf nodes.
+func (s *Subscription) isOnRoutePeer() bool { return s.target.kind == KindRouter && !s.leaf }
 
 // noteLeader ends an outage. It writes only then, because all sources share p.
 func (p *streamSubject) noteLeader() {

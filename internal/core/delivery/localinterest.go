@@ -15,6 +15,8 @@ type Interest struct {
 	Count          int
 	// Origin is the cluster of the leaf nodes that have the interest, peerproto.NoOrigin, or "" for this server.
 	Origin string
+	// StreamMark says that Count sets or clears the stream mark of plain interest, which has an entry of its own.
+	StreamMark bool
 }
 
 // InterestWatcher follows the local interest of an account.
@@ -36,6 +38,7 @@ type LocalInterest struct {
 	counts     map[interestKey]int
 	leafSubs   map[*Subscription]int          // the weight that each one has in leafCounts
 	leafCounts map[interestKey]map[string]int // by origin
+	marks      countedMarks
 	watchers   []originWatcher
 	change     [1]Interest // scratch
 }
@@ -129,6 +132,9 @@ func (l *LocalInterest) mergedLocked(key interestKey, support OriginSupport) (su
 }
 
 func (k interestKey) interest(n int) Interest {
+	if k.queue == streamMarkQueue {
+		return Interest{Subject: k.subject, Count: min(n, 1), StreamMark: true}
+	}
 	if k.queue == "" {
 		n = min(n, 1)
 	}
@@ -187,6 +193,10 @@ func (l *LocalInterest) setLocked(sub *Subscription, present bool) {
 		l.addLocked(key, 1)
 	case was && !present:
 		l.addLocked(key, -1)
+	}
+	delta := l.marks.recount(sub, !present)
+	if delta != 0 {
+		l.addLocked(sub.streamMarkKey(), delta)
 	}
 }
 

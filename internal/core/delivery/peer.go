@@ -24,7 +24,7 @@ type Peer struct {
 	GroupsOnly     bool         // frames to or from it can be for queue groups only; see [peerproto.IsGroupsOnly]
 	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
 	Splits         bool         // it keeps the parts of a split message together; see package split
-	Audiences      bool         // frames to or from it can name a [peerproto.Audience]
+	Audiences      bool         // it exchanges stream marks, and frames that name a [peerproto.Audience]
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -91,10 +91,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		return
 	}
 	s.count(m)
-	m.audience = peerproto.Everyone
-	if len(queues) > 0 && s.peer.peer.Audiences {
-		m.audience, queues = peerproto.CutAudience(queues)
-	}
+	m.audience, queues = s.peer.peer.cutAudience(queues)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
@@ -114,7 +111,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
-	case e.shape == shapeQueue && !e.queues[0].namedIn(m):
+	case e.shape == shapeQueue && !e.queues[0].namedIn(m) && m.audience != peerproto.StreamOnly:
 	case m.StoredSubject == nil && m.share == 0:
 		s.deliver(e, m)
 	default:
@@ -310,7 +307,7 @@ func (d *destination) withQueues(queues []byte) *destination {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
-	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences {
+	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences && d.shadow == nil {
 		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
 	}
 	if s.split != nil { // its mark comes last, because the peer cuts that first

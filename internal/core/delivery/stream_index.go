@@ -17,6 +17,9 @@ type ClusterStream struct {
 	Dormant bool
 	// Alone says that the stream has one replica and is not moving, so that no other server can take over.
 	Alone bool
+	// Local says that the stream is in this server's own cluster and is not moving, so that its leader is not behind a
+	// gateway or leaf node.
+	Local bool
 	// MaxQueued bounds the bytes that wait for its leader on this server.
 	MaxQueued int64
 	// HasLeader reports whether a leader answers. It may wait for an election.
@@ -38,7 +41,8 @@ type streamSubject struct {
 	number          uint64       // identifies it in the drop log
 	queue           *leaderQueue // shared by the stream's subjects
 
-	dormant, alone  atomic.Bool
+	dormant, alone, local atomic.Bool // as in ClusterStream
+
 	leaderlessSince atomic.Int64 // when a client began to wait for a leader; 0 once one is found
 	resignedAt      atomic.Int64 // when the stream last unsubscribed on this server, or 0
 }
@@ -77,7 +81,7 @@ func (d *Dispatcher) ClearClusterStreams() {
 	}
 }
 
-// set replaces the subjects of a stream, and returns those that were added or removed. The others keep their state.
+// set replaces the subjects of a stream, and returns those whose matches change. Those that stay keep their state.
 func (x *streamIndex) set(d *Dispatcher, c ClusterStream) (changed []string) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -99,8 +103,11 @@ func (x *streamIndex) set(d *Dispatcher, c ClusterStream) (changed []string) {
 			s.dormant.Store(c.Dormant)
 			x.bySubject.Add(s, pattern)
 			changed = append(changed, pattern)
+		} else if s.local.Load() != c.Local {
+			changed = append(changed, pattern)
 		}
 		s.alone.Store(c.Alone)
+		s.local.Store(c.Local)
 		next = append(next, s)
 	}
 	for pattern, s := range old {

@@ -15,7 +15,6 @@ type Subscription struct {
 	subject string
 	queue   string
 	key     []byte
-	weight  int
 	origin  uint64
 	cluster string    // of the leaf node that has the interest, or ""
 	except  *[]string // subjects within subject that a global subscription skips; may be nil
@@ -27,7 +26,9 @@ type Subscription struct {
 	localFirst bool // hides the members of its queue group on other servers
 	leaf       bool
 	count      countState
+	weight     int32
 	peerWeight atomic.Int32 // kept apart from weight, for which the list repeats an entry
+	streamMark atomic.Bool  // it may lead to a stream of its account; never set on a shadow
 
 	filtered atomic.Bool
 	closed   atomic.Bool
@@ -48,14 +49,16 @@ type SubscriptionConfig struct {
 	PeerWeight int    // queue members on a peer, in place of Weight
 	Leaf       bool   // a peer has the interest on behalf of a leaf node
 	Cluster    string // of that leaf node, or ""
+	StreamMark bool   // the peer has announced that the interest may lead to a stream
 }
 
 // NewSubscription returns a subscription that receives nothing until Insert is called.
 func NewSubscription(t *Target, a *Account, c SubscriptionConfig) *Subscription {
 	s := &Subscription{
 		target: t, account: a, subject: c.Subject, queue: c.Queue, key: slices.Clone(c.Key),
-		weight: max(c.Weight, 1), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf, cluster: c.Cluster,
+		weight: int32(max(c.Weight, 1)), origin: c.Origin, localOnly: c.LocalOnly, leaf: c.Leaf, cluster: c.Cluster,
 	}
+	s.streamMark.Store(c.StreamMark || s.startsMarked())
 	if t.peer == nil && strings.HasPrefix(c.Subject, LoopPrefix) {
 		s.localOnly = true
 	}
@@ -76,7 +79,7 @@ func (s *Subscription) Queue() string { return s.queue }
 func (s *Subscription) Key() []byte { return s.key }
 
 // Weight returns the number of queue members that the subscription stands for.
-func (s *Subscription) Weight() int { return s.weight }
+func (s *Subscription) Weight() int { return int(s.weight) }
 
 // Origin identifies the server that has the interest, 0 for this one.
 func (s *Subscription) Origin() uint64 { return s.origin }

@@ -80,10 +80,10 @@ type Info struct {
 
 // Extensions lists what a Trellis server understands beyond nats-server's protocol.
 type Extensions struct {
-	GroupsOnly bool `json:"groups_only,omitempty"` // see IsGroupsOnly
-	MarkedGets bool `json:"marked_gets,omitempty"` // see package getresponse
-	Splits     bool `json:"splits,omitempty"`      // see package split
-	Audiences  bool `json:"audiences,omitempty"`   // see Audience
+	GroupsOnly bool `json:"groups_only,omitempty"`  // see IsGroupsOnly
+	MarkedGets bool `json:"marked_gets,omitempty"`  // see package getresponse
+	Splits     bool `json:"splits,omitempty"`       // see package split
+	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

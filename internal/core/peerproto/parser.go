@@ -41,6 +41,10 @@ var verbs = [...]verb{
 	{text: "ls- ", kind: OpUnsub, dialects: Route | Leaf, leaf: true},
 	{text: "ping", kind: OpPing, dialects: anyDialect},
 	{text: "pong", kind: OpPong, dialects: anyDialect},
+	{text: "rj+ ", kind: OpMark, dialects: Route | Gateway},
+	{text: "rj- ", kind: OpUnmark, dialects: Route | Gateway},
+	{text: "lj+ ", kind: OpMark, dialects: Route | Leaf, leaf: true},
+	{text: "lj- ", kind: OpUnmark, dialects: Route | Leaf, leaf: true},
 	{text: "info", kind: OpInfo, dialects: anyDialect},
 	{text: "connect", kind: OpConnect, dialects: anyDialect},
 	{text: "-err ", kind: OpErr, dialects: anyDialect},
@@ -124,6 +128,11 @@ func (p *Parser) parse(b []byte, op *Op) (int, error) {
 		if !p.interest(b[start:end], op) {
 			return 0, ErrArguments
 		}
+	case v.kind == OpMark, v.kind == OpUnmark:
+		valid := p.interest(b[start:end], op)
+		if !valid || op.Queue != nil {
+			return 0, ErrArguments
+		}
 	case v.kind == OpAccountSub, v.kind == OpAccountEnd:
 		op.Account, _ = cutField(b[start:end])
 	case v.kind == OpInfo, v.kind == OpConnect, v.kind == OpErr:
@@ -158,7 +167,7 @@ next:
 
 // interest parses "[origin] [account] subject [queue [weight]]".
 func (p *Parser) interest(args []byte, op *Op) bool {
-	if op.Leaf && p.Dialect == Route && (op.Kind == OpSub || p.UnsubOrigin) {
+	if op.Leaf && p.Dialect == Route && (op.Kind != OpUnsub || p.UnsubOrigin) {
 		op.Origin, args = cutField(args)
 	}
 	if !p.ImpliedAccount {

@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"slices"
+
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/internal/core/buffer"
 	"github.com/trellismq/trellis/internal/core/delivery"
@@ -100,6 +102,14 @@ func allows(p *account.Permissions, i *delivery.Interest) bool {
 // send queues a line for each entry that include accepts. The lines precede every message that is sent later, so the
 // interest in a reply subject reaches the peer before the request.
 func (n *announcer) send(entries []delivery.Interest, include func(*delivery.Interest) bool) {
+	n.sendLines(entries, func(i *delivery.Interest) bool { return !i.StreamMark && include(i) })
+	isMark := func(i delivery.Interest) bool { return i.StreamMark }
+	if n.conn.target.Peer().Audiences && slices.ContainsFunc(entries, isMark) { // a mark must follow its interest
+		n.sendLines(entries, func(i *delivery.Interest) bool { return i.StreamMark && include(i) })
+	}
+}
+
+func (n *announcer) sendLines(entries []delivery.Interest, include func(*delivery.Interest) bool) {
 	c, name := n.conn, n.account.Name()
 	traced := c.target.Logged() && c.traces(name)
 	if c.target.Peer().ImpliedAccount {
@@ -114,6 +124,9 @@ func (n *announcer) send(entries []delivery.Interest, include func(*delivery.Int
 				b.B = c.target.Peer().Dialect.AppendInterest(b.B, name, e.Subject, e.Queue, e.Count)
 			} else {
 				b.B = peerproto.AppendOriginInterest(b.B, e.Origin, name, e.Subject, e.Queue, e.Count)
+			}
+			if e.StreamMark {
+				peerproto.ToStreamMark(b.B[start:])
 			}
 			if traced {
 				c.traceSent(b.B[start:])

@@ -175,6 +175,12 @@ func (in *input) control(op *peerproto.Op) {
 		if !c.refusesInterest() {
 			c.interest.update(op)
 		}
+	case peerproto.OpMark, peerproto.OpUnmark:
+		if !in.link.Established || !c.target.Peer().Audiences {
+			c.Fail(ProtocolViolation, "stream mark received on a connection that has not negotiated them")
+		} else if !c.refusesInterest() {
+			c.interest.update(op)
+		}
 	case peerproto.OpAccountSub, peerproto.OpAccountEnd:
 		c.refusesInterest() // otherwise ignored: they matter only to a gateway that sends without knowing of interest
 	}

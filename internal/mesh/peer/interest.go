@@ -47,7 +47,7 @@ type remoteEntry struct {
 	sub                  *delivery.Subscription // nil while the account is not active
 	subjectLen, queueLen int32                  // within the key
 	weight               int32
-	leaf                 bool
+	leaf, streamMark     bool
 }
 
 // names returns the subject and the queue group of the entry with the given key.
@@ -100,7 +100,7 @@ func (c *Conn) ForgetAccount(name string) {
 	}
 }
 
-// update applies RS+, RS-, LS+ or LS-.
+// update applies RS+, RS-, LS+, LS- or a stream mark.
 func (x *interest) update(op *peerproto.Op) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -120,6 +120,8 @@ func (x *interest) update(op *peerproto.Op) {
 	}
 	e, known := r.entries[string(x.key)]
 	switch {
+	case op.Kind == peerproto.OpMark, op.Kind == peerproto.OpUnmark:
+		r.setStreamMark(string(x.key), op.Kind == peerproto.OpMark)
 	case op.Kind == peerproto.OpUnsub:
 		delete(r.entries, string(x.key))
 		if e.sub != nil {
@@ -136,6 +138,19 @@ func (x *interest) update(op *peerproto.Op) {
 	}
 	if len(r.entries) == 0 {
 		delete(x.remote, r.name)
+	}
+}
+
+// setStreamMark changes the mark of an entry. Interest that was refused or withdrawn has none.
+func (r *remoteAccount) setStreamMark(key string, marked bool) {
+	e, known := r.entries[key]
+	if !known {
+		return
+	}
+	e.streamMark = marked
+	r.entries[key] = e
+	if e.sub != nil {
+		e.sub.SetStreamMark(marked)
 	}
 }
 
@@ -183,7 +198,7 @@ func (x *interest) subscribe(r *remoteAccount, key string, e *remoteEntry) {
 	}
 	e.sub = delivery.NewSubscription(&x.conn.target, r.account, delivery.SubscriptionConfig{
 		Subject: name, Queue: queue, Origin: x.conn.origin, PeerWeight: int(e.weight), Leaf: e.leaf,
-		Cluster: x.clusterOf(key, e),
+		Cluster: x.clusterOf(key, e), StreamMark: e.streamMark,
 	})
 	_ = e.sub.Insert() // the subject is valid and the subscription is new
 }

@@ -38,7 +38,7 @@ type brake struct {
 
 func (*brake) Describe() transform.Description {
 	return transform.Description{
-		Name: "brake", Summary: "waits", Reads: transform.Payload, Hooks: transform.OnIngest,
+		Name: "brake", Summary: "waits", Reads: transform.Payload, Hooks: transform.OnIngest | transform.OnPublish,
 		Options: option.NewTable(),
 	}
 }
