@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -16,6 +17,9 @@ const (
 	bytesPerItem = 768
 	copiesAhead  = 4
 )
+
+// singleTripCost is about how many times longer a batch takes in a round trip of its own than in a shared one.
+const singleTripCost = 2
 
 // lookahead holds the batches of a flood whose first transform is a [pipeline.Coalescer]. Several share a round trip to
 // the plugin. Meanwhile the connection delivers the results of the previous trip, and parses the batches of the next.
@@ -32,7 +36,8 @@ type lookahead struct {
 	batches   []aheadBatch // oldest first
 	sent      int          // how many of them, from the start, have been in a trip
 	trip      *roundTrip   // with the last of those; nil if none is in flight
-	stalls    int64        // of the source, at the last flushIfStalled
+
+	lateWrites int // of the source, at the last call of pace
 }
 
 // aheadBatch is a queue whose messages all go into one call.
@@ -45,13 +50,16 @@ type aheadBatch struct {
 type roundTrip struct {
 	blockingCall
 	batches int
-	handled int // valid if the call has returned
+	// These are valid if the call has returned.
+	handled int
+	took    time.Duration
 }
 
 // queueFull empties a full queue, into the lookahead if possible.
 func (q *ingressQueue) queueFull() netio.Status {
 	perTrip := q.items[q.head].stage.BatchesPerTrip()
-	if perTrip < 2 || !q.moveAhead() {
+	sharesTrips := perTrip > 1 && q.publisher.source.output.pacing.allowsLookahead()
+	if !sharesTrips || !q.moveAhead() {
 		return q.drain()
 	}
 	q.publisher.source.link.Lookahead = q.ahead.budget()
@@ -119,7 +127,7 @@ func (l *lookahead) advance() netio.Status {
 		return netio.Closed
 	}
 	n := l.trip.batches
-	handled := l.endTrip()
+	handled, perBatch := l.endTrip()
 	if handled == n && !l.anyYielded(n) {
 		l.send()
 	}
@@ -127,23 +135,26 @@ func (l *lookahead) advance() netio.Status {
 		if l.batches[i].queue.complete(i < handled) == netio.Closed {
 			return netio.Closed
 		}
-		l.flushIfStalled()
+		l.pace(perBatch)
 	}
 	l.publisher.source.Flush() // the output may refer to the batches' memory
 	l.free(n)
 	return netio.More
 }
 
-// flushIfStalled writes each batch on its own while a receiver is congested. A source stalls once for each write, and
-// for a limited time between flushes. With one flush for a whole trip, it would overrun a receiver that keeps up with
-// single batches.
-func (l *lookahead) flushIfStalled() {
-	stalls := l.publisher.source.Stalls()
-	if stalls == l.stalls {
+// pace follows the delivery of a batch, for which the plugin took perBatch. While a receiver is behind, the batch gets
+// the write, the stall limit and the delay that it would have with a round trip of its own.
+func (l *lookahead) pace(perBatch time.Duration) {
+	s := &l.publisher.source
+	if s.output.pacing.lateWrites == 0 && s.output.stalled == 0 {
 		return
 	}
-	l.stalls = stalls
-	l.publisher.source.Flush()
+	s.Flush()
+	stillBehind := s.output.pacing.lateWrites > l.lateWrites
+	l.lateWrites = s.output.pacing.lateWrites
+	if stillBehind && perBatch > 0 {
+		awaitFor(s.dispatcher.config.Clock, singleTripCost*perBatch, nil, s.sender.Done())
+	}
 }
 
 // anyYielded reports whether one of the first n batches has messages that need another call.
@@ -168,19 +179,22 @@ func (l *lookahead) send() {
 	trip := &roundTrip{batches: n}
 	l.trip = trip
 	coalescer := l.stage.Transformer.(pipeline.Coalescer)
+	clock := l.publisher.source.dispatcher.config.Clock
 	trip.start(&l.publisher.source, l.stage.Timeout, func(ctx context.Context) {
+		began := clock.Now()
 		trip.handled = coalescer.TransformBatches(ctx, batches, answers)
+		trip.took = clock.Now().Sub(began)
 	})
 }
 
-// endTrip stops waiting for the trip, and returns how many of its batches have results. If it has not returned, the
-// first one fails like a single call.
-func (l *lookahead) endTrip() (handled int) {
+// endTrip stops waiting for the trip, and returns how many of its batches have results, and the time for each. If it
+// has not returned, the first one fails like a single call.
+func (l *lookahead) endTrip() (handled int, perBatch time.Duration) {
 	trip := l.trip
 	l.trip = nil
 	trip.stop(&l.publisher.source)
 	if trip.returned {
-		return trip.handled
+		return trip.handled, trip.took / time.Duration(trip.handled)
 	}
 	abandoned := l.batches[l.sent-trip.batches : l.sent]
 	for _, b := range abandoned {
@@ -189,7 +203,7 @@ func (l *lookahead) endTrip() (handled int) {
 	if !l.publisher.source.sender.IsClosed() {
 		abandoned[0].queue.timeOut(len(abandoned[0].queue.items))
 	}
-	return 1
+	return 1, 0
 }
 
 // complete delivers the messages of a batch in a lookahead, and waits for the calls that they still need. answered says

@@ -41,6 +41,7 @@ type output struct {
 
 	stalled   time.Duration // in this batch
 	stalls    atomic.Int64
+	pacing    pacing
 	slowScore int
 	paused    *pausePath   // of messages in this batch, if another server has asked for a pause
 	heldUntil atomic.Int64 // see Source.HeldUntil
@@ -83,6 +84,7 @@ func (o *output) flushCounts() {
 func (o *output) flush() {
 	o.flushCounts()
 	o.writeAll()
+	o.pacing.noteFlush(o.stalled)
 	o.size, o.stalled = 0, 0
 }
 
@@ -182,6 +184,7 @@ func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 		result = t.out.Send(bufs, n, nil)
 	}
 	t.noteResult(result, n)
+	o.pacing.noteWrite(t)
 	clear(bufs)
 }
 

@@ -163,6 +163,7 @@ func (s *Source) Begin() {
 	if !s.inBatch {
 		s.inUse.Lock()
 		s.inBatch = true
+		s.output.pacing.beginRead(s.link.Lookahead != nil)
 		s.link.Lookahead = nil
 		s.usePipeline(s.dispatcher.acquirePipeline())
 	}
@@ -286,6 +287,9 @@ func (s *Source) End() {
 func (s *Source) finishBatch() {
 	s.link.LargePayloads = s.in.Messages > 0 && s.in.Bytes >= s.in.Messages*largePayload
 	s.Flush()
+	if s.output.pacing.lateWrites > 0 {
+		s.link.Lookahead = nil
+	}
 	if s.stagesActive() {
 		s.pipeline.Release()
 		if s.pipeline != s.dispatcher.pipeline.Load() { // its sweep may be over

@@ -24,14 +24,14 @@ func (o *output) Stall(gate <-chan struct{}, full bool) {
 	}
 	o.stalls.Add(1)
 	o.source.dispatcher.stalls.Add(1)
-	o.wait(gate, limit)
+	o.wait(gate, o.pacing.extend(limit))
 }
 
 // Pause implements outbox.Producer.
 func (o *output) Pause(drained <-chan struct{}) { o.wait(drained, maxPause-o.stalled) }
 
 func (o *output) wait(done <-chan struct{}, limit time.Duration) {
-	limit = min(limit, maxStallPerBatch-o.stalled)
+	limit = min(limit, o.pacing.maxStall()-o.stalled)
 	if limit <= 0 {
 		return
 	}

@@ -82,6 +82,13 @@ func (o *Outbox) updateShareLocked() {
 // Congested reports whether the queue is above its high-water mark. It takes no lock.
 func (o *Outbox) Congested() bool { return o.gated.Load() }
 
+// Behind reports whether a backlog has begun to build up. That is well before the queue is congested.
+func (o *Outbox) Behind() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.mu.pending > min(pauseMark, o.limits.MaxPending/4)
+}
+
 // throttleLocked stalls or pauses the producer, with the lock released.
 func (o *Outbox) throttleLocked(p Producer) {
 	for o.mustHoldLocked() {
