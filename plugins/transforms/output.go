@@ -1,6 +1,7 @@
 package transforms
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -29,10 +30,12 @@ var (
 func (s *stage) checkOutput(batch *transform.Batch, answer *transform.Answer) error {
 	var first error
 	var r transform.Result
+	var valid validParts
 	for i := range answer.Answered() {
 		for j := range answer.Alternatives(i) {
 			answer.Read(i, j, &r)
-			if err := cmp.Or(s.checkResult(&r), s.checkBypass(batch.Hook, &batch.Messages[i], &r)); err != nil {
+			err := cmp.Or(s.checkResult(&r, &valid), s.checkBypass(batch.Hook, &batch.Messages[i], &r))
+			if err != nil {
 				answer.Fail(i, publicReason(err))
 				s.quarantine(batch, &batch.Messages[i], err)
 				first = cmp.Or(first, err)
@@ -67,27 +70,37 @@ func publicReason(err error) string {
 	return "internal error"
 }
 
-func (s *stage) checkResult(r *transform.Result) error {
+// validParts are the last subject and header of an answer that have passed their checks. Consecutive outputs often
+// repeat them, and a comparison is cheaper than a check.
+type validParts struct{ subject, header []byte }
+
+func (s *stage) checkResult(r *transform.Result, valid *validParts) error {
 	for n := range r.Messages {
 		var m transform.Message
 		changes := r.Alter(n, &m)
-		if changes&transform.Subject != 0 {
+		knownSubject := len(m.Subject) > 0 && bytes.Equal(m.Subject, valid.subject)
+		if changes&transform.Subject != 0 && !knownSubject {
 			if err := s.checkSubject(m.Subject); err != nil {
 				return err
 			}
 			if err := s.checkEmit(m.Subject); err != nil {
 				return err
 			}
+			valid.subject = m.Subject
 		}
 		if changes&transform.Reply != 0 && len(m.Reply) > 0 {
 			if err := s.checkSubject(m.Reply); err != nil {
 				return fmt.Errorf("reply: %w", err)
 			}
 		}
-		if changes&transform.Header != 0 && len(m.Header) > 0 && !protocol.ValidHeader(m.Header) {
+		if len(m.Header) == 0 || bytes.Equal(m.Header, valid.header) {
+			continue
+		}
+		if !protocol.ValidHeader(m.Header) {
 			return fmt.Errorf(`%w: want "NATS/1.0", "name: value" lines and an empty line, each ended by CRLF`,
 				errInvalidHeader)
 		}
+		valid.header = m.Header
 	}
 	return nil
 }

@@ -83,6 +83,30 @@ func TestInvalidOutputDoesNotReachStreams(t *testing.T) {
 	}
 }
 
+func TestRepeatedOutputInABatchGetsTheSameVerdict(t *testing.T) {
+	t.Parallel()
+	driver := newFake("fake")
+	driver.description.Hooks = transform.OnIngest
+	s := newSetting(t, driver)
+	s.use(`driver: fake, subjects: "in.>", on: ingest`)
+	const subject, header = "to in.a", "header NATS/1.0\r\nA: b\r\n\r\n"
+	for invalid := range invalidOutputs {
+		payloads := []string{invalid, subject, header, invalid, invalid, subject, header}
+		var batch []transform.Message
+		for _, payload := range payloads {
+			batch = append(batch, transform.Message{Subject: []byte("in.x"), Payload: []byte(payload)})
+		}
+		err := s.broker.Ingest("$G", batch, func(n int, became broker.Ingested) {
+			if want := invalidOutputs[payloads[n]]; became.Reason != want {
+				t.Errorf("message %d, %.40q: reason %q, want %q", n, payloads[n], became.Reason, want)
+			}
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestInvalidSubjectOfASubjectOnlyTransform(t *testing.T) {
 	t.Parallel()
 	driver := newFake("fake")
