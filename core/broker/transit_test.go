@@ -119,7 +119,7 @@ func TestTransforms(t *testing.T) {
 	slow := func(s passage.Stage) passage.Stage { s.Timeout = patience; return s }
 	failure := func(s passage.Stage, v transform.Verdict) passage.Stage { s.Failure = v; return s }
 	rejects := stage("in", verdict(func(a *transform.Answer) { a.Reject("it's\r\nwrong") }))
-	const rejected = "-ERR 'Permissions Violation for Publish to \"in\": rejected by test: it s  wrong'\r\n"
+	const rejected = "-ERR 'Permissions Violation for Publish to \"in\": rejected by test: it`s  wrong'\r\n"
 	for name, test := range map[string]struct {
 		stages []passage.Stage
 		say    string

@@ -1,9 +1,11 @@
 package session
 
 import (
+	"strings"
 	"time"
 
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/netio"
@@ -117,10 +119,11 @@ func (s *sender) DeniedReply(reply []byte) string {
 }
 
 func (s *sender) Rejected(subject, reply []byte, stage, reason string) {
-	reason = errorText(reason)
+	reason = printable.Line(reason)
 	s.conn().Debugf("Publish on %q rejected by transform %s: %s", subject, stage, reason)
 	detail := "rejected by " + stage + ": " + reason
-	err := violation(CodeRejected, "Publish to %q: %s", subject, detail)
+	quotable := strings.ReplaceAll(detail, "'", "`") // single quotes enclose the text of a protocol error
+	err := violation(CodeRejected, "Publish to %q: %s", subject, quotable)
 	err.Detail = detail
 	handled := s.codec.Rejected(subject, reply, err)
 	if !handled {

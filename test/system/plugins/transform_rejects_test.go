@@ -187,3 +187,23 @@ func TestRejectsToReachesOtherServersCompletelyAndInOrder(t *testing.T) {
 		expectCopy(t, dead, "in", payload, "")
 	}
 }
+
+func TestARejectionStillQuotesTheMissingProperty(t *testing.T) {
+	t.Parallel()
+	s := startInProcess(t, "transforms: ["+refuser("valid", "on: publish, subjects: orders")+"]")
+	reply, err := s.Connect().Request("orders", []byte("{}"), natsgo.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := reply.Header.Get("Description"); got != "rejected by valid: "+missingID {
+		t.Errorf("a request gets %q", got)
+	}
+	publisher := quiet(s, "")
+	natsgo.Publish(t, publisher, "orders", "{}")
+	if err := publisher.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(publisher.LastError()); !strings.HasSuffix(got, "missing property `id`") {
+		t.Errorf("a publisher gets %q", got)
+	}
+}
