@@ -41,6 +41,12 @@ type process struct {
 // launch runs the program.
 func launch(t *testing.T, args ...string) *process {
 	t.Helper()
+	return launchWith(t, modules, args...)
+}
+
+// launchWith runs a program of other modules.
+func launchWith(t *testing.T, modules []module.Module, args ...string) *process {
+	t.Helper()
 	p := &process{t: t, stdout: transcript.New(), stderr: transcript.New(), signals: make(chan os.Signal, 1), ended: make(chan int, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {

@@ -7,8 +7,10 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/node"
 )
 
@@ -22,6 +24,10 @@ const (
 	actionLameDuck               // enter lame duck mode
 	actionReload                 // reload the configuration
 )
+
+// lastChance is how long a shutdown still stores backlogs after a second signal. Some supervisors send one to the
+// process and another to its group, which must not lose messages in an ordinary shutdown.
+const lastChance = time.Second
 
 // handled returns the signals that the process subscribes to.
 func handled() []os.Signal { return slices.Collect(maps.Keys(actions)) }
@@ -47,19 +53,41 @@ func newSignalHandler(quit context.CancelFunc, log *logging.Log) *signalHandler 
 	return h
 }
 
-// receive dispatches signals in the background until ctx ends.
-func (h *signalHandler) receive(ctx context.Context, signals <-chan os.Signal) {
+// receive dispatches signals in the background until stop is called. serving ends when the shutdown begins, and
+// patience after a repeated request for it.
+func (h *signalHandler) receive(
+	serving context.Context, signals <-chan os.Signal,
+) (patience context.Context, stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
 	h.goroutines.Go(func() {
-		for {
-			select {
-			case s := <-signals:
-				h.log.Noticef("Trapped %q signal", s)
-				h.dispatch(actions[s])
-			case <-ctx.Done():
-				return
-			}
+		defer cancel()
+		repeated := h.dispatchUntilRepeated(ctx, serving, signals)
+		if repeated {
+			h.log.Warnf("Shortening the shutdown: messages that are not stored within %v are dropped", lastChance)
+			wait.Sleep(ctx, lastChance)
 		}
 	})
+	return ctx, cancel
+}
+
+// dispatchUntilRepeated returns true when a signal asks again for a shutdown that has begun, and false when ctx ends.
+func (h *signalHandler) dispatchUntilRepeated(ctx, serving context.Context, signals <-chan os.Signal) bool {
+	for requested := false; ; {
+		select {
+		case s := <-signals:
+			h.log.Noticef("Trapped %q signal", s)
+			a := actions[s]
+			stops := a == actionQuit || a == actionTerm
+			if serving.Err() == nil {
+				h.dispatch(a)
+			} else if stops && requested {
+				return true
+			}
+			requested = requested || stops
+		case <-ctx.Done():
+			return false
+		}
+	}
 }
 
 func (h *signalHandler) wait() { h.goroutines.Wait() }

@@ -50,6 +50,7 @@ func (n *Node) newComponents() []*component {
 			clusterComponent(n),
 			gatewayComponent(n),
 			systemComponent(n),
+			peerDrainComponent(n),
 		),
 		stages[module.BeforeStreams],
 		stages[module.Services],

@@ -24,6 +24,10 @@ const (
 	StopTimeout = 10 * time.Second
 	// DrainTimeout bounds how long HTTP responses in progress may delay a shutdown.
 	DrainTimeout = time.Second
+	// BacklogTimeout bounds how long a shutdown stores accepted messages, and how long it sends them to other servers.
+	BacklogTimeout = 30 * time.Second
+	// ClientGrace is how long it does either before it disconnects the clients.
+	ClientGrace = 100 * time.Millisecond
 	// ProgressInterval is the time between two log lines about the progress of an import.
 	ProgressInterval = 5 * time.Second
 )
@@ -90,6 +94,8 @@ type Process struct {
 	Network                  hostnet.Network
 	// Quit asks for a shutdown without an error.
 	Quit func()
+	// Patience ends when a shutdown must no longer wait for backlogs.
+	Patience context.Context
 	// DontListen is set if there is no client port.
 	DontListen bool
 	// TemporaryStore is set if streams go to a temporary directory unless store_dir is configured.

@@ -105,9 +105,7 @@ func (l *localCopy) stopLeadingLocked() {
 func (s *stream) resign() consumer.Pulls {
 	s.unsubscribeSubjects()
 	pulls := s.consumers.Resign()
-	s.upstreams.Close()
-	s.publisher.window.Close()
-	s.awaitEmptyInbox(s.js.ctx) // the stream declines each message, with a response or a drop count
+	s.declineBacklog()
 	s.publisher.window.Wait()
 	s.close()
 	return pulls

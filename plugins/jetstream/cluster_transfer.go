@@ -123,7 +123,7 @@ func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consume
 		releaseCluster()
 		releaseHubs()
 	}
-	restoreInterest := s.drain(ctx, maxDrainStall)
+	restoreInterest := s.drain(ctx)
 	l.awaitRequests(ctx, s)
 	relay, err := s.consumers.StartRelay()
 	if err != nil { // the broker or the account is gone
@@ -216,19 +216,17 @@ func (s *stream) holdMessages() (release func()) {
 }
 
 func (s *stream) sendHold(r delivery.HoldRequest) {
-	var err error
-	if s.js.cluster == nil {
-		err = s.dispatcher().ApplyHold(r)
-	} else {
-		err = s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
-	}
+	err := s.Service.Publish(s.Broker.SystemAccount(), delivery.HoldSubject, "", nil, wire.MustMarshal(r))
 	if err != nil {
 		s.Log.Debug("Failed to send a request to hold messages", "error", err)
 	}
 }
 
 // drain withdraws the stream's interest, and handles the messages that are in flight.
-func (s *stream) drain(ctx context.Context, maxStall time.Duration) (restoreInterest func()) {
+func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.js.patience, cancel)()
 	d, target := s.dispatcher(), s.service.Target()
 	account := d.ActiveAccount(s.Account)
 	if account == nil { // it has been removed
@@ -241,7 +239,7 @@ func (s *stream) drain(ctx context.Context, maxStall time.Duration) (restoreInte
 		before, _ := target.Sent()
 		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)
 		d.FlushPeers(ctx)
-		emptied := s.awaitZero(ctx, target.Pending, maxStall)
+		emptied := s.awaitZero(ctx, target.Pending, maxDrainStall)
 		if after, _ := target.Sent(); after == before || !emptied {
 			break
 		}

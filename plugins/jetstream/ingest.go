@@ -65,6 +65,10 @@ func (p *publisher) runIngest() {
 	if len(q.publishes) == 0 {
 		return
 	}
+	if p.window.Closed() {
+		p.skipIngest()
+		return
+	}
 	publishes := q.publishes
 	var earlier []transform.Message // the results for the earlier parts of publishes[0]
 	unsubmitted := 0                // bytes
@@ -91,6 +95,16 @@ func (p *publisher) runIngest() {
 	})
 	if err != nil {
 		s.Log.Error("Ingest transforms failed; messages were not stored", "messages", len(q.publishes), "error", err)
+	}
+	q.reset()
+}
+
+// skipIngest adds the queued messages to a write batch that is going to be declined.
+func (p *publisher) skipIngest() {
+	q := &p.ingest
+	for _, publish := range q.publishes {
+		publish.rejection = errStreamEnded
+		p.addIngested(&publish, &q.messages[publish.last], nil)
 	}
 	q.reset()
 }

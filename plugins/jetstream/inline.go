@@ -34,6 +34,7 @@ func (p *publisher) canPublishInline(m *broker.Message) bool {
 
 // publishInline stores one message on its client's goroutine. release reopens the inbox for other messages.
 func (p *publisher) publishInline(m *broker.Message, release func()) {
+	defer p.handled.Add(1)
 	if p.add(m, nil); p.batch == nil { // it completed an atomic batch, which is already submitted
 		release()
 		return

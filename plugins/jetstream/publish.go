@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
@@ -33,12 +34,14 @@ type publisher struct {
 	atomic  *batch.AtomicSet
 	fast    *batch.FastSet
 	backoff inlineBackoff
+	handled atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
 	batch   *engine.Batch // validated and not submitted; nil if empty
 	ingest  ingestQueue
 	traffic trafficStats
+	taken   int64 // messages of the inbox that handled does not count yet
 
 	// Owned by the goroutine on which the engine reports commits.
 	out   []broker.Outgoing
@@ -140,9 +143,11 @@ func (p *publisher) drained() {
 	p.runIngest()
 	if p.batch != nil && p.canCommitInline() {
 		p.commitInline(func() {})
-		return
+	} else {
+		p.submit()
 	}
-	p.submit()
+	p.handled.Add(p.taken)
+	p.taken = 0
 }
 
 // submit hands the write batch to the engine, if there is one.
@@ -173,14 +178,16 @@ func (p *publisher) appendPrepared(b *engine.Batch) {
 // noResponders is the status for a message that a former leader has certainly not stored. Clients send it again.
 var noResponders = header.AppendStatus(nil, "503")
 
-// decline responds to the messages of a batch that came after the stream's leadership ended.
+var errStreamEnded = errors.New("it has ended on this server")
+
+// decline responds to the messages of a batch that came after the stream stopped or its leadership ended.
 func (p *publisher) decline(b *engine.Batch) {
 	var out []broker.Outgoing
 	for i := range b.Messages {
 		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
 			out = append(out, p.notStored(m))
 		} else if m.Tag == nil {
-			p.reportDrop(drops.StreamClosed, engine.ErrFollowing)
+			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
 	p.stream.Send(p.stream.service, out)

@@ -5,54 +5,56 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
-// maxShutdownDrain bounds how long a shutdown stores the messages that it has accepted, and maxShutdownStall how long
-// it waits for an inbox that does not shrink.
-const maxShutdownDrain, maxShutdownStall = 30 * time.Second, 5 * time.Second
+// A shutdown stores every publish that a PONG has confirmed. After the leaderships are handed over, it has four steps:
+//
+//  1. The streams withdraw their interest, so that other servers queue their clients' messages.
+//  2. The server stops confirming publishes. What it has confirmed is then in an inbox or a queue.
+//  3. The streams store that. All stay subscribed until the last has finished, because they may feed each other.
+//  4. The streams decline the rest, with a response or a drop count.
+//
+// It holds no publisher: a hold would also stop republished messages, and the services that transforms ask.
 
-// clientGrace is how long a shutdown stores backlogs before it disconnects the clients.
-const clientGrace = 100 * time.Millisecond
-
-// storeBacklogs passes on the messages that wait for a leader, and stores those in the inboxes of this server's
-// streams. Their publishers have moved on.
+// storeBacklogs takes steps 1 to 3. withServer says that the whole server shuts down; otherwise it leaves out step 2.
 func (js *JetStream) storeBacklogs(withServer bool) {
 	var disconnection sync.WaitGroup
 	defer disconnection.Wait()
-	ctx, cancel := context.WithTimeout(js.ctx, maxShutdownDrain)
+	ctx, cancel := context.WithTimeout(js.patience, wiring.BacklogTimeout)
 	defer cancel()
+	sessions, all := js.Broker.Sessions(), newBacklogs(js)
 	if withServer {
+		sessions.StopAccepting()
 		disconnection.Go(func() {
-			if wait.SleepOn(ctx, js.env.Clock, clientGrace) {
-				js.disconnectClients()
+			if wait.SleepOn(ctx, js.env.Clock, wiring.ClientGrace) {
+				js.disconnectClients(ctx)
 			}
 		})
-	}
-	js.Broker.Sessions().Dispatcher().DrainLeaderQueues(ctx)
-	var streams sync.WaitGroup
-	for _, a := range js.enabledAccounts() {
-		for _, s := range a.sortedStreams() {
-			if s.service.Target().Pending() > 0 {
-				streams.Go(func() { s.storeBacklog(ctx) })
-			}
+		if js.transformsAsk() { // a service may wait for a PONG before it answers the next request
+			all.storeUnlessGrowing(ctx)
 		}
+		sessions.StopConfirming()
 	}
-	streams.Wait()
+	all.store(ctx)
 }
 
-// disconnectClients makes the clients buffer their messages or use another server, because this one would lose them.
-// It keeps the connections that transforms may need for the backlogs.
-func (js *JetStream) disconnectClients() {
-	sessions, needsServices := js.Broker.Sessions(), js.transformsAsk()
-	sessions.StopAccepting()
-	for _, c := range sessions.Conns() {
+// disconnectClients makes the clients buffer their messages or use another server. It keeps the connections that
+// transforms may need for the backlogs.
+func (js *JetStream) disconnectClients(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, wiring.ClientGrace)
+	defer cancel()
+	for _, s := range js.servedStreams() {
+		s.consumers.AnnounceShutdown(ctx)
+	}
+	needsServices := js.transformsAsk()
+	for _, c := range js.Broker.Sessions().Conns() {
 		internal := c.Type() == auth.InProcess || c.Type() == auth.Module
 		needed := needsServices && slices.ContainsFunc(c.Subscriptions(), mayServeRequests)
 		if !internal && !needed {
@@ -73,10 +75,28 @@ func mayServeRequests(sub *delivery.Subscription) bool {
 	return !strings.HasPrefix(sub.Subject(), "_INBOX.")
 }
 
-// storeBacklog holds the stream's publishers while it empties the inbox, and then takes no further messages.
-func (s *stream) storeBacklog(ctx context.Context) {
-	release := s.holdMessages()
-	defer release()
-	s.drain(ctx, maxShutdownStall)
-	s.unsubscribeSubjects()
+func (js *JetStream) servedStreams() (streams []*stream) {
+	for _, a := range js.enabledAccounts() {
+		streams = append(streams, a.sortedStreams()...)
+	}
+	return streams
+}
+
+// declineBacklogs is step 4 on a single server. In a cluster, each stream takes it when it resigns.
+func (js *JetStream) declineBacklogs() {
+	var streams sync.WaitGroup
+	for _, s := range js.servedStreams() {
+		s.unsubscribeSubjects()
+		if s.service.Target().Pending() > 0 {
+			streams.Go(s.declineBacklog)
+		}
+	}
+	streams.Wait()
+}
+
+// declineBacklog ends the stream's writes. Each message in the inbox gets a response or a drop count.
+func (s *stream) declineBacklog() {
+	s.upstreams.Close()
+	s.publisher.window.Close()
+	s.awaitEmptyInbox(context.Background())
 }

@@ -156,6 +156,7 @@ func (s *stream) stopDirectGets() {
 
 // handle routes one message of the stream's inbox. It runs on the service goroutine.
 func (s *stream) handle(m *broker.Message) {
+	s.publisher.taken++
 	if m.Tag == tagPublish {
 		s.publisher.handle(m)
 		return

@@ -70,6 +70,7 @@ type Dispatcher struct {
 	pauses       pauseTable
 	holds        holdTable
 	flushers     sync.Map // its keys are the Flushers
+	drainers     sync.Map // keyed by Drainer
 
 	mu struct {
 		sync.Mutex

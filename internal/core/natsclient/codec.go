@@ -22,6 +22,7 @@ type codec struct {
 	options   connectOptions
 	connected bool // CONNECT was accepted
 	ponged    bool // a PING after CONNECT was answered
+	published bool // no PONG has followed the latest message
 
 	infoMu    sync.Mutex // orders the INFO updates
 	takesInfo bool       // the client accepts them; guarded by infoMu
@@ -58,6 +59,7 @@ func (c *codec) Decode(p []byte) (n int, status netio.Status) {
 			break
 		}
 		if op.Kind == protocol.Pub || op.Kind == protocol.HPub {
+			c.published = true
 			m := &c.message
 			m.Subject, m.Reply, m.HeaderSize, m.Payload, m.Tail = op.Subject, op.Reply, op.HeaderSize, op.Payload, op.Tail
 			status, alive = c.conn.PublishParsed(m), true

@@ -74,8 +74,13 @@ func (c *codec) receivePong() {
 	}
 }
 
-// answerPing sends PONG, and after the first one since CONNECT the INFO that names the account.
+// answerPing sends PONG, and after the first one since CONNECT the INFO that names the account. Clients take a PONG
+// as the confirmation of their messages, so they get none for messages that a shutdown may lose.
 func (c *codec) answerPing() {
+	if c.published && !c.conn.ConfirmPublishes() {
+		return
+	}
+	c.published = false
 	first := c.connected && !c.ponged
 	c.ponged = c.connected
 	if first && c.options.Protocol >= 1 {

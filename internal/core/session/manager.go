@@ -64,6 +64,7 @@ type Manager struct {
 	accepted      atomic.Uint64
 	slowConsumers atomic.Int64
 	started       atomic.Bool
+	stopping      atomic.Bool // see StopConfirming
 	rechecks      sync.WaitGroup
 	selecting     atomic.Int64 // calls of Recheck whose leases are not due yet
 
@@ -174,6 +175,10 @@ func (m *Manager) unregister(c *Conn) {
 func (m *Manager) traces(a *account.Account) bool {
 	return m.config.Log.Trace() && (m.settings.Load().TraceSystem || !m.config.Dispatcher.IsSystem(a))
 }
+
+// StopConfirming makes [Conn.ConfirmPublishes] fail from now on. Every message that it has confirmed is then in the
+// queues of its receivers, so a shutdown knows what it must not lose.
+func (m *Manager) StopConfirming() { m.stopping.Store(true) }
 
 // Shutdown closes the listeners and all connections, without an error to the clients. The manager's context must have
 // ended. Network.Close waits for the connections to finish.

@@ -69,6 +69,12 @@ func (c *Conn) Alloc(n int) []byte { return c.arena.Alloc(n) }
 // returns Parked, leave the operation unconsumed.
 func (c *Conn) Drain() netio.Status { return c.publisher.Drain() }
 
+// ConfirmPublishes passes the messages so far to their receivers, and reports whether the client may be told so.
+func (c *Conn) ConfirmPublishes() bool {
+	c.Flush()
+	return !c.manager.stopping.Load()
+}
+
 // Publisher returns the connection as a publisher of messages.
 func (c *Conn) Publisher() *delivery.Publisher { return &c.publisher }
 

@@ -100,6 +100,7 @@ type Conn struct {
 	interest interest
 	leaf     *leafState // nil unless NewLeafConn made the connection
 	pinger   pinger
+	drain    drainProgress
 	received outbox.Counter
 	lastIn   atomic.Int64 // Unix nanoseconds
 	wasSlow  atomic.Bool

@@ -76,6 +76,17 @@ func (s *Set) StreamDeleted() {
 	}
 }
 
+// AnnounceShutdown ends the waiting pull requests, whose clients are about to be disconnected. It returns when their
+// statuses are sent or ctx ends.
+func (s *Set) AnnounceShutdown(ctx context.Context) {
+	s.callAll(ctx, func(c *Consumer) {
+		if c.pull != nil {
+			c.pull.Stop(false)
+			c.flushOutbox()
+		}
+	})
+}
+
 // Close stops serving all consumers. The engine keeps their state.
 func (s *Set) Close() {
 	s.mu.Lock()

@@ -72,6 +72,20 @@ func (w *Window) Close() {
 	w.released.Broadcast()
 }
 
+// Closed reports whether Close was called.
+func (w *Window) Closed() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.closed
+}
+
+// Batches returns how many batches have been acquired so far, and how many of those released.
+func (w *Window) Batches() (acquired, released uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.committed + uint64(len(w.sizes)), w.committed
+}
+
 // Fits reports whether Acquire would take a batch of this size without waiting.
 func (w *Window) Fits(size int) bool {
 	w.mu.Lock()
