@@ -120,7 +120,7 @@ func (c *cluster) start() {
 	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
 	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(c.Meta.Capturing)
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
-	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged)}
+	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged), c.Meta.Observe(c.announceServers)}
 	c.metaChanged()
 	c.feed.Start()
 	c.js.background(c.run)
@@ -179,10 +179,28 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.MaxQueued = c.js.maxBuffered()
 		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
-		stream.Local = a.Cluster == c.clusterName() && a.Change == nil
+		stream.Servers = slices.Concat(a.Members, a.Leaving)
 		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
+}
+
+// announceServers tells the dispatcher where leaders can be. A server that is not current may have old assignments.
+func (c *cluster) announceServers() {
+	if c.Meta.Current() {
+		c.js.Broker.Sessions().Dispatcher().SetServerLocations(c.locate(c.Meta.Servers()))
+	}
+}
+
+// locate returns the locations of servers by name. An observer has joined over a leaf node connection.
+func (c *cluster) locate(servers []meta.Server) map[string]delivery.ServerLocation {
+	own, observes := c.clusterName(), c.Meta.Observer()
+	locations := make(map[string]delivery.ServerLocation, len(servers))
+	for _, s := range servers {
+		acrossLeaf := s.Observer != observes || observes && s.Cluster != own
+		locations[s.Name] = delivery.ServerLocation{Cluster: s.Cluster, AcrossLeaf: acrossLeaf}
+	}
+	return locations
 }
 
 // leaderCheck returns a function that reports whether a stream's leader answers. A removed server cannot ask.

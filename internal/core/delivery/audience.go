@@ -10,15 +10,7 @@ import (
 
 // A frame for another server implies all its plain subscriptions, including that of a stream. So when a stream gets a
 // message later than the subscribers, both frames name their audience. The stream is the one of the account in which
-// the message is delivered: any that imports it counts as a subscriber, and so does a leaf node's separate JetStream.
-
-// cutAudience returns the audience of a frame from the peer, and the rest of its queue list.
-func (p *Peer) cutAudience(queues []byte) (peerproto.Audience, []byte) {
-	if len(queues) == 0 || !p.Audiences {
-		return peerproto.Everyone, queues
-	}
-	return peerproto.CutAudience(queues)
-}
+// the message is delivered: any that imports it counts as a subscriber, and so does one of another domain.
 
 // belongsTo reports whether d may lead to receivers of an audience other than peerproto.Everyone.
 func (d *destination) belongsTo(audience peerproto.Audience) bool {
@@ -31,46 +23,64 @@ func (d *destination) belongsTo(audience peerproto.Audience) bool {
 // markStreamDestinations sets leadsToStream, given the plain subscriptions that match, and reports whether one of those
 // may lead to the stream. A nil stream stands for any. The destination for a peer stands for all its subscriptions.
 func (e *matchEntry) markStreamDestinations(stream *streamSubject, matches []*Subscription) (found bool) {
+	leadsThere := stream.mayBeLedAt
+	if slices.ContainsFunc(matches, stream.isLedAt) {
+		leadsThere = stream.isLedAt
+	}
+	origins := make(map[uint64]bool)
 	for _, sub := range matches {
-		if !sub.streamMark.Load() || stream != nil && !stream.mayBeLedAt(sub) {
-			continue
-		}
-		found = true
-		for i := range e.plain {
-			d := &e.plain[i]
-			samePeer := sub.target.peer != nil && d.sub.origin == sub.origin
-			if d.shadow == nil && (d.sub == sub || samePeer) {
-				d.leadsToStream = true
-			}
+		if leadsThere(sub) {
+			origins[sub.origin] = true
 		}
 	}
-	return found
+	for i := range e.plain {
+		d := &e.plain[i]
+		isPeerOrStream := d.sub.target.peer != nil || d.sub.streamMark.Load()
+		d.leadsToStream = d.shadow == nil && isPeerOrStream && origins[d.sub.origin]
+	}
+	return len(origins) > 0
+}
+
+// markOtherClusters sets otherCluster in the entry's destinations.
+func (e *matchEntry) markOtherClusters() {
+	mark := func(destinations []destination) {
+		for i := range destinations {
+			peer := destinations[i].sub.target.peer
+			destinations[i].otherCluster = peer != nil && peer.Gateway != nil && !e.stream.mayBeBehind(peer.Gateway)
+		}
+	}
+	mark(e.plain)
+	for i := range e.queues {
+		mark(e.queues[i].members)
+	}
 }
 
 // canSeparate reports whether every server that gets the entry's messages now, and may lead its stream, obeys an
 // audience, and no other receiver is held. matches are the plain subscriptions.
 func (e *matchEntry) canSeparate(matches []*Subscription) bool {
-	p := e.stream
 	for i := range e.queues {
-		if slices.ContainsFunc(e.queues[i].members, func(d destination) bool { return p.needsOneFrame(d.sub) }) {
+		if slices.ContainsFunc(e.queues[i].members, func(d destination) bool { return e.needsOneFrame(d.sub) }) {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(matches, p.needsOneFrame) && !slices.ContainsFunc(matches, p.isOtherHold)
+	return !slices.ContainsFunc(matches, e.needsOneFrame) && !slices.ContainsFunc(matches, e.stream.isOtherHold)
 }
 
 // needsOneFrame reports whether a receiver behind sub could get a message twice or never, if that went to the
 // subscribers and the stream separately.
-func (p *streamSubject) needsOneFrame(sub *Subscription) bool {
-	peer := sub.target.peer
+func (e *matchEntry) needsOneFrame(sub *Subscription) bool {
+	peer, plain := sub.target.peer, sub.queue == ""
 	switch {
-	case peer == nil:
+	case peer == nil || sub.shadowOf != nil:
 		return false
-	case peer.Audiences: // the mark may be that of another domain's stream, or of a server that knows no audiences
-		return sub.streamMark.Load() && (!sub.isOnRoutePeer() || sub.subject != p.pattern)
+	case sub.isBehindLeaf(): // without a hold, a leader there would have a plain subscription
+		return peer.hidesStreams() || e.stream.mayBeAnywhere() && (plain || e.hold != nil)
+	case peer.Gateway != nil: // it may pass the frame on to a server that knows no audiences
+		mayReachLeader := plain && e.stream.mayBeLedAt(sub)
+		return mayReachLeader || peer.hidesStreams() && e.stream.mayBeBehind(peer.Gateway)
 	}
-	mayLead := sub.target.kind == KindRouter || !p.local.Load()
-	return mayLead && peer.hidesStreams()
+	isOtherStream := sub.streamMark.Load() && sub.subject != e.stream.pattern // as in another domain
+	return isOtherStream || peer.hidesStreams()
 }
 
 // isOtherHold reports whether sub holds messages for a consumer, or for a stream that imports them.
@@ -82,7 +92,6 @@ func (p *streamSubject) isOtherHold(sub *Subscription) bool {
 // deliverToStream is deliver for a message that another server has queued for a leader. No egress hook applies to it.
 func (a *admission) deliverToStream(e *matchEntry, m *Message) bool {
 	s := a.source
-	e = s.awaitRelease(e)
 	s.output.endRun()
 	accepted := s.deliverEach(e, m).accepted
 	if !accepted {

@@ -57,7 +57,8 @@ type Dispatcher struct {
 	gateways     atomic.Pointer[Gateways] // nil without gateways
 	cacheBudget  cacheBudget
 	streams      atomic.Pointer[StreamDirectory]
-	blockedBytes atomic.Int64 // of messages in blocking transform calls
+	locations    atomic.Pointer[map[string]ServerLocation] // replaced under mu
+	blockedBytes atomic.Int64                              // of messages in blocking transform calls
 	ingestChains chainPool
 	publishers   publisherTable
 	lastID       atomic.Uint64

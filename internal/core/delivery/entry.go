@@ -106,6 +106,7 @@ type destination struct {
 	deferred      bool // its deliver hook is left to the backlog of its account
 	marksCopies   bool // it is a stream that stores the messages under the subject of an import
 	leadsToStream bool // it is the stream that captures the subject, or a server on the way there
+	otherCluster  bool // it is a gateway that does not lead to that stream, so any stream there is a subscriber
 }
 
 // frameGroup is destinations that receive identical bytes.

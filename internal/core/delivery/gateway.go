@@ -12,6 +12,7 @@ import (
 
 // GatewayLink describes an outbound gateway connection.
 type GatewayLink struct {
+	Cluster     string // of the other side
 	ReplyPrefix []byte // that of [Gateways]
 	// Distance orders the gateways for queue groups, the lowest first. A change needs an Invalidate of the accounts'
 	// interest.

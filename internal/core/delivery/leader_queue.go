@@ -43,8 +43,8 @@ type leaderQueue struct {
 	outage     *outage   // nil unless the stream has been without a leader, and none has answered since
 }
 
-// outage keeps the messages in a queue. Interest with a stream mark does not end it, because that may belong to a
-// deposed leader, or to a subscriber on a server that announces no marks.
+// outage keeps the messages in a queue. Interest that may lead to the stream does not end it, because that may belong
+// to a deposed leader, or to a subscriber behind a connection without stream marks.
 type outage struct {
 	interestAt time.Time // when interest was first found, or zero
 }

@@ -36,11 +36,19 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	e.stream = nil
 	e.leaderless = false
 	e.separable = false
-	stream := e.capturingStream(s, a)
-	hasLeader := e.markStreamDestinations(stream, matches)
+	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone
+		var stream *streamSubject
+		if e.hasPeers { // otherwise the stream's location does not matter
+			stream = e.capturingStream(a)
+		}
+		e.markStreamDestinations(stream, matches)
+		return
+	}
+	stream := e.capturingStream(a)
 	if stream == nil {
 		return
 	}
+	hasLeader := e.markStreamDestinations(stream, matches)
 	if hasLeader && !e.forwarded(s) {
 		stream.noteLeader()
 	} else {
@@ -49,15 +57,13 @@ func (e *matchEntry) findStream(s *Source, a *Account, matches []*Subscription) 
 	if e.leaderless || s.kind == KindClient || s.replays {
 		e.stream = stream
 		e.separable = e.canSeparate(matches)
+		e.markOtherClusters()
 	}
 }
 
-func (e *matchEntry) capturingStream(s *Source, a *Account) *streamSubject {
+func (e *matchEntry) capturingStream(a *Account) *streamSubject {
 	index := a.streams.Load()
 	if index == nil || e.share != 0 || e.replyPath != nil || isReplySubject(e.subject) {
-		return nil
-	}
-	if e.forwarded(s) && len(e.plain)+len(e.queues) > 0 { // it may have been sent here for those subscribers alone
 		return nil
 	}
 	stream := index.find(subject.View(e.subject))
@@ -74,21 +80,6 @@ func isReplySubject(name []byte) bool {
 
 // forwarded reports whether the entry is for messages from a route or gateway, whose server has chosen their receivers.
 func (e *matchEntry) forwarded(s *Source) bool { return e.routed(s) && s.leaf == nil }
-
-// mayBeLedAt reports whether a subscription with a stream mark may be that of this stream. A route passes the stream's
-// subject on unchanged, whereas gateways and leaf nodes may widen or narrow it.
-func (p *streamSubject) mayBeLedAt(sub *Subscription) bool {
-	switch {
-	case sub.target.peer == nil:
-		return true
-	case sub.isOnRoutePeer():
-		return sub.subject == p.pattern
-	}
-	return !p.local.Load()
-}
-
-// isOnRoutePeer reports whether the interest is that of another server of this cluster, and not of its leaf nodes.
-func (s *Subscription) isOnRoutePeer() bool { return s.target.kind == KindRouter && !s.leaf }
 
 // noteLeader ends an outage. It writes only then, because all sources share p.
 func (p *streamSubject) noteLeader() {

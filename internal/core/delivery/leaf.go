@@ -73,7 +73,6 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	if status, marked := p.publishMarked(m, queues); marked {
 		return status
 	}
-	m.audience, queues = s.peer.peer.cutAudience(queues)
 	s.takeReplyPrefix(m)
 	s.classify(m)
 	m.schedules = false

@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"sync"
@@ -32,7 +31,6 @@ type leafInterest struct {
 
 	mu       sync.Mutex
 	counted  map[*Subscription]int // the weight that each one has in the counts
-	marks    countedMarks
 	totals   map[interestKey][numClasses]int
 	held     map[heldKey]int // the part of totals that must not return to its holder
 	implied  []string        // subjects that are wanted without a subscription, sorted
@@ -119,11 +117,6 @@ func (l *leafInterest) update(sub *Subscription, removed bool) {
 	if delta := recount(l.counted, sub, removed); delta != 0 {
 		class, holder := sub.class()
 		l.addLocked(heldKey{interestKey{sub.subject, sub.queue}, class, holder}, delta)
-	}
-	delta := l.marks.recount(sub, removed)
-	if delta != 0 {
-		class, holder := sub.class()
-		l.addLocked(heldKey{sub.streamMarkKey(), class, holder}, delta)
 	}
 }
 
@@ -218,14 +211,13 @@ func (l *LocalInterest) updateLeaf(sub *Subscription, removed bool) {
 	if l.leafSubs == nil { // not tracked yet
 		return
 	}
-	origin := cmp.Or(sub.cluster, peerproto.NoOrigin)
-	l.addLeafLocked(interestKey{sub.subject, sub.queue}, origin, recount(l.leafSubs, sub, removed))
-	l.addLeafLocked(sub.streamMarkKey(), origin, l.marks.recount(sub, removed))
-}
-
-func (l *LocalInterest) addLeafLocked(key interestKey, origin string, delta int) {
+	delta := recount(l.leafSubs, sub, removed)
 	if delta == 0 {
 		return
+	}
+	key, origin := interestKey{sub.subject, sub.queue}, sub.cluster
+	if origin == "" {
+		origin = peerproto.NoOrigin
 	}
 	origins := l.leafCounts[key]
 	if origins == nil {

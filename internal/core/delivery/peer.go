@@ -91,7 +91,10 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 		return
 	}
 	s.count(m)
-	m.audience, queues = s.peer.peer.cutAudience(queues)
+	m.audience = peerproto.Everyone
+	if len(queues) > 0 && s.peer.peer.Audiences {
+		m.audience, queues = peerproto.CutAudience(queues)
+	}
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
@@ -307,7 +310,7 @@ func (d *destination) withQueues(queues []byte) *destination {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
-	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences && d.shadow == nil {
+	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences && !d.otherCluster {
 		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
 	}
 	if s.split != nil { // its mark comes last, because the peer cuts that first

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,9 +18,8 @@ type ClusterStream struct {
 	Dormant bool
 	// Alone says that the stream has one replica and is not moving, so that no other server can take over.
 	Alone bool
-	// Local says that the stream is in this server's own cluster and is not moving, so that its leader is not behind a
-	// gateway or leaf node.
-	Local bool
+	// Servers are the names of the servers that may lead it.
+	Servers []string
 	// MaxQueued bounds the bytes that wait for its leader on this server.
 	MaxQueued int64
 	// HasLeader reports whether a leader answers. It may wait for an election.
@@ -41,10 +41,10 @@ type streamSubject struct {
 	number          uint64       // identifies it in the drop log
 	queue           *leaderQueue // shared by the stream's subjects
 
-	dormant, alone, local atomic.Bool // as in ClusterStream
-
-	leaderlessSince atomic.Int64 // when a client began to wait for a leader; 0 once one is found
-	resignedAt      atomic.Int64 // when the stream last unsubscribed on this server, or 0
+	dormant, alone  atomic.Bool
+	servers         atomic.Pointer[[]string] // that may lead the stream
+	leaderlessSince atomic.Int64             // when a client began to wait for a leader; 0 once one is found
+	resignedAt      atomic.Int64             // when the stream last unsubscribed on this server, or 0
 }
 
 var lastStreamSubject atomic.Uint64
@@ -75,6 +75,7 @@ func (d *Dispatcher) ClearClusterStreams() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.mu.streams)
+	d.locations.Store(nil)
 	for _, a := range d.mu.accounts {
 		a.streams.Store(nil)
 		a.interest.Invalidate()
@@ -103,11 +104,11 @@ func (x *streamIndex) set(d *Dispatcher, c ClusterStream) (changed []string) {
 			s.dormant.Store(c.Dormant)
 			x.bySubject.Add(s, pattern)
 			changed = append(changed, pattern)
-		} else if s.local.Load() != c.Local {
+		} else if !slices.Equal(*s.servers.Load(), c.Servers) {
 			changed = append(changed, pattern)
 		}
 		s.alone.Store(c.Alone)
-		s.local.Store(c.Local)
+		s.servers.Store(&c.Servers)
 		next = append(next, s)
 	}
 	for pattern, s := range old {

@@ -2,7 +2,7 @@ package delivery
 
 // Interest alone does not tell a stream from a subscriber. So servers with [Peer.Audiences] also announce a stream mark
 // for the plain interest that may lead to a stream. A mark travels with that interest and ends with it, so a server
-// knows whether a stream has a leader without asking.
+// knows whether a stream has a leader without asking. Marks cross routes and gateways, but no leaf node connection.
 
 // streamMarkQueue is the queue of the interestKey under which marks are counted. No group has a space in its name.
 const streamMarkQueue = " "
@@ -16,7 +16,7 @@ func (p *Peer) hidesStreams() bool { return !p.Audiences && (p.Replicates || p.G
 // startsMarked reports whether a new subscription may lead to a stream although no peer has said so.
 func (s *Subscription) startsMarked() bool {
 	if peer := s.target.peer; peer != nil {
-		return s.queue == "" && peer.hidesStreams()
+		return s.queue == "" && !s.leaf && peer.hidesStreams()
 	}
 	return s.takesBundles()
 }
@@ -25,11 +25,8 @@ func (s *Subscription) startsMarked() bool {
 func (s *Subscription) SetStreamMark(marked bool) {
 	s.streamMark.Store(marked)
 	s.Invalidate()
-	a := s.account
-	a.local.update(s, false, false)
-	a.leafs.update(s, false)
-	if a.cluster.active.Load() {
-		a.cluster.update(s, false)
+	if s.account.cluster.active.Load() {
+		s.account.cluster.update(s, false)
 	}
 }
 

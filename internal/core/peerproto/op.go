@@ -29,8 +29,8 @@ const (
 	OpAccountEnd      // A-
 	OpMessage         // RMSG, HMSG or LMSG
 	OpIgnored         // +OK, and client operations
-	OpMark            // RJ+ or LJ+; see ToStreamMark
-	OpUnmark          // RJ- or LJ-
+	OpMark            // RJ+; see ToStreamMark
+	OpUnmark          // RJ-
 )
 
 // MaxWeight is the largest weight of a queue group.
@@ -42,7 +42,7 @@ const NoOrigin = "_"
 // Op is one operation. Its slices alias the parsed bytes. Fields that the operation does not have are zero.
 type Op struct {
 	Kind Kind
-	// Leaf is set for LS+, LS-, LJ+, LJ- and LMSG.
+	// Leaf is set for LS+, LS- and LMSG.
 	Leaf bool
 	// Line is the control line without its line ending.
 	Line []byte

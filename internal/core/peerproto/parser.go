@@ -43,8 +43,6 @@ var verbs = [...]verb{
 	{text: "pong", kind: OpPong, dialects: anyDialect},
 	{text: "rj+ ", kind: OpMark, dialects: Route | Gateway},
 	{text: "rj- ", kind: OpUnmark, dialects: Route | Gateway},
-	{text: "lj+ ", kind: OpMark, dialects: Route | Leaf, leaf: true},
-	{text: "lj- ", kind: OpUnmark, dialects: Route | Leaf, leaf: true},
 	{text: "info", kind: OpInfo, dialects: anyDialect},
 	{text: "connect", kind: OpConnect, dialects: anyDialect},
 	{text: "-err ", kind: OpErr, dialects: anyDialect},
@@ -167,7 +165,7 @@ next:
 
 // interest parses "[origin] [account] subject [queue [weight]]".
 func (p *Parser) interest(args []byte, op *Op) bool {
-	if op.Leaf && p.Dialect == Route && (op.Kind != OpUnsub || p.UnsubOrigin) {
+	if op.Leaf && p.Dialect == Route && (op.Kind == OpSub || p.UnsubOrigin) {
 		op.Origin, args = cutField(args)
 	}
 	if !p.ImpliedAccount {

@@ -80,7 +80,7 @@ func TestParserReadsEachForm(t *testing.T) {
 		{routeParser(), "LS- C A foo q\r\n", "7|C|A|foo||q|0|0||"},
 		{routeParser(), "INFO {} \r\n", "1||||||0|0||{}"},
 		{routeParser(), "PUB foo 2\r\nhi\r\n", "11||||||0|0|hi|"},
-		{routeParser(), "LJ+ C A foo\r\n", "12|C|A|foo|||0|0||"},
+		{routeParser(), "RJ+ A foo\r\n", "12||A|foo|||0|0||"},
 		{routeParser(), "RJ- A foo\r\n", "13||A|foo|||0|0||"},
 		{old, "LS- A foo q\r\n", "7||A|foo||q|0|0||"},
 		{dedicated, "RMSG foo r 2\r\nhi\r\n", "10|||foo|r||0|0|hi|"},
@@ -150,7 +150,7 @@ func TestParserReadsWhatTheWritersWrite(t *testing.T) {
 				start := len(stream)
 				stream = p.Dialect.AppendInterest(stream, string(op.Account), string(op.Subject),
 					string(op.Queue), count)
-				if len(op.Queue) == 0 && rapid.Bool().Draw(t, "mark") {
+				if p.Dialect != Leaf && len(op.Queue) == 0 && rapid.Bool().Draw(t, "mark") {
 					op.Kind = map[Kind]Kind{OpSub: OpMark, OpUnsub: OpUnmark}[op.Kind]
 					ToStreamMark(stream[start:])
 				}
@@ -169,7 +169,7 @@ func FuzzParser(f *testing.F) {
 	f.Add([]byte("LMSG foo r\t2\r\nhi\r\nHMSG foo 1\t2\r\nhi\r\nHMSG foo 1 \t2\r\nhi\r\nA- B\r\n-ERR 'x'\r\n"),
 		uint8(5))
 	f.Add([]byte("RMSG A foo | q 8\r\n12345678\r\nRMSG A foo 12 8\r\n12345678\r\n"), uint8(0))
-	f.Add([]byte("RS+ A foo\r\nRJ+ A foo\r\nLJ- C A foo\r\n"), uint8(0))
+	f.Add([]byte("RS+ A foo\r\nRJ+ A foo\r\nRJ- A foo\r\n"), uint8(0))
 	f.Fuzz(func(t *testing.T, stream []byte, variant uint8) {
 		p := routeParser()
 		p.Dialect, p.ImpliedAccount = 1<<(variant%3), variant&4 != 0

@@ -148,8 +148,8 @@ func AppendOriginInterest(dst []byte, origin, account, subject, queue string, co
 	return Leaf.AppendInterest(dst, origin, subject, queue, count)
 }
 
-// ToStreamMark changes a line of plain interest into RJ+, RJ-, LJ+ or LJ-. Those say whether that interest, which must
-// have been announced before, may lead to a JetStream stream. Only a peer with Extensions.Audiences takes them.
+// ToStreamMark changes RS+ or RS- of plain interest into RJ+ or RJ-. Those say whether that interest, which must have
+// been announced before, may lead to a JetStream stream. Only a peer with Extensions.Audiences takes them.
 func ToStreamMark(line []byte) { line[1] = 'J' }
 
 var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")

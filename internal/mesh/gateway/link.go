@@ -53,6 +53,7 @@ func (m *Manager) startLink(socket *netio.Conn, a *attempt) *link {
 	if a != nil {
 		l.cluster = a.remote.name
 		l.accounts = make(map[string]bool)
+		l.delivery.Cluster = l.cluster
 		l.delivery.ReplyPrefix = m.replyPrefix
 	}
 	t := l.tls(o)

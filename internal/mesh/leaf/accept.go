@@ -140,7 +140,6 @@ func (l *link) Connect(document []byte) {
 		info.BoundAccount = b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
 		info.Extended = b.extended
-		info.Extensions.Audiences = b.remote.Extensions.Audiences
 		info.Import = announcedLists(user.Subscribe)
 		info.Export = announcedLists(user.Publish)
 		if user.Responses != nil { // the lists would keep the other side from responding
@@ -274,8 +273,6 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil
 	}
-	granted := c.Extensions
-	granted.Audiences = m.grantsAudiences(c, a.Account)
 	return &binding{
 		LeafLink: delivery.LeafLink{
 			Account: a, RemoteAccount: c.Account, Cluster: c.Cluster, Spoke: c.Hub,
@@ -283,7 +280,7 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		},
 		remote: peer.Remote{
 			ID: c.ID, Name: c.Name, Headers: c.Headers, Tracing: c.Proto >= peerproto.VersionTracing,
-			Extensions: granted, Limits: l.assumedLimits(0), JetStream: c.JetStream, Replicates: extended,
+			Extensions: c.Extensions, Limits: l.assumedLimits(0), JetStream: c.JetStream,
 		},
 		version: c.Version, domain: c.Domain, trellis: c.Trellis, extended: extended, gate: gate, login: g,
 	}

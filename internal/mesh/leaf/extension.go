@@ -48,19 +48,6 @@ func (m *Manager) grantsExtension(c *peerproto.LeafConnect, a *account.Account) 
 		c.System == m.isSystem(a) && (c.System || c.Account == a.Name())
 }
 
-// asksForAudiences reports whether streams of this server's JetStream cluster may be behind a hub. A hub server without
-// JetStream extends nothing, but may have routes to those that do.
-func (m *Manager) asksForAudiences(hub *peerproto.LeafInfo) bool {
-	return m.asksToExtend(hub) || !hub.JetStream && m.extension().Wanted
-}
-
-// grantsAudiences reports whether an accepted connection carries stream marks and audiences. On any other, the streams
-// of each side are mere subscribers to the other.
-func (m *Manager) grantsAudiences(c *peerproto.LeafConnect, a *account.Account) bool {
-	relays := !m.options.Load().JetStream.Enabled && c.Account == a.Name()
-	return c.Extensions.Audiences && (relays || m.grantsExtension(c, a))
-}
-
 // extendedSubjects returns the exceptions to the JetStream deny list of a connection that extends the domain.
 func (m *Manager) extendedSubjects(a *account.Account) []string {
 	if m.isSystem(a) {

@@ -158,7 +158,6 @@ func (l *link) sendConnect() {
 		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
 		Extensions: extensions,
 	}
-	connect.Extensions.Audiences = m.asksForAudiences(n.greeting)
 	connect.System = connect.Extend && m.isSystem(n.account.Account)
 	n.extend = connect.Extend
 	if err := n.credentials.addTo(connect, n.greeting.Nonce); err != nil {
@@ -203,7 +202,6 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 		remote: peer.Remote{
 			ID: hub.ID, Name: hub.Name, Headers: hub.Headers, Tracing: hub.Proto >= peerproto.VersionTracing,
 			Extensions: info.Extensions, Limits: l.assumedLimits(hub.MaxPayload), JetStream: hub.JetStream,
-			Replicates: extended,
 		},
 		version: hub.Version, domain: hub.Domain, trellis: hub.Trellis, extended: extended, gate: gate,
 	}, func() {

@@ -78,9 +78,13 @@ func TestSubscribersAnywhereNeitherHideAnOutageNorGetItsQueue(t *testing.T) {
 				home.Kill()
 				time.Sleep(spread)
 
+				sameSide := func(s *testcluster.Server) bool { return (s.GatewayName == "") == (name == "EDGE") }
 				var published uint64
 				publishEverywhere := func(subscribers []*wire.Conn) {
 					for _, s := range c.except(home.Name, c.separate.Name) {
+						if !sameSide(s) {
+							continue
+						}
 						publisher := rawClient(t, s)
 						for _, subject := range []string{"S.x", "S.transformed"} {
 							published++
@@ -158,5 +162,51 @@ func TestAStreamThatImportsTheSubjectsOfAnotherDoesNotHideItsOutage(t *testing.T
 		app.awaitMessages("S", 10)
 		time.Sleep(time.Second) // of virtual time, in which second copies would be stored
 		other.awaitMessages("S", 10)
+	})
+}
+
+func TestAnOutageBehindALeafNodeSparesTheStreamThatItsMessagesAreMappedTo(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startSites(t)
+		hub, home := c.Servers[0], c.Servers[1]
+		hub.Settings.Config = strings.Replace(hub.Settings.Config, "APP { ", `APP { mappings {"S.x": "T.x"}, `, 1)
+		hub.Reload()
+		app, edge := connect(t, hub, "app"), connect(t, c.clusters["EDGE"][0], "app")
+		app.create("S", 1, on(home.Name))
+		app.create("T", 1, on(hub.Name))
+		home.Kill()
+		time.Sleep(spread)
+		publishNumbered(edge, "S.x", 1, 5)
+		_, err := edge.nc.Request("S.x", []byte("6"), time.Second)
+		check(t, err)
+		app.expectMessages("T", 6)
+	})
+}
+
+func TestAnotherDomainBehindAGatewayNeitherHidesAnOutageNorWaitsForItsEnd(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
+		east := c.ReserveCluster("EAST", 3, testcluster.Settings{Config: accounts})
+		west := c.ReserveCluster("WEST", 2, testcluster.Settings{Config: accounts})
+		for _, s := range c.Servers {
+			s.Settings.Config += fmt.Sprintf("jetstream { domain: %s, store_dir: %q }", s.GatewayName, dir+"/"+s.Name)
+			s.Settings.Gateways = []string{testcluster.Remote(east...), testcluster.Remote(west...)}
+			s.Start()
+		}
+		time.Sleep(spread)
+		app, other := connect(t, east[0], "app"), connect(t, west[0], "app")
+		app.create("S", 3, "")
+		other.create("S", 1, "")
+		east[1].Kill()
+		east[2].Kill()
+		time.Sleep(spread)
+		promptly(t, 100*time.Millisecond, "publishing", func() { publishNumbered(app, "S.x", 1, 5) })
+		other.awaitMessages("S", 5)
+		east[1].Start()
+		east[2].Start()
+		time.Sleep(spread)
+		app.expectMessages("S", 5)
+		other.expectMessages("S", 5)
 	})
 }
