@@ -19,7 +19,8 @@ import (
 // A planned change of leader has four steps:
 //
 //  1. All servers hold the stream's publishes, pull requests and acknowledgements. The hubs of a leaf cluster go
-//     first, because a held leaf node connection would keep their last messages from the leader.
+//     first, because a held leaf node connection would keep their last messages from the leader. A leaf cluster
+//     that the stream enters or leaves is next, for the same reason.
 //  2. The leader withdraws its interest, which stops servers that know no holds, and stores what is in flight.
 //  3. The Raft group transfers the leadership.
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
@@ -117,8 +118,10 @@ func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
 
 // interrupt takes steps 1 and 2, and returns step 4. The pull requests of the named consumer are not forwarded.
 func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consumer string) (finish func()) {
-	releaseHubs := l.holdHubs(ctx, s, successor)
-	releaseCluster := s.holdMessages()
+	spokes, request := l.cluster.spokesOfMove(successor), s.holdRequest()
+	releaseHubs := l.holdHubs(ctx, s, successor, spokes)
+	l.holdSpokes(ctx, spokes, request)
+	releaseCluster := s.holdMessages(request)
 	release := func() {
 		releaseCluster()
 		releaseHubs()
@@ -195,11 +198,15 @@ func (s *stream) flushHubs() {
 	}
 }
 
-// holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
-func (s *stream) holdMessages() (release func()) {
-	request := s.dispatcher().WithImports(delivery.HoldRequest{
+// holdRequest returns a new request to hold the stream's messages.
+func (s *stream) holdRequest() delivery.HoldRequest {
+	return s.dispatcher().WithImports(delivery.HoldRequest{
 		ID: nuid.Next(), Account: s.Account, Subjects: slices.Concat(s.Config().Subjects, s.consumers.Patterns()),
 	})
+}
+
+// holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
+func (s *stream) holdMessages(request delivery.HoldRequest) (release func()) {
 	s.sendHold(request)
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup

@@ -17,10 +17,10 @@ const maxHubWait = 2 * time.Second
 
 // holdHubs has the hubs hold the stream's publishes and pull requests until release is called. On return, the leader
 // has received its copies of the earlier ones, and the successor has passed over its own. Acknowledgements need no
-// hold, because the relay forwards them.
-func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string) (release func()) {
+// hold, because the relay forwards them. spokes are those of a move.
+func (l *localCopy) holdHubs(ctx context.Context, s *stream, successor string, spokes []string) (release func()) {
 	account := s.dispatcher().ActiveAccount(s.Account)
-	if account == nil || !account.HasHub() {
+	if account == nil || !account.HasHub() && len(spokes) == 0 {
 		return func() {}
 	}
 	request := &delivery.HoldRequest{

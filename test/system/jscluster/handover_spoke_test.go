@@ -1,0 +1,37 @@
+package jscluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+func TestAMoveAcrossALeafNodeConnectionStoresEachPublishOnce(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startSites(t)
+		hub, spokes := c.Servers[0], c.clusters["EDGE"]
+		app := connect(t, hub, "app")
+		in := func(cluster string) string { return `,"storage":"memory","placement":{"cluster":"` + cluster + `"}` }
+		app.create("S", 2, in("EAST"))
+		l := newHandoverLoad(app)
+		for _, s := range spokes {
+			c.Link(hub, s).SetLatency(40 * time.Millisecond)
+		}
+		for _, s := range c.Servers {
+			connect(t, s, "app").subscribe("S.>")
+		}
+		time.Sleep(time.Second) // for the interest
+		for _, s := range append(spokes, c.clusters["EAST"]...) {
+			l.publish(connect(t, s, "app"), "S")
+		}
+		for _, cluster := range []string{"EDGE", "EAST"} {
+			app.must("STREAM.UPDATE.S", streamConfig("S", 2, in(cluster)), nil)
+			app.awaitInfo("S", "the move", func(info *api.StreamInfo) bool {
+				return info.Cluster.Name == cluster && info.Cluster.Desired == nil && info.Cluster.Leader != ""
+			})
+		}
+		l.expectNoLoss()
+	})
+}
