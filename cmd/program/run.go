@@ -122,14 +122,14 @@ func (p Process) serve(
 	ctx, quit := context.WithCancel(ctx)
 	signals := newSignalHandler(quit, log)
 	signals.ignoreLameDuck = p.streaming()
-	patience, stopReceiving := signals.receive(ctx, p.Signals)
+	drainCtx, stopReceiving := signals.receive(ctx, p.Signals)
 	defer signals.wait()
 	defer stopReceiving()
 	defer quit()
 	signals.watch(ctx, o.ReloadOnChange)
 	c := node.Config{
 		Modules: modules, Registry: registry, Options: o, File: command.Config,
-		Log: log, Quit: quit, Patience: patience, Starting: p.Starting,
+		Log: log, Quit: quit, DrainContext: drainCtx, Starting: p.Starting,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
 		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",

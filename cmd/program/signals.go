@@ -54,10 +54,10 @@ func newSignalHandler(quit context.CancelFunc, log *logging.Log) *signalHandler 
 }
 
 // receive dispatches signals in the background until stop is called. serving ends when the shutdown begins, and
-// patience after a repeated request for it.
+// drainCtx after a repeated request for it.
 func (h *signalHandler) receive(
 	serving context.Context, signals <-chan os.Signal,
-) (patience context.Context, stop func()) {
+) (drainCtx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	h.goroutines.Go(func() {
 		defer cancel()

@@ -64,8 +64,8 @@ type Config struct {
 	// Quit asks the node's owner to call Shutdown, for example after the server's certificate was revoked. It must not
 	// block.
 	Quit func()
-	// Patience, if set, ends when a shutdown must no longer wait for backlogs, but drop and count them.
-	Patience context.Context
+	// DrainContext, if set, ends when a shutdown must no longer wait for backlogs, but drop and count them.
+	DrainContext context.Context
 	// Starting, if set, is called every few seconds during a long step of the start, with a line that describes it.
 	Starting func(status string)
 
@@ -144,8 +144,8 @@ type loadedOptions struct {
 // New returns a node that has acquired nothing yet. Cancelling ctx interrupts a start or reload in progress and
 // refuses later ones; the owner must still call Shutdown.
 func New(ctx context.Context, c Config) *Node {
-	if c.Patience == nil {
-		c.Patience = context.Background()
+	if c.DrainContext == nil {
+		c.DrainContext = context.Background()
 	}
 	n := &Node{config: c, log: c.Log, clock: c.Clock, load: c.Load, control: make(chan struct{}, 1)}
 	if n.clock == nil {

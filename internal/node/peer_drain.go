@@ -18,7 +18,7 @@ func peerDrainComponent(n *Node) module.Component {
 func (n *Node) drainPeers() {
 	var disconnection sync.WaitGroup
 	defer disconnection.Wait()
-	ctx, cancel := context.WithTimeout(n.config.Patience, wiring.BacklogTimeout)
+	ctx, cancel := context.WithTimeout(n.config.DrainContext, wiring.BacklogTimeout)
 	defer cancel()
 	sessions := n.broker.Sessions()
 	sessions.StopAccepting()

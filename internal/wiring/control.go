@@ -94,8 +94,8 @@ type Process struct {
 	Network                  hostnet.Network
 	// Quit asks for a shutdown without an error.
 	Quit func()
-	// Patience ends when a shutdown must no longer wait for backlogs.
-	Patience context.Context
+	// DrainContext ends when a shutdown must no longer wait for backlogs.
+	DrainContext context.Context
 	// DontListen is set if there is no client port.
 	DontListen bool
 	// TemporaryStore is set if streams go to a temporary directory unless store_dir is configured.

@@ -51,8 +51,8 @@ type Options struct {
 	unreachable *sync.Map
 	// deletions are the streams that a cluster is known to have deleted. It may be nil.
 	deletions *deletions.Record
-	// patience ends when a shutdown must no longer wait for backlogs. It may be nil.
-	patience context.Context
+	// drainCtx ends when a shutdown must no longer wait for backlogs. It may be nil.
+	drainCtx context.Context
 	// Cluster is nil on a single server.
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
@@ -132,7 +132,7 @@ func Start(o Options) (*JetStream, error) {
 	js.env.Time = timebase.Of(o.Clock)
 	js.env.Transforms = o.Transforms
 	js.ctx, js.cancel = context.WithCancel(context.Background())
-	js.patience = cmp.Or(o.patience, context.Background())
+	js.drainCtx = cmp.Or(o.drainCtx, context.Background())
 	js.settings.Store(&o.Settings)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
 	if o.Cluster != nil {

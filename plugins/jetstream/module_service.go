@@ -66,7 +66,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
-		patience: s.Process().Patience,
+		drainCtx: s.Process().DrainContext,
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)

@@ -27,7 +27,7 @@ import (
 func (js *JetStream) storeBacklogs(withServer bool) {
 	var disconnection sync.WaitGroup
 	defer disconnection.Wait()
-	ctx, cancel := context.WithTimeout(js.patience, wiring.BacklogTimeout)
+	ctx, cancel := context.WithTimeout(js.drainCtx, wiring.BacklogTimeout)
 	defer cancel()
 	sessions, all := js.Broker.Sessions(), newBacklogs(js)
 	if withServer {
