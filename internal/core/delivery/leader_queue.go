@@ -299,11 +299,21 @@ func (q *leaderQueue) drain(ctx context.Context) {
 	for q.busy.Load() && q.idleTime() < maxLeaderWait && ctx.Err() == nil {
 		awaitFor(q.dispatcher.config.Clock, leaderPoll, nil, ctx.Done())
 	}
+	q.dropUnlessFlushing(ctx.Done())
+	if q.busy.Load() && ctx.Err() != nil { // the messages must still be counted
+		grace, cancel := context.WithTimeout(context.Background(), queuePoll)
+		defer cancel()
+		q.dropUnlessFlushing(grace.Done())
+	}
+}
+
+// dropUnlessFlushing empties the queue. It gives up if done is closed before its turn.
+func (q *leaderQueue) dropUnlessFlushing(done <-chan struct{}) {
 	select {
 	case q.turn <- struct{}{}:
 		q.dropAll()
 		<-q.turn
-	case <-ctx.Done():
+	case <-done:
 	}
 }
 
