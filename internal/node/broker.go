@@ -31,6 +31,7 @@ func brokerComponent(n *Node) module.Component {
 		Stop: func(context.Context) {
 			if n.broker != nil {
 				n.broker.Shutdown() // already done by the clients component, unless the start failed before it
+				n.broker.Sessions().Dispatcher().Drops().LogTotals()
 			}
 		},
 	}

@@ -24,6 +24,7 @@ type calls struct {
 	usage       *transport.Method[*string, serverUsage]
 	stopped     *transport.Method[*meta.ID, bool]
 	clock       *transport.Method[*struct{}, clockResponse]
+	finishing   *transport.Method[*struct{}, bool]
 	holdAtSpoke *transport.Method[*delivery.HoldRequest, struct{}]
 	holdAtHubs  *transport.Method[*delivery.HoldRequest, struct{}]
 }
@@ -33,6 +34,7 @@ func (c *cluster) newCalls() calls {
 		request: newCall(c, "js.request", c.execute), list: newCall(c, "js.list", c.describeStreams),
 		usage: newCall(c, "js.usage", c.accountUsage), stopped: newCall(c, "js.stopped", c.awaitStopped),
 		clock:       newCall(c, "js.clock", c.tellTime),
+		finishing:   newCall(c, "js.finishing", c.reportFinishing),
 		holdAtSpoke: newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
 		holdAtHubs:  newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 	}
@@ -64,6 +66,7 @@ func (c *cluster) serveCalls() {
 	c.calls.usage.Serve()
 	c.calls.stopped.Serve()
 	c.calls.clock.Serve()
+	c.calls.finishing.Serve()
 	c.calls.holdAtSpoke.Serve()
 	c.calls.holdAtHubs.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
@@ -78,6 +81,7 @@ func (c *cluster) stopCalls() {
 	c.calls.usage.Stop()
 	c.calls.stopped.Stop()
 	c.calls.clock.Stop()
+	c.calls.finishing.Stop()
 	c.calls.holdAtSpoke.Stop()
 	c.calls.holdAtHubs.Stop()
 	c.Transport.OnNotify(methodPulls, nil)

@@ -242,11 +242,13 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	d.FlushPeers(ctx) // a server must have the hold before it loses the interest
 	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
 	restoreInterest = account.Withdraw((*delivery.Target)(target), subjects)
+	inbox := newBacklog(s, maxDrainStall)
 	for range maxDrainRounds {
 		before, _ := target.Sent()
 		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)
 		d.FlushPeers(ctx)
-		emptied := s.awaitZero(ctx, target.Pending, maxDrainStall)
+		inbox.mark()
+		emptied := inbox.await(ctx)
 		if after, _ := target.Sent(); after == before || !emptied {
 			break
 		}

@@ -69,6 +69,7 @@ func (p *publisher) runIngest() {
 		p.skipIngest()
 		return
 	}
+	p.ingesting.Add(int64(len(q.messages)))
 	publishes := q.publishes
 	var earlier []transform.Message // the results for the earlier parts of publishes[0]
 	unsubmitted := 0                // bytes

@@ -97,6 +97,8 @@ type JetStream struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // background tasks; added to only under mu and before cancel
 
+	finishing atomic.Bool // Close is handing over streams or storing their backlogs
+
 	dispatcher            dispatch.Dispatcher
 	writeQueue, readQueue dispatch.Queue
 
@@ -182,8 +184,7 @@ func (js *JetStream) Close() { js.close(false) }
 
 // close is Close. withServer says that the whole server shuts down.
 func (js *JetStream) close(withServer bool) {
-	js.LameDuck()
-	js.storeBacklogs(withServer)
+	js.finishWrites(withServer)
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()

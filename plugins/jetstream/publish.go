@@ -28,13 +28,14 @@ const maxAckArena = 64 << 10
 // publisher is the write path of one stream: it turns published messages into write batches, and committed batches into
 // publish acks.
 type publisher struct {
-	stream  *stream
-	window  *intake.Window
-	acks    *wire.PubAcks
-	atomic  *batch.AtomicSet
-	fast    *batch.FastSet
-	backoff inlineBackoff
-	handled atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
+	stream    *stream
+	window    *intake.Window
+	acks      *wire.PubAcks
+	atomic    *batch.AtomicSet
+	fast      *batch.FastSet
+	backoff   inlineBackoff
+	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
+	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
 
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
@@ -148,6 +149,7 @@ func (p *publisher) drained() {
 	}
 	p.handled.Add(p.taken)
 	p.taken = 0
+	p.ingesting.Store(0)
 }
 
 // submit hands the write batch to the engine, if there is one.

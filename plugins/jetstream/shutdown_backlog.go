@@ -64,7 +64,7 @@ func (all *backlogs) withdraw(ctx context.Context) {
 	for _, s := range all.js.servedStreams() {
 		account := all.dispatcher.ActiveAccount(s.Account)
 		if account != nil && all.byStream[s] == nil {
-			all.byStream[s] = &backlog{stream: s, movedAt: s.Clock.Now()}
+			all.byStream[s] = newBacklog(s, maxShutdownStall)
 			account.Withdraw((*delivery.Target)(s.service.Target()), s.Config().Subjects)
 		}
 	}
@@ -87,9 +87,8 @@ func (all *backlogs) longestChain() int {
 }
 
 func (all *backlogs) mark() {
-	for s, b := range all.byStream {
-		b.lastMessage, _ = s.service.Target().Sent()
-		b.submitted = false
+	for _, b := range all.byStream {
+		b.mark()
 	}
 }
 
@@ -97,7 +96,7 @@ func (all *backlogs) mark() {
 func (all *backlogs) poll() bool {
 	finished := true
 	for _, b := range all.byStream {
-		finished = b.poll() && finished
+		finished = b.poll() != backlogMoving && finished
 	}
 	return finished
 }
@@ -116,33 +115,4 @@ func (all *backlogs) pendingBytes() (total int64) {
 		total += s.service.Target().Pending()
 	}
 	return total
-}
-
-// backlog is the progress of one stream towards its mark.
-type backlog struct {
-	stream      *stream
-	lastMessage int64  // the mark, as a count of the inbox's messages
-	submitted   bool   // the engine has the messages up to the mark
-	lastBatch   uint64 // the mark as a count of batches, once submitted is set
-
-	committed uint64    // batches at the last poll
-	movedAt   time.Time // when the store last committed a batch, or had none
-}
-
-// poll reports whether the messages up to the mark are committed, or the store is stalled. A slow transform is no
-// stall: it has its own timeout.
-func (b *backlog) poll() bool {
-	s, now := b.stream, b.stream.Clock.Now()
-	handled := s.publisher.handled.Load() >= b.lastMessage || s.service.Target().Pending() == 0
-	acquired, committed := s.publisher.window.Batches()
-	if handled && !b.submitted {
-		b.submitted = true
-		b.lastBatch = acquired
-	}
-	if committed == acquired || committed > b.committed {
-		b.committed = committed
-		b.movedAt = now
-	}
-	stored := b.submitted && committed >= b.lastBatch
-	return stored || now.Sub(b.movedAt) >= maxShutdownStall
 }

@@ -45,9 +45,10 @@ const (
 
 // Log holds the counts of one server. It is safe for concurrent use.
 type Log struct {
-	now    func() time.Time
-	warnf  func(format string, args ...any)
-	counts [NumCauses]atomic.Int64
+	now      func() time.Time
+	warnf    func(format string, args ...any)
+	counts   [NumCauses]atomic.Int64
+	unlogged [NumCauses]atomic.Bool // the last report gave no warning
 
 	mu     sync.Mutex // guards warned
 	warned [NumCauses]warnings
@@ -74,8 +75,19 @@ func (l *Log) Count(c Cause, messages int64) { l.counts[c].Add(messages) }
 // such as its connection ID identifies. describe names that receiver and the reason.
 func (l *Log) Report(c Cause, messages int64, receiver uint64, describe func() string) {
 	total := l.counts[c].Add(messages)
-	if l.due(c, receiver) {
+	due := l.due(c, receiver)
+	l.unlogged[c].Store(!due)
+	if due {
 		l.warnf("Dropping messages for %s (cause %s, %d on this server so far)", describe(), c, total)
+	}
+}
+
+// LogTotals warns of the causes whose last warning is outdated. A server that stops has no metrics to show them.
+func (l *Log) LogTotals() {
+	for c := range NumCauses {
+		if l.unlogged[c].Load() {
+			l.warnf("This server has dropped %d messages in all with cause %s", l.Total(c), c)
+		}
 	}
 }
 

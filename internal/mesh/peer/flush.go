@@ -11,9 +11,6 @@ import (
 // maxSilence is how long, beyond two round trips, a flush waits for a server that sends nothing.
 const maxSilence = 500 * time.Millisecond
 
-// maxDrainStall is how long a drain waits for a server that reads nothing of its backlog.
-const maxDrainStall = 5 * time.Second
-
 // pingQueue holds the unanswered PINGs of a connection, oldest first.
 type pingQueue struct {
 	mu    sync.Mutex // guards pings
@@ -54,49 +51,27 @@ func (c *Conn) pingThen(answered func()) (oldest int64) {
 // Flush implements delivery.Flusher. Silence counts from the oldest unanswered PING, so a frozen server delays only the
 // first of several flushes.
 func (c *Conn) Flush() (await func(context.Context)) {
-	return c.roundTrip(func() time.Duration { return 0 })
-}
-
-// Drain implements delivery.Drainer.
-func (c *Conn) Drain() (await func(context.Context)) {
-	timeLeft := func() time.Duration {
-		_, pending := c.target.Outbox().Stats()
-		return min(c.drain.timeLeft(pending, c.clock.Now()), maxSilence) // so that the queue is sampled that often
-	}
-	if timeLeft() <= 0 {
-		return c.Flush()
-	}
-	return c.roundTrip(timeLeft)
-}
-
-// drainProgress follows the output queue of a connection across the drains of one shutdown, which do not overlap.
-type drainProgress struct {
-	pending  int64     // bytes at the last sample
-	deadline time.Time // for the queue to shrink; zero until it has had a backlog
-}
-
-func (p *drainProgress) timeLeft(pending int64, now time.Time) time.Duration {
-	newBacklog := p.pending == 0 && pending > 0
-	if newBacklog || pending < p.pending {
-		p.deadline = now.Add(maxDrainStall)
-	}
-	p.pending = pending
-	return p.deadline.Sub(now)
-}
-
-// roundTrip sends a PING. await gives up when the other server is silent, and extraTime returns none.
-func (c *Conn) roundTrip(extraTime func() time.Duration) (await func(context.Context)) {
 	answered := make(chan struct{})
 	oldest := c.pingThen(func() { close(answered) })
-	timeLeft := func() time.Duration {
-		silence := time.Duration(c.clock.Now().UnixNano() - max(oldest, c.lastIn.Load()))
-		return max(maxSilence+2*c.RTT()-silence, extraTime())
-	}
 	return func(ctx context.Context) {
-		for left := timeLeft(); left > 0; left = timeLeft() {
-			if c.awaitPong(ctx, answered, left) {
-				return
-			}
+		c.awaitPongWhile(ctx, answered, func() time.Duration { return c.flushTimeLeft(oldest) })
+	}
+}
+
+func (c *Conn) flushTimeLeft(oldestPing int64) time.Duration {
+	return maxSilence + 2*c.RTT() - c.silence(oldestPing)
+}
+
+// silence returns for how long the other server has sent nothing, although it owes a PONG.
+func (c *Conn) silence(oldestPing int64) time.Duration {
+	return time.Duration(c.clock.Now().UnixNano() - max(oldestPing, c.lastIn.Load()))
+}
+
+// awaitPongWhile is awaitPong with a time that can change. It asks for that at least every maxSilence.
+func (c *Conn) awaitPongWhile(ctx context.Context, answered <-chan struct{}, timeLeft func() time.Duration) {
+	for left := timeLeft(); left > 0; left = timeLeft() {
+		if c.awaitPong(ctx, answered, min(left, maxSilence)) {
+			return
 		}
 	}
 }

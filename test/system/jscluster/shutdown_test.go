@@ -269,11 +269,12 @@ func TestAGracefulStopEmptiesASlowLeafNodeConnection(t *testing.T) {
 				s.createHere("S", "")
 				hub, leaf := s.stopping, addLeaf(s.Cluster, "app:app@"+addr, "", "S.>")
 				s.Link(hub, leaf).Narrow(1 << 20)
-				publisher, padding := leaf.Connect(), nats.Header{"Padding": {strings.Repeat("x", size)}}
+				publisher := wire.Ready(t, leaf.Addr, `"headers":true`)
+				padding := "NATS/1.0\r\nPadding: " + strings.Repeat("x", size) + "\r\n\r\n"
 				for n := 1; n <= messages; n++ {
-					check(t, publisher.PublishMsg(&nats.Msg{Subject: "S.x", Header: padding, Data: fmt.Append(nil, n)}))
+					publisher.Send(wire.HPub("S.x", padding, fmt.Sprint(n)))
 				}
-				check(t, publisher.FlushTimeout(time.Minute))
+				publisher.Sync()
 				if side == "hub" {
 					hub.Stop()
 				} else {
@@ -322,6 +323,7 @@ func TestAGracefulStopCountsWhatExceedsItsTimeLimit(t *testing.T) {
 		counts := s.stopping.Node().Broker().Sessions().Dispatcher().Drops()
 		promptly(t, 32*time.Second, "the shutdown", s.stopping.Stop)
 		s.stopping.Log.Await(`Dropping messages for stream`)
+		s.stopping.Log.Await(fmt.Sprintf("has dropped %d messages in all", counts.Total(drops.StreamClosed)))
 		s.expectStored("S", messages/4)
 		connect(t, s.stopping, "app").expectMessages("S", uint64(messages)-uint64(counts.Total(drops.StreamClosed)))
 	})

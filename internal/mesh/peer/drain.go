@@ -1,0 +1,59 @@
+package peer
+
+import (
+	"context"
+	"time"
+)
+
+// maxDrain bounds the wait of a shutdown for one round trip, and maxDrainStall that for a server which shows no
+// progress. A socket or a proxy can hold seconds of output, so an empty queue does not shorten the latter.
+const maxDrain, maxDrainStall = 30 * time.Second, 5 * time.Second
+
+// drainProgress follows a connection across the drains of one shutdown, which do not overlap.
+type drainProgress struct {
+	pending  int64         // bytes in the output queue at the last sample
+	shrankAt time.Time     // when that was found to be smaller
+	waited   time.Duration // in vain, by earlier drains
+}
+
+// Drain implements delivery.Drainer.
+func (c *Conn) Drain() (await func(context.Context)) {
+	answered := make(chan struct{})
+	oldest := c.pingThen(func() { close(answered) })
+	began := c.clock.Now()
+	deadline := began.Add(maxDrain - c.drain.waited)
+	_, c.drain.pending = c.target.Outbox().Stats()
+	timeLeft := func() time.Duration { return min(c.stallTimeLeft(oldest), deadline.Sub(c.clock.Now())) }
+	return func(ctx context.Context) {
+		c.awaitPongWhile(ctx, answered, timeLeft)
+		select {
+		case <-answered:
+		case <-c.released:
+		default:
+			if c.drain.waited == 0 && c.mayLeadToStreams() && ctx.Err() == nil {
+				c.Noticef("Shutting down although the other server has not confirmed the last messages")
+			}
+			c.drain.waited += c.clock.Now().Sub(began)
+		}
+	}
+}
+
+// stallTimeLeft samples the output queue, and returns how much longer a drain waits without progress.
+func (c *Conn) stallTimeLeft(oldestPing int64) time.Duration {
+	if !c.mayLeadToStreams() {
+		return c.flushTimeLeft(oldestPing)
+	}
+	now := c.clock.Now()
+	_, pending := c.target.Outbox().Stats()
+	if pending < c.drain.pending {
+		c.drain.shrankAt = now
+	}
+	c.drain.pending = pending
+	return maxDrainStall - min(c.silence(oldestPing), now.Sub(c.drain.shrankAt))
+}
+
+// mayLeadToStreams reports whether the output is worth more of a shutdown's time than that for a slow subscriber.
+func (c *Conn) mayLeadToStreams() bool {
+	p := c.target.Peer()
+	return p.JetStream || p.Replicates || p.Gateway != nil || c.config.ToHub
+}
