@@ -74,6 +74,7 @@ type cluster struct {
 	leaving      atomic.Bool // the server is about to stop, and passes on every leadership
 	removed      atomic.Bool
 	leadsMeta    atomic.Bool
+	wasCurrent   bool // in the meta group, at some time since the start; owned by announceServers
 	// storage has the last results of Unwritable and Stores, in the fields of those names.
 	storage atomic.Pointer[meta.ServerInfo]
 
@@ -120,7 +121,9 @@ func (c *cluster) start() {
 	c.js.Broker.Sessions().SetFallbackResponder(c.refuseObjectWrite)
 	c.js.Broker.Sessions().Dispatcher().SetStreamDirectory(c.Meta.Capturing)
 	c.Meta.ReportUsage(c.localUsage, c.setRemoteUsage)
-	c.stopWatching = []func(){c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged), c.Meta.Observe(c.announceServers)}
+	c.stopWatching = []func(){
+		c.Meta.Watch(c.assigned), c.Meta.Observe(c.metaChanged), c.Meta.Observe(c.announceServers),
+	}
 	c.metaChanged()
 	c.feed.Start()
 	c.js.background(c.run)
@@ -179,17 +182,25 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.MaxQueued = c.js.maxBuffered()
 		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
-		stream.Servers = slices.Concat(a.Members, a.Leaving)
+		stream.Servers = a.Holders()
 		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
 }
 
-// announceServers tells the dispatcher where leaders can be. A server that is not current may have old assignments.
+// announceServers tells the dispatcher where leaders can be. Until this server has caught up, its assignments may be
+// old, so a stream may be in any of the clusters.
 func (c *cluster) announceServers() {
-	if c.Meta.Current() {
-		c.js.Broker.Sessions().Dispatcher().SetServerLocations(c.locate(c.Meta.Servers()))
+	c.wasCurrent = c.wasCurrent || c.Meta.Current()
+	servers := c.Meta.Servers()
+	locations := c.locate(servers)
+	if !c.wasCurrent {
+		isExtended := slices.ContainsFunc(servers, func(s meta.Server) bool { return s.Observer })
+		for name := range locations {
+			locations[name] = delivery.ServerLocation{AcrossLeaf: isExtended}
+		}
 	}
+	c.js.Broker.Sessions().Dispatcher().SetServerLocations(locations)
 }
 
 // locate returns the locations of servers by name. An observer has joined over a leaf node connection.

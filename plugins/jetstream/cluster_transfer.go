@@ -20,7 +20,7 @@ import (
 //
 //  1. All servers hold the stream's publishes, pull requests and acknowledgements. The hubs of a leaf cluster go
 //     first, because a held leaf node connection would keep their last messages from the leader. A leaf cluster
-//     that the stream enters or leaves is next, for the same reason.
+//     that the stream enters or leaves precedes them, for the same reason.
 //  2. The leader withdraws its interest, which stops servers that know no holds, and stores what is in flight.
 //  3. The Raft group transfers the leadership.
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
@@ -118,13 +118,14 @@ func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
 
 // interrupt takes steps 1 and 2, and returns step 4. The pull requests of the named consumer are not forwarded.
 func (l *localCopy) interrupt(ctx context.Context, s *stream, successor, consumer string) (finish func()) {
-	spokes, request := l.cluster.spokesOfMove(successor), s.holdRequest()
+	spokes := l.cluster.spokesOfMove(successor)
+	releaseSpokes := l.holdSpokes(ctx, s, spokes)
 	releaseHubs := l.holdHubs(ctx, s, successor, spokes)
-	l.holdSpokes(ctx, spokes, request)
-	releaseCluster := s.holdMessages(request)
+	releaseCluster := s.holdMessages()
 	release := func() {
 		releaseCluster()
 		releaseHubs()
+		releaseSpokes()
 	}
 	restoreInterest := s.drain(ctx)
 	l.awaitRequests(ctx, s)
@@ -206,7 +207,8 @@ func (s *stream) holdRequest() delivery.HoldRequest {
 }
 
 // holdMessages asks all servers, including this one, to hold the stream's messages until release is called.
-func (s *stream) holdMessages(request delivery.HoldRequest) (release func()) {
+func (s *stream) holdMessages() (release func()) {
+	request := s.holdRequest()
 	s.sendHold(request)
 	ctx, cancel := context.WithCancel(s.js.ctx)
 	var renewals sync.WaitGroup

@@ -27,8 +27,13 @@ func (c *cluster) spokesOfMove(successor string) (spokes []string) {
 	return spokes
 }
 
-// holdSpokes starts a hold on the given servers. On return, their hubs have passed on their earlier messages.
-func (l *localCopy) holdSpokes(ctx context.Context, spokes []string, request delivery.HoldRequest) {
+// holdSpokes holds the publishers of the given servers until release is called. On return, their hubs have their
+// earlier messages.
+func (l *localCopy) holdSpokes(ctx context.Context, s *stream, spokes []string) (release func()) {
+	if len(spokes) == 0 {
+		return func() {}
+	}
+	request := s.holdRequest()
 	ctx, cancel := context.WithTimeout(ctx, maxHubWait)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -42,19 +47,19 @@ func (l *localCopy) holdSpokes(ctx context.Context, spokes []string, request del
 		})
 	}
 	calls.Wait()
+	return func() {
+		// A message that precedes the release of the hubs' holds would keep them from reading it.
+		wait.SleepOn(s.js.ctx, s.Clock, delivery.HoldSettleTime)
+		s.sendHold(delivery.HoldRequest{ID: request.ID, Release: true})
+	}
 }
 
 // holdAtSpoke is one server's part of holdSpokes.
 func (c *cluster) holdAtSpoke(ctx context.Context, r *delivery.HoldRequest) struct{} {
-	d := c.js.Broker.Sessions().Dispatcher()
-	err := d.ApplyHold(*r)
+	err := c.js.Broker.Sessions().Dispatcher().HoldAtSpoke(ctx, *r)
 	if err != nil {
 		c.js.Log.Warn("Failed to hold messages while a stream moves, so some may be lost",
 			"account", r.Account, "error", err)
-	}
-	wait.SleepOn(ctx, c.js.Clock, delivery.HoldSettleTime)
-	if account := d.ActiveAccount(r.Account); account != nil {
-		account.FlushHubs(ctx)
 	}
 	return struct{}{}
 }

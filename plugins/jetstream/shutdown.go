@@ -26,7 +26,7 @@ import (
 //
 // Step 3 holds no publisher: a hold would also stop republished messages, and the services that transforms ask.
 
-// replicaPoll is how often a stopping server asks whether the others still need it, and replicaTimeout bounds each call.
+// replicaPoll is how often a stopping server asks whether the others still need it; replicaTimeout bounds each call.
 const replicaPoll, replicaTimeout = 20 * time.Millisecond, 500 * time.Millisecond
 
 // finishWrites takes steps 1 to 4. withServer says that the whole server shuts down; otherwise it leaves out step 1.

@@ -43,6 +43,7 @@ const (
 	holdInCluster holdKind = iota // all publishers
 	holdForLeaf                   // the publishers of a hub, within their budgets; see HoldForLeaf
 	holdInterest                  // nobody: it only keeps up this server's interest at its hubs; see HoldAtHubs
+	holdAtSpoke                   // all publishers but this server's hubs; see HoldAtSpoke
 )
 
 // holdTable has the holds that have neither been released nor expired.

@@ -62,6 +62,20 @@ func (d *Dispatcher) HoldAtHubs(ctx context.Context, r HoldRequest) error {
 	return err
 }
 
+// HoldAtSpoke holds this server's own publishers, and waits until its hubs have their earlier messages. It goes on
+// reading from the hubs. ApplyHold releases the hold.
+func (d *Dispatcher) HoldAtSpoke(ctx context.Context, r HoldRequest) error {
+	h, err := d.applyHold(r, holdAtSpoke)
+	if h == nil {
+		return err
+	}
+	awaitFor(d.config.Clock, HoldSettleTime, nil, ctx.Done())
+	for a := range h.patternsByAccount() {
+		a.FlushHubs(ctx)
+	}
+	return nil
+}
+
 // patternsByAccount returns the subjects of the hold in its own account, and in those from which that imports them.
 func (h *hold) patternsByAccount() map[*Account][]string {
 	patterns := make(map[*Account][]string)

@@ -20,10 +20,19 @@ const maxDeferredBytes = 8 << 20
 // that a later one does not divide the deferred messages between two queues.
 func (e *matchEntry) addHold(s *Source, sub *Subscription) {
 	h := sub.target.hold
-	stops := h.kind == holdInCluster || h.kind == holdForLeaf && h.leaf.stops(s, sub, e.subject)
-	if stops && (e.hold == nil || h.number < e.hold.number) {
+	if h.stops(s, sub, e.subject) && (e.hold == nil || h.number < e.hold.number) {
 		e.hold = h
 	}
+}
+
+func (h *hold) stops(s *Source, sub *Subscription, name []byte) bool {
+	switch h.kind {
+	case holdForLeaf:
+		return h.leaf.stops(s, sub, name)
+	case holdAtSpoke:
+		return s.leaf == nil || !s.leaf.Spoke
+	}
+	return h.kind == holdInCluster
 }
 
 // obeyHold returns the entry with which to deliver a message on a held subject, or nil if that is deferred or refused.

@@ -245,6 +245,9 @@ func (a *admission) reportDropped(e *matchEntry) {
 	if e.forwarded(s) && d.config.Clock.Now().UnixNano()-stream.resignedAt.Load() > int64(maxInFlight) {
 		return // it was sent for a subscriber that has just left
 	}
+	if s.leaf != nil && e.scope == nil && stream.isAcross(s.peer.peer) {
+		return // it was sent for subscribers, and the other side has queued or counted it
+	}
 	account := e.account(s).name
 	d.drops.Report(drops.NoLeader, 1, stream.number, func() string {
 		return fmt.Sprintf("stream %q in account %q: its leader is changing or unreachable", stream.stream, account)

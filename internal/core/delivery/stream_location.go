@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -10,8 +11,8 @@ import (
 
 // ServerLocation says where a JetStream server is, seen from this one.
 type ServerLocation struct {
-	Cluster    string
-	AcrossLeaf bool // a leaf node connection may lie between the two
+	Cluster    string // empty if it may be any
+	AcrossLeaf bool   // a leaf node connection may lie between the two
 }
 
 // SetServerLocations records the locations of the JetStream servers by name. One without a location may be anywhere.
@@ -43,11 +44,23 @@ func (p *streamSubject) mayBeAnywhere() bool {
 	})
 }
 
+// mayBeIn reports whether a server of the stream may be in a cluster.
+func (p *streamSubject) mayBeIn(cluster string) bool {
+	locations := p.queue.dispatcher.serverLocations()
+	return slices.ContainsFunc(*p.servers.Load(), func(server string) bool {
+		known := locations[server].Cluster
+		return known == "" || known == cluster
+	})
+}
+
 // mayBeBehind reports whether the stream may be reached through a gateway.
 func (p *streamSubject) mayBeBehind(gateway *GatewayLink) bool {
-	locations := p.queue.dispatcher.serverLocations()
-	isThere := func(server string) bool { return locations[server].Cluster == gateway.Cluster }
-	return p.mayBeAnywhere() || slices.ContainsFunc(*p.servers.Load(), isThere)
+	return p.mayBeAnywhere() || p.mayBeIn(gateway.Cluster)
+}
+
+// isAcross reports whether the stream is on the other side of a leaf node connection.
+func (p *streamSubject) isAcross(leaf *Peer) bool {
+	return p.mayBeAnywhere() && (leaf.Leaf.Spoke || p.mayBeIn(cmp.Or(leaf.Leaf.Cluster, leaf.Name)))
 }
 
 // mayBeLedAt reports whether a plain subscription may lead to the stream's leader. p is nil for an unknown stream.

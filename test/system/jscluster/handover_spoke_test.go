@@ -1,6 +1,7 @@
 package jscluster
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -10,14 +11,14 @@ import (
 
 func TestAMoveAcrossALeafNodeConnectionStoresEachPublishOnce(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
-		c := startSites(t)
-		hub, spokes := c.Servers[0], c.clusters["EDGE"]
+		c := startSites(t, "FAR")
+		hub, spokes := c.Servers[0], slices.Concat(c.clusters["EDGE"], c.clusters["FAR"])
 		app := connect(t, hub, "app")
 		in := func(cluster string) string { return `,"storage":"memory","placement":{"cluster":"` + cluster + `"}` }
 		app.create("S", 2, in("EAST"))
 		l := newHandoverLoad(app)
 		for _, s := range spokes {
-			c.Link(hub, s).SetLatency(40 * time.Millisecond)
+			c.Link(hub, s).SetLatency(15 * time.Millisecond)
 		}
 		for _, s := range c.Servers {
 			connect(t, s, "app").subscribe("S.>")
@@ -26,7 +27,7 @@ func TestAMoveAcrossALeafNodeConnectionStoresEachPublishOnce(t *testing.T) {
 		for _, s := range append(spokes, c.clusters["EAST"]...) {
 			l.publish(connect(t, s, "app"), "S")
 		}
-		for _, cluster := range []string{"EDGE", "EAST"} {
+		for _, cluster := range []string{"EDGE", "FAR", "EAST"} {
 			app.must("STREAM.UPDATE.S", streamConfig("S", 2, in(cluster)), nil)
 			app.awaitInfo("S", "the move", func(info *api.StreamInfo) bool {
 				return info.Cluster.Name == cluster && info.Cluster.Desired == nil && info.Cluster.Leader != ""

@@ -23,11 +23,13 @@ type sites struct {
 	separate *testcluster.Server
 }
 
-func startSites(t *testing.T) *sites {
+// startSites adds further leaf clusters like EDGE, with the given names.
+func startSites(t *testing.T, further ...string) *sites {
 	const config = accounts + `transforms: [{name: brake, driver: brake, on: publish, subjects: "S.transformed"}]`
 	dir := t.TempDir()
 	c := &cluster{testcluster.Start(t, testcluster.Options{}), t}
-	east, west := c.ReserveCluster("EAST", 2, testcluster.Settings{}), c.ReserveCluster("WEST", 2, testcluster.Settings{})
+	east := c.ReserveCluster("EAST", 2, testcluster.Settings{})
+	west := c.ReserveCluster("WEST", 2, testcluster.Settings{})
 	for _, s := range c.Servers {
 		s.Settings.Gateways = []string{testcluster.Remote(east...), testcluster.Remote(west...)}
 	}
@@ -35,9 +37,14 @@ func startSites(t *testing.T) *sites {
 	east[0].Settings.Config = leafListener(addr)
 	remotes := fmt.Sprintf(`leafnodes { remotes: [
 		{url: "nats://app:app@%s", account: APP}, {url: "nats://sys:sys@%[1]s", account: SYS}] }`, addr)
-	edge := []*testcluster.Server{c.Reserve(), c.Reserve()}
-	for i, s := range edge {
-		s.Settings = testcluster.Settings{Cluster: "name: EDGE", Routes: []string{edge[1-i].RouteURL()}, Config: remotes}
+	clusters := map[string][]*testcluster.Server{"EAST": east, "WEST": west}
+	for _, name := range append(further, "EDGE") {
+		pair := []*testcluster.Server{c.Reserve(), c.Reserve()}
+		for i, s := range pair {
+			routes := []string{pair[1-i].RouteURL()}
+			s.Settings = testcluster.Settings{Cluster: "name: " + name, Routes: routes, Config: remotes}
+		}
+		clusters[name] = pair
 	}
 	separate := c.Reserve()
 	separate.Settings = testcluster.Settings{Standalone: true, Config: remotes}
@@ -52,7 +59,7 @@ func startSites(t *testing.T) *sites {
 		s.Start()
 	}
 	time.Sleep(spread)
-	return &sites{c, map[string][]*testcluster.Server{"EAST": east, "WEST": west, "EDGE": edge}, separate}
+	return &sites{c, clusters, separate}
 }
 
 // subscribeOn returns a subscriber to the stream's own subject on each server, once all servers know of them.
@@ -208,5 +215,50 @@ func TestAnotherDomainBehindAGatewayNeitherHidesAnOutageNorWaitsForItsEnd(t *tes
 		time.Sleep(spread)
 		app.expectMessages("S", 5)
 		other.expectMessages("S", 5)
+	})
+}
+
+func TestAServerThatRestartsInAnOutageQueuesDespiteALeafNodesSubscriber(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveCluster(t, 3)
+		hub, others, addr := c.Servers[0], c.Servers[1:3], c.Servers[0].ReserveLeafAddr()
+		hub.Settings.Config += leafListener(addr)
+		admin := connect(t, c.start().Servers[0], "app")
+		admin.createLedHere("S")
+		admin.nc.Close()
+		subscriber := wire.Ready(t, addLeaf(c.Cluster, "app:app@"+addr, "", "S.>").Addr)
+		subscriber.Send("SUB S.> 1\r\n")
+		for _, s := range c.Servers[:3] {
+			s.Kill()
+		}
+		hub.Start()
+		time.Sleep(spread)
+		app := connect(t, hub, "app")
+		publishNumbered(app, "S.x", 1, 1)
+		subscriber.Expect(wire.Msg("S.x", "1", "1"))
+		for _, s := range others {
+			s.Start()
+		}
+		app.awaitMessages("S", 1)
+		subscriber.Sync()
+	})
+}
+
+func TestAHubDoesNotCountWhatItsLeafClusterHasQueued(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startSites(t)
+		hub, edge := c.Servers[0], c.clusters["EDGE"]
+		app := connect(t, edge[0], "app")
+		app.create("S", 2, "")
+		edge[1].Kill()
+		time.Sleep(spread)
+		subscriber := subscribeOn(t, c.Servers[:1])[0]
+		publishNumbered(app, "S.x", 1, 1)
+		subscriber.Expect(wire.Msg("S.x", "1", "1"))
+		edge[1].Start()
+		app.awaitMessages("S", 1)
+		if n := dropped(hub, drops.NoLeader); n > 0 {
+			t.Errorf("%d messages are counted", n)
+		}
 	})
 }
