@@ -68,7 +68,9 @@ func newPacedFlood(t *testing.T, receiver broker.Kind) *pacedFlood {
 	t.Cleanup(b.Shutdown)
 	plugin := &slowNumberer{numberer{t: t, perTrip: batchesPerTrip}}
 	b.SetTransforms([]passage.Stage{blocking("in", plugin)}, func() {})
-	return &pacedFlood{t: t, broker: b, plugin: plugin, receiver: receiveAll(t, b, receiver), publisher: plugIn(t, b, 2)}
+	return &pacedFlood{
+		t: t, broker: b, plugin: plugin, receiver: receiveAll(t, b, receiver), publisher: plugIn(t, b, 2),
+	}
 }
 
 func receiveAll(t *testing.T, b *broker.Broker, kind broker.Kind) *tap {
