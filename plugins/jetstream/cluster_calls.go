@@ -19,24 +19,24 @@ const (
 
 // calls are the calls between the JetStream servers.
 type calls struct {
-	request     *transport.Method[*forwardedRequest, forwardedResponse]
-	list        *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
-	usage       *transport.Method[*string, serverUsage]
-	stopped     *transport.Method[*meta.ID, bool]
-	clock       *transport.Method[*struct{}, clockResponse]
-	finishing   *transport.Method[*struct{}, bool]
-	holdAtSpoke *transport.Method[*delivery.HoldRequest, struct{}]
-	holdAtHubs  *transport.Method[*delivery.HoldRequest, struct{}]
+	request       *transport.Method[*forwardedRequest, forwardedResponse]
+	list          *transport.Method[*[]meta.ID, map[meta.ID]describedStream]
+	usage         *transport.Method[*string, serverUsage]
+	stopped       *transport.Method[*meta.ID, bool]
+	clock         *transport.Method[*struct{}, clockResponse]
+	shutdownNeeds *transport.Method[*struct{}, int32]
+	holdAtSpoke   *transport.Method[*delivery.HoldRequest, struct{}]
+	holdAtHubs    *transport.Method[*delivery.HoldRequest, struct{}]
 }
 
 func (c *cluster) newCalls() calls {
 	return calls{
 		request: newCall(c, "js.request", c.execute), list: newCall(c, "js.list", c.describeStreams),
 		usage: newCall(c, "js.usage", c.accountUsage), stopped: newCall(c, "js.stopped", c.awaitStopped),
-		clock:       newCall(c, "js.clock", c.tellTime),
-		finishing:   newCall(c, "js.finishing", c.reportFinishing),
-		holdAtSpoke: newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
-		holdAtHubs:  newCall(c, "js.hold_at_hubs", c.holdAtHubs),
+		clock:         newCall(c, "js.clock", c.tellTime),
+		shutdownNeeds: newCall(c, "js.shutdown_needs", c.reportNeeds),
+		holdAtSpoke:   newCall(c, "js.hold_at_spoke", c.holdAtSpoke),
+		holdAtHubs:    newCall(c, "js.hold_at_hubs", c.holdAtHubs),
 	}
 }
 
@@ -66,7 +66,7 @@ func (c *cluster) serveCalls() {
 	c.calls.usage.Serve()
 	c.calls.stopped.Serve()
 	c.calls.clock.Serve()
-	c.calls.finishing.Serve()
+	c.calls.shutdownNeeds.Serve()
 	c.calls.holdAtSpoke.Serve()
 	c.calls.holdAtHubs.Serve()
 	c.Transport.OnNotify(methodPulls, c.receivePulls)
@@ -81,7 +81,7 @@ func (c *cluster) stopCalls() {
 	c.calls.usage.Stop()
 	c.calls.stopped.Stop()
 	c.calls.clock.Stop()
-	c.calls.finishing.Stop()
+	c.calls.shutdownNeeds.Stop()
 	c.calls.holdAtSpoke.Stop()
 	c.calls.holdAtHubs.Stop()
 	c.Transport.OnNotify(methodPulls, nil)

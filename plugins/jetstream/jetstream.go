@@ -97,7 +97,9 @@ type JetStream struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // background tasks; added to only under mu and before cancel
 
-	finishing atomic.Bool // Close is handing over streams or storing their backlogs
+	needs           atomic.Int32    // of Close, from other servers: needsNothing, needsReplicas or needsServices
+	handoverCtx     context.Context // ends when handovers must no longer wait for backlogs
+	cancelHandovers context.CancelFunc
 
 	dispatcher            dispatch.Dispatcher
 	writeQueue, readQueue dispatch.Queue
@@ -135,6 +137,7 @@ func Start(o Options) (*JetStream, error) {
 	js.env.Transforms = o.Transforms
 	js.ctx, js.cancel = context.WithCancel(context.Background())
 	js.drainCtx = cmp.Or(o.drainCtx, context.Background())
+	js.handoverCtx, js.cancelHandovers = context.WithCancel(js.drainCtx)
 	js.settings.Store(&o.Settings)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
 	if o.Cluster != nil {
@@ -185,6 +188,7 @@ func (js *JetStream) Close() { js.close(false) }
 // close is Close. withServer says that the whole server shuts down.
 func (js *JetStream) close(withServer bool) {
 	js.finishWrites(withServer)
+	js.cancelHandovers()
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()

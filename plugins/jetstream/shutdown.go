@@ -26,82 +26,79 @@ import (
 //
 // Step 3 holds no publisher: a hold would also stop republished messages, and the services that transforms ask.
 
-// replicaPoll is how often a stopping server asks whether the others still need it; replicaTimeout bounds each call.
-const replicaPoll, replicaTimeout = 20 * time.Millisecond, 500 * time.Millisecond
+// handoverGrace is how long step 2 may take before the clients are disconnected. Usually they get their last
+// acknowledgements from the new leaders.
+const handoverGrace = time.Second
 
 // finishWrites takes steps 1 to 4. withServer says that the whole server shuts down; otherwise it leaves out step 1.
 func (js *JetStream) finishWrites(withServer bool) {
-	js.finishing.Store(true)
-	if withServer && !js.transformsAsk() {
-		js.Broker.Sessions().StopConfirming()
-	}
-	js.LameDuck()
-	var disconnection sync.WaitGroup
-	defer disconnection.Wait()
-	ctx, cancel := context.WithTimeout(js.drainCtx, wiring.BacklogTimeout)
-	defer cancel()
 	sessions, all := js.Broker.Sessions(), newBacklogs(js)
+	asks := withServer && js.transformsAsk() // a service may wait for a PONG before it answers the next request
+	js.needs.Store(needsServices)
 	if withServer {
 		sessions.StopAccepting()
-		disconnection.Go(func() {
-			if wait.SleepOn(ctx, js.env.Clock, wiring.ClientGrace) {
-				js.disconnectClients(ctx)
-			}
-		})
-		if js.transformsAsk() { // a service may wait for a PONG before it answers the next request
-			all.storeUnlessGrowing(ctx)
-		}
+	}
+	if withServer && !asks {
+		sessions.StopConfirming()
+	}
+	js.handOverAll(withServer)
+
+	ctx, cancel := context.WithTimeout(js.drainCtx, wiring.BacklogTimeout)
+	defer cancel()
+	if withServer {
+		defer js.disconnectAfter(wiring.ClientGrace, js.servedStreams())()
+	}
+	if asks {
+		all.storeUnlessGrowing(ctx)
+	}
+	js.needs.Store(needsReplicas)
+	if asks {
+		js.awaitOtherServers(ctx, needsServices)
 		sessions.StopConfirming()
 	}
 	all.store(ctx)
-	js.finishing.Store(false)
-	if js.cluster != nil {
-		js.cluster.awaitStoppingReplicas(ctx)
-	}
+	js.needs.Store(needsNothing)
+	js.awaitOtherServers(ctx, needsReplicas)
 }
 
-// awaitStoppingReplicas is step 4.
-func (c *cluster) awaitStoppingReplicas(ctx context.Context) {
-	sharesStream := make(map[string]bool)
-	for _, l := range c.localCopies("") {
-		for _, server := range l.Assignment().Members {
-			sharesStream[server] = server != c.name
+// handOverAll is LameDuck with the time limits of a shutdown.
+func (js *JetStream) handOverAll(withServer bool) {
+	if withServer {
+		staying := slices.DeleteFunc(js.servedStreams(), func(s *stream) bool { return s.replicated })
+		defer js.disconnectAfter(handoverGrace, staying)()
+	}
+	limit := time.AfterFunc(wiring.BacklogTimeout, js.cancelHandovers)
+	defer limit.Stop()
+	js.LameDuck()
+}
+
+// disconnectAfter calls disconnectClients after a time, unless stop is called before.
+func (js *JetStream) disconnectAfter(grace time.Duration, ending []*stream) (stop func()) {
+	ctx, cancel := context.WithCancel(js.ctx)
+	var disconnection sync.WaitGroup
+	disconnection.Go(func() {
+		if wait.SleepOn(ctx, js.env.Clock, grace) {
+			js.disconnectClients(ending)
 		}
+	})
+	return func() {
+		cancel()
+		disconnection.Wait()
 	}
-	var waits sync.WaitGroup
-	for _, server := range c.Meta.Servers() {
-		if server.Online && sharesStream[server.Name] {
-			waits.Go(func() {
-				for c.isFinishing(ctx, server.Name) && wait.SleepOn(ctx, c.js.Clock, replicaPoll) {
-				}
-			})
-		}
-	}
-	waits.Wait()
 }
 
-// isFinishing reports whether another server answers that it is in steps 1 to 3.
-func (c *cluster) isFinishing(ctx context.Context, server string) bool {
-	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
+// disconnectClients makes the clients buffer their messages or use another server. It first answers the pull requests
+// of the ending streams, and keeps the connections that transforms may need for the backlogs.
+func (js *JetStream) disconnectClients(ending []*stream) {
+	ctx, cancel := context.WithTimeout(js.ctx, wiring.ClientGrace)
 	defer cancel()
-	finishing, err := c.calls.finishing.Call(ctx, server, &struct{}{})
-	return err == nil && finishing
-}
-
-func (c *cluster) reportFinishing(context.Context, *struct{}) bool { return c.js.finishing.Load() }
-
-// disconnectClients makes the clients buffer their messages or use another server. It keeps the connections that
-// transforms may need for the backlogs.
-func (js *JetStream) disconnectClients(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, wiring.ClientGrace)
-	defer cancel()
-	for _, s := range js.servedStreams() {
+	for _, s := range ending {
 		s.consumers.AnnounceShutdown(ctx)
 	}
-	needsServices := js.transformsAsk()
+	asks := js.transformsAsk()
 	for _, c := range js.Broker.Sessions().Conns() {
 		internal := c.Type() == auth.InProcess || c.Type() == auth.Module
-		needed := needsServices && slices.ContainsFunc(c.Subscriptions(), mayServeRequests)
+		needed := asks && slices.ContainsFunc(c.Subscriptions(), mayServeRequests)
 		if !internal && !needed {
 			c.Close(session.ServerShutdown)
 		}

@@ -1,6 +1,9 @@
 package delivery
 
-import "context"
+import (
+	"context"
+	"sync"
+)
 
 // Drainer is a route, gateway or leaf node connection.
 type Drainer interface {
@@ -16,11 +19,10 @@ func (d *Dispatcher) RemoveDrainer(c Drainer) { d.drainers.Delete(c) }
 
 // DrainPeers is FlushPeers for a shutdown. It includes leaf nodes, and waits for as long as there is progress.
 func (d *Dispatcher) DrainPeers(ctx context.Context) {
-	var started roundTrips
+	var waits sync.WaitGroup
 	for c := range d.drainers.Range {
-		started = append(started, c.(Drainer).Drain())
+		await := c.(Drainer).Drain()
+		waits.Go(func() { await(ctx) })
 	}
-	for _, await := range started {
-		await(ctx)
-	}
+	waits.Wait()
 }

@@ -9,6 +9,9 @@ import (
 // progress. A socket or a proxy can hold seconds of output, so an empty queue does not shorten the latter.
 const maxDrain, maxDrainStall = 30 * time.Second, 5 * time.Second
 
+// minBacklog is the number of queued bytes above which output waits for the other server, and not just for a write.
+const minBacklog = 4 << 10
+
 // drainProgress follows a connection across the drains of one shutdown, which do not overlap.
 type drainProgress struct {
 	pending  int64         // bytes in the output queue at the last sample
@@ -21,8 +24,8 @@ func (c *Conn) Drain() (await func(context.Context)) {
 	answered := make(chan struct{})
 	oldest := c.pingThen(func() { close(answered) })
 	began := c.clock.Now()
-	deadline := began.Add(maxDrain - c.drain.waited)
 	_, c.drain.pending = c.target.Outbox().Stats()
+	deadline := began.Add(c.drainLimit() - c.drain.waited)
 	timeLeft := func() time.Duration { return min(c.stallTimeLeft(oldest), deadline.Sub(c.clock.Now())) }
 	return func(ctx context.Context) {
 		c.awaitPongWhile(ctx, answered, timeLeft)
@@ -38,6 +41,15 @@ func (c *Conn) Drain() (await func(context.Context)) {
 	}
 }
 
+// drainLimit returns how long all drains may wait in vain. A PING does not wait behind a backlog for subscribers.
+func (c *Conn) drainLimit() time.Duration {
+	isBehind := c.drain.pending > minBacklog || c.drain.waited > 0
+	if isBehind && !c.mayLeadToStreams() {
+		return maxSilence
+	}
+	return maxDrain
+}
+
 // stallTimeLeft samples the output queue, and returns how much longer a drain waits without progress.
 func (c *Conn) stallTimeLeft(oldestPing int64) time.Duration {
 	if !c.mayLeadToStreams() {
@@ -45,7 +57,7 @@ func (c *Conn) stallTimeLeft(oldestPing int64) time.Duration {
 	}
 	now := c.clock.Now()
 	_, pending := c.target.Outbox().Stats()
-	if pending < c.drain.pending {
+	if pending < c.drain.pending && c.drain.pending > minBacklog {
 		c.drain.shrankAt = now
 	}
 	c.drain.pending = pending

@@ -87,6 +87,50 @@ func TestASlowSubscriberOnALeafNodeDoesNotDelayTheShutdownOfItsHub(t *testing.T)
 		publisher := rawClient(t, s.stopping)
 		publisher.Send(strings.Repeat(wire.Pub("news", strings.Repeat("x", 100<<10)), 100))
 		publisher.Sync()
+		chatter := leaf.Connect()
+		defer repeatCall(t, func(int) error { return chatter.Publish("S.x", nil) })()
 		promptly(t, 5*time.Second, "the shutdown", s.stopping.Stop)
+	})
+}
+
+func TestAFrozenServerDelaysAShutdownOnlyOnce(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startStoppingSite(t, 3, "")
+		s.createHere("S", "")
+		s.stallLinksOf(s.Servers[1])
+		promptly(t, 9*time.Second, "the shutdown", s.stopping.Stop)
+	})
+}
+
+func TestAShutdownDisconnectsItsClientsDuringALongHandoverAndBoundsIt(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startStoppingSite(t, 3, askOnSlow)
+		s.app.createLedHere("S")
+		connect(t, s.Servers[1], "app").subscribe("lookup") // which never answers
+		s.stopping.AwaitInterest("APP", "lookup", 1)
+		bystander := rawClient(t, s.stopping)
+		publishNumbered(s.app, "S.slow", 1, 100)
+		var stop sync.WaitGroup
+		stop.Go(s.stopping.Stop)
+		promptly(t, 2*time.Second, "the disconnection", bystander.ExpectClosed)
+		promptly(t, 50*time.Second, "the shutdown", stop.Wait)
+	})
+}
+
+func TestAShutdownKeepsTheServiceThatAnotherStoppingServerAsks(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 200
+		s := startStoppingSite(t, 3, askOnSlow)
+		s.createHere("S", "")
+		other := stoppingSite{cluster: s.cluster, stopping: s.Servers[1]}
+		other.serveLookups("events")
+		s.stopping.AwaitInterest("APP", "lookup", 1)
+		publishNumbered(s.app, "S.slow", 1, messages)
+		var stop sync.WaitGroup
+		stop.Go(s.stopping.Stop)
+		time.Sleep(5 * time.Millisecond) // of virtual time, in which that shutdown begins
+		other.stopping.Stop()
+		stop.Wait()
+		s.expectStored("S", messages)
 	})
 }

@@ -323,7 +323,10 @@ func TestAGracefulStopCountsWhatExceedsItsTimeLimit(t *testing.T) {
 		counts := s.stopping.Node().Broker().Sessions().Dispatcher().Drops()
 		promptly(t, 32*time.Second, "the shutdown", s.stopping.Stop)
 		s.stopping.Log.Await(`Dropping messages for stream`)
-		s.stopping.Log.Await(fmt.Sprintf("has dropped %d messages in all", counts.Total(drops.StreamClosed)))
+		total, log := counts.Total(drops.StreamClosed), s.stopping.Log
+		if log.Count(fmt.Sprint(total, " on this server"))+log.Count(fmt.Sprint(total, " messages in all")) == 0 {
+			t.Errorf("the log lacks the total of %d", total)
+		}
 		s.expectStored("S", messages/4)
 		connect(t, s.stopping, "app").expectMessages("S", uint64(messages)-uint64(counts.Total(drops.StreamClosed)))
 	})
