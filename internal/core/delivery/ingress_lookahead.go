@@ -18,6 +18,9 @@ const (
 	copiesAhead  = 4
 )
 
+// firstTripBatches start a trip if none is in flight, so that the plugin works while the rest of a read is parsed.
+const firstTripBatches = 6
+
 // singleTripCost is about how many times longer a batch takes in a round trip of its own than in a shared one.
 const singleTripCost = 2
 
@@ -63,6 +66,9 @@ func (q *ingressQueue) queueFull() netio.Status {
 		return q.drain()
 	}
 	q.publisher.source.link.Lookahead = q.ahead.budget()
+	if q.ahead.trip == nil {
+		perTrip = min(perTrip, firstTripBatches)
+	}
 	if len(q.ahead.batches)-q.ahead.sent < perTrip {
 		return netio.More
 	}
