@@ -36,6 +36,8 @@ type publisher struct {
 	backoff   inlineBackoff
 	handled   atomic.Int64 // messages of the inbox that are submitted to the engine, or need not be
 	ingesting atomic.Int64 // messages that the ingest transforms have got, until they are handled
+	// ingestAbandoned says that those messages have been counted as dropped.
+	ingestAbandoned atomic.Bool
 
 	// Owned by the goroutine that drains the stream's inbox: the service goroutine, or a client's during an inline
 	// publish.
@@ -188,11 +190,26 @@ func (p *publisher) decline(b *engine.Batch) {
 	for i := range b.Messages {
 		if m := &b.Messages[i]; len(m.Reply) > 0 && m.Tag == nil {
 			out = append(out, p.notStored(m))
-		} else if m.Tag == nil {
+		} else if m.Tag == nil && !p.ingestAbandoned.Load() {
 			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
 	p.stream.Send(p.stream.service, out)
+}
+
+// abandonIngest counts the messages that a transform still has and that the stream would decline. The process may end
+// before the transform returns them.
+func (p *publisher) abandonIngest() {
+	s, messages := p.stream, p.ingesting.Load()
+	if messages == 0 || !p.window.Closed() {
+		return
+	}
+	wasAbandoned := p.ingestAbandoned.Swap(true)
+	if !wasAbandoned {
+		s.Drops().Report(drops.StreamClosed, messages, (*delivery.Target)(s.service.Target()).ID(), func() string {
+			return fmt.Sprintf("stream %q in account %q: %v", s.Name, s.Account, errStreamEnded)
+		})
+	}
 }
 
 // committed sends the publish acks and republished messages of committed batches, and reports each outcome to the

@@ -174,6 +174,7 @@ func (s *stream) close() {
 	s.upstreams.Close()
 	s.consumers.Close()
 	s.service.Close()
+	s.publisher.abandonIngest()
 	s.publisher.fast.DropAll()
 	s.publisher.atomic.DropAll()
 	s.scheduler.Close()

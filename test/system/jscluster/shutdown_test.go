@@ -323,6 +323,7 @@ func TestAGracefulStopCountsWhatExceedsItsTimeLimit(t *testing.T) {
 		counts := s.stopping.Node().Broker().Sessions().Dispatcher().Drops()
 		promptly(t, 32*time.Second, "the shutdown", s.stopping.Stop)
 		s.stopping.Log.Await(`Dropping messages for stream`)
+		time.Sleep(time.Second) // of virtual time, in which the canceled transform returns its messages
 		total, log := counts.Total(drops.StreamClosed), s.stopping.Log
 		if log.Count(fmt.Sprint(total, " on this server"))+log.Count(fmt.Sprint(total, " messages in all")) == 0 {
 			t.Errorf("the log lacks the total of %d", total)
