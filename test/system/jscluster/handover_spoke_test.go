@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
 func TestAMoveAcrossALeafNodeConnectionStoresEachPublishOnce(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	vnet.Test(t, func(t *testing.T) {
 		c := startSites(t, "FAR")
 		hub, spokes := c.Servers[0], slices.Concat(c.clusters["EDGE"], c.clusters["FAR"])

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -75,6 +76,7 @@ func subscribeOn(t *testing.T, servers []*testcluster.Server) (subscribers []*wi
 }
 
 func TestSubscribersAnywhereNeitherHideAnOutageNorGetItsQueue(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	for _, name := range []string{"EAST", "WEST", "EDGE"} {
 		t.Run("the stream is in "+name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {

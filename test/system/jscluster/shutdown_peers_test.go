@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/test/kit/freeport"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 )
@@ -35,6 +36,7 @@ func TestAHandoverWaitsForASlowTransform(t *testing.T) {
 }
 
 func TestServersThatStopTogetherKeepTheMajorityForABacklog(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	vnet.Test(t, func(t *testing.T) {
 		s := startStoppingSite(t, 3, brakeOnSlow)
 		s.app.createLedHere("S")

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/sdk/transform"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
 	"github.com/trellismq/trellis/test/kit/wire"
 	"github.com/trellismq/trellis/test/system/mqtt"
@@ -156,6 +157,7 @@ func TestAGracefulStopStoresWhatItConfirms(t *testing.T) {
 }
 
 func TestAGracefulStopLosesNoPublishAnywhereInACluster(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	for _, test := range []struct{ replicas, leader, publisher int }{
 		{1, 0, 0}, {1, 0, 1}, {1, 1, 0}, {3, 0, 0}, {3, 0, 1}, {3, 1, 0},
 	} {
@@ -217,6 +219,7 @@ func TestAGracefulStopServesTheServiceThatATransformAsks(t *testing.T) {
 }
 
 func TestAGracefulStopConfirmsToASubscriberNoMoreThanItCanStore(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	onOneAndThreeServers(t, askOnSlow, func(t *testing.T, s stoppingSite) {
 		const backlog = int(8 * time.Second / slowIngest) // in which the subscriber could publish work for 40 seconds
 		s.createHere("S", "")
@@ -315,6 +318,7 @@ func TestAGracefulStopIsQuickAndAcknowledgesPublishesInFlight(t *testing.T) {
 }
 
 func TestAGracefulStopCountsWhatExceedsItsTimeLimit(t *testing.T) {
+	testsize.ExtendedOnly(t)
 	onOneAndThreeServers(t, askOnSlow, func(t *testing.T, s stoppingSite) {
 		const messages = int(time.Minute / slowIngest)
 		s.createHere("S", "")
