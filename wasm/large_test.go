@@ -11,7 +11,7 @@ import (
 
 func TestTheDefaultFuelCoversTheBufferOfALargeMessage(t *testing.T) {
 	t.Parallel()
-	order := `{"card":"4111","note":"` + strings.Repeat("x", testsize.PickExtended(3<<20, 8<<20)) + `"}`
+	order := `{"card":"4111","note":"` + strings.Repeat("x", testsize.PickExtended(t, 3<<20, 8<<20)) + `"}`
 	for module, settings := range map[string]string{
 		"redact/redact":                `{"members": ["card"]}`,
 		"route/route":                  `{"routes": [{"member": "card", "is": "4111", "to": "b"}]}`,

@@ -159,7 +159,7 @@ func (s *site) killLeader() {
 func TestMessagesArriveInOrderPerKeyWhileAServerIsKilled(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		const keys = 100
-		messages := testsize.ForRace(testsize.PickExtended(1000, 10_000), 1000)
+		messages := testsize.ForRace(testsize.PickExtended(t, 1000, 10_000), 1000)
 		var received atomic.Int32
 		underWay := make(chan struct{})
 		r := newReceiver(t).start(func(http.ResponseWriter, request) {

@@ -19,7 +19,7 @@ import (
 // configuration, the faults, latencies and incarnations. Scheduling is not repeatable, so a failure prints its history.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for _, seed := range simkit.Seeds(testsize.Pick(testsize.PickExtended(2, 6), 5000)) {
+	for _, seed := range simkit.Seeds(testsize.Pick(testsize.PickExtended(t, 2, 6), 5000)) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			random, founders := rand.New(rand.NewPCG(seed, 22)), "abc"
 			if seed%10 == 9 {

@@ -40,7 +40,7 @@ func TestConsumersByTool(t *testing.T) {
 		}
 		tool, err := exec.LookPath("nats")
 		if err != nil {
-			t.Skip("the tool is not installed")
+			t.Skip("NOT TESTED: nats is missing")
 		}
 		for _, step := range []struct{ args, want string }{
 			{"add S C --pull --ack explicit --defaults", "Unprocessed Messages: 9"},

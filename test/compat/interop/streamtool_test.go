@@ -13,7 +13,7 @@ import (
 func TestStreamsByTool(t *testing.T) {
 	tool, err := exec.LookPath("nats")
 	if err != nil {
-		t.Skip("the tool is not installed")
+		t.Skip("NOT TESTED: nats is missing")
 	}
 	broker := server.Start(t, server.Options{Config: "jetstream { store_dir: data }"})
 	dir := t.TempDir()

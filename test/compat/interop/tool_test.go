@@ -30,7 +30,7 @@ func TestCommandLineTool(t *testing.T) {
 		}
 		tool, err := exec.LookPath("nats")
 		if err != nil {
-			t.Log("the tool is not installed; only its calls were made")
+			t.Log("NOT TESTED: nats is missing; only its calls were made")
 			return
 		}
 		for _, args := range [][]string{

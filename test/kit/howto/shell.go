@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/test/kit/installed"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -122,7 +123,7 @@ func (d *Dir) prepare(selector string) *exec.Cmd {
 	d.tb.Helper()
 	script := d.Script(selector)
 	if program, _, _ := strings.Cut(script, " "); externalTools[program] {
-		d.need(program)
+		installed.Need(d.tb, program)
 	}
 	return d.shell(`PATH="` + d.programs() + `:$PATH"; ` + script)
 }
@@ -130,7 +131,7 @@ func (d *Dir) prepare(selector string) *exec.Cmd {
 // shell returns a command that runs the script in the directory. Clients connect to the documented port 4222.
 func (d *Dir) shell(script string) *exec.Cmd {
 	d.tb.Helper()
-	d.need("bash")
+	installed.Need(d.tb, "bash")
 	ctx, cancel := context.WithTimeout(context.Background(), commandTime)
 	d.tb.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", script)
@@ -138,13 +139,6 @@ func (d *Dir) shell(script string) *exec.Cmd {
 	cmd.Env = append(os.Environ(), d.Env...)
 	cmd.Env = append(cmd.Env, "no_proxy=*", "NATS_URL=nats://"+d.Addr("4222"), "NATS_TIMEOUT="+server.Patience.String())
 	return cmd
-}
-
-func (d *Dir) need(program string) {
-	d.tb.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		d.tb.Skipf("NOT TESTED: %s: %s is not installed", d.tb.Name(), program)
-	}
 }
 
 // programs returns a directory with links to the program under test, by the names that the pages use.

@@ -17,11 +17,12 @@ func KeepOnDisk() { onDisk = true }
 // InMemory calls run with temporary files on a memory file system, which saves a fifth of the CPU time of tests that
 // start servers. It changes nothing at full size, if TMPDIR is set, or if there is no such file system with room.
 func InMemory(run func() int) int {
-	chosenByUser := os.Getenv("TMPDIR") != os.Getenv(imitationVariable)
+	chosen := os.Getenv("TMPDIR")
+	chosenByUser := chosen != "" && !strings.HasPrefix(chosen, imitationPrefix)
 	if onDisk || testsize.Full() || chosenByUser || !usable(memoryFolder) {
 		return run()
 	}
-	padding := len(os.Getenv(imitationVariable)) - len(memoryFolder+"/") - randomDigits
+	padding := len(chosen) - len(memoryFolder+"/") - randomDigits
 	dir, err := os.MkdirTemp(memoryFolder, strings.Repeat("t", max(padding, 1)))
 	if err != nil {
 		return run()
@@ -35,8 +36,8 @@ func InMemory(run func() int) int {
 
 const (
 	memoryFolder = "/dev/shm"
-	// imitationVariable repeats a TMPDIR that was chosen only for its length, which the folder in memory then gets too.
-	imitationVariable = "TRELLIS_TEST_LONG_TMPDIR"
+	// imitationPrefix starts a TMPDIR that was chosen only for its length, which the folder in memory then gets too.
+	imitationPrefix = "/tmp/trellis-test-with-the-path-limit-of-macos."
 	// randomDigits is the most that os.MkdirTemp adds to a name.
 	randomDigits = 10
 )

@@ -32,10 +32,12 @@ func FullOnly(tb testing.TB) {
 func Extended() bool { return Full() || os.Getenv("TRELLIS_TEST_EXTENDED") != "" }
 
 // PickExtended returns extended when the extended tests run, and small otherwise.
-func PickExtended[T any](small, extended T) T {
+func PickExtended[T any](tb testing.TB, small, extended T) T {
+	tb.Helper()
 	if Extended() {
 		return extended
 	}
+	tb.Log("larger as an extended test (TRELLIS_TEST_EXTENDED=1)") // .ci/run finds the test by this variable
 	return small
 }
 

@@ -377,7 +377,7 @@ func testTraceTool(t *testing.T, s *server.Server) {
 	r.Sync()
 	tool, err := exec.LookPath("nats")
 	if err != nil {
-		t.Log("the tool is not installed; only what it sends was sent")
+		t.Log("NOT TESTED: nats is missing; only what it sends was sent")
 		return
 	}
 	for subject, says := range map[string]string{"nobody": "No active interest", "s128": `--C Client "a"`} {

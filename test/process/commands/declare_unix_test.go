@@ -55,7 +55,7 @@ func TestDeclareCommandsReportAndApply(t *testing.T) {
 
 func TestFirstPossiblePublisherGetsItsAckFromADeclaredStream(t *testing.T) {
 	t.Parallel()
-	for range testsize.PickExtended(10, 50) {
+	for range testsize.PickExtended(t, 10, 50) {
 		address := freeport.Addr(t)
 		s := server.Launch(t, server.Options{Listen: address, Config: declaring("streams: [{ name: S }]")})
 		conn, err := net.Dial("tcp", address)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/installed"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -163,8 +164,8 @@ func TestCompletion(t *testing.T) {
 	t.Parallel()
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		script := run(t, "completion", shell).expect(t, succeeds, "trellis", "--generate-shell-completion").stdout
-		if path, err := exec.LookPath(shell); err == nil {
-			check := exec.Command(path, "-n")
+		if installed.Has(t, shell) {
+			check := exec.Command(shell, "-n")
 			check.Stdin = strings.NewReader(script)
 			if out, err := check.CombinedOutput(); err != nil {
 				t.Errorf("%s does not take its script: %v\n%s", shell, err, out)

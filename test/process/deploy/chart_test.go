@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -12,6 +11,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/trellismq/trellis/test/kit/installed"
 )
 
 const (
@@ -144,7 +145,6 @@ func documentedFile(t *testing.T, name string) string {
 
 func TestChartPassesLint(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	execute(t, top, "helm", "lint", "--strict", chart)
 	execute(t, top, "helm", "lint", "--strict", chart, "-f", documentedFile(t, "values.yaml"))
@@ -152,7 +152,6 @@ func TestChartPassesLint(t *testing.T) {
 
 func TestChartStartsInParallelAndStopsOneAtATime(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	objects := render(t, "--set", "replicas=5,lameDuck.durationSeconds=300")
 	set := objects["StatefulSet/trellis"].Spec
@@ -180,7 +179,6 @@ func TestChartStartsInParallelAndStopsOneAtATime(t *testing.T) {
 
 func TestChartUsesAnExistingRoutePassword(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	objects := render(t, "--set", "cluster.passwordSecret=own")
 	if _, generated := objects["Secret/trellis-routes"]; generated {
@@ -208,7 +206,6 @@ func TestChartExpandsVariablesOnlyOnRequest(t *testing.T) {
 
 func TestChartRefusesBadValues(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	for _, c := range []struct{ values, want string }{
 		{`replica=5`, "replica"},
@@ -227,7 +224,8 @@ func TestChartRefusesBadValues(t *testing.T) {
 		{`plugins=[{"name": "a", "configMap": "a"}, {"name": "a", "configMap": "b"}]`, "two plugins are named a"},
 		{`config="debug: true\r\njetstream { domain: a }"`, "put its options in jetstream.config"},
 	} {
-		out, err := exec.Command("helm", "template", filepath.Join(top, chart), "--set-json", c.values).CombinedOutput()
+		helm := installed.Command(t, "helm", "template", filepath.Join(top, chart), "--set-json", c.values)
+		out, err := helm.CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {
 			t.Errorf("%s: error %v, want %q in:\n%s", c.values, err, c.want, out)
 		}
@@ -235,7 +233,6 @@ func TestChartRefusesBadValues(t *testing.T) {
 }
 
 func TestChartResumesStreamsOnlyWithoutPersistence(t *testing.T) {
-	need(t, "helm")
 	t.Parallel()
 	for values, want := range map[string]bool{
 		"persistence.enabled=true":                                     false,
@@ -250,7 +247,6 @@ func TestChartResumesStreamsOnlyWithoutPersistence(t *testing.T) {
 }
 
 func TestChartPodsFoundNoClusterWithoutThePodThatMayHaveTheStreams(t *testing.T) {
-	need(t, "helm")
 	t.Parallel()
 	if text := render(t)["ConfigMap/trellis"].Data["trellis.conf"]; !strings.Contains(text, "found_with_all: true") {
 		t.Errorf("the configuration lets a majority of new pods found a cluster:\n%s", text)

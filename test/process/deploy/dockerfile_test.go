@@ -3,11 +3,12 @@ package deploy
 import (
 	"encoding/json"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/trellismq/trellis/test/kit/installed"
 )
 
 // A stage is what a Dockerfile says of one stage, as far as running it goes.
@@ -104,8 +105,8 @@ func asText(t *testing.T, s stage) string {
 }
 
 func TestDockerfileLint(t *testing.T) {
-	need(t, "hadolint")
-	out, err := exec.Command("hadolint", filepath.Join(top, "deploy", "container", "Dockerfile")).CombinedOutput()
+	lint := installed.Command(t, "hadolint", filepath.Join(top, "deploy", "container", "Dockerfile"))
+	out, err := lint.CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

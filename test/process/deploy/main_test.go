@@ -1,18 +1,24 @@
 package deploy
 
 import (
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
 
+	"github.com/trellismq/trellis/test/kit/installed"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/testrun"
 )
 
 func TestMain(m *testing.M) {
 	testrun.KeepOnDisk() // when the unit stops, RemoveIPC deletes its user's files in /dev/shm
+	// More machines at once would starve each other. A flag on the command line overrides this.
+	if err := flag.Set("test.parallel", "4"); err != nil {
+		panic(err)
+	}
 	code := server.Main(m)
 	if made.folder != "" {
 		os.RemoveAll(made.folder)
@@ -44,15 +50,8 @@ func long(t *testing.T) {
 	}
 }
 
-// need skips a test loudly when a program is missing.
-func need(t *testing.T, programs ...string) {
-	t.Helper()
-	for _, p := range programs {
-		if _, err := exec.LookPath(p); err != nil {
-			t.Skipf("NOT TESTED: %s: %s is missing", t.Name(), p)
-		}
-	}
-}
+// need skips a test that lacks a program which its scripts or its machine run.
+var need = installed.Need
 
 // made is the file system of the image: made once, by whichever test asks first.
 var made struct {

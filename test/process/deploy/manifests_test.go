@@ -1,13 +1,14 @@
 package deploy
 
 import (
-	"os/exec"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/trellismq/trellis/test/kit/installed"
 )
 
 const everyValue = "test/process/deploy/testdata/every-value.yaml"
@@ -16,7 +17,7 @@ const everyValue = "test/process/deploy/testdata/every-value.yaml"
 // for each object that fails or has no schema.
 func validate(t *testing.T, version, text string) []string {
 	t.Helper()
-	cmd := exec.Command("kubernetes-validate", "--strict", "--quiet", "-k", version, "-")
+	cmd := installed.Command(t, "kubernetes-validate", "--strict", "--quiet", "-k", version, "-")
 	cmd.Stdin = strings.NewReader(text)
 	out, err := cmd.CombinedOutput()
 	if err != nil && len(out) == 0 {
@@ -27,7 +28,6 @@ func validate(t *testing.T, version, text string) []string {
 
 func TestManifestsMatchTheSchemasOfKubernetes(t *testing.T) {
 	long(t)
-	need(t, "helm", "kubernetes-validate")
 	t.Parallel()
 	text := manifests(t)
 	for _, flags := range [][]string{
@@ -50,7 +50,6 @@ func TestManifestsMatchTheSchemasOfKubernetes(t *testing.T) {
 
 func TestPodMonitorSelectsTheMonitoringPortOfThePods(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	type values = map[string]any
 	var monitor struct{ Spec values }
@@ -70,7 +69,6 @@ func TestPodMonitorSelectsTheMonitoringPortOfThePods(t *testing.T) {
 
 func TestChartAddsContainersAndVariables(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	pod := render(t, "-f", everyValue)["StatefulSet/trellis"].Spec.Template.Spec
 	if pod.Containers[1].Image != "sidecar:1" || pod.InitContainers[1].Image != "prepare:1" {
@@ -84,7 +82,6 @@ func TestChartAddsContainersAndVariables(t *testing.T) {
 
 func TestChangedConfigRestartsThePodsUnlessItIsOnlyReloaded(t *testing.T) {
 	long(t)
-	need(t, "helm")
 	t.Parallel()
 	for restarts, setting := range map[bool]string{true: "true", false: "false"} {
 		checksum := func(values string) string {

@@ -52,6 +52,9 @@ func runRelease(checkout, umask, output string, flags ...string) error {
 // execute runs a program in a folder and returns its standard output. The program must succeed.
 func execute(t *testing.T, folder, program string, args ...string) string {
 	t.Helper()
+	if filepath.Base(program) == program { // a path names what the test has built, which must exist
+		need(t, program)
+	}
 	cmd := exec.Command(program, args...)
 	cmd.Dir = folder
 	out, err := cmd.Output()

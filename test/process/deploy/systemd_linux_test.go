@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/test/kit/howto"
+	"github.com/trellismq/trellis/test/kit/installed"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 )
 
@@ -26,7 +27,6 @@ lame_duck_duration: "30s"
 
 // The program that the unit names has to be there for systemd to find no fault.
 func TestUnitIsFaultless(t *testing.T) {
-	need(t, "systemd-analyze")
 	root := t.TempDir()
 	for path, text := range map[string]string{
 		"usr/local/bin/trellis":               "#!/bin/sh\n",
@@ -46,12 +46,14 @@ func TestUnitIsFaultless(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	out, err := exec.Command("systemd-analyze", "verify", "--recursive-errors=no", "--man=no", "--root="+root, "/etc/systemd/system/trellis.service").CombinedOutput()
+	out, err := installed.Command(t, "systemd-analyze", "verify", "--recursive-errors=no", "--man=no", "--root="+root,
+		"/etc/systemd/system/trellis.service").CombinedOutput()
 	if err != nil || len(out) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
 	}
 	const tenths = "20" // of 100; up to 2.0 systemd calls a unit OK, with nothing left but what a network service needs
-	out, err = exec.Command("systemd-analyze", "security", "--offline=true", "--no-pager", "--threshold="+tenths, filepath.Join(root, "etc/systemd/system/trellis.service")).CombinedOutput()
+	out, err = installed.Command(t, "systemd-analyze", "security", "--offline=true", "--no-pager", "--threshold="+tenths,
+		filepath.Join(root, "etc/systemd/system/trellis.service")).CombinedOutput()
 	if err != nil {
 		t.Errorf("systemd-analyze security: %v\n%s", err, out)
 	}

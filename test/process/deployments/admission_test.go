@@ -54,7 +54,7 @@ func (u *user) expectMask() {
 func TestEveryTenantsMaskRunsOnASmallServer(t *testing.T) {
 	t.Parallel()
 	for name, size := range map[string]struct{ memory, tenants int }{
-		"all instances fit":         {512, testsize.ForRace(testsize.PickExtended(10, 50), 2)},
+		"all instances fit":         {512, testsize.ForRace(testsize.PickExtended(t, 10, 50), 2)},
 		"idle instances are closed": {testsize.Pick(128, 512), testsize.ForRace(testsize.Pick(40, 230), 2)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -105,7 +105,8 @@ func TestTenantDeploysTheGoExampleOnASmallServer(t *testing.T) {
 
 func TestThousandsOfShortFiltersFitASmallServer(t *testing.T) {
 	t.Parallel()
-	memory, consumers := testsize.PickExtended(64, 256), testsize.ForRace(testsize.PickExtended(700, 5000), 50)
+	memory := testsize.PickExtended(t, 64, 256)
+	consumers := testsize.ForRace(testsize.PickExtended(t, 700, 5000), 50)
 	p := startWithin(t, memory)
 	app := p.as("app")
 	stream := app.orders()
@@ -172,7 +173,7 @@ func (u *user) publishBatch(megabytes int) string {
 
 func TestAtomicBatchIsStoredIfItFitsAndOtherwiseToldWhy(t *testing.T) {
 	t.Parallel()
-	memory, fitting := testsize.ForRace(256, 64), testsize.ForRace(testsize.PickExtended(70, 80), 5)
+	memory, fitting := testsize.ForRace(256, 64), testsize.ForRace(testsize.PickExtended(t, 70, 80), 5)
 	p := startWithin(t, memory)
 	app := p.as("app")
 	_, err := app.jetStream().CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", AllowAtomicPublish: true})
@@ -181,7 +182,7 @@ func TestAtomicBatchIsStoredIfItFitsAndOtherwiseToldWhy(t *testing.T) {
 	if !strings.Contains(response, "10023") || !strings.Contains(response, "budgets.server_memory") {
 		t.Errorf("a batch that is too large gets %s", response)
 	}
-	for round := range testsize.PickExtended(1, 3) {
+	for round := range testsize.PickExtended(t, 1, 3) {
 		response = app.publishBatch(fitting)
 		if !strings.Contains(response, fmt.Sprintf(`"seq":%d,`, (round+1)*fitting)) {
 			t.Fatalf("batch %d gets %s", round, response)

@@ -1,7 +1,6 @@
 package monitoring
 
 import (
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -57,8 +56,6 @@ func TestToolsOfStreams(t *testing.T) {
 		archive := filepath.Join(t.TempDir(), "audit.zip")
 		// With streams the tool wants the name of a cluster, which a single server does not have.
 		tool(t, s, "sys", "audit", "gather", "--output", archive, "--no-streams", "--no-server-profiles")
-		if _, err := exec.LookPath("nats"); err == nil {
-			tool(t, s, "sys", "audit", "analyze", archive)
-		}
+		tool(t, s, "sys", "audit", "analyze", archive)
 	})
 }

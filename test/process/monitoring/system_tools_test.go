@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/installed"
 	"github.com/trellismq/trellis/test/kit/natsgo"
 	"github.com/trellismq/trellis/test/kit/server"
 	"github.com/trellismq/trellis/test/kit/web"
@@ -18,11 +19,10 @@ import (
 // tool runs a command, if the tool is there.
 func tool(t *testing.T, s *server.Server, user string, args ...string) {
 	t.Helper()
-	program, err := exec.LookPath("nats")
-	if err != nil {
+	if !installed.Has(t, "nats") {
 		return
 	}
-	command := exec.Command(program, append([]string{"--server", s.URL(user + ":p"), "--timeout", "5s"}, args...)...)
+	command := exec.Command("nats", append([]string{"--server", s.URL(user + ":p"), "--timeout", "5s"}, args...)...)
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Errorf("nats %q: %v\n%s", args, err, out)
 	}

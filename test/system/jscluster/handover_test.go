@@ -148,7 +148,7 @@ func (c *cluster) loadFrom(app *client, servers ...*testcluster.Server) *handove
 }
 
 func (c *client) stepDownRepeatedly() {
-	for range testsize.ForRace(testsize.PickExtended(2, 5), 1) {
+	for range testsize.ForRace(testsize.PickExtended(c.t, 2, 5), 1) {
 		time.Sleep(100 * time.Millisecond)
 		c.must("STREAM.LEADER.STEPDOWN.S", "", nil)
 	}

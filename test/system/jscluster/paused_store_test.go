@@ -84,7 +84,7 @@ func (s *pausingSite) pause() (resume func()) {
 
 // pullBesidePausedStore has consumers of PAUSED wait for their store during check, and then expects their messages.
 func pullBesidePausedStore(t *testing.T, during func(*pausingSite)) {
-	consumers := testsize.PickExtended(40, 400)
+	consumers := testsize.PickExtended(t, 40, 400)
 	s := startPausingSite(t, "4GB")
 	for stream, count := range map[string]int{"PAUSED": consumers, "HEALTHY": 1} {
 		_, err := s.nc.Request(stream, []byte("stored"), testcluster.Patience)

@@ -51,7 +51,7 @@ func TestConfiguredTemplateAndPluginAccountsBehaveAlike(t *testing.T) {
 				w.order() // the tenants have no streams yet, and are forgotten
 				w.idle()
 				w.createFixedStreams()
-				for range testsize.PickExtended(1, 3) {
+				for range testsize.PickExtended(t, 1, 3) {
 					for _, i := range w.random.Perm(len(operations)) {
 						w.step++
 						operations[i]()

@@ -24,7 +24,7 @@ import (
 func TestEverythingHappensOnce(t *testing.T) { vnet.Test(t, testEverythingHappensOnce) }
 
 func testEverythingHappensOnce(t *testing.T) {
-	for seed := range uint64(testsize.Pick(testsize.PickExtended(20, 200), 3000)) {
+	for seed := range uint64(testsize.Pick(testsize.PickExtended(t, 20, 200), 3000)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 34))
 			w := newOnceWorld(t, randomSystems(r))

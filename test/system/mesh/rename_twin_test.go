@@ -18,7 +18,7 @@ import (
 // and with each kind of transform, and compares what subscribers, queue groups, services, streams and requesters get.
 // TRELLIS_RENAME_SEEDS sets the number of seeds.
 func TestTransformsRouteLikeMappings(t *testing.T) {
-	seeds := testsize.Pick(testsize.ForRace(testsize.PickExtended(1, 20), 1), 500)
+	seeds := testsize.Pick(testsize.ForRace(testsize.PickExtended(t, 1, 20), 1), 500)
 	if text := os.Getenv("TRELLIS_RENAME_SEEDS"); text != "" {
 		seeds = must(strconv.Atoi(text))(t)
 	}

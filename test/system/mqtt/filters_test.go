@@ -35,7 +35,7 @@ func testTenThousandFiltersWithQoS1(t *testing.T) {
 	for _, level := range []byte{4, 5} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			b := start(t, "", "")
-			n := testsize.ForRace(testsize.PickExtended(600, 10000), 600)
+			n := testsize.ForRace(testsize.PickExtended(t, 600, 10000), 600)
 			c, filters := device(t, b.addr, level, false), numbered(deviceTopic, n, 1)
 			single, late := testsize.Pick(100, n), n*7/10
 			subscribeMany(t, c, filters[:single], 1)
