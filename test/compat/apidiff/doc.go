@@ -14,5 +14,5 @@
 //	go run -C test/compat/apidiff . -list     update exports.txt
 //	go run -C test/compat/apidiff . -write    also replace released.zip, for a new release
 //
-// released.zip holds the API of commit 9a380386.
+// released.zip holds the API of release 0.7.
 package main

@@ -127,9 +127,12 @@ func writeClusterFixture(t *testing.T, format, stop string) {
 	archive.Pack(t, root, clusterFixturePath(format, stop))
 }
 
-// checkClusterFixture is checkFixture for a cluster. No replica may have to be copied anew.
 func checkClusterFixture(t *testing.T, format, stop string) {
-	root := archive.Unpack(t, clusterFixturePath(format, stop))
+	checkCluster(t, archive.Unpack(t, clusterFixturePath(format, stop)))
+}
+
+// checkCluster is checkFixture for the cluster below root. No replica may have to be copied anew.
+func checkCluster(t *testing.T, root string) {
 	var recorded contents
 	check(t, json.Unmarshal(must(os.ReadFile(filepath.Join(root, archive.ContentsFile)))(t), &recorded))
 	servers := startCluster(t, root)

@@ -1,13 +1,13 @@
 // Package released tests that the program still honours what earlier releases promised: their options, flags,
 // sub-commands, HTTP routes and metrics exist, and the stores that they wrote open with everything in them.
 //
-// testdata/names lists the names of commit 9a380386. For a new release, add new HTTP routes to routes.txt and run
+// testdata/names lists the names of release 0.7. For a new release, add new HTTP routes to routes.txt and run
 //
 //	go test ./test/compat/released -run TestReleasedNames -add-names
 //
 // which adds the names of the program under test to the other lists. It never removes one.
 //
-// testdata/formatN holds the stores of the first release of format N, and formatN-COMMIT those of a later one; see
+// testdata/formatN holds the stores of the first commit of format N, and formatN-VERSION those of a later release; see
 // docs/reference/stored-formats.md. Those of NATS Streaming are written and opened by test/process/streamingdaemon.
 // The exported Go API is checked by test/compat/apidiff.
 package released

@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/auth-drivers/token"
 	"github.com/trellismq/trellis/auth-drivers/userpass"
 	"github.com/trellismq/trellis/core/subject/mapping"
+	"github.com/trellismq/trellis/plugins/declare"
 	"github.com/trellismq/trellis/plugins/httpapi"
 	"github.com/trellismq/trellis/plugins/transforms/identity"
 	"github.com/trellismq/trellis/plugins/transforms/ratelimit"
@@ -28,7 +29,7 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// driverOptionNames lists the settings of the auth and transform drivers and of the HTTP API, which the printed
+// driverOptionNames lists the settings of the auth and transform drivers and of the modules, which the printed
 // reference leaves out.
 func driverOptionNames() []string {
 	var names []string
@@ -55,6 +56,7 @@ func driverOptionNames() []string {
 	} {
 		walk("transforms("+driver.Describe().Name+").", driver.Describe().Options)
 	}
+	walk("modules.declare.", declare.Module().Options)
 	walk("modules.httpapi.", httpapi.Module().Options)
 	walk("modules.webhooks.", webhooks.Module().Options)
 	return names

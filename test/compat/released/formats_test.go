@@ -58,11 +58,16 @@ func fixturePath(dir string, kind storeKind, stop string) string {
 	return archive.Path(dir, kind.name, stop)
 }
 
+// databaseName names the database into which a fixture's dump is loaded.
+func databaseName(format, stop string) string {
+	return strings.NewReplacer("-", "_", ".", "_").Replace(filepath.Base(format)) + "_" + stop
+}
+
 // checkFixture opens a fixture, compares its contents, writes to it, and compares again after a restart.
 func checkFixture(t *testing.T, kind storeKind, database *databaseServer, format, stop string) {
 	dir := archive.Unpack(t, fixturePath(format, kind, stop))
 	if database != nil {
-		database.restore(t, strings.ReplaceAll(filepath.Base(format), "-", "_")+"_"+stop, dir)
+		database.restore(t, databaseName(format, stop), dir)
 	}
 	if kind.backup {
 		trellis(t, dir, "store", "restore", "-c", "server.conf", "--from", backupFile)

@@ -21,7 +21,8 @@ func httpListeners(t *testing.T) map[string]listener {
 	broker := server.Start(t, server.Options{
 		Config: `admin_socket: admin.sock
 			streaming { cluster_id: routes }
-			modules { httpapi { listen: "127.0.0.1:-1" } }`,
+			jetstream { store_dir: state }
+			modules { httpapi { listen: "127.0.0.1:-1" }, declare { streams: [{ name: DECLARED }] } }`,
 		Args: append([]string{"--profile", "-1"}, web.AnyPort...),
 	})
 	const profiling, resolver, httpAPI = "profiling port: ", "resolver: URL(http://", "HTTP API requests on "

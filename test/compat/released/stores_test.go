@@ -78,7 +78,9 @@ accounts {
 
 // checkViews requires the views of a SQL store to have the current columns, behind those of format 1.
 func (k storeKind) checkViews(t *testing.T, dir string) {
-	library, ok := map[string]string{"sqlite": "sqlite", "postgres": "pgx", "mariadb": "mysql"}[k.name]
+	library, ok := map[string]string{
+		"sqlite": "sqlite", "postgres": "pgx", "cluster-shared": "pgx", "mariadb": "mysql",
+	}[k.name]
 	if !ok {
 		return
 	}

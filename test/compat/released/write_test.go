@@ -50,6 +50,14 @@ func TestWriteFixtures(t *testing.T) {
 			checkClusterFixture(t, format, stop)
 		}
 	})
+	t.Run(sharedKind.name, func(t *testing.T) {
+		t.Parallel()
+		database := sharedKind.startDatabase(t)
+		for _, stop := range sharedKind.stops() {
+			writeSharedFixture(t, database, format, stop)
+			checkSharedFixture(t, database, format, stop)
+		}
+	})
 	for _, kind := range storeKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()

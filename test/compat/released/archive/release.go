@@ -7,7 +7,7 @@ import (
 )
 
 // Release is the folder with the fixtures that one release has written: formatN for the first release of format N,
-// and formatN-COMMIT for a later one.
+// and formatN-VERSION for a later one.
 type Release struct {
 	Name, Dir string
 	Format    int
