@@ -5,6 +5,9 @@ on:
     branches: ["**"]
   pull_request:
   workflow_call: # the release workflow checks a tag
+    inputs:
+      size:
+        type: string
 
 permissions:
   contents: read
@@ -12,7 +15,7 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.size == 'full' && 360 || 120 }}
     strategy:
       fail-fast: false
       matrix:
@@ -44,7 +47,7 @@ jobs:
             ~/.cache/trellis-ci
           key: ${{ matrix.group }}-${{ hashFiles('**/go.sum', '.ci/install.sh') }}-${{ steps.date.outputs.week }}
           restore-keys: ${{ matrix.group }}-
-      - run: bash .ci/run tools ${{ matrix.group }}
+      - run: bash .ci/run ${{ inputs.size }} tools ${{ matrix.group }}
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4

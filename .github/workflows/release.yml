@@ -10,6 +10,8 @@ permissions:
 jobs:
   checks:
     uses: ./.github/workflows/checks.yml
+    with:
+      size: full
 
   publish:
     needs: checks

@@ -50,8 +50,8 @@ func ExtendedOnly(tb testing.TB) {
 	}
 }
 
-// BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the part guests of .ci/run. It is for tests that
-// run a compiler on a project outside this module, which is slow and may need a package registry.
+// BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the part projects of .ci/run. It is for tests
+// that run a compiler on a project outside this module, which is slow and may need a package registry.
 func BuildsProject(tb testing.TB) {
 	tb.Helper()
 	if os.Getenv("TRELLIS_TOOLCHAINS") == "" {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"strings"
 )
@@ -16,6 +17,10 @@ var causeLine = regexp.MustCompile(`^(\s+\w+\.go:\d+: |panic: )`)
 // printCauses lists the failed tests in the given go test -json files, each with the first lines of its last messages.
 // In the full output, these are followed by pages of server logs.
 func printCauses(paths []string, w io.Writer) error {
+	checkout, err := os.Getwd()
+	if err != nil {
+		return err
+	}
 	var races firstRace
 	for _, path := range paths {
 		causes := make(map[string][]string)   // by package and test
@@ -25,7 +30,7 @@ func printCauses(paths []string, w io.Writer) error {
 			key := pkg + " " + e.Test
 			switch {
 			case e.Action == "output" && startsTimeout(e.Output):
-				timeouts[pkg] = new(timeout)
+				timeouts[pkg] = &timeout{checkout: checkout}
 			case e.Action == "output" && timeouts[pkg] != nil:
 				timeouts[pkg].read(e.Output)
 			case e.Action == "fail" && e.Test == "" && timeouts[pkg] != nil:
@@ -43,7 +48,7 @@ func printCauses(paths []string, w io.Writer) error {
 			return err
 		}
 	}
-	_, err := io.WriteString(w, strings.Join(races.lines, ""))
+	_, err = io.WriteString(w, strings.Join(races.lines, ""))
 	return err
 }
 

@@ -28,21 +28,27 @@ type event struct {
 	Elapsed                       float64 // seconds
 }
 
+// outcome returns notRun unless the event ends a test or a package.
+func (e event) outcome() outcome {
+	switch e.Action {
+	case "pass":
+		return passed
+	case "fail":
+		return failed
+	case "skip":
+		return skipped
+	}
+	return notRun
+}
+
 // ranTest matches a checklist test in go test output, where spaces have become underscores.
 var ranTest = regexp.MustCompile(`^spec_(\d\d)_(#|scenario_)(\d+)_.+$`)
 
 // readOutcomes adds the outcomes in the go test -json output of one file.
 func readOutcomes(path string, outcomes map[string]outcome) error {
 	return eachEvent(path, func(e event) {
-		var result outcome
-		switch e.Action {
-		case "pass":
-			result = passed
-		case "fail":
-			result = failed
-		case "skip":
-			result = skipped
-		default:
+		result := e.outcome()
+		if result == notRun {
 			return
 		}
 		elements := strings.Split(e.Test, "/")

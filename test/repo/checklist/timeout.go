@@ -13,13 +13,15 @@ const maxTimeoutFrames = 60
 // timeout collects what a package prints when it runs out of time. Its tests get no result then, so nothing else
 // says which of them hung.
 type timeout struct {
-	running []string // names of tests
-	frames  []string // distinct, and only those in this repository
+	checkout string   // the repository's folder
+	running  []string // names of tests
+	frames   []string // distinct, and only those in this repository
 }
 
 func startsTimeout(line string) bool { return strings.HasPrefix(line, "panic: test timed out") }
 
 func (t *timeout) read(line string) {
+	line = strings.Replace(line, "\t"+t.checkout+"/", "\t"+modulePrefix, 1) // as with -trimpath
 	fields := strings.Fields(line)
 	switch {
 	case len(fields) == 0:

@@ -8,5 +8,6 @@
 // Tests run at their default size. A changed test that is skipped there runs as an extended one; if it is still
 // skipped, or needs a build tag, it is reported as NOT TESTED. A package's first failure ends its runs.
 //
-// Arguments limit the run to those folders and the ones below them.
+// Arguments limit the run to those folders and the ones below them. With -list, the new and edited tests are
+// printed, and nothing runs.
 package main

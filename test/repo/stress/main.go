@@ -19,6 +19,7 @@ import (
 type options struct {
 	base     string
 	all      bool
+	list     bool
 	busy     int
 	runs     int
 	duration time.Duration
@@ -30,6 +31,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.base, "base", "HEAD", "the `commit` that the change starts from")
 	flag.BoolVar(&o.all, "all", false, "also repeat every package that runs in real time")
+	flag.BoolVar(&o.list, "list", false, "only print the folder and name of each new or edited test")
 	flag.IntVar(&o.busy, "busy", runtime.NumCPU(), "number of busy loops")
 	flag.IntVar(&o.runs, "runs", 20, "runs of each changed test")
 	flag.DurationVar(&o.duration, "time", 20*time.Second, "how long to repeat a whole package")
@@ -55,6 +57,14 @@ func stress(o options) error {
 		}
 	}
 	folders := slices.DeleteFunc(slices.Sorted(maps.Keys(selected)), o.excludes)
+	if o.list {
+		for _, folder := range folders {
+			for _, test := range selected[folder].tests {
+				fmt.Println(folder, test)
+			}
+		}
+		return nil
+	}
 	fmt.Printf("%d packages to repeat; changes are those since %s\n", len(folders), o.base)
 	var failed []string
 	for _, folder := range folders {
