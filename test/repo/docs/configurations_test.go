@@ -93,7 +93,7 @@ func TestConfigurations(t *testing.T) {
 			t.Run(fmt.Sprintf("%s:%d", page, b.line), func(t *testing.T) {
 				enterEmptyFolder(t)
 				if err := b.check(t, files); err != nil {
-					t.Errorf("%v(for a fragment, see CONTRIBUTING.md#configurations-in-the-docs)", err)
+					t.Errorf("%v(for a fragment, see test/README.md#configurations-in-the-docs)", err)
 				}
 			})
 		}
