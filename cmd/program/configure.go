@@ -78,14 +78,14 @@ func (p Process) testReload(
 	defer log.Close()
 	other := *command
 	other.Config = command.TestReload
-	err = node.CheckReload(ctx, node.Config{
+	unchecked, err := node.CheckReload(ctx, node.Config{
 		Modules: modules, Registry: registry, Options: o, Log: log,
 		Load: func() (next *config.Options, err error) {
 			next, warnings, err = p.read(&other)
 			return next, err
 		},
 	})
-	warn(p.Stderr, warnings)
+	warn(p.Stderr, append(warnings, unchecked...))
 	if _, valid := errors.AsType[*node.RestartError](err); valid {
 		p.fail(err)
 		return exitNeedsRestart

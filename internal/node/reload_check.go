@@ -22,39 +22,40 @@ func (e *RestartError) Unwrap() error { return e.Err }
 // CheckReload says, without starting anything, whether a server with c.Options could reload what c.Load returns. The
 // options must have passed [Modules.Resolve]. It returns a *RestartError for a change that needs a restart, and another
 // error for an invalid configuration. It does not see what depends on stored data, ports or plugins.
-func CheckReload(ctx context.Context, c Config) error {
+func CheckReload(ctx context.Context, c Config) (warnings []string, err error) {
 	alone, err := c.Load()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := c.Modules.Resolve(alone, c.Registry); err != nil {
-		return err
+		return nil, err
 	}
 	next, err := c.Load() // again, because Resolve has filled in what a start implies
 	if err != nil {
-		return err
+		return nil, err
 	}
 	n := New(ctx, c)
 	defer n.cancel()
-	if err := n.checkChange(next); err != nil {
-		return &RestartError{err}
+	warnings, err = n.checkChange(next)
+	if err != nil {
+		return nil, &RestartError{err}
 	}
-	return nil
+	return warnings, nil
 }
 
 // checkChange runs the checks of apply on a server that has not started, as if it had.
-func (n *Node) checkChange(next *config.Options) error {
+func (n *Node) checkChange(next *config.Options) (warnings []string, err error) {
 	old := n.Options()
 	for _, c := range n.components {
 		c.started = c.enabled(old)
 	}
 	if _, err := n.admit(old, next); err != nil {
-		return err
+		return nil, err
 	}
 	if check, found := module.Find[wiring.StoreChange](n.host); found {
 		return check(old, next, host.Inspect(n.config.Registry))
 	}
-	return nil
+	return nil, nil
 }
 
 // admit refuses a change that the two configurations alone rule out, and returns the components that it restarts.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -25,6 +26,9 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		report = wiring.ReloadReport{File: n.config.File, Digest: next.Digest}
 		for _, d := range config.Diff(old, next) {
 			report.Changes = append(report.Changes, describe(d)...)
+		}
+		if notes, found := module.Find[wiring.ReloadNotes](n.host); found {
+			report.Notes = notes()
 		}
 		return nil
 	})

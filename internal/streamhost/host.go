@@ -42,6 +42,14 @@ type JetStream interface {
 	Controller() *controller.Controller
 }
 
+// StoreFollower is told of the local stores that a reload closes and opens. It is provided while JetStream runs.
+type StoreFollower interface {
+	// StoreClosed stops serving the store's unreplicated streams, which are given, and its replicas.
+	StoreClosed(ctx context.Context, store string, streams []*engine.Stream)
+	// StoreReturned serves what the engine has found in the store.
+	StoreReturned(store string, streams []*engine.Stream, replicas []engine.StoredReplica)
+}
+
 // Streaming is provided by the module of NATS Streaming.
 type Streaming interface {
 	// Runs reports whether a server runs. It waits for one that is recovering.

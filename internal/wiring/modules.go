@@ -24,8 +24,12 @@ type AccountUse func(name string) bool
 // lock.
 type PrivateStoreDir func() string
 
-// StoreChange returns why a reload from old to next would refuse the settings of the stores. It opens none.
-type StoreChange func(old, next *config.Options, plugins *host.Plugins) error
+// StoreChange returns why a reload from old to next would refuse the settings of the stores. It opens none, so it
+// only warns of what depends on their data.
+type StoreChange func(old, next *config.Options, plugins *host.Plugins) (warnings []string, err error)
+
+// ReloadNotes returns what an operator should know after the latest reload. The caller holds the control lock.
+type ReloadNotes func() []string
 
 // Backup serves [BackupVerb] on the admin socket.
 type Backup http.Handler

@@ -26,6 +26,8 @@ type ReloadReport struct {
 	Digest string `json:"digest"`
 	// Changes has a line for each option that differs, without secrets.
 	Changes []string `json:"changes,omitempty"`
+	// Notes say what the reload means for stored data.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // StoreList is the response to [Storez].

@@ -163,11 +163,7 @@ func (e *Engine) loadStream(
 // findReplicas lists the replicas in a store without loading them. The stale copies that a move or a migration has
 // left go to elsewhere.
 func (e *Engine) findReplicas(ctx context.Context, store string, elsewhere map[layout.StreamID]StoredReplica) error {
-	session, err := e.stores.Open(ctx, store)
-	if err != nil {
-		return err
-	}
-	err = eachStreamDocument(ctx, session, layout.ReplicaPrefix, func(id layout.StreamID, d *streamDocument) {
+	return e.eachReplicaIn(ctx, store, func(id layout.StreamID, d *streamDocument) {
 		if where := e.stores.Where(id.Log(layout.Messages)); where == "" || where == store {
 			e.storedReplicas[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
 		} else if !slices.Contains(e.stores.Names(), where) {
@@ -176,6 +172,14 @@ func (e *Engine) findReplicas(ctx context.Context, store string, elsewhere map[l
 			elsewhere[id] = StoredReplica{ID: id, Name: d.Name, Store: store}
 		}
 	})
+}
+
+func (e *Engine) eachReplicaIn(ctx context.Context, store string, visit func(layout.StreamID, *streamDocument)) error {
+	session, err := e.stores.Open(ctx, store)
+	if err != nil {
+		return err
+	}
+	err = eachStreamDocument(ctx, session, layout.ReplicaPrefix, visit)
 	_ = storeio.Close(ctx, session) // as in scan
 	return err
 }
@@ -186,14 +190,33 @@ type OfflineStream struct {
 	Store string
 }
 
-// Offline returns the streams whose stores are not configured. They return when the engine is opened with those stores.
-func (e *Engine) Offline() []OfflineStream { return e.offline }
+// offlineStreams is an immutable list of the streams whose stores are not configured.
+type offlineStreams struct {
+	named  []OfflineStream
+	hashes map[string]string // store names by LabelHash, for streams whose labels are encrypted
+}
+
+func (o *offlineStreams) hasStore(store string) bool {
+	inStore := func(s OfflineStream) bool { return s.Store == store }
+	return slices.ContainsFunc(o.named, inStore) || slices.Contains(slices.Collect(maps.Values(o.hashes)), store)
+}
+
+// without returns the list without the streams of a store.
+func (o *offlineStreams) without(store string) *offlineStreams {
+	rest := &offlineStreams{slices.Clone(o.named), maps.Clone(o.hashes)}
+	rest.named = slices.DeleteFunc(rest.named, func(s OfflineStream) bool { return s.Store == store })
+	maps.DeleteFunc(rest.hashes, func(_, in string) bool { return in == store })
+	return rest
+}
+
+// Offline returns the streams whose stores are not configured. They return with those stores.
+func (e *Engine) Offline() []OfflineStream { return e.offline.Load().named }
 
 // OfflineEncrypted reports whether a stream is offline in an encrypted store, and returns that store's name. Offline
 // cannot list such a stream, because the catalogue has only the hash of its label.
 func (e *Engine) OfflineEncrypted(n Name) (store string, ok bool) {
-	if len(e.offlineHashes) > 0 {
-		store, ok = e.offlineHashes[LabelHash(n.label(layout.Messages))]
+	if hashes := e.offline.Load().hashes; len(hashes) > 0 {
+		store, ok = hashes[LabelHash(n.label(layout.Messages))]
 	}
 	return store, ok
 }
@@ -201,12 +224,14 @@ func (e *Engine) OfflineEncrypted(n Name) (store string, ok bool) {
 // OfflineEncryptedStores returns the stores that OfflineEncrypted can name, sorted. Internal use: only the server's
 // health check needs it.
 func (e *Engine) OfflineEncryptedStores() []string {
-	return slices.Compact(slices.Sorted(maps.Values(e.offlineHashes)))
+	return slices.Compact(slices.Sorted(maps.Values(e.offline.Load().hashes)))
 }
 
 // StaleReplica reports whether the configured stores have only a stale copy of a replica, which must not be opened. It
 // returns the name of the store with the current one.
 func (e *Engine) StaleReplica(id [15]byte) (store string, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
 	store, ok = e.staleReplicas[id]
 	return store, ok
 }
@@ -222,15 +247,16 @@ func LabelHash(label string) string {
 
 // findOffline collects the streams that the catalogue places outside the configured stores.
 func (e *Engine) findOffline(stores []string) {
-	e.offlineHashes = make(map[string]string)
+	found := &offlineStreams{hashes: make(map[string]string)}
 	e.stores.Placed(func(logID storage.LogID, store, label string) {
 		if _, log := layout.SplitLogID(logID); log != layout.Messages || slices.Contains(stores, store) {
 			return
 		}
 		if kind, account, stream, ok := layout.ParseLabel(label); ok {
-			e.offline = append(e.offline, OfflineStream{Name{kind, account, stream}, store})
+			found.named = append(found.named, OfflineStream{Name{kind, account, stream}, store})
 		} else if len(label) == 2*sha256.Size { // a LabelHash
-			e.offlineHashes[label] = store
+			found.hashes[label] = store
 		}
 	})
+	e.offline.Store(found)
 }

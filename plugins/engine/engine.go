@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -73,17 +74,18 @@ type Engine struct {
 
 	completers *commit.Workers // among the tasks
 
-	// Set by Open:
-	recovered     []*Stream // by creation time
-	offline       []OfflineStream
-	offlineHashes map[string]string          // store names by LabelHash, for offline streams whose labels are encrypted
-	staleReplicas map[layout.StreamID]string // see StaleReplica
+	// Set by Open, and changed by a StoreReload:
+	recovered []*Stream // by creation time, and then those of returned stores
+	offline   atomic.Pointer[offlineStreams]
+
+	arrivals arrivals
 
 	mu      sync.Mutex
 	streams map[layout.StreamID]*Stream // not replicated
 	// replicas holds the attached replicas, and storedReplicas also those that are only in a store.
 	replicas       map[layout.StreamID]*Replica
 	storedReplicas map[layout.StreamID]StoredReplica
+	staleReplicas  map[layout.StreamID]string // see StaleReplica
 }
 
 // Open returns an engine with the streams that exist in its stores. Each of them starts serving when it is adopted.

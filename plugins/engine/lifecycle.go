@@ -27,6 +27,11 @@ func (e *Engine) CreateWithID(
 	}
 	s := newStream(e, id, n, created)
 	s.frontend, s.settings, s.config, s.state = f, settings, config, State{First: first, Last: first - 1}
+	arrived, err := e.arrivals.begin(s, settings.Store)
+	if err != nil {
+		return nil, err
+	}
+	defer arrived()
 	if err := s.store.open(ctx, s, settings.Store); err != nil {
 		return nil, err
 	}

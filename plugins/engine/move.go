@@ -299,12 +299,17 @@ func (m *move) verify(ctx context.Context, log storage.LogID, want []storage.Rec
 // switchStores completes the copy with the stream locked, and makes the target the stream's store.
 func (m *move) switchStores(ctx context.Context) error {
 	s := m.stream
+	arrived, err := s.engine.arrivals.begin(s, m.to)
+	if err != nil {
+		return err
+	}
+	defer arrived()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := m.completeLocked(ctx); err != nil {
 		return err
 	}
-	err := m.writeStateLocked(ctx)
+	err = m.writeStateLocked(ctx)
 	if err == nil {
 		err = s.place(layout.Messages, m.to)
 	}

@@ -132,6 +132,11 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	r.checker.whole = o.Whole
 	s.replica = r
 	s.frontend = o.Frontend
+	arrived, err := e.arrivals.begin(s, o.Settings.Store)
+	if err != nil {
+		return nil, err
+	}
+	defer arrived()
 	if err := e.closeUnreplicated(ctx, &o); err != nil {
 		return nil, fmt.Errorf("replicating stream %q: %w", o.Name.Stream, err)
 	}
@@ -145,7 +150,7 @@ func (e *Engine) Attach(ctx context.Context, o ReplicaOptions) (*Replica, error)
 	r.applyLimitsLocked()
 	r.copyBytes = s.store.batchBytes
 	s.store.Store = replicaStore{s.store.Store, r}
-	err := r.prepare(ctx, &o)
+	err = r.prepare(ctx, &o)
 	if err == nil { // so that the catalogue tells replicas from only copies if the store cannot be opened
 		err = e.stores.Place(s.id.Log(layout.Raft), s.store.name, "")
 	}

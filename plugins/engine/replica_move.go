@@ -273,6 +273,11 @@ func (m *ReplicaMove) putDocuments(ctx context.Context, documents []storage.Docu
 // commit makes the copy durable, and points the catalogue at it. Close enters the other logs.
 func (m *ReplicaMove) commit(ctx context.Context) error {
 	s, e := m.stream, m.stream.engine
+	arrived, err := e.arrivals.begin(s, m.to)
+	if err != nil {
+		return err
+	}
+	defer arrived()
 	if err := m.target.Sync(ctx); err != nil {
 		return err
 	}

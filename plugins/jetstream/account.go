@@ -51,7 +51,7 @@ func newAccount(js *JetStream, name string, l *AccountLimits) *account {
 	if js.cluster != nil {
 		a.cluster = new(clusterUsage)
 	}
-	for _, s := range js.noStore[name] {
+	for _, s := range js.withoutStore(name) {
 		a.offline[s.Name.Stream] = offlineStream{reason: storeNotConfigured(s.Store)}
 	}
 	a.routing, _ = js.Broker.Sessions().Dispatcher().Account(name) // ObserveInterest reports the error

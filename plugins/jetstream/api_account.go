@@ -100,7 +100,7 @@ func (js *JetStream) purgeUnserved(ctx context.Context, name string) (err error)
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	js.setUnservedLocked(name, remaining)
-	if missing := js.noStore[name]; err == nil && len(missing) > 0 {
+	if missing := js.withoutStore(name); err == nil && len(missing) > 0 {
 		return api.ErrStreamOfflineReason.With(storeNotConfigured(missing[0].Store))
 	}
 	return err

@@ -81,7 +81,7 @@ func (l *localCopy) missingStore(replicated bool) (store string, missing bool) {
 	if replicated {
 		return js.Engine.StaleReplica(l.ID())
 	}
-	for _, s := range js.noStore[l.env.Account] {
+	for _, s := range js.withoutStore(l.env.Account) {
 		if s.Name.Stream == l.env.Name {
 			return s.Store, true
 		}

@@ -115,10 +115,9 @@ type JetStream struct {
 
 	enableMu wait.Mutex // held while an account is enabled, disabled or purged
 
-	mu       sync.RWMutex                      // guards the maps, which are keyed by account
-	accounts map[string]*account               // enabled accounts
-	unserved map[string][]*engine.Stream       // streams of accounts that are not enabled, oldest first
-	noStore  map[string][]engine.OfflineStream // streams whose store is not configured; constant after Start
+	mu       sync.RWMutex                // guards the maps, which are keyed by account
+	accounts map[string]*account         // enabled accounts
+	unserved map[string][]*engine.Stream // streams of accounts that are not enabled, oldest first
 }
 
 // frontendKind identifies JetStream's streams among those of the engine.
@@ -130,7 +129,6 @@ func Start(o Options) (*JetStream, error) {
 		Options:  o,
 		accounts: make(map[string]*account),
 		unserved: make(map[string][]*engine.Stream),
-		noStore:  make(map[string][]engine.OfflineStream),
 	}
 	js.env = &env.Server{Broker: o.Broker, Clock: o.Clock, Wheel: clock.NewWheel(o.Clock), Log: o.Log, Domain: o.Domain}
 	js.env.Time = timebase.Of(o.Clock)
@@ -144,11 +142,6 @@ func Start(o Options) (*JetStream, error) {
 		js.cluster, options.EverywhereQueue = newCluster(js, *o.Cluster), apiQueue
 	} else {
 		js.findStored()
-	}
-	for _, s := range o.Engine.Offline() {
-		if s.Name.Kind == frontendKind {
-			js.noStore[s.Name.Account] = append(js.noStore[s.Name.Account], s)
-		}
 	}
 	service, err := o.Broker.NewService(options)
 	if err == nil {

@@ -78,6 +78,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.LoneReplicas](s.Contract(), loneReplicaService{lone, s})
 	module.Provide(s.Contract(), js)
 	module.Provide[streamhost.JetStream](s.Contract(), js)
+	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
 	s.applyAccounts(js, o)
 	s.loadOwners(ctx, js)

@@ -125,13 +125,14 @@ func (s *Stores) reportImplicit() {
 		log.Warn(remain+". The next start finds them only if store_dir names their directory",
 			"dir", plan.implicit.Settings.String("dir"))
 	case to.shared:
-		log.Warn(remain+". To move those with one replica, run the command",
+		log.Warn(remain+". To move those with one replica, add `move_from: default` to that store, or run the command",
 			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name))
 	case to.Driver.Describe().Capabilities&storage.Persistent == 0:
 		log.Warn(remain + ". They cannot be migrated to it, because it is volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
-		log.Warn(remain+". To move them, run the online command, or stop the server and run the other",
+		log.Warn(remain+". To move them, add `move_from: default` to that store, or run the online command, "+
+			"or stop the server and run the other",
 			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}

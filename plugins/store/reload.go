@@ -26,8 +26,6 @@ func (c *change) checkKept(managed *managedStore, next *Planned) error {
 	old := &managed.planned
 	was, is := old.Driver.Describe(), next.Driver.Describe()
 	switch {
-	case was.Name != is.Name, (old.origin == "") != (next.origin == ""):
-		return fmt.Errorf("%w. %s", errStoreChanges, moveAdvice(old.Name))
 	case !managed.store.sameSettings(old, next):
 		return errStoreChanges
 	case old.origin == next.origin:
@@ -51,14 +49,14 @@ func (p *Plan) CheckReload(next *Plan) error {
 		if was == nil {
 			continue
 		}
-		if err := checkPlanned(was, &is); err != nil {
+		if err := checkPlanned(next, was, &is); err != nil {
 			return fmt.Errorf("%v: store %q: %w", is.Pos, is.Name, err)
 		}
 	}
 	return nil
 }
 
-func checkPlanned(old, next *Planned) error {
+func checkPlanned(plan *Plan, old, next *Planned) error {
 	if old.origin != "" || next.origin != "" {
 		if option.Same(old.written, next.written) {
 			return nil
@@ -67,7 +65,7 @@ func checkPlanned(old, next *Planned) error {
 	}
 	was, is := old.Driver.Describe(), next.Driver.Describe()
 	if was.Name != is.Name {
-		return fmt.Errorf("%w. %s", errStoreChanges, moveAdvice(old.Name))
+		return driverChangeError(plan, old, "")
 	}
 	before := withoutCredentials(old.written, was.Options, "", nil)
 	if !option.Same(before, withoutCredentials(next.written, is.Options, "", nil)) {

@@ -61,12 +61,19 @@ var (
 // Prepare implements config.Owner. It opens the new stores. A reload may add and remove stores and reassign roles, but
 // must not change a store's settings, except for its credentials and its plugin.
 func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
+	return s.PrepareInUse(ctx, next, noUsers{})
+}
+
+// PrepareInUse is Prepare for stores that may have live data, and refuses to close those that do. Internal use: only
+// the server needs it.
+func (s *Stores) PrepareInUse(ctx context.Context, next *config.Options, users storeUsers) (config.Change, error) {
 	plan, err := NewPlan(next, s.drivers)
 	if err != nil {
 		return nil, err
 	}
 	change := &change{
-		stores: s, plan: plan, opened: make(map[string]*managedStore), logs: make(map[string][]labeledLog),
+		stores: s, plan: plan, users: users,
+		opened: make(map[string]*managedStore), logs: make(map[string][]labeledLog),
 	}
 	if s.catalogue != nil && len(plan.Stores) > 0 && plan.dir != s.plan.dir {
 		return nil, errDirChanges
@@ -79,6 +86,9 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 	}
 	if err == nil {
 		err = change.keepImplicit(cmp.Or(change.catalogue, s.catalogue))
+	}
+	if err == nil {
+		err = change.checkLiveData(ctx)
 	}
 	if err == nil {
 		err = change.openNew(ctx)
@@ -100,6 +110,7 @@ func (s *Stores) Prepare(ctx context.Context, _, next *config.Options) (config.C
 type change struct {
 	stores      *Stores
 	plan        *Plan
+	users       storeUsers
 	opened      map[string]*managedStore // the stores that this change has opened
 	logs        map[string][]labeledLog  // the logs in those stores
 	catalogue   *Catalogue               // set only if this change has opened the catalogue
@@ -249,6 +260,7 @@ func (c *change) Commit() {
 	if volatile != nil && (volatile.store.persistent() || c.plan.Of(Default) == s.plan.Of(Default)) {
 		volatile = nil
 	}
+	before := s.plan
 	s.plan = c.plan
 	s.limit.Store(c.plan.limit)
 	s.cache.SetLimit(cmp.Or(c.plan.indexCache, pagecache.DefaultLimit))
@@ -282,11 +294,7 @@ func (c *change) Commit() {
 			"store", volatile.planned.Name)
 	}
 	for _, managed := range gone {
-		s.closeAndRecord(context.Background(), managed)
-		if managed.planned.shared {
-			s.forgetShared(managed.planned.Name)
-		}
-		s.log.Info("Storage closed", "store", managed.planned.Name)
+		s.closeRemoved(managed)
 	}
 	if idle != nil {
 		s.closeCatalogue(idle)
@@ -299,6 +307,7 @@ func (c *change) Commit() {
 		}
 		log.Warn("Logs are offline: their store is not configured")
 	}
+	c.reportLeftBehind(before)
 	s.reportImplicit()
 	s.reportReplicaStore()
 }

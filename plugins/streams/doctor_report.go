@@ -143,6 +143,8 @@ func (s *doctorService) storeFindings(ctx context.Context) (findings []doctor.Fi
 		case status.Cause == nil && objects.Blocked != "":
 			c = diagnosis.Wait("a repair", "waits for the repair of damaged records: "+objects.Blocked,
 				"A replicated stream heals by itself. For another, stop the server and run `trellis doctor -c FILE`.")
+		case status.Cause == nil:
+			c = volatileCondition(s.Host, status.Name)
 		}
 		findings = append(findings, s.finding(doctor.StoreName(status.Name), c))
 	}

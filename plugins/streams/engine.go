@@ -27,9 +27,15 @@ type engineService struct {
 }
 
 // engineComponent is enabled while a component that uses the engine is.
-func engineComponent(h streamhost.Host, guard *deploymentGuard) module.Component {
+func engineComponent(h streamhost.Host, guard *deploymentGuard, reloader *storeReloader) module.Component {
 	s := &engineService{Host: h, guard: guard}
-	return module.Component{Name: "engine", Enabled: h.UsesEngine, NeedsStreams: true, Start: s.start, Stop: s.stop}
+	return module.Component{
+		Name: "engine", Enabled: h.UsesEngine, NeedsStreams: true, Start: s.start, Stop: s.stop,
+		// Streams return after the reload's transforms apply, and before JetStream loads their accounts.
+		Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
+			return module.OnCommit(reloader.loadReturned), nil
+		},
+	}
 }
 
 func (s *engineService) start(ctx context.Context, o *config.Options) error {

@@ -27,10 +27,11 @@ func Module() module.Module {
 		New: func(contract *module.Host) []module.Component {
 			h := streamhost.HostOf(contract)
 			guard := &deploymentGuard{Host: h}
+			reloader := &storeReloader{Host: h}
 			return slices.Concat(
-				[]module.Component{storesComponent(h), replicationComponent(h)},
+				[]module.Component{storesComponent(h, reloader), replicationComponent(h)},
 				guard.components(),
-				[]module.Component{engineComponent(h, guard), storeMoveComponent(h), doctorComponent(h)},
+				[]module.Component{engineComponent(h, guard, reloader), storeMoveComponent(h), doctorComponent(h)},
 			)
 		},
 	}

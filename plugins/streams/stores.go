@@ -26,11 +26,13 @@ import (
 type storeManager struct {
 	streamhost.Host
 	stores     *store.Stores
+	reloader   *storeReloader
 	privateDir string // store directory chosen by the server; usually empty
 }
 
-func storesComponent(h streamhost.Host) module.Component {
-	m := &storeManager{Host: h}
+func storesComponent(h streamhost.Host, reloader *storeReloader) module.Component {
+	m := &storeManager{Host: h, reloader: reloader}
+	module.Provide[wiring.ReloadNotes](h.Contract(), func() []string { return reloader.notes })
 	module.Provide[wiring.PrivateStoreDir](h.Contract(), func() string { return m.privateDir })
 	module.Provide[wiring.StoreChange](h.Contract(), checkStoreChange)
 	module.Provide[wiring.Backup](h.Contract(), http.HandlerFunc(m.serveBackup))
@@ -47,16 +49,16 @@ func storesComponent(h streamhost.Host) module.Component {
 	}
 }
 
-func checkStoreChange(old, next *config.Options, plugins *host.Plugins) error {
+func checkStoreChange(old, next *config.Options, plugins *host.Plugins) ([]string, error) {
 	before, err := store.NewPlan(old, plugins)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	after, err := store.NewPlan(next, plugins)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return before.CheckReload(after)
+	return before.ReloadWarnings(after), before.CheckReload(after)
 }
 
 func (m *storeManager) start(ctx context.Context, o *config.Options) error {
@@ -74,18 +76,18 @@ func (m *storeManager) start(ctx context.Context, o *config.Options) error {
 // Prepare opens the stores. Without a configured directory it may choose a private one, which it records in
 // next.StoreDir: always for a temporary store, and otherwise when another server has locked the default directory,
 // because test harnesses start several servers with nothing but -js.
-func (m *storeManager) Prepare(ctx context.Context, old, next *config.Options) (config.Change, error) {
+func (m *storeManager) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
 	ctx = storefault.WithReplaceable(ctx, m.replaceable)
 	needsStore := next.Storage != nil || configured.JetStream(next) || next.Deployments != nil
 	if m.Process().TemporaryStore && !configured.StoreDir(next) && needsStore {
-		return m.preparePrivate(ctx, old, next)
+		return m.preparePrivate(ctx, next)
 	}
-	change, err := m.stores.Prepare(ctx, old, next)
+	change, err := m.reloader.prepare(ctx, next)
 	if !errors.Is(err, storage.ErrLocked) || next.Storage != nil || configured.StoreDir(next) {
 		return change, err
 	}
 	shared := store.Directory(next)
-	if change, err = m.preparePrivate(ctx, old, next); err != nil {
+	if change, err = m.preparePrivate(ctx, next); err != nil {
 		return nil, fmt.Errorf("another server uses the default store directory %q: %w", shared, err)
 	}
 	m.Logger.Warnf("Another server uses the default store directory %q; using the private directory %q, "+
@@ -93,13 +95,13 @@ func (m *storeManager) Prepare(ctx context.Context, old, next *config.Options) (
 	return change, nil
 }
 
-func (m *storeManager) preparePrivate(ctx context.Context, old, next *config.Options) (config.Change, error) {
+func (m *storeManager) preparePrivate(ctx context.Context, next *config.Options) (config.Change, error) {
 	dir, err := os.MkdirTemp("", "trellis-jetstream-")
 	if err != nil {
 		return nil, fmt.Errorf("cannot create a private store directory: %w", err)
 	}
 	next.StoreDir = dir
-	change, err := m.stores.Prepare(ctx, old, next)
+	change, err := m.reloader.prepare(ctx, next)
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}

@@ -64,6 +64,7 @@ func reload(ctx context.Context, cmd *cli.Command) error {
 	if len(lines) == 0 {
 		lines = []string{"No option has changed"}
 	}
+	lines = append(lines, report.Notes...)
 	lines = append(lines, fmt.Sprintf("Reloaded %s (%s)", cmp.Or(report.File, "the configuration"), report.Digest))
 	_, err = fmt.Fprintln(cmd.Root().Writer, printableLines(lines))
 	return err

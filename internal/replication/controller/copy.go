@@ -36,6 +36,8 @@ type Copy struct {
 
 	active  atomic.Bool // the copy may serve clients
 	leading atomic.Bool // it is a plain stream, or a replica that leads
+	// storeChanged is set from when its store has closed or returned until the next round.
+	storeChanged atomic.Bool
 	// oldGroup is one more than the last lineage whose group may have been founded; 0 if there is none.
 	oldGroup  atomic.Uint64
 	freshness freshness

@@ -20,6 +20,9 @@ func (c *Copy) create(ctx context.Context, a *meta.Assignment) error {
 	if err != nil {
 		return err
 	}
+	if c.storeChanged.Load() { // since this round began, so Settings no longer refuses the stream
+		return errStoreReturned
+	}
 	if a.Restarting {
 		if err := c.prepareRestart(ctx, a); err != nil {
 			return err
@@ -99,6 +102,9 @@ func (c *Copy) openReplica(ctx context.Context, action Action, a *meta.Assignmen
 	settings, err := c.service.Settings(a, true)
 	if err != nil {
 		return err
+	}
+	if c.storeChanged.Load() {
+		return errStoreReturned
 	}
 	switch have.Data {
 	case Plain:

@@ -18,6 +18,7 @@ const shrinkTimeout = 2 * time.Second
 
 // reconcile takes actions until the copy matches its assignment, or has to wait.
 func (c *Copy) reconcile(ctx context.Context) error {
+	c.followStore(ctx)
 	for {
 		a := c.Assignment()
 		var err error

@@ -3,6 +3,7 @@ package commands
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -12,6 +13,7 @@ func TestTestReloadTellsAReloadFromARestartAndAnError(t *testing.T) {
 		needsRestart = 3
 		limited      = "jetstream { store_dir: state, max_file: %s }"
 		stored       = "jetstream { store_dir: state }, storage { main { driver: file, dir: %s } }"
+		swapped      = "jetstream { store_dir: state }, storage { lite { driver: sqlite, file: a.db } }"
 	)
 	dir := t.TempDir()
 	check := func(current, next string, flags ...string) result {
@@ -35,6 +37,9 @@ func TestTestReloadTellsAReloadFromARestartAndAnError(t *testing.T) {
 		{fmt.Sprintf(limited, "2GB"), fmt.Sprintf(limited, "1GB"), needsRestart, "decreasing jetstream max"},
 		{fmt.Sprintf(stored, "a"), fmt.Sprintf(stored, "a") + ", debug: true", succeeds, "can be reloaded"},
 		{fmt.Sprintf(stored, "a"), fmt.Sprintf(stored, "b"), needsRestart, "the settings of a store"},
+		{fmt.Sprintf(stored, "a"), swapped, succeeds, `refused if store "main" holds data`},
+		{"jetstream { store_dir: state }", swapped, succeeds, "add `move_from: default`"},
+		{fmt.Sprintf(stored, "a"), strings.Replace(swapped, "lite", "main", 1), needsRestart, "move_from: main"},
 	} {
 		check(c.current, c.next).expect(t, c.code, c.says)
 	}
