@@ -131,7 +131,7 @@ func (p Process) serve(
 		Modules: modules, Registry: registry, Options: o, File: command.Config,
 		Log: log, Quit: quit, DrainContext: drainCtx, Starting: p.Starting,
 		ForceDebugf: log.ForceDebugf, ForceTracef: log.ForceTracef,
-		CommandLine: os.Args, Hooks: node.HooksFrom(ctx),
+		CommandLine: os.Args, Hooks: node.HooksFrom(ctx), DefaultAdminSocket: true,
 		DontListen: p.streaming() && o.Streaming.NATSURL != "",
 	}
 	if command.Config != "" {

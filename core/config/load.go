@@ -94,6 +94,7 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	if l := &options.Logging; l.TraceVerbose || l.TraceHeaders {
 		l.Trace = true
 	}
+	options.Files.setAdminSocket()
 	checkMergeBlocks(options, report)
 	checkReplacedTransforms(tree, report)
 	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})

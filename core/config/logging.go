@@ -113,8 +113,10 @@ type Files struct {
 	PID string
 	// PortsDir is where the file with the open ports goes.
 	PortsDir string
-	// AdminSocket is where commands of this machine reach the server, empty for nowhere.
+	// AdminSocket is the configured path at which commands of this machine reach the server, or empty.
 	AdminSocket string
+
+	adminSetting string // admin_socket as text
 }
 
 var fileRows = option.Within(func(o *Options) *Files { return &o.Files },
@@ -128,8 +130,5 @@ var fileRows = option.Within(func(o *Options) *Files { return &o.Files },
 		Flag(groupServer, "dir", "ports_file_dir").
 		Doc("Directory of the file that lists the open ports."),
 		func(f *Files) *string { return &f.PortsDir }),
-	option.Into(option.Text("admin_socket").
-		Refused("AdminSocket").
-		Doc("Path of the Unix socket for admin commands such as trellis plugin reload and trellis store backup."),
-		func(f *Files) *string { return &f.AdminSocket }),
+	option.Into(adminSocketOption, func(f *Files) *string { return &f.adminSetting }),
 )

@@ -38,26 +38,116 @@ type AdminResponse struct {
 // available only here.
 type adminSocket struct {
 	*Node
-	path   string
-	server *http.Server // nil unless it listens
+	server    *http.Server    // nil until the first socket is served
+	named     *socketListener // at the configured path; may be nil
+	byDefault *socketListener // may be nil
+}
+
+// socketListener is a listener with its file.
+type socketListener struct {
+	net.Listener
+	path string
 }
 
 func adminComponent(n *Node) module.Component {
 	a := &adminSocket{Node: n}
 	return module.Component{
 		Name:    "admin",
-		Enabled: func(o *config.Options) bool { return o.Files.AdminSocket != "" },
-		Start:   a.start,
+		Start:   func(ctx context.Context, o *config.Options) error { return wiring.ApplyInitial(ctx, a, o) },
+		Prepare: a.Prepare,
 		Stop:    a.stop,
 	}
 }
 
-func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
-	a.path = o.Files.AdminSocket
-	listener, err := a.listen(ctx)
-	if err != nil {
-		return fmt.Errorf("cannot listen on the admin socket: %w", err)
+// Prepare listens at a newly configured path, so that one which cannot be used refuses the reload.
+func (a *adminSocket) Prepare(ctx context.Context, _, next *config.Options) (config.Change, error) {
+	change := &adminChange{socket: a}
+	change.wantsDefault = a.config.DefaultAdminSocket && hostnet.IsSystem(a.network) && !next.Files.AdminSocketOff()
+	switch path := next.Files.AdminSocket; {
+	case path == "":
+	case a.named != nil && isSameFile(a.named.path, path):
+		change.named = a.named
+	default:
+		listener, err := a.listen(ctx, path)
+		if err != nil {
+			return nil, fmt.Errorf("cannot listen on the admin socket: %w", err)
+		}
+		change.named = &socketListener{listener, path}
 	}
+	return change, nil
+}
+
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return a == b || errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// adminChange is the prepared state of the sockets.
+type adminChange struct {
+	socket       *adminSocket
+	named        *socketListener
+	wantsDefault bool
+}
+
+// Commit implements config.Change.
+func (c *adminChange) Commit() {
+	a := c.socket
+	if c.named != a.named {
+		a.remove(a.named)
+		a.named = c.named
+		a.serve(a.named)
+	}
+	if a.byDefault != nil {
+		// A cleaner of temporary files may have deleted it.
+		if _, err := os.Lstat(a.byDefault.path); errors.Is(err, fs.ErrNotExist) || !c.wantsDefault {
+			a.remove(a.byDefault)
+			a.byDefault = nil
+		}
+	}
+	if a.byDefault == nil && c.wantsDefault {
+		a.openDefault()
+	}
+}
+
+// Abort implements config.Change.
+func (c *adminChange) Abort() {
+	if c.named != c.socket.named {
+		c.socket.remove(c.named)
+	}
+}
+
+func (a *adminSocket) openDefault() {
+	err := admin.ListenDefault(a.config.File, func(path string) error {
+		listener, err := listenOnSocketFile(path)
+		if err == nil {
+			a.byDefault = &socketListener{listener, path}
+		}
+		return err
+	})
+	if err != nil && a.named == nil {
+		a.log.Warnf("Cannot create the default admin socket: %v. Set admin_socket to a path, or to false", err)
+	}
+	a.serve(a.byDefault)
+}
+
+// serve accepts the connections of a listener, which may be nil.
+func (a *adminSocket) serve(l *socketListener) {
+	if l == nil {
+		return
+	}
+	if a.server == nil {
+		a.server = &http.Server{Handler: a.handler()}
+	}
+	server := a.server
+	a.background.Go(func() {
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+			a.log.Errorf("Error serving the admin socket: %v", err)
+		}
+	})
+}
+
+func (a *adminSocket) handler() http.Handler {
 	mux := http.NewServeMux()
 	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
 		mux.Handle("POST /"+e.Name(), endpointHandler(e))
@@ -67,14 +157,18 @@ func (a *adminSocket) start(ctx context.Context, o *config.Options) error {
 		backup = missingHandler(admin.StoreBackup.Module(), http.StatusNotImplemented)
 	}
 	mux.Handle("POST /"+admin.StoreBackup.Name(), backup)
-	server := &http.Server{Handler: mux}
-	a.server = server
-	a.background.Go(func() {
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			a.log.Errorf("Error serving the admin socket: %v", err)
-		}
-	})
-	return nil
+	return mux
+}
+
+// remove closes a listener, which may be nil. Its connections stay open, since one may have requested this reload.
+func (a *adminSocket) remove(l *socketListener) {
+	if l == nil {
+		return
+	}
+	_ = l.Close() // a shutdown has closed it already
+	if err := os.Remove(l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		a.log.Errorf("Cannot remove the admin socket: %v", err)
+	}
 }
 
 func (a *adminSocket) stop(context.Context) {
@@ -86,17 +180,15 @@ func (a *adminSocket) stop(context.Context) {
 	if a.server.Shutdown(ctx) != nil {
 		_ = a.server.Close() // aborts the responses that are still in progress
 	}
-	a.server = nil
-	if err := os.Remove(a.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		a.log.Errorf("Cannot remove the admin socket: %v", err)
-	}
+	a.remove(a.named)
+	a.remove(a.byDefault)
 }
 
-func (a *adminSocket) listen(ctx context.Context) (net.Listener, error) {
+func (a *adminSocket) listen(ctx context.Context, path string) (net.Listener, error) {
 	if hostnet.IsSystem(a.network) {
-		return listenOnSocketFile(a.path)
+		return listenOnSocketFile(path)
 	}
-	return a.network.Listen(ctx, "unix", a.path)
+	return a.network.Listen(ctx, "unix", path)
 }
 
 // listenOnSocketFile creates a socket that only this user can open. It replaces a stale one.
@@ -110,6 +202,9 @@ func listenOnSocketFile(path string) (net.Listener, error) {
 	if conn, err := net.Dial("unix", path); err == nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s: another server is listening on it", path)
+	}
+	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		return nil, fmt.Errorf("%s is a file with data, not a socket", path)
 	}
 	if err := syscall.Unlink(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, &fs.PathError{Op: "replace", Path: path, Err: err}

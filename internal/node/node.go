@@ -73,6 +73,8 @@ type Config struct {
 	DontListen bool
 	// TemporaryStore puts streams in a temporary directory, which Shutdown removes, unless store_dir is configured.
 	TemporaryStore bool
+	// DefaultAdminSocket adds the socket that commands find by File.
+	DefaultAdminSocket bool
 	// CommandLine is what monitoring reports as the program's arguments.
 	CommandLine []string
 	// Process holds the components for process-wide matters, such as the pid file.

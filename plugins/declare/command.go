@@ -23,7 +23,7 @@ const usage = `Usage: trellis declare status -c FILE [--json] [ACCOUNT/NAME...]
 status compares the running server's streams, consumers, buckets and object stores with their declarations.
 apply also creates what was deleted, and undoes changes by hand. Both exit with 0 only if all matches.
 
-    -c FILE          configuration file of the server, which names its admin socket
+    -c FILE          configuration file of a server on this machine
     --socket SOCKET  admin socket of a server on this machine; default: $TRELLIS_ADMIN_SOCKET
     --json           print JSON
     --discard        also make the changes that can discard messages
@@ -114,7 +114,8 @@ func (in *invocation) readFile() error {
 		in.socket = o.Files.AdminSocket
 	}
 	if in.socket == "" {
-		return fmt.Errorf("%s: the configuration has no admin_socket", in.file)
+		return fmt.Errorf("%s: the configuration has no admin_socket, and no server of this user runs with it, "+
+			"or several do: name one with --socket", in.file)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
-// StoreReload makes an engine follow a reload that removes or adds a store. Its calls must not overlap with each other,
-// or with [Engine.Recovered]. Internal use: only the server needs it.
+// StoreReload makes an engine follow a reload that removes or adds a store. Load and Unload must not overlap with each
+// other, or with [Engine.Recovered]. Internal use: only the server needs it.
 type StoreReload struct {
 	Engine *Engine
 	Store  string

@@ -42,6 +42,9 @@ type directoryEntry struct {
 	// Info is nil if no server has described the stream. Offline may then say why.
 	Info    *api.StreamInfo `json:"info,omitempty"`
 	Offline string          `json:"offline,omitempty"`
+	// Store and Driver are those of the server that has described the stream.
+	Store  string `json:"store,omitempty"`
+	Driver string `json:"driver,omitempty"`
 }
 
 // directoryPage collects one page from the sorted streams of one account after the other.
@@ -93,8 +96,10 @@ func (r *request) listAllStreams(response *directoryResponse) error {
 	response.Page = page.Page
 	for _, named := range page.streams {
 		s := named.stream
+		store, driver := r.js.storeOf(s.engine)
 		response.Streams = append(response.Streams, directoryEntry{
 			Account: s.Account, Name: s.Name, Servers: []string{r.js.Broker.Name()}, Info: s.info(),
+			Store: store, Driver: driver,
 		})
 	}
 	return nil
@@ -122,7 +127,7 @@ func (r *request) listAllAssigned(response *directoryResponse) error {
 		offline := slices.DeleteFunc(a.Holders(), func(server string) bool { return slices.Contains(online, server) })
 		response.Streams = append(response.Streams, directoryEntry{
 			Account: a.Account, Name: a.Name, Servers: a.Holders(), OfflineServers: offline,
-			Info: found[a.ID].Info, Offline: found[a.ID].Offline,
+			Info: found[a.ID].Info, Offline: found[a.ID].Offline, Store: found[a.ID].Store, Driver: found[a.ID].Driver,
 		})
 	}
 	return nil

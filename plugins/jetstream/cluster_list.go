@@ -55,6 +55,8 @@ type describedStream struct {
 	Info    *api.StreamInfo `json:"info,omitempty"`
 	Leads   bool            `json:"leads,omitempty"`
 	Offline string          `json:"offline,omitempty"`
+	Store   string          `json:"store,omitempty"`
+	Driver  string          `json:"driver,omitempty"`
 	// AwaitsStores is as in forwardedResponse.
 	AwaitsStores bool `json:"awaits_stores,omitempty"`
 }
@@ -121,6 +123,9 @@ func (c *cluster) describeStreams(_ context.Context, ids *[]meta.ID) map[meta.ID
 		}
 		if d.Info != nil {
 			d.Info.Domain = c.js.Domain
+		}
+		if e := l.Stream(); e != nil && d.Info != nil {
+			d.Store, d.Driver = c.js.storeOf(e)
 		}
 		if d != (describedStream{}) {
 			described[id] = d

@@ -173,6 +173,7 @@ func (l *localCopy) addToReport(r *AccountReport, e *engine.Stream, d Detail) {
 		return
 	}
 	stream := StreamReport{Name: l.env.Name, Created: info.Created, Cluster: info.Cluster, State: info.State}
+	stream.Store, stream.Driver = l.cluster.js.storeOf(e)
 	if d.Configurations {
 		stream.Config = &info.Config
 	}

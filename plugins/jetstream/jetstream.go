@@ -38,6 +38,8 @@ type Options struct {
 	// whether a store has an object store. Both may be nil.
 	Remote func() (messages, bytes uint64)
 	Tiered func(store string) bool
+	// driverOf returns the name of a store's driver. It may be nil.
+	driverOf func(store string) string
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
 	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.

@@ -28,6 +28,7 @@ func streamStatsOf(server, account string, r *StreamReport) monitor.StreamStats 
 		MaxMessages: r.Config.MaxMsgs, MaxBytes: r.Config.MaxBytes,
 		FirstSeq: r.State.FirstSeq, LastSeq: r.State.LastSeq, Subjects: r.State.NumSubjects,
 		SubjectFilters: r.Config.Subjects, Storage: r.Config.Storage.String(), Retention: r.Config.Retention.String(),
+		Store: r.Store, Driver: r.Driver,
 	}
 	if c := r.Cluster; c.Group != nil {
 		stats.Leader, stats.RaftGroup, stats.Follower = c.Leader, c.RaftGroup, c.Leader != server

@@ -66,7 +66,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
-		drainCtx: s.Process().DrainContext,
+		drainCtx: s.Process().DrainContext, driverOf: s.driverOf,
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
@@ -133,6 +133,14 @@ var storeRoles = map[api.Storage]store.Role{api.FileStorage: store.Default, api.
 func (s *moduleService) storeFor(kind api.Storage) string {
 	if chosen := s.Stores().Of(storeRoles[kind]); chosen != nil {
 		return chosen.Name()
+	}
+	return ""
+}
+
+// driverOf returns the driver of an open store, or "".
+func (s *moduleService) driverOf(name string) string {
+	if open := s.Stores().Store(name); open != nil {
+		return open.Description().Name
 	}
 	return ""
 }

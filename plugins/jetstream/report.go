@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/replication/report"
+	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
 )
@@ -39,6 +40,10 @@ type StreamReport struct {
 	Hidden    []*api.ConsumerInfo `json:"direct_consumer_detail,omitempty"`
 	Mirror    *api.SourceInfo     `json:"mirror,omitempty"`
 	Sources   []*api.SourceInfo   `json:"sources,omitempty"`
+
+	// Store holds this server's copy, and Driver is that store's.
+	Store  string `json:"store,omitempty"`
+	Driver string `json:"driver,omitempty"`
 
 	RaftGroup      string                 `json:"stream_raft_group,omitempty"`
 	ConsumerGroups []report.ConsumerGroup `json:"consumer_raft_groups,omitempty"`
@@ -98,6 +103,15 @@ func (a *account) report(d Detail) AccountReport {
 	return r
 }
 
+// storeOf returns the store that holds a stream, and its driver.
+func (js *JetStream) storeOf(e *engine.Stream) (store, driver string) {
+	store = e.Settings().Store
+	if js.driverOf != nil {
+		driver = js.driverOf(store)
+	}
+	return store, driver
+}
+
 // reportUpstream leaves out why a transform has rejected a message, which may quote it. The info may be nil.
 func reportUpstream(info *api.SourceInfo) *api.SourceInfo {
 	if info == nil || info.Error == nil {
@@ -115,6 +129,7 @@ func (s *stream) report(d Detail) StreamReport {
 		Name: s.Name, Created: info.Created, Cluster: &api.ClusterInfo{Leader: s.Broker.Name()}, State: info.State,
 		Mirror: reportUpstream(info.Mirror),
 	}
+	r.Store, r.Driver = s.js.storeOf(s.engine)
 	for _, source := range info.Sources {
 		r.Sources = append(r.Sources, reportUpstream(source))
 	}

@@ -1,10 +1,12 @@
 package module
 
 import (
+	"context"
 	"os"
 	"strings"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -39,6 +41,9 @@ func (m Module) Load(file string) (*config.Options, *option.Settings, error) {
 	settings := m.ReadSettings(o, report)
 	if m.Check != nil && report.Err() == nil {
 		m.Check(o, settings, report)
+	}
+	if socket, err := configured.AdminSocket(context.Background(), file); err == nil { // not every command needs one
+		o.Files.AdminSocket = socket
 	}
 	return o, settings, report.Err()
 }

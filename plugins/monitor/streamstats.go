@@ -25,6 +25,7 @@ type StreamStats struct {
 
 	SubjectFilters     []string
 	Storage, Retention string
+	Store, Driver      string // of this server's copy
 }
 
 // The states of a stream's replication.

@@ -19,6 +19,8 @@ type streamRow struct {
 	Status      string   `json:"status"`
 	Subjects    []string `json:"subjects,omitempty"`
 	Storage     string   `json:"storage"`
+	Store       string   `json:"store,omitempty"`
+	Driver      string   `json:"driver,omitempty"`
 	Retention   string   `json:"retention"`
 	Messages    uint64   `json:"messages"`
 	Bytes       uint64   `json:"bytes"`
@@ -61,6 +63,7 @@ func streamRows(streams []StreamStats) []streamRow {
 		rows[i] = streamRow{
 			Account: s.Account, Name: s.Name, Status: s.status(), Subjects: s.SubjectFilters,
 			Storage: s.Storage, Retention: s.Retention, Messages: s.Messages, Bytes: s.Bytes,
+			Store: s.Store, Driver: s.Driver,
 			MaxMessages: s.MaxMessages, MaxBytes: s.MaxBytes, FirstSeq: s.FirstSeq, LastSeq: s.LastSeq,
 			NumSubjects: s.Subjects, Consumers: len(s.Consumers),
 			Leader: s.Leader, Follower: s.Follower, Replicas: s.Replicas, Mirror: s.Mirror, Sources: s.Sources,

@@ -71,7 +71,7 @@ func entriesAdvice(next *Plan, old, heir *Planned, name string) string {
 			entries = append(entries, role.String()+": "+configWord(name))
 		}
 	}
-	return fmt.Sprintf("To move the data, write this in the storage block instead, and remove %q once it is empty: `%s`",
+	return fmt.Sprintf("To move the data, write this in the storage block instead, and remove %q when empty: `%s`",
 		old.Name, strings.Join(entries, ", "))
 }
 

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -9,13 +10,15 @@ import (
 	"github.com/trellismq/trellis/internal/replication/deletions"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
 func (m *storeManager) serveBackup(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Trailer", wiring.BackupFailure)
-	if err := m.backup(r.Context(), r.URL.Query().Get("store"), w); err != nil {
+	name := cmp.Or(r.URL.Query().Get("store"), m.stores.NameOf(store.Default))
+	if err := m.backup(r.Context(), name, w); err != nil {
 		m.Logger.Warnf("Backup failed: %v", err)
 		w.Header().Set(wiring.BackupFailure, err.Error())
 	}

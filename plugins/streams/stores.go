@@ -44,7 +44,10 @@ func storesComponent(h streamhost.Host, reloader *storeReloader) module.Componen
 		Stop:    m.stop,
 		Monitor: func(s *monitor.Source) { s.Stores, s.IndexCache = m.stats, m.indexCacheStats },
 		Endpoints: func() []system.Endpoint {
-			return []system.Endpoint{system.About(wiring.Storez.Serve(m.answerStorez))}
+			return []system.Endpoint{
+				system.About(wiring.Storez.Serve(m.answerStorez)),
+				system.About(streamhost.Inspect.Serve(m.inspect)).Slowly(),
+			}
 		},
 	}
 }

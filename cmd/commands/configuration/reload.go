@@ -48,6 +48,13 @@ func reloadCommand() *cli.Command {
 }
 
 func reload(ctx context.Context, cmd *cli.Command) error {
+	if cmd.IsSet(orSignalFlag) && admin.Socket(cmd.String("socket")).Probe(ctx) != nil {
+		// Unlike a signal, the default socket of that process reports the result.
+		socket := cmp.Or(admin.FindByProcess(ctx, int(cmd.Uint(orSignalFlag))), cmd.String("socket"))
+		if err := cmd.Set("socket", socket); err != nil {
+			return err
+		}
+	}
 	report, err := wiring.Reload.Ask(ctx, running.Server(cmd), struct{}{})
 	refusal, refused := errors.AsType[admin.ServerError](err)
 	unserved := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) ||

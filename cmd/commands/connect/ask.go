@@ -4,15 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"os"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/urfave/cli/v3"
 
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/configured"
 )
 
 // ServerFlags returns the flags that select a running server.
@@ -21,13 +19,13 @@ func ServerFlags() []cli.Flag {
 		&cli.StringFlag{Name: "socket", Sources: cli.EnvVars("TRELLIS_ADMIN_SOCKET"), TakesFile: true,
 			Usage: "admin `SOCKET` of a server on this machine"},
 		&cli.StringFlag{
-			Name: "c", TakesFile: true, Usage: "configuration `FILE` of the server, which names its admin socket",
+			Name: "c", TakesFile: true, Usage: "configuration `FILE` of a server on this machine",
 		},
 	}, Flags()...)
 }
 
 // ServerHelp describes [ServerFlags] in the help of a command.
-const ServerHelp = `The command connects to the server's admin_socket, or else as a client of the system account.`
+const ServerHelp = `The command connects to the server's admin socket, or else as a client of the system account.`
 
 // askTimeout is how long a server may take to answer.
 const askTimeout = time.Minute
@@ -40,7 +38,7 @@ func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) 
 	if err != nil {
 		return err
 	}
-	socket, err := adminSocket(cmd)
+	socket, err := adminSocket(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -50,26 +48,13 @@ func Ask(ctx context.Context, cmd *cli.Command, verb string, request, data any) 
 	return askSystem(ctx, cmd, verb, body, data)
 }
 
-// errNoSocket means that the configuration file names no admin socket.
-var errNoSocket = errors.New("the configuration has no admin_socket")
-
 // adminSocket returns the path of the socket that the flags name, or "".
-func adminSocket(cmd *cli.Command) (string, error) {
+func adminSocket(ctx context.Context, cmd *cli.Command) (string, error) {
 	file := cmd.String("c")
 	if socket := cmd.String("socket"); socket != "" || file == "" {
 		return socket, nil
 	}
-	o, report, err := config.Load(file, os.LookupEnv)
-	if err == nil {
-		err = report.Err()
-	}
-	if err == nil && o.Files.AdminSocket == "" {
-		err = fmt.Errorf("%s: %w", file, errNoSocket)
-	}
-	if err != nil {
-		return "", err
-	}
-	return o.Files.AdminSocket, nil
+	return configured.AdminSocket(ctx, file)
 }
 
 // askSystem sends a request as a client in the server's system account.

@@ -52,7 +52,7 @@ func OpenOperator(ctx context.Context, cmd *cli.Command) (*Session, error) {
 }
 
 func open(ctx context.Context, cmd *cli.Command, roles ...role) (*Session, error) {
-	socket, err := adminSocket(cmd)
+	socket, err := adminSocket(ctx, cmd)
 	if err != nil || socket != "" {
 		return &Session{socket: socket}, err
 	}

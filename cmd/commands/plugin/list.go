@@ -11,7 +11,8 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
 )
@@ -44,7 +45,7 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 				if err := listConfigured(rows, drivers, o); err != nil {
 					return err
 				}
-				if listens(ctx, o.Files.AdminSocket) {
+				if isRunning(ctx, file) {
 					fmt.Fprintln(rows)
 					return errors.Join(rows.Flush(), showStatus(ctx, cmd))
 				}
@@ -56,10 +57,10 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 	}
 }
 
-// listens reports whether a server accepts connections on a socket.
-func listens(ctx context.Context, socket string) bool {
-	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
-	return err == nil && conn.Close() == nil
+// isRunning reports whether the server of a configuration file accepts commands.
+func isRunning(ctx context.Context, file string) bool {
+	socket, err := configured.AdminSocket(ctx, file)
+	return err == nil && admin.Socket(socket).Probe(ctx) == nil
 }
 
 func configFlag() cli.Flag {

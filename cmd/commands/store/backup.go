@@ -26,15 +26,15 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 		Name:  "backup",
 		Usage: "back up a store to a file",
 		Description: `The backup of an encrypted store is not encrypted: protect it like the key. The file gets its ` +
-			`name only when complete. A running server is backed up through its admin_socket, consistently and ` +
+			`name only when complete. A running server is backed up through its admin socket, consistently and ` +
 			`without stopping.
 
    trellis store backup -c server.conf --store main --out main.backup`,
 		Flags: []cli.Flag{
-			configFlag(), storeFlag(),
+			configFlag(), storeFlag(), socketFlag(),
 			&cli.StringFlag{Name: "out", Required: true, TakesFile: true, Usage: "`FILE` to write; it must not exist"},
 		},
-		Action: orOnline(action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+		Action: orOnline(backUpOnline, action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			opened, err := s.source(ctx, cmd.String("store"))
 			if err != nil {
 				return err

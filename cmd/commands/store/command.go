@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -24,7 +25,7 @@ func Command(drivers daemon.Drivers) *cli.Command {
 		Name:  "store",
 		Usage: "inspect, verify, repair, back up and migrate stores",
 		Description: `These commands open the stores of a configuration file directly, so stop the server first. ` +
-			`Only backup, declare-lost and move work while it runs.
+			`Only inspect, backup, declare-lost and move work while it runs.
 
    trellis store inspect -c server.conf`,
 		Commands: []*cli.Command{
@@ -90,7 +91,7 @@ func openStoreSet(file, storeDir string, drivers daemon.Drivers, complaints io.W
 	}
 	log := slog.New(slog.NewTextHandler(complaints, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if err := stopped.CheckOwner(plan.Dir()); err != nil {
-		if listening(o.Files.AdminSocket) { // an online backup opens no store
+		if admin.Socket(o.Files.AdminSocket).Probe(context.Background()) == nil { // an online backup opens no store
 			return nil, &servedError{err, o.Files.AdminSocket, plan.Of(store.Default)}
 		}
 		return nil, err

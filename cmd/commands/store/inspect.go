@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,9 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/storage"
 )
@@ -23,60 +27,50 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 		Usage: "show the contents of the configured stores",
 		Description: `Shows each store's driver, durability class and encryption, and its logs with any damage or ` +
 			`truncation. It also reports stores that cannot be opened, and unconfigured stores that hold logs. The ` +
-			`exit code is 0 only if every store could be opened.
+			`exit code is 0 only if every store could be opened. A running server also names the streams in each.
 
    trellis store inspect -c server.conf
    trellis store inspect -c server.conf --store main --json`,
 		Flags: []cli.Flag{
-			configFlag(),
+			configFlag(), socketFlag(),
 			&cli.StringFlag{Name: "store", Usage: "`NAME` of the store to inspect; default: all"},
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON document"},
 		},
-		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+		Action: orOnline(inspectOnline, action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
 			found, err := s.inspect(ctx, cmd.String("store"))
 			if len(found) == 0 && err != nil {
 				return err
 			}
-			out := cmd.Root().Writer
-			if cmd.Bool("json") {
-				encoder := json.NewEncoder(out)
-				encoder.SetIndent("", "  ")
-				if err := encoder.Encode(found); err != nil {
-					return err
-				}
-			} else {
-				for i := range found {
-					found[i].print(out)
-				}
-			}
-			return err
-		}),
+			return cmp.Or(printStores(cmd, found), err)
+		})),
 	}
 }
 
-// contents is the output of inspect for one store.
-type contents struct {
-	Name      string           `json:"name"`
-	Driver    string           `json:"driver,omitempty"`
-	Survives  string           `json:"survives,omitempty"`
-	Sealed    bool             `json:"sealed"`
-	Offline   string           `json:"offline,omitempty"`
-	Roles     []string         `json:"roles,omitempty"`
-	Documents int              `json:"documents"`
-	Logs      []logContents    `json:"logs,omitempty"`
-	LogsThere int              `json:"logs_there,omitempty"` // of a store that is not configured
-	Damage    []storage.Damage `json:"damage,omitempty"`
+type contents = streamhost.StoreContents
+
+func inspectOnline(ctx context.Context, cmd *cli.Command, socket, _ string) error {
+	var result streamhost.Inspection
+	request := streamhost.InspectRequest{Store: cmd.String("store")}
+	if err := module.Ask(ctx, socket, streamhost.Inspect.Name(), request, &result); err != nil {
+		return fmt.Errorf("asking the running server: %w", err)
+	}
+	if err := printStores(cmd, result.Stores); err != nil || len(result.Failed) == 0 {
+		return err
+	}
+	return fmt.Errorf("cannot be read: %s", strings.Join(result.Failed, ", "))
 }
 
-type logContents struct {
-	ID     string          `json:"id"`
-	Label  string          `json:"label,omitempty"`
-	First  uint64          `json:"first"`
-	Last   uint64          `json:"last"`
-	Count  uint64          `json:"count"`
-	Bytes  uint64          `json:"bytes"`
-	Cut    *storage.Cut    `json:"cut,omitempty"`
-	Damage []storage.Range `json:"damage,omitempty"`
+func printStores(cmd *cli.Command, stores []contents) error {
+	out := cmd.Root().Writer
+	if cmd.Bool("json") {
+		encoder := json.NewEncoder(out)
+		encoder.SetIndent("", "  ")
+		return encoder.Encode(stores)
+	}
+	for i := range stores {
+		printContents(out, &stores[i])
+	}
+	return nil
 }
 
 // inspect examines one store or all. It returns partial results along with an error.
@@ -125,25 +119,12 @@ func (s *storeSet) inspectStore(ctx context.Context, name string) (contents, err
 	if err != nil {
 		return c, err
 	}
-	session, opening := opened.Session()
-	c.Survives = opening.Class.String()
-	c.Sealed = opened.Sealed()
-	c.Damage = opening.Damage
-	err = storage.EachLog(ctx, session, func(l *storage.LogInfo) error {
-		c.Logs = append(c.Logs, logContents{l.ID.String(), l.Label, l.First, l.Last, l.Count, l.Bytes, l.Cut, l.Damage})
-		return nil
-	})
-	if err == nil {
-		err = storage.EachDocument(ctx, session, func(*storage.Document) error {
-			c.Documents++
-			return nil
-		})
-	}
+	err = c.Read(ctx, opened)
 	return c, err
 }
 
-// print writes the contents as text.
-func (c *contents) print(out io.Writer) {
+// printContents writes the contents as text.
+func printContents(out io.Writer, c *contents) {
 	fmt.Fprintf(out, "store %s", c.Name)
 	if c.Driver != "" {
 		fmt.Fprintf(out, " (%s)", c.Driver)
@@ -161,6 +142,9 @@ func (c *contents) print(out io.Writer) {
 	}
 	fmt.Fprintf(out, "  survives: %s   sealed: %v   documents: %d   logs: %d\n",
 		c.Survives, c.Sealed, c.Documents, len(c.Logs))
+	for _, name := range c.Streams {
+		fmt.Fprintf(out, "  stream %s\n", printable.Line(name))
+	}
 	for i := range c.Damage {
 		fmt.Fprintf(out, "  DAMAGED: %v\n", &storage.DamageError{Damage: c.Damage[i]})
 	}

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -16,7 +15,11 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 )
 
@@ -26,36 +29,57 @@ type servedError struct {
 	socket, defaultStore string
 }
 
-// listening reports whether a server accepts connections on an admin socket.
-func listening(socket string) bool {
-	conn, err := net.Dial("unix", socket)
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
+func socketFlag() cli.Flag {
+	return &cli.StringFlag{Name: "socket", TakesFile: true, Usage: "admin `SOCKET` of the server, if -c finds several"}
 }
 
-// orOnline falls back to an online backup if a server has locked the stores.
-func orOnline(offline cli.ActionFunc) cli.ActionFunc {
+// onlineAction is a command's work on a running server. defaultStore is empty if the server must choose it.
+type onlineAction func(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error
+
+// orOnline runs online if a server runs with the configuration or has locked its stores, and otherwise offline.
+func orOnline(online onlineAction, offline cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
+		if cmd.Args().Present() {
+			return usage.Errorf("unexpected argument %q", cmd.Args().First())
+		}
+		file, socket := cmd.String("c"), cmd.String("socket")
+		var several error
+		if socket == "" && !stopped.HasIdleStores(file) {
+			socket, several = admin.FindByFile(ctx, file)
+		}
+		if several != nil { // the file's admin_socket may tell them apart
+			var err error
+			socket, err = configured.AdminSocket(ctx, file)
+			if err != nil {
+				return err
+			}
+		}
+		if socket != "" {
+			return online(ctx, cmd, socket, "")
+		}
 		var served *servedError
 		if err := offline(ctx, cmd); !errors.As(err, &served) {
 			return err
 		}
 		if served.socket == "" {
-			return fmt.Errorf("%w: a running server can be backed up if it has an admin_socket", served)
+			return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
+				"admin_socket", served)
 		}
-		var report *transfer.Report
-		err := writeAtomically(cmd.String("out"), func(file io.Writer) (err error) {
-			report, err = fetchBackup(ctx, served.socket, cmp.Or(cmd.String("store"), served.defaultStore), file,
-				newBar(cmd.Root().ErrWriter))
-			return err
-		})
-		if err == nil {
-			printReport(cmd, "backed up", report)
-		}
-		return err
+		return online(ctx, cmd, served.socket, served.defaultStore)
 	}
+}
+
+func backUpOnline(ctx context.Context, cmd *cli.Command, socket, defaultStore string) error {
+	var report *transfer.Report
+	name := cmp.Or(cmd.String("store"), defaultStore)
+	err := writeAtomically(cmd.String("out"), func(file io.Writer) (err error) {
+		report, err = fetchBackup(ctx, socket, name, file, newBar(cmd.Root().ErrWriter))
+		return err
+	})
+	if err == nil {
+		printReport(cmd, "backed up", report)
+	}
+	return err
 }
 
 // maxReason bounds the text of a refusal, in bytes.

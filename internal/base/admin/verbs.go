@@ -30,6 +30,7 @@ var (
 	DoctorAccept  = declare(Verb{name: "DOCTOR.ACCEPT", module: streams})
 	DoctorReport  = declare(Verb{name: "DOCTOR.REPORT", module: streams})
 	StoreBackup   = declare(Verb{name: BackupName, module: streams, socketOnly: true})
+	StoreInspect  = declare(Verb{name: "STORE.INSPECT", module: streams})
 	StoreMove     = declare(Verb{name: "STORE.MOVE", module: streams})
 	Storez        = declare(Verb{name: "STOREZ", module: streams})
 

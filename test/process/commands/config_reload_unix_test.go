@@ -68,7 +68,7 @@ func TestConfigReloadReportsChangesAndErrors(t *testing.T) {
 
 func TestConfigReloadSignalsAServerWithoutASocketOnlyOnRequest(t *testing.T) {
 	t.Parallel()
-	s := server.Start(t, server.Options{Config: "max_payload: 2000"})
+	s := server.Start(t, server.Options{Config: "admin_socket: false"})
 	socket, pid := s.Path("absent"), strconv.Itoa(s.PID())
 	run(t, "config", "reload", "--socket", socket).expect(t, fails, "absent")
 	run(t, "config", "reload", "--or-signal", pid).expect(t, misused, "--socket")

@@ -395,7 +395,7 @@ func TestStoreRefusals(t *testing.T) {
 func TestStoreInUse(t *testing.T) {
 	t.Parallel()
 	h := newStorehouse(t)
-	s := server.Start(t, server.Options{Dir: h.dir, Config: storehouseConfig})
+	s := server.Start(t, server.Options{Dir: h.dir, Config: storehouseConfig + "admin_socket: false\n"})
 	for _, args := range [][]string{{"inspect"}, {"verify"}, {"backup", "--out", "x"}, {"import", "--from", "orders.jsonl"}} {
 		h.store(t, args[0], args[1:]...).expect(t, fails, "the state directory state is in use by another process, perhaps a running server")
 	}

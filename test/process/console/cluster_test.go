@@ -117,6 +117,7 @@ func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
 	}
 	admin.get("cluster/consumers?server=n3&account=OTHER&stream=R1").ok(`"total":0`)
 	admin.get("cluster/server?server=n4").is(http.StatusNotFound)
+	admin.eventually("cluster/stream?account=SHOP&stream=R1", `"store":"default","driver":"file"`)
 	admin.get("cluster/stream?account=SHOP&stream=R").is(http.StatusNotFound)
 	admin.get("cluster/stream?account=OTHER&stream=R1").is(http.StatusNotFound)
 	admin.get("cluster/connection?server=n3&cid=1000000").is(http.StatusNotFound)

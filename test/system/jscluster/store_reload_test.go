@@ -271,3 +271,22 @@ func TestChangedDefaultStoreSaysWhatStaysBehind(t *testing.T) {
 		d.awaitWell()
 	})
 }
+
+func TestEachCopyOfAStreamShowsItsStoreAndDriver(t *testing.T) {
+	t.Parallel()
+	onOneAndThreeServers(t, func(t *testing.T, size int) {
+		s := startReloadSite(t, size, diskEntry)
+		s.fill("S", size, "")
+		for _, server := range s.all.Servers {
+			sys := connect(t, server, "sys")
+			for subject, body := range map[string]string{
+				"$SYS.REQ.SERVER." + server.ID() + ".JSZ": `{"accounts":true,"streams":true}`,
+				"$JS.API.ACCOUNT.STREAM.LIST":             "",
+			} {
+				m, err := sys.nc.Request(subject, []byte(body), time.Minute)
+				check(t, err)
+				expectMentions(t, string(m.Data), `"store":"disk","driver":"file"`)
+			}
+		}
+	})
+}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/running"
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/cmd/commands/usage"
-	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
-	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/store"
@@ -37,8 +37,8 @@ func Command(drivers host.Drivers) *cli.Command {
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			err := run(ctx, cmd, drivers)
 			if errors.Is(err, store.ErrInUse) {
-				return fmt.Errorf("%w. To ask that server, give it an admin_socket, or leave -c out and connect "+
-					"as a user of the system account", err)
+				return fmt.Errorf("%w. To ask that server, run this as its user and with its file, or give it an "+
+					"admin_socket, or leave -c out and connect as a user of the system account", err)
 			}
 			return err
 		},
@@ -83,17 +83,24 @@ func isStopped(ctx context.Context, cmd *cli.Command) bool {
 	if file == "" {
 		return false
 	}
-	if o, _, err := config.Load(file, os.LookupEnv); err == nil && o != nil && socket == "" { // errors come up later
-		socket = o.Files.AdminSocket
-	}
 	if socket == "" {
-		return true
+		found, err := configured.AdminSocket(ctx, file)
+		if errors.Is(err, configured.ErrNoServer) || isOtherServer(ctx, file, found) {
+			return true
+		}
+		if err != nil { // the request reports it
+			return false
+		}
+		socket = found
 	}
-	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
-	if err == nil {
-		_ = conn.Close() // nothing was sent
-	}
+	err := admin.Socket(socket).Probe(ctx)
 	return err != nil && !errors.Is(err, os.ErrPermission)
+}
+
+// isOtherServer reports whether a socket is only that of a server with the same file, but with other stores.
+func isOtherServer(ctx context.Context, file, socket string) bool {
+	byDefault, _ := admin.FindByFile(ctx, file) // both are empty if there are several such servers
+	return socket == byDefault && stopped.HasIdleStores(file)
 }
 
 type runningServer struct{ cmd *cli.Command }

@@ -16,14 +16,15 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/host"
 )
 
 const testHelp = `Shows what each entry of the chain says about a login on the client port, and the resulting rights.
-Exits with 0 only if it is accepted. If the configuration's admin_socket responds, that server is asked. Otherwise the
+Exits with 0 only if it is accepted. If a server runs with the configuration, that server is asked. Otherwise the
 command opens the authenticators itself, and those that need key-value buckets or other clients fail.
 
 With --user and neither a password nor a token, the password is asked for, or read from standard input.
@@ -61,14 +62,20 @@ func run(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) error {
 	if err == nil {
 		err = report.Err()
 	}
-	if err != nil {
+	socket := serverSocket(ctx, cmd)
+	if err != nil && socket == "" {
 		return err
 	}
 	login, err := loginOf(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	trace, err := try(ctx, cmd, drivers, o, login)
+	var trace *observe.LoginTrace
+	if socket != "" {
+		trace, err = askServer(ctx, cmd, socket, o, login)
+	} else {
+		trace, err = try(ctx, cmd, drivers, o, login)
+	}
 	if err != nil {
 		return err
 	}
@@ -104,26 +111,36 @@ func loginOf(ctx context.Context, cmd *cli.Command) (login observe.Login, err er
 	return login, nil
 }
 
-// try asks the running server, or else the authenticators of the file.
+// serverSocket returns the socket of the server to ask, or "".
+func serverSocket(ctx context.Context, cmd *cli.Command) string {
+	if cmd.Bool("offline") {
+		return ""
+	}
+	socket, err := configured.AdminSocket(ctx, cmd.String("config"))
+	if err == nil {
+		err = admin.Socket(socket).Probe(ctx)
+	}
+	if err == nil {
+		return socket
+	}
+	if !errors.Is(err, configured.ErrNoServer) {
+		fmt.Fprintf(cmd.Root().ErrWriter, "using the file, because no server answers: %v\n", err)
+	}
+	return ""
+}
+
+// try asks the authenticators of the file.
 func try(
 	ctx context.Context, cmd *cli.Command, drivers daemon.Drivers, o *config.Options, login observe.Login,
 ) (*observe.LoginTrace, error) {
 	notes := cmd.Root().ErrWriter
-	if socket := o.Files.AdminSocket; socket != "" && !cmd.Bool("offline") {
-		conn, err := hostnet.From(ctx).DialContext(ctx, "unix", socket)
-		if err == nil {
-			_ = conn.Close() // nothing was sent
-			return askServer(ctx, cmd, o, login)
-		}
-		fmt.Fprintf(notes, "using the file, because no server answers: %v\n", err)
-	}
 	registry, err := host.NewRegistry(drivers)
 	if err != nil {
 		return nil, err
 	}
 	trace, err := standard.ModulesFrom(ctx).TraceLogin(ctx, o, registry, driverLog{notes}, login)
 	if err == nil && trace.Rights == nil && needsServer(o) {
-		fmt.Fprintln(notes, "warning: grants and auth callout work only in a running server with an admin_socket")
+		fmt.Fprintln(notes, "warning: grants and auth callout work only in a running server")
 	}
 	return trace, err
 }
@@ -134,16 +151,19 @@ func needsServer(o *config.Options) bool {
 	return slices.ContainsFunc(o.Auth, hasGrants) || o.Authorization != nil && o.Authorization.Callout != nil
 }
 
+// askServer asks the running server. o is nil if the file cannot be read.
 func askServer(
-	ctx context.Context, cmd *cli.Command, o *config.Options, login observe.Login,
+	ctx context.Context, cmd *cli.Command, socket string, o *config.Options, login observe.Login,
 ) (*observe.LoginTrace, error) {
 	notes := cmd.Root().ErrWriter
-	fmt.Fprintf(notes, "asking the running server at %s\n", o.Files.AdminSocket)
+	fmt.Fprintf(notes, "asking the running server at %s\n", socket)
 	trace, err := observe.TryLogin.Ask(ctx, running.Server(cmd), login)
 	if err != nil {
 		return nil, err
 	}
-	if trace.Digest != o.Digest {
+	if o == nil {
+		fmt.Fprintln(notes, "warning: the file cannot be read here, so it was not compared with the server's")
+	} else if trace.Digest != o.Digest {
 		fmt.Fprintln(notes, "warning: the server's configuration differs from the file; --offline tests the file")
 	}
 	return &trace, nil

@@ -19,12 +19,15 @@ import (
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
+// lockName is the file that a server locks in its state directory.
+const lockName = "trellis.lock"
+
 // Lock keeps servers and other commands out of a state directory, without rewriting its catalogue.
 func Lock(dir string) (unlock func(), err error) {
 	if dir == "" {
 		return func() {}, nil
 	}
-	lock := flock.New(filepath.Join(dir, "trellis.lock"))
+	lock := flock.New(filepath.Join(dir, lockName))
 	switch locked, err := lock.TryLock(); {
 	case err != nil:
 		return nil, fmt.Errorf("locking the state directory: %w", err)

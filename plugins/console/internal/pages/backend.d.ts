@@ -205,6 +205,8 @@ export interface DirectoryEntry {
   name: string;
   servers: string[];
   offline_servers?: string[];
+  store?: string;
+  driver?: string;
   info?: StreamInfo;
   offline?: string;
 }

@@ -153,6 +153,8 @@ export interface Stream {
   status: "ok" | "degraded" | "leaderless";
   subjects?: string[];
   storage: string;
+  store?: string;
+  driver?: string;
   retention: string;
   messages: number;
   bytes: number;

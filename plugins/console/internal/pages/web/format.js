@@ -125,3 +125,9 @@ export function elapsed(from, to) {
 export function sentence(text) {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${text.endsWith(".") ? "" : "."}`;
 }
+
+/**
+ * Names a stream's store with its driver. A server of an older release reports neither.
+ * @param {{store?: string, driver?: string}} stream
+ */
+export const storeOf = ({ store, driver }) => (store && driver ? `${store} (${driver})` : store);

@@ -3,7 +3,7 @@
 import { stepDown } from "../actions.js";
 import { read } from "../backend.js";
 import { h } from "../dom.js";
-import { address, bytes, compact, count, elapsed, percent, rate, unknown, uptime } from "../format.js";
+import { address, bytes, compact, count, elapsed, percent, rate, storeOf, unknown, uptime } from "../format.js";
 import { button } from "../forms.js";
 import { linkTo } from "../route.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
@@ -118,7 +118,7 @@ export async function allStreams({ params: { search }, signal }) {
     { title: "Leader and replicas", cell: placement },
     { title: "Replica lag", numeric: true, cell: mostLag },
     { title: "Messages", numeric: true, cell: (s) => count(s.info?.state.messages) },
-    { title: "Size", numeric: true, cell: (s) => stack(bytes(s.info?.state.bytes), s.info?.config.storage) },
+    { title: "Size", numeric: true, cell: (s) => stack(bytes(s.info?.state.bytes), storeOf(s)) },
     { title: "Consumers", numeric: true, optional: true, cell: (s) => count(s.info?.state.consumer_count) },
   ];
   const otherwise = empty(search ? "No stream matches" : "No account has a stream");

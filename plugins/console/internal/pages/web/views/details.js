@@ -2,7 +2,7 @@
 
 import { read } from "../backend.js";
 import { h } from "../dom.js";
-import { address, bytes, count, date, percent, roundTrip, sentence, unknown, uptime } from "../format.js";
+import { address, bytes, count, date, percent, roundTrip, sentence, storeOf, unknown, uptime } from "../format.js";
 import { jsonBlock } from "../messages.js";
 import { linkTo } from "../route.js";
 import { problem } from "../scan.js";
@@ -91,7 +91,8 @@ export async function clusterStream(context) {
     ["Replicas", placement(entry)],
     ["Servers", entry.servers.map((server) => h("div", {}, serverLink(server)))],
     ["Subjects", info?.config.subjects && h("code", {}, info.config.subjects.join(" "))],
-    ["Storage", info?.config.storage],
+    ["Store", storeOf(entry)],
+    ["Storage type", info?.config.storage],
     ["Retention", info?.config.retention],
   ]);
   const all = info && h("details.padded", {}, h("summary", {}, "All settings"), jsonBlock(info.config));

@@ -1,6 +1,6 @@
 import { get } from "../api.js";
 import { h } from "../dom.js";
-import { bytes, count, duration, rate } from "../format.js";
+import { bytes, count, duration, rate, storeOf } from "../format.js";
 import { linkTo } from "../route.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
 import { badge, card, empty, facts, meter, name, noJetStream, stack, tiles } from "../widgets.js";
@@ -73,7 +73,7 @@ export async function streams({ params, varz, rates }) {
     { title: "Subjects", optional: true, cell: (s) => h("code", {}, name(input(s))) },
     { title: "Replicas", optional: true, cell: (s) => replicas(s, varz) },
     { title: "Messages", numeric: true, sort: "messages", cell: messages },
-    { title: "Size", numeric: true, sort: "bytes", cell: (s) => stack(bytes(s.bytes), s.storage) },
+    { title: "Size", numeric: true, sort: "bytes", cell: (s) => stack(bytes(s.bytes), storeOf(s)) },
     { title: "Consumers", numeric: true, sort: "consumers", cell: (s) => count(s.consumer_count) },
     { title: "Most lag", numeric: true, sort: "pending", cell: (s) => count(s.max_pending) },
   ];
@@ -111,7 +111,8 @@ export async function stream(context) {
     ["Name", h("bdi", {}, s.name)],
     ["Account", s.account],
     ["Subjects", s.subjects && h("code", {}, s.subjects.join(" "))],
-    ["Storage", s.storage],
+    ["Store", storeOf(s)],
+    ["Storage type", s.storage],
     ["Retention", s.retention],
     ["Sequences", s.messages > 0 && `${count(s.first_seq)} to ${count(s.last_seq)}`],
     ["Subjects with messages", count(s.num_subjects)],

@@ -1,0 +1,29 @@
+package stopped
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/gofrs/flock"
+
+	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// HasIdleStores reports whether a configuration leads to stores that a server has used, and none uses now. A server
+// that runs with the same file then has other variables or another working directory, and is not the one meant.
+func HasIdleStores(file string) bool {
+	o, report, err := config.Load(file, os.LookupEnv)
+	if err != nil || report.Err() != nil {
+		return false
+	}
+	hasStores := o.Storage != nil || configured.JetStream(o)
+	if !hasStores || !configured.StoreDir(o) {
+		return false
+	}
+	lock := flock.New(filepath.Join(store.Directory(o), lockName), flock.SetFlag(os.O_RDONLY))
+	defer lock.Close() //nolint:errcheck // nothing was written
+	free, err := lock.TryRLock()
+	return err == nil && free
+}

@@ -1,0 +1,82 @@
+package streams
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/streamhost"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/store"
+)
+
+// inspectTimeout bounds the listing of one store.
+const inspectTimeout = 30 * time.Second
+
+// inspect answers `trellis store inspect`.
+func (m *storeManager) inspect(q streamhost.InspectRequest) (result streamhost.Inspection, _ error) {
+	names := slices.Concat(streamhost.NewStoreSet(m.stores).Names(), m.stores.Shared())
+	names = slices.AppendSeq(names, maps.Keys(m.stores.Missing()))
+	slices.Sort(names)
+	switch {
+	case len(names) == 0:
+		return result, fmt.Errorf("server %q has no storage", m.Broker().Name())
+	case q.Store == "":
+	case slices.Contains(names, q.Store):
+		names = []string{q.Store}
+	default:
+		return result, fmt.Errorf("there is no store %q in the configuration", q.Store)
+	}
+	for _, name := range slices.Compact(names) {
+		contents, err := m.inspectStore(name)
+		if err != nil {
+			contents.Offline = err.Error()
+			result.Failed = append(result.Failed, name)
+		}
+		result.Stores = append(result.Stores, contents)
+	}
+	return result, nil
+}
+
+func (m *storeManager) inspectStore(name string) (c streamhost.StoreContents, err error) {
+	c.Name = name
+	for _, role := range store.Roles() {
+		if m.stores.NameOf(role) == name {
+			c.Roles = append(c.Roles, role.String())
+		}
+	}
+	switch open := m.stores.Store(name); {
+	case open != nil:
+		ctx, cancel := context.WithTimeout(m.Context, inspectTimeout)
+		defer cancel()
+		c.Driver = open.Description().Name
+		c.Streams = m.streamsIn(name)
+		err = c.Read(ctx, open)
+	case m.stores.Locked(name):
+		err = fmt.Errorf("the key of store %q is missing or wrong", name)
+	case slices.Contains(m.stores.Shared(), name):
+		c.Offline = "it is shared, and this server does not have it open"
+	default:
+		c.Offline = "it is not configured"
+		c.LogsThere = m.stores.Missing()[name]
+	}
+	return c, err
+}
+
+// streamsIn names the JetStream streams in a store. The logs of a sealed store have no labels that would.
+func (m *storeManager) streamsIn(store string) (names []string) {
+	e := m.Engine()
+	if e == nil {
+		return nil
+	}
+	for _, n := range (engine.StoreReload{Engine: e, Store: store}).Held() {
+		if isJetStream(n) {
+			names = append(names, diagnosis.StreamName(n.Account, n.Stream))
+		}
+	}
+	slices.Sort(names)
+	return names
+}

@@ -1,0 +1,104 @@
+//go:build unix
+
+package commands
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/trellismq/trellis/internal/base/admin"
+	"github.com/trellismq/trellis/test/kit/poll"
+	"github.com/trellismq/trellis/test/kit/server"
+)
+
+func TestCommandsFindTheServerOfAFileWithoutItsVariables(t *testing.T) {
+	t.Parallel()
+	for _, socket := range []string{"", "admin_socket: $TRELLIS_TEST_SOCKET"} {
+		s := server.Start(t, server.Options{
+			Env: []string{"TRELLIS_TEST_KEY=k", "TRELLIS_TEST_SOCKET=admin", "TMPDIR=" + t.TempDir()},
+			Config: `jetstream { store_dir: state }
+				storage { lite { driver: sqlite, file: lite.db, seal { key: $TRELLIS_TEST_KEY } } }
+				` + socket,
+		})
+		link := filepath.Join(t.TempDir(), strings.Repeat("long", 30))
+		if err := os.Symlink(s.Path(""), link); err != nil {
+			t.Fatal(err)
+		}
+		ask := func(args ...string) result { return run(t, append(args, "-c", link+"/server.conf")...) }
+		run(t, "request", "-s", s.URL(""), "$JS.API.STREAM.CREATE.S", `{"name":"S"}`).expect(t, succeeds)
+		ask("doctor").expect(t, succeeds)
+		ask("auth", "test").expect(t, succeeds, "asking the running server")
+		ask("store", "inspect").expect(t, succeeds, "store lite (sqlite), serves default", "  stream $G/S\n")
+		ask("store", "inspect", "--store", "other").expect(t, fails, `no store "other"`)
+		ask("store", "backup", "--out", s.Path("backup")).expect(t, succeeds, "backed up 3 logs")
+		ask("config", "reload").expect(t, succeeds, "No option has changed")
+		s.Kill()
+		ask("config", "reload").expect(t, fails, "no server of this user", "TRELLIS_TEST_KEY")
+	}
+}
+
+func TestReloadChangesTheAdminSocket(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: "admin_socket: true"})
+	reload := func(value string) result {
+		s.Write("server.conf", "admin_socket: "+value)
+		return run(t, "config", "reload", "-c", s.Path("server.conf"))
+	}
+	exists := func(path string, want bool) {
+		t.Helper()
+		if _, err := os.Lstat(path); (err == nil) != want {
+			t.Errorf("socket %q: %v", path, err)
+		}
+	}
+	reload("first").expect(t, succeeds, "admin_socket: changed")
+	reload(`"./first"`).expect(t, succeeds)
+	reload("absent/second").expect(t, fails, "cannot listen on the admin socket")
+	reload("server.conf").expect(t, fails, "not a socket")
+	reload("7").expect(t, fails, "a path or a boolean")
+	run(t, "config", "reload", "--socket", s.Path("first")).expect(t, fails, "the reload has failed")
+	reload("second").expect(t, succeeds)
+	exists(s.Path("first"), false)
+	exists(s.Path("second"), true)
+	reload("false").expect(t, succeeds)
+	exists(s.Path("second"), false)
+	reload("true").expect(t, fails, "no server of this user")
+
+	s.Reload("max_payload: 2000")
+	poll.Until(t, func() error { return admin.Socket(admin.FindByProcess(t.Context(), s.PID())).Probe(t.Context()) })
+	run(t, "config", "reload", "--socket", s.Path("absent"), "--or-signal", strconv.Itoa(s.PID())).
+		expect(t, succeeds, "No option has changed")
+	socket := admin.FindByProcess(t.Context(), s.PID())
+	exists(socket, true)
+	s.Stop()
+	exists(socket, false)
+}
+
+func TestCommandsTellTwoServersWithOneFileApart(t *testing.T) {
+	t.Parallel()
+	conf := file(t, "shared.conf", "jetstream { store_dir: state }")
+	a := server.Start(t, server.Options{Args: []string{"-c", conf}})
+	b := server.Start(t, server.Options{Args: []string{"-c", conf}})
+	run(t, "request", "-s", b.URL(""), "$JS.API.STREAM.CREATE.B", `{"name":"B"}`).expect(t, succeeds)
+	socket := admin.FindByProcess(t.Context(), b.PID())
+	atB := func(args ...string) result { return command{args: append(args, "-c", conf), dir: b.Path("")}.run(t) }
+	for _, args := range [][]string{{"config", "reload"}, {"doctor"}, {"store", "inspect"}} {
+		atB(args...).expect(t, fails, "2 servers run with", socket)
+		atB(append(args, "--socket", socket)...).expect(t, succeeds)
+	}
+	b.Kill()
+	atB("store", "inspect").expect(t, succeeds, "$G/B")
+	run(t, "config", "reload", "-c", conf).expect(t, succeeds)
+	a.WaitFor("Reloaded server configuration")
+}
+
+func TestConfigReloadSaysWhatStaysInTheFormerDefaultStore(t *testing.T) {
+	t.Parallel()
+	s := server.Start(t, server.Options{Config: plainJetStream})
+	run(t, "request", "-s", s.URL(""), "$JS.API.STREAM.CREATE.S", `{"name":"S"}`).expect(t, succeeds)
+	s.Write("server.conf", plainJetStream+liteBlock)
+	run(t, "config", "reload", "-c", s.Path("server.conf")).
+		expect(t, succeeds, `store "default" keeps stream "$G/S"`, "`move_from: default`")
+}
