@@ -146,15 +146,14 @@ func expectMentions(t *testing.T, text any, parts ...string) {
 	}
 }
 
-func onOneAndThreeServers(t *testing.T, test func(t *testing.T, size int)) {
+func atBothSizes(t *testing.T, test func(t *testing.T, size int)) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) { vnet.Test(t, func(t *testing.T) { test(t, size) }) })
 	}
 }
 
 func TestReloadThatWouldStrandAStreamIsRefusedWithItsRemedy(t *testing.T) {
-	t.Parallel()
-	onOneAndThreeServers(t, func(t *testing.T, size int) {
+	atBothSizes(t, func(t *testing.T, size int) {
 		const memory = `,"storage":"memory"`
 		s := startReloadSite(t, size, diskEntry+ramEntry+"default: disk")
 		s.fill("S", size, "")
@@ -201,7 +200,6 @@ func TestNoStreamIsCreatedInAStoreThatAReloadIsClosing(t *testing.T) {
 }
 
 func TestStoreThatReturnsResumesItsStreams(t *testing.T) {
-	t.Parallel()
 	for name, leave := range map[string]func(*reloadSite){
 		"left out at a start": func(s *reloadSite) { s.restart(diskEntry) },
 		"failed while idle": func(s *reloadSite) {
@@ -210,13 +208,14 @@ func TestStoreThatReturnsResumesItsStreams(t *testing.T) {
 		},
 		"failed at a write": func(s *reloadSite) {
 			s.usb.unplugged.Store(true)
-			check(s.t, s.nc.Publish("ONE.x", nil))
-			s.server.Log.Await("Storage cannot be written")
+			if _, err := s.Publish(s.ctx, "ONE.x", nil); err == nil {
+				s.t.Fatal("the failed store has taken a message")
+			}
 			check(s.t, s.reload(diskEntry))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onOneAndThreeServers(t, func(t *testing.T, size int) { testStoreReturns(t, size, usbEntry, leave) })
+			atBothSizes(t, func(t *testing.T, size int) { testStoreReturns(t, size, usbEntry, leave) })
 		})
 		t.Run(name+", sealed", func(t *testing.T) {
 			sealed := strings.Replace(usbEntry, "{", "{ seal { key: k },", 1)
@@ -273,8 +272,7 @@ func TestChangedDefaultStoreSaysWhatStaysBehind(t *testing.T) {
 }
 
 func TestEachCopyOfAStreamShowsItsStoreAndDriver(t *testing.T) {
-	t.Parallel()
-	onOneAndThreeServers(t, func(t *testing.T, size int) {
+	atBothSizes(t, func(t *testing.T, size int) {
 		s := startReloadSite(t, size, diskEntry)
 		s.fill("S", size, "")
 		for _, server := range s.all.Servers {
