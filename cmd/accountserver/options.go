@@ -7,6 +7,8 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/internal/core/emptyvalue"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -229,9 +231,10 @@ func Load(path string, env config.Environment) (*Options, *option.Report, error)
 	if err != nil {
 		return nil, nil, err
 	}
-	report := new(option.Report)
+	report := emptyvalue.Check(tree)
 	conf.WarnTruncated(tree, report)
 	o := schema.Read(option.NewNode("", option.Position{File: path}, tree, report))
+	filetext.Files(tree.FileTexts).Report(report)
 	return o, report, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -36,8 +37,9 @@ func (p Process) test(command *config.CommandLine, modules node.Modules, registr
 	if err != nil {
 		return p.fail(err)
 	}
+	files := filetext.Of(o.Written)
 	if _, err := node.ReadOperators(o); err != nil {
-		return p.fail(err)
+		return p.fail(files.Err(err))
 	}
 	warn(p.Stderr, unchecked)
 	preview, err := modules.Preview(o)
@@ -45,7 +47,8 @@ func (p Process) test(command *config.CommandLine, modules node.Modules, registr
 		fmt.Fprintf(p.Stderr, "%s: at the next start: %s\n", name, line)
 	}
 	if err != nil {
-		return p.fail(fmt.Errorf("configuration file %s is valid, but a start would fail: %w", command.Config, err))
+		return p.fail(fmt.Errorf("configuration file %s is valid, but a start would fail: %w",
+			command.Config, files.Err(err)))
 	}
 	fmt.Fprintf(p.Stderr, "%s: configuration file %s is valid (%s)\n", name, command.Config, o.Digest)
 	return exitOK

@@ -14,6 +14,7 @@ import (
 	"github.com/trellismq/trellis/cmd/daemon/logging"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/node"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
@@ -115,6 +116,7 @@ func (p Process) serve(
 	program := filepath.Base(cmp.Or(p.Program, name))
 	log, err := logging.Open(&o.Logging, logging.Process{Name: program, PID: os.Getpid(), Stderr: p.Stderr})
 	if err != nil {
+		err = filetext.Of(o.Written).Err(err)
 		fmt.Fprintf(p.Stderr, "%s%v\n", logging.AppendTime(nil, time.Now(), false), err)
 		return exitFailed
 	}

@@ -186,7 +186,8 @@ func (g *generation) warn(log Logger, now time.Time) {
 				file, c.Leaf.NotBefore.Format(time.RFC3339))
 		}
 	}
-	if len(g.block.PinnedCerts) > 0 && !g.block.Verify && (g.role == clientListener || g.role == leafListener) {
+	requestsCertificate := g.block.Verify || g.block.VerifyOptional
+	if len(g.block.PinnedCerts) > 0 && !requestsCertificate && (g.role == clientListener || g.role == leafListener) {
 		log.Warnf("pinned_certs without verify rejects all clients, because no certificate is requested")
 	}
 }

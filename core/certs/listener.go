@@ -35,6 +35,8 @@ func clientConfig(
 	}
 	if block.Verify {
 		c.ClientAuth = tls.RequireAndVerifyClientCert
+	} else if block.VerifyOptional {
+		c.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	pinned := block.PinnedCerts
 	if len(pinned) > 0 || peers != nil {

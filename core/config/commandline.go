@@ -165,7 +165,7 @@ func following(f *Flag, args []string) (text string, ok bool) {
 	switch {
 	case !f.IsBool():
 		return next, true
-	case next == "true" || next == "false":
+	case next == "true" || next == "false", f.Option == "tls.verify" && isOptional(next):
 		return next, true
 	case f.Option == "syslog" && isURL(next):
 		return next, true
@@ -178,6 +178,9 @@ func isURL(text string) bool { return strings.Contains(text, "://") }
 // parse turns the setting's text into a value of the flag's kind; given is false
 // for a boolean flag without value.
 func (s *setting) parse(given bool) (*option.Value, error) {
+	if s.flag.Option == "tls.verify" && isOptional(s.text) {
+		return &option.Value{Kind: option.String, Text: s.text}, nil
+	}
 	v := &option.Value{Kind: s.flag.kind, Text: s.text}
 	var err error
 	switch s.flag.kind {

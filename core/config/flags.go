@@ -158,7 +158,7 @@ var tlsFlags = []*Flag{
 	{Names: []string{"tls"}, Group: groupTLS, Option: "tls", kind: option.Bool,
 		Doc: "Enable TLS without verifying clients; false disables the file's tls block."},
 	{Names: []string{"tlsverify"}, Group: groupTLS, Option: "tls.verify", kind: option.Bool,
-		Doc: "Enable TLS and verify client certificates."},
+		Doc: "Enable TLS and verify client certificates; with =optional, a client may also present none."},
 	{Names: []string{"tlscert"}, Value: "file", Group: groupTLS, Option: "tls.cert_file", kind: option.String,
 		Doc: "PEM file of the certificate."},
 	{Names: []string{"tlskey"}, Value: "file", Group: groupTLS, Option: "tls.key_file", kind: option.String,

@@ -197,7 +197,7 @@ var jetStreamSchema = option.NewSchema([]option.Binding[*JetStream]{
 	option.Into(option.Struct("tpm", tpmSchema).
 		Refused("JetStreamTpm").
 		Otherwise("Expected a map to define JetStreamLimits, got {type}").
-		Doc("No effect: Trellis uses no trusted platform module. To encrypt streams, set key."),
+		Doc("Trellis uses no trusted platform module. Refused without key, and has no effect with it."),
 		func(j *JetStream) **TPM { return &j.TPM }),
 }).Keep(func(j *JetStream) **option.Settings { return &j.Written })
 

@@ -143,6 +143,8 @@ type LeafAuthorization struct {
 	Timeout       time.Duration
 	ProxyRequired bool
 	Users         []*LeafUser
+	// LoginRequired keeps leaf nodes out although the block has no users, because its include is empty.
+	LoginRequired bool
 }
 
 // LeafUser is one entry of a list of leaf node users.
@@ -218,7 +220,12 @@ var leafUserSchema = option.NewSchema([]option.Binding[*LeafUser]{
 	option.Into(option.Switch("proxy_required").
 		Doc("The leaf node must come through a trusted proxy."),
 		func(u *LeafUser) *bool { return &u.ProxyRequired }),
-}).Check(func(u *LeafUser, n *option.Node) { u.Pos = n.Pos })
+}).Check(func(u *LeafUser, n *option.Node) {
+	u.Pos = n.Pos
+	if len(n.Fields()) == 0 { // as from an empty file; it would match a leaf node without credentials
+		n.Errorf("User entry requires a user")
+	}
+})
 
 func readLeafUsers(n *option.Node) []*LeafUser {
 	if n.Kind() != option.List {

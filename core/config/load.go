@@ -10,6 +10,8 @@ import (
 	"github.com/trellismq/trellis/core/config/digest"
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/core/config/tomlconf"
+	"github.com/trellismq/trellis/internal/core/emptyvalue"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -80,8 +82,13 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
 	refuseAccountHashes(tree, report)
-	refuseEmptyCredentials(tree, report)
+	empty := emptyvalue.Check(tree)
 	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
+	if len(report.Errors) == 0 {
+		checkEmptyLogins(options, tree, empty)
+	}
+	report.Errors = append(empty.Errors, report.Errors...)
+	options.EmptyValues = empty.Warnings
 	if len(report.Errors) == 0 {
 		checkAccountTemplates(options, report)
 		addNamedInstances(options, report)
@@ -99,5 +106,6 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	checkReplacedTransforms(tree, report)
 	options.ReplacedSecrets = replacedSecrets(tree, location{option: &option.Option{Table: Table()}})
 	options.Digest = digest.Digest(tree)
+	filetext.Files(tree.FileTexts).Report(report)
 	return options, report
 }

@@ -24,6 +24,8 @@ type Options struct {
 	// Auth is the explicit chain of authenticators, empty when the chain follows
 	// from the users that are configured.
 	Auth []*Authenticator
+	// LoginRequired keeps clients out even if there are no users. It is set if an include that may add some is empty.
+	LoginRequired bool
 	// Accounts holds the configured accounts in the order written, and then those of templates that other options name.
 	Accounts []*Account
 	// AccountTemplates are in the order written.
@@ -71,6 +73,8 @@ type Options struct {
 	// ReplacedSecrets warns of each entry that has replaced an earlier one with a secret. Unlike the warnings of a
 	// report, these do not fail a syntax check, because nats-server accepts such a file.
 	ReplacedSecrets []option.Complaint
+	// EmptyValues warns of each option that is meant to protect and is empty. These fail no syntax check either.
+	EmptyValues []option.Complaint
 
 	// Written knows which top-level options the file holds, and where. It is nil
 	// for options that did not come from a file.

@@ -43,7 +43,19 @@ func (v *Overrides) Apply(o *Options) error {
 			return err
 		}
 	}
+	v.warnOfEmptyFlags(o)
 	return nil
+}
+
+// warnOfEmptyFlags notes the protecting flags that a shell has filled from an empty variable.
+func (v *Overrides) warnOfEmptyFlags(o *Options) {
+	for _, s := range v.settings {
+		protects := s.flag.Group == groupAuthorization || s.name == "tlscacert"
+		if protects && s.text == "" {
+			text := "the flag --" + s.name + " is empty, so it protects nothing"
+			o.EmptyValues = append(o.EmptyValues, option.Complaint{Text: text})
+		}
+	}
 }
 
 // Given reports whether the flag of that name, or one of its aliases, was given.
@@ -104,12 +116,12 @@ func (v *Overrides) applyCredentials(o *Options) error {
 // What else the block says stays.
 func (v *Overrides) applyTLS(o *Options) error {
 	on := v.last("tls")
-	verify := v.last("tlsverify")
+	verify := verifyModeOf(v.last("tlsverify"))
 	switch {
 	case on != nil && !on.Bool:
 		o.Client.TLS = nil
 		return nil
-	case on == nil && (verify == nil || !verify.Bool) && !v.Given("tlscert") && !v.Given("tlskey") && !v.Given("tlscacert"):
+	case on == nil && verify == verifyOff && !v.Given("tlscert") && !v.Given("tlskey") && !v.Given("tlscacert"):
 		return nil
 	}
 	t := serverTLS.New()
@@ -121,7 +133,10 @@ func (v *Overrides) applyTLS(o *Options) error {
 		t.RateLimit = file.RateLimit
 	}
 	t.CertFile, t.KeyFile, t.CAFile = v.text("tlscert"), v.text("tlskey"), v.text("tlscacert")
-	t.Verify = t.VerifyAndMap || verify != nil && verify.Bool
+	t.verify = verify
+	if err := t.resolveVerify(); err != nil {
+		return err
+	}
 	switch {
 	case t.CertFile == "":
 		return ErrNoCertificate

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -46,6 +47,9 @@ func LoadStreaming(natsPath, streamingPath string, env Environment) (*Options, *
 		return emptied || strings.EqualFold(f.Key, streamingKey)
 	})
 	tree.Fields = append(tree.Fields, block)
+	tree.FileTexts = make(map[string]string)
+	maps.Copy(tree.FileTexts, nats.FileTexts)
+	maps.Copy(tree.FileTexts, streaming.FileTexts)
 	o, report := Read(natsPath, tree)
 	report.Warnings = append(report.Warnings, ignored.Warnings...)
 	return o, report, nil
@@ -64,7 +68,7 @@ func streamingBlock(tree *option.Value) (option.Field, bool) {
 // knownFields returns a copy of a block without the fields that table lacks. It warns about those that the other
 // table, which may be nil, lacks too. Nested blocks that both tables have are treated likewise.
 func knownFields(block *option.Value, table, other *option.Table, report *option.Report) *option.Value {
-	known := &option.Value{Kind: option.Map, Pos: block.Pos}
+	known := &option.Value{Kind: option.Map, Pos: block.Pos, EmptyInclude: block.EmptyInclude}
 	for _, f := range block.Fields {
 		var counterpart *option.Option
 		if other != nil {

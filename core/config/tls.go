@@ -30,6 +30,9 @@ type TLS struct {
 	Verify         bool
 	VerifyAndMap   bool
 	CheckKnownURLs bool
+	// VerifyOptional verifies the certificate of a peer that presents one. It excludes the three above.
+	VerifyOptional bool
+	verify         verifyMode // the option that Verify and VerifyOptional follow from
 	// Insecure does not verify the server one connects to.
 	Insecure bool
 	// PinnedCerts are lower-case hex SHA-256 sums of public keys.
@@ -80,7 +83,11 @@ type CertStore struct {
 	CAs         []string
 }
 
-var errBadCAFile = errors.New("failed to parse root ca certificate")
+var (
+	errBadCAFile           = errors.New("failed to parse root ca certificate")
+	errOptionalAndRequired = errors.New("error parsing tls config, cannot combine 'verify: optional' with " +
+		"verify_and_map or verify_cert_and_check_known_urls, which need a certificate")
+)
 
 const (
 	defaultTLSTimeout = 2 * time.Second
@@ -197,10 +204,10 @@ var tlsPeerRows = []option.Binding[*TLS]{
 
 // tlsRows are the options of a tls block that accepts connections, too.
 var tlsRows = append(tlsPeerRows[:len(tlsPeerRows):len(tlsPeerRows)],
-	option.Into(tlsSwitch("verify").
+	option.Into(option.Custom("verify", "boolean or optional", readVerifyMode).
 		Reloaded("Reloaded: tls = enabled").
-		Doc("Require and verify a client certificate."),
-		func(t *TLS) *bool { return &t.Verify }),
+		Doc("Require and verify a client certificate. With optional, a client may also present none."),
+		func(t *TLS) *verifyMode { return &t.verify }),
 	option.Into(tlsSwitch("verify_and_map").
 		Refused("TLSMap").
 		Doc("Require a client certificate and map it to a user."),
@@ -225,7 +232,9 @@ var tlsRows = append(tlsPeerRows[:len(tlsPeerRows):len(tlsPeerRows)],
 
 // load checks the block as a whole and loads its files.
 func (t *TLS) load(n *option.Node) {
-	t.Verify = t.Verify || t.VerifyAndMap
+	if err := t.resolveVerify(); err != nil {
+		n.Errorf("%v", err)
+	}
 	if !t.AllowInsecure {
 		if names := insecureSuites(t.CipherSuites); len(names) > 0 {
 			n.Errorf("insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: %s",

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/trellismq/trellis/internal/core/filetext"
 )
 
 // Validate applies the rules that hold for a whole configuration, flags included:
@@ -13,10 +15,10 @@ import (
 // of their own.
 func (o *Options) Validate() error {
 	for _, rule := range []func(*Options) error{
-		validLameDuck, validPayload, validName, validNoAuthUser, validStreaming,
+		validLameDuck, validPayload, validName, validNoAuthUser, validStreaming, validTPM,
 	} {
 		if err := rule(o); err != nil {
-			return err
+			return filetext.Of(o.Written).Err(err)
 		}
 	}
 	return nil
@@ -42,6 +44,14 @@ func validName(o *Options) error {
 		return errors.New("server name cannot contain spaces")
 	}
 	return nil
+}
+
+// validTPM refuses to store plain text for an operator who has asked for encryption.
+func validTPM(o *Options) error {
+	if !o.hasJetStream() || o.JetStream.TPM == nil || o.JetStream.Key != "" {
+		return nil
+	}
+	return errors.New("jetstream: tpm is not supported and would encrypt nothing: set key, or remove the tpm block")
 }
 
 // validNoAuthUser looks for the user that stands for clients without credentials.

@@ -14,7 +14,8 @@ import (
 // generated no_auth_user, as nats-server does. An explicit authenticator chain turns this off. A reload keeps the user
 // of the active options, which are nil at the start.
 func addAnonymousUser(o, active *config.Options) error {
-	if o.Authorization != nil || o.System.NoAuthUser != "" || len(o.Auth) > 0 || !onlySystemUsers(o) {
+	hasLogin := o.Authorization != nil || len(o.Auth) > 0 || o.LoginRequired
+	if hasLogin || o.System.NoAuthUser != "" || !onlySystemUsers(o) {
 		return nil
 	}
 	if active != nil && hasAnonymousUser(active) {

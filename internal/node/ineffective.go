@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/transformcheck"
 )
 
@@ -19,7 +20,7 @@ func ineffectiveSettings(o *config.Options, resolves bool) []string {
 			o.Pos("deployments")))
 	}
 	if j := o.JetStream; j != nil && j.TPM != nil {
-		lines = append(lines, fmt.Sprintf("%s: jetstream: tpm has no effect and encrypts nothing; to encrypt, set key",
+		lines = append(lines, fmt.Sprintf("%s: jetstream: tpm has no effect and encrypts nothing; only key does",
 			o.Pos("jetstream")))
 	}
 	if o.WebSocket != nil {
@@ -28,7 +29,10 @@ func ineffectiveSettings(o *config.Options, resolves bool) []string {
 	if o.MQTT != nil {
 		lines = append(lines, unusedListenerLogin(o, "mqtt", o.MQTT.Authorization)...)
 	}
-	return lines
+	for _, warning := range o.EmptyValues {
+		lines = append(lines, warning.String())
+	}
+	return filetext.Of(o.Written).Lines(lines)
 }
 
 func unusedTemplates(o *config.Options) (lines []string) {

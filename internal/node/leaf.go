@@ -141,7 +141,7 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 				0)), Advertise: c.Advertise, NoAdvertise: c.NoAdvertise,
 			MinVersion: c.MinVersion, Compression: leafCompression(c.Compression), TLS: l.tls(c.TLS),
 		}
-		addLeafAuthorization(options.Listener, c)
+		addLeafAuthorization(options.Listener, o)
 	}
 	for _, r := range c.Remotes {
 		if !r.Disabled {

@@ -41,19 +41,19 @@ func leafUsers(a *config.LeafAuthorization) []*config.LeafUser {
 
 // addLeafAuthorization applies the listener's own authorization block. Without users in it, leaf nodes log in like
 // clients.
-func addLeafAuthorization(l *leaf.Listener, c *config.LeafNodes) {
-	block := cmp.Or(c.Authorization, new(config.LeafAuthorization))
+func addLeafAuthorization(l *leaf.Listener, o *config.Options) {
+	block := cmp.Or(o.LeafNodes.Authorization, new(config.LeafAuthorization))
 	l.Account, l.ProxyRequired, l.AuthTimeout = block.Account, block.ProxyRequired, defaultRouteTimeout
 	if l.TLS != nil {
 		l.AuthTimeout = l.TLS.Timeout + time.Second
 	}
 	l.AuthTimeout = positiveOr(block.Timeout, l.AuthTimeout)
 	users := leafUsers(block)
-	if len(users) == 0 && block.NKey == "" {
+	if len(users) == 0 && block.NKey == "" && !block.LoginRequired {
 		return
 	}
 	l.Authenticate = func(a *auth.Attempt) auth.Verdict {
-		u := findLeafUser(users, a)
+		u := findLeafUser(o, users, a)
 		if u == nil && block.NKey != "" && a.NKey == block.NKey && signedNonce(a) {
 			u = &config.LeafUser{User: a.NKey, Account: block.Account}
 		}
@@ -67,18 +67,36 @@ func addLeafAuthorization(l *leaf.Listener, c *config.LeafNodes) {
 	}
 }
 
-// findLeafUser returns the user that the certificate names, with verify_and_map, or else whose password was sent.
-func findLeafUser(users []*config.LeafUser, a *auth.Attempt) *config.LeafUser {
+// findLeafUser returns the user that the certificate or CONNECT names, if the attempt has that user's password.
+func findLeafUser(o *config.Options, users []*config.LeafUser, a *auth.Attempt) *config.LeafUser {
+	var certified []string
+	if a.TLS != nil && len(a.TLS.PeerCertificates) > 0 {
+		certified = certificateNames(a.TLS.PeerCertificates[0])
+	}
 	for _, u := range users {
-		if t := a.TLS; t != nil && t.MapUser {
-			if len(t.PeerCertificates) > 0 && slices.Contains(certificateNames(t.PeerCertificates[0]), u.User) {
-				return u
-			}
-		} else if u.User == a.User && configured.PasswordMatches(u.Password, a.Password) {
+		named := u.User == a.User
+		if needsCertificate(o, u, a.Type) {
+			named = slices.Contains(certified, u.User)
+		}
+		if named && configured.PasswordMatches(u.Password, a.Password) {
 			return u
 		}
 	}
 	return nil
+}
+
+// needsCertificate reports whether only a certificate can name a user of the leafnodes block. It does not depend on
+// whether the connection has TLS, or else a plain WebSocket would be a way around verify_and_map.
+func needsCertificate(o *config.Options, u *config.LeafUser, connection auth.ConnectionType) bool {
+	leafMaps := o.LeafNodes.TLS != nil && o.LeafNodes.TLS.VerifyAndMap
+	webSocketMaps := o.WebSocket != nil && o.WebSocket.TLS != nil && o.WebSocket.TLS.VerifyAndMap
+	switch {
+	case u.Password == "":
+		return leafMaps || webSocketMaps
+	case o.LeafNodes.Authorization.User != "": // as on the client port, the single user logs in by its password
+		return false
+	}
+	return leafMaps || webSocketMaps && connection == auth.LeafnodeWS
 }
 
 func signedNonce(a *auth.Attempt) bool {

@@ -68,7 +68,7 @@ func (n *Node) admitsHandshake(l *config.Listener, state *tls.ConnectionState) b
 		return l.AllowNonTLS
 	case len(t.PinnedCerts) > 0 && !certs.Pinned(state, t.PinnedCerts):
 		return false
-	case t.Verify || t.VerifyAndMap:
+	case t.Verify, t.VerifyAndMap, t.VerifyOptional && len(state.PeerCertificates) > 0:
 		return isTrusted(state, n.clientTLS())
 	}
 	return true

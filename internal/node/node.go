@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
 	"github.com/trellismq/trellis/internal/base/httpserver"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/mesh/gateway"
 	"github.com/trellismq/trellis/internal/mesh/leaf"
 	"github.com/trellismq/trellis/internal/mesh/routing"
@@ -141,6 +142,7 @@ type Node struct {
 type loadedOptions struct {
 	options *config.Options
 	at      time.Time
+	files   filetext.Files // of options
 }
 
 // New returns a node that has acquired nothing yet. Cancelling ctx interrupts a start or reload in progress and
@@ -149,7 +151,8 @@ func New(ctx context.Context, c Config) *Node {
 	if c.DrainContext == nil {
 		c.DrainContext = context.Background()
 	}
-	n := &Node{config: c, log: c.Log, clock: c.Clock, load: c.Load, control: make(chan struct{}, 1)}
+	n := &Node{config: c, clock: c.Clock, load: c.Load, control: make(chan struct{}, 1)}
+	n.log = redactedLog{c.Log, &n.current}
 	if n.clock == nil {
 		n.clock = clock.System()
 	}
@@ -171,7 +174,9 @@ func New(ctx context.Context, c Config) *Node {
 // Options returns the active options, which must not be modified.
 func (n *Node) Options() *config.Options { return n.current.Load().options }
 
-func (n *Node) setOptions(o *config.Options) { n.current.Store(&loadedOptions{o, n.clock.Now()}) }
+func (n *Node) setOptions(o *config.Options) {
+	n.current.Store(&loadedOptions{o, n.clock.Now(), filetext.Of(o.Written)})
+}
 
 // Start returns when the server accepts clients, or only waits for its cluster's deployed transforms. After an error,
 // the caller must call Shutdown.
@@ -183,7 +188,7 @@ func (n *Node) Start() error {
 		n.begun = true
 		defer n.progress.repeat()()
 		if err := n.startWaiting(); err != nil {
-			return err
+			return n.current.Load().files.Err(err)
 		}
 		if deployments, found := module.Find[wiring.Deployments](n.host); found {
 			if err := deployments.CatchUp(); err != nil {

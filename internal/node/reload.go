@@ -11,6 +11,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 )
@@ -46,7 +47,8 @@ func (n *Node) reload(load Loader) (*config.Options, error) {
 		next, err = load()
 	}
 	if err == nil {
-		err = n.apply(next)
+		active := n.Options()
+		err = redactChange(n.apply(next), active, next)
 	}
 	if err != nil && !errors.Is(err, errIncomplete) {
 		n.log.Errorf("Failed to reload server configuration: %s", withPosition(err))
@@ -55,6 +57,11 @@ func (n *Node) reload(load Loader) (*config.Options, error) {
 	n.load = load
 	n.log.Noticef("Reloaded server configuration (%s)", next.Digest)
 	return next, err
+}
+
+// redactChange removes the texts of both configurations' ${file:PATH} references from the error of a reload.
+func redactChange(err error, old, next *config.Options) error {
+	return filetext.Of(old.Written).Err(filetext.Of(next.Written).Err(err))
 }
 
 // withPosition returns the text of err on one line, followed by the position if it is a syntax error.
@@ -109,7 +116,7 @@ func (n *Node) apply(next *config.Options) error {
 
 // startEnabled starts a component that a reload has enabled, and stops it again if that fails.
 func (n *Node) startEnabled(c *component, o *config.Options) error {
-	err := n.startComponents([]*component{c}, o)
+	err := filetext.Of(o.Written).Err(n.startComponents([]*component{c}, o))
 	if err == nil {
 		c.startFailure.Store(nil)
 		return nil

@@ -38,7 +38,7 @@ func CheckReload(ctx context.Context, c Config) (warnings []string, err error) {
 	defer n.cancel()
 	warnings, err = n.checkChange(next)
 	if err != nil {
-		return nil, &RestartError{err}
+		return nil, &RestartError{redactChange(err, c.Options, next)}
 	}
 	return warnings, nil
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/internal/transformcheck"
 	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/transforms"
@@ -14,6 +15,10 @@ import (
 // Resolve checks that a server with these modules and drivers can start with o, and fills in the options that others
 // imply.
 func (ms Modules) Resolve(o *config.Options, registry *host.Registry) error {
+	return filetext.Of(o.Written).Err(ms.resolve(o, registry))
+}
+
+func (ms Modules) resolve(o *config.Options, registry *host.Registry) error {
 	if err := ms.validate(o, nil); err != nil {
 		return err
 	}
@@ -77,6 +82,7 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 	_, transformsErr := transforms.NewPlan(o, plugins)
 	settings := ms.checkSettings(o)
 	errs = append(errs, transformsErr, transformcheck.Selection(o, resolves, o.Transforms...), settings.Err())
+	files := filetext.Of(o.Written)
 	var all option.Report
 	for _, err := range errs {
 		var invalid *option.InvalidError
@@ -84,7 +90,7 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 			all.Errors = append(all.Errors, invalid.Report.Errors...)
 			all.Warnings = append(all.Warnings, invalid.Report.Warnings...)
 		} else if err != nil {
-			return nil, err
+			return nil, files.Err(err)
 		}
 	}
 	unchecked = slices.Concat(plugins.Unchecked(), protocolWarnings(o), transformcheck.Warnings(o),
@@ -92,5 +98,5 @@ func (ms Modules) CheckDrivers(o *config.Options, registry *host.Registry) (unch
 	for _, warning := range slices.Concat(o.ReplacedSecrets, settings.Warnings) {
 		unchecked = append(unchecked, warning.String())
 	}
-	return unchecked, all.Err()
+	return files.Lines(unchecked), files.Err(all.Err())
 }

@@ -135,6 +135,9 @@ func (c *change) Commit() {
 		return
 	}
 	close(old.replaced)
+	if len(old.links) > 0 && len(c.next.links) == 0 {
+		NewLog(c.owner.environment.Log).Warn("The reload has removed all credentials: clients no longer have to log in")
+	}
 	for _, g := range c.next.links {
 		g.host.cache.invalidate(func(*auth.Identity) bool { return true })
 	}

@@ -1,6 +1,9 @@
 package host
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -22,6 +25,12 @@ type requirement struct {
 	pos      option.Position
 	settings *option.Value
 	grant    grant
+	unused   bool // it has no users, so a chain may have the driver or not
+}
+
+func (t settingsBuilder) usersRequirement(driver, what string, users []*option.Value) requirement {
+	settings := t.block(t.field("users", t.list(users)))
+	return requirement{driver: driver, what: what, pos: t.pos, settings: settings, unused: len(users) == 0}
 }
 
 // requirements returns the drivers that the standard blocks need, in the order in which they must be tried: JWT, nkey,
@@ -35,30 +44,22 @@ func requirements(o *config.Options) []requirement {
 		add(jwtDriver, "users with a JWT", pos, settings)
 		all[0].grant = grant{subject: CalloutSubject} // for callout services that account JWTs configure
 	}
-	t := settingsBuilder{usersPos(o)}
-	var named, keyed []*option.Value
+	var keyed []*option.Value
+	listed := 0
 	for account, user := range o.AccountUsers() {
-		entry := settingsBuilder{user.Pos}.user(account, user)
+		listed++
 		if user.NKey != "" {
-			keyed = append(keyed, entry)
-		} else {
-			named = append(named, entry)
+			keyed = append(keyed, settingsBuilder{user.Pos}.user(account, user))
 		}
 	}
-	if keyed != nil {
-		add(nkeyDriver, "users with an nkey", t.pos, t.block(t.field("users", t.list(keyed))))
+	if keyed != nil || o.LoginRequired {
+		all = append(all, settingsBuilder{usersPos(o)}.usersRequirement(nkeyDriver, "users with an nkey", keyed))
 	}
-	if named != nil {
-		users := t.field("users", t.list(named))
-		if mapsCertificates(o) {
-			add(tlsmapDriver, "users selected by certificate", t.pos, t.block(users))
-			users := append([]option.Field{users}, t.field("require_password", t.boolean(true)))
-			add(userpassDriver, "users with a password", t.pos, t.block(users...))
-		} else {
-			add(userpassDriver, "users with a password", t.pos, t.block(users))
-		}
-	}
-	if a := o.Authorization; a != nil && named == nil && keyed == nil {
+	a := cmp.Or(o.Authorization, new(config.Authorization))
+	hasSingleUser := listed == 0 && (a.User != "" || a.Token != "")
+	if !hasSingleUser {
+		all = append(all, namedUserRequirements(o)...)
+	} else {
 		t := settingsBuilder{o.Pos("authorization")}
 		if a.User != "" {
 			user, password := t.field("user", t.text(a.User)), t.field("password", t.text(a.Password))
@@ -92,10 +93,11 @@ func usersPos(o *config.Options) option.Position {
 	return o.Pos("accounts")
 }
 
-// mapsCertificates reports whether a listener takes users from certificates.
-func mapsCertificates(o *config.Options) bool {
-	maps := func(t *config.TLS) bool { return t != nil && t.VerifyAndMap }
-	return maps(o.Client.TLS) ||
-		o.WebSocket != nil && maps(o.WebSocket.TLS) ||
-		o.MQTT != nil && maps(o.MQTT.TLS)
+// implicitChain returns the requirements that make the chain of a configuration without an explicit one.
+func implicitChain(all []requirement) []requirement {
+	used := slices.DeleteFunc(slices.Clone(all), func(n requirement) bool { return n.unused })
+	if len(used) == 0 && len(all) > 0 {
+		return all[len(all)-1:] // an empty chain admits everybody, and a driver without users nobody
+	}
+	return used
 }

@@ -88,7 +88,7 @@ func TestDecisionsOfTheUsualBlocks(t *testing.T) {
 		{"maps: nkey before certificate", maps, auth.Attempt{TLS: mapped, NKey: unknown}, nobody},
 		{"maps: no certificate", maps, auth.Attempt{TLS: &auth.TLSState{MapUser: true}, User: "alice", Password: "pa"}, refused},
 		{"maps: by name elsewhere", maps, auth.Attempt{User: "alice", Password: "pa"}, "alice in A by userpass"},
-		{"maps: by name without password", maps, auth.Attempt{User: "cert@example.com"}, refused},
+		{"maps: by name without password", maps, auth.Attempt{User: "cert@example.com"}, nobody},
 		{"does not map: by name without password", users, auth.Attempt{User: "cert@example.com"}, "cert@example.com in B by userpass"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -56,7 +56,7 @@ type linkOptions struct {
 func (r *Plugins) Plan(o *config.Options) (*Plan, error) {
 	p := planner{drivers: r, requirements: requirements(o), plan: new(Plan)}
 	if len(o.Auth) == 0 {
-		for _, n := range p.requirements {
+		for _, n := range implicitChain(p.requirements) {
 			p.add(n.driver, &config.Place{Driver: n.driver, Pos: n.pos},
 				n.settings, linkOptions{grant: n.grant})
 		}
@@ -111,6 +111,9 @@ func (p *planner) explicit(o *config.Options) {
 		}
 	}
 	for _, n := range p.requirements {
+		if n.unused {
+			continue
+		}
 		p.report.Errorf(n.pos, "%s need the authenticator driver %q, which is missing from \"auth\"",
 			n.what, n.driver)
 	}

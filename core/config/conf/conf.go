@@ -35,7 +35,7 @@ func ParseFrom(source syntax.Source, name string, data []byte, env func(string) 
 	world := surroundings{env: env, files: source.Files(name), expansion: expansion}
 	root, err := world.parse(name, data)
 	if err != nil {
-		return nil, err
+		return nil, expansion.Redact(err)
 	}
 	if err := expansion.Check(root); err != nil {
 		return nil, err

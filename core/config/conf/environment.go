@@ -85,6 +85,8 @@ func (w surroundings) parseVariable(name, text string, pos option.Position) (*op
 	droppedQuote := strings.HasSuffix(read, "'") && !strings.HasPrefix(strings.TrimSpace(read), "'")
 	if droppedQuote || strings.TrimSpace(strings.TrimFunc(rest, isBlank)) != "" {
 		value.Variable = &option.Variable{Name: name, Truncated: true}
+	} else if value.Kind == option.String && value.Text == "" { // a warning may have to name the variable
+		value.Variable = &option.Variable{Name: name}
 	}
 	return value, nil
 }

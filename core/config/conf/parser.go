@@ -274,6 +274,7 @@ func (p *parser) parseList(pos option.Position) (*option.Value, error) {
 		if err != nil {
 			return nil, err
 		}
+		list.EmptyInclude = list.EmptyInclude || len(elements) == 0
 		list.List = append(list.List, elements...)
 		if err := p.endElement(); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/interpolate"
+	"github.com/trellismq/trellis/internal/core/filetext"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -25,7 +26,8 @@ var errExpansionSize = fmt.Errorf("references yield more than %d MiB in all", ma
 // Expansion leaves strings as they are.
 type Expansion struct {
 	env     func(string) (string, bool)
-	yielded int // bytes
+	yielded int            // bytes
+	files   filetext.Files // those that references have read
 }
 
 // NewExpansion returns the expansion for a configuration, or nil unless its main file sets expand_variables. The option
@@ -44,7 +46,7 @@ func NewExpansion(
 	if field := expandField(d.Root); field == nil || !field.Value.Bool {
 		return nil, nil
 	}
-	return &Expansion{env: env}, nil
+	return &Expansion{env: env, files: make(filetext.Files)}, nil
 }
 
 // expandField returns the entry of expand_variables that counts, or nil.
@@ -58,6 +60,7 @@ func expandField(root *option.Value) *option.Field {
 }
 
 // Check returns an error if the finished tree asks for an expansion that has not taken place, or the reverse.
+// Otherwise it records in the root which files were read.
 func (e *Expansion) Check(root *option.Value) error {
 	field := expandField(root)
 	if field != nil && field.Value.Kind == option.Bool && field.Value.Bool != (e != nil) {
@@ -66,7 +69,18 @@ func (e *Expansion) Check(root *option.Value) error {
 	if e == nil {
 		return nil
 	}
+	if len(e.files) > 0 {
+		root.FileTexts = e.files
+	}
 	return checkKeys(root)
+}
+
+// Redact returns a parser's error without the texts that references have read from files.
+func (e *Expansion) Redact(err error) error {
+	if e == nil {
+		return err
+	}
+	return e.files.Err(err)
 }
 
 func checkKeys(v *option.Value) error {
@@ -169,6 +183,7 @@ func (r resolver) File(path string) (string, error) {
 	if line := strings.TrimSpace(text); line != text && !strings.Contains(line, "\n") { // a secret would differ unseen
 		return "", errors.New("the file " + path + " has blanks or empty lines around its text: remove them")
 	}
+	r.expansion.files[path] = text
 	return text, r.count(text)
 }
 

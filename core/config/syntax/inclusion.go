@@ -132,6 +132,10 @@ func matchesName(pattern, name string) bool {
 // Join adds the entries of the files that one directive has matched. Two of them must not set the same key, since
 // their order comes from their names alone. They may share a block that an earlier merge_blocks of this map names.
 func (s *Scope) Join(files []*option.Value) error {
+	isIncomplete := func(file *option.Value) bool { return len(file.Fields) == 0 || file.EmptyInclude }
+	if len(files) == 0 || slices.ContainsFunc(files, isIncomplete) {
+		s.value.EmptyInclude = true
+	}
 	seen := make(keyTree)
 	for _, file := range files {
 		for _, field := range file.Fields {

@@ -49,6 +49,7 @@ func list[T any](b *builder, t *table, raw []T, at place, pos option.Position) (
 		if err != nil {
 			return nil, err
 		}
+		value.EmptyInclude = value.EmptyInclude || len(elements) == 0
 		value.List = append(value.List, elements...)
 	}
 	return value, nil

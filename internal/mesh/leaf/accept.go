@@ -166,8 +166,8 @@ func (l *link) authenticate(check *lease.Check, c *peerproto.LeafConnect) *login
 		}
 	}
 	if w := l.ws; w != nil {
-		if g.attempt.TLS != nil {
-			g.attempt.TLS.MapUser = w.mapUser
+		if g.attempt.TLS != nil && w.mapUser { // verify_and_map applies if either block has it
+			g.attempt.TLS.MapUser = true
 		}
 		if l.manager.options.Load().Listener.Authenticate == nil {
 			w.login.ApplyDefaultUser(&g.attempt)

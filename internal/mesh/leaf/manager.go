@@ -3,6 +3,7 @@ package leaf
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"runtime"
@@ -165,7 +166,7 @@ func (m *Manager) infoLocked(l *link) *peerproto.LeafInfo {
 	}
 	if t := o.Listener.TLS; t != nil && l.ws == nil {
 		info.TLSRequired = true
-		info.TLSVerify = t.Config.ClientAuth != 0
+		info.TLSVerify = t.Config.ClientAuth == tls.RequireAndVerifyClientCert
 	}
 	if !o.Listener.NoAdvertise {
 		info.LeafNodeURLs = append([]string{m.url}, m.clusterURLs...)
