@@ -18,7 +18,7 @@ const errRefused = syscall.ECONNREFUSED
 var sharedParents = []string{"/tmp", "/var/tmp", "/dev/shm"}
 
 func userFolder(parent string, uid int) string {
-	return filepath.Join(parent, "trellis-"+strconv.Itoa(uid))
+	return filepath.Join(parent, "trellis-admin-"+strconv.Itoa(uid))
 }
 
 // serverFolders returns the places for a default socket, the best first.
