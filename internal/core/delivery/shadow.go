@@ -61,7 +61,8 @@ func (s *Subscription) wantedShadows() []*Subscription {
 // sameShadow reports whether two shadows of one parent are equivalent.
 func (s *Subscription) sameShadow(o *Subscription) bool {
 	a, b := s.shadowOf.stream, o.shadowOf.stream
-	return s.account == o.account && s.subject == o.subject && a.Remote == b.Remote && a.Local == b.Local && a.To == b.To
+	sameImport := a.Remote == b.Remote && a.Local == b.Local && a.To == b.To && a.AllowTrace == b.AllowTrace
+	return s.account == o.account && s.subject == o.subject && sameImport
 }
 
 func (s *Subscription) removeShadows() {
