@@ -105,7 +105,9 @@ func (b *Broker) publishMetric(accountName, subject string, document []byte) err
 	if err != nil {
 		return err
 	}
-	return service.Publish(accountName, subject, "", nil, document)
+	metric := delivery.BuildMessage(nil, accountName, []byte(subject), nil, nil, document)
+	metric.MarkDelegated()
+	return service.publish(metric)
 }
 
 // Name returns the server's name.

@@ -123,11 +123,15 @@ func (e *endpoint) forget(removed map[*account.Account]bool) {
 // Publish sends a copy of a message in an account. reply may be empty and header nil. A subject or reply with white
 // space, or a malformed header, is an error.
 func (e *endpoint) Publish(accountName, subject, reply string, header, body []byte) error {
-	a, err := e.broker.dispatcher.Account(accountName)
+	return e.publish(delivery.BuildMessage(nil, accountName, []byte(subject), []byte(reply), header, body))
+}
+
+func (e *endpoint) publish(m delivery.Message) error {
+	a, err := e.broker.dispatcher.Account(m.Account)
 	if err != nil {
 		return err
 	}
-	m := delivery.BuildMessage(nil, a.Name(), []byte(subject), []byte(reply), header, body)
+	m.Account = a.Name()
 	if err := m.Check(); err != nil {
 		return err
 	}

@@ -222,7 +222,9 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 	go func() { // the caller is a publisher in the middle of a write
 		refusal := r.options.Refusal
 		for _, q := range requests {
-			if err := r.Publish(q.account, q.reply, "", refusal.Header, refusal.Body); errors.Is(err, ErrClosed) {
+			response := delivery.BuildMessage(nil, q.account, []byte(q.reply), nil, refusal.Header, refusal.Body)
+			response.MarkDelegated()
+			if err := r.publish(response); errors.Is(err, ErrClosed) {
 				return
 			}
 		}

@@ -35,6 +35,8 @@ type Requester struct {
 	Admit func(ctx context.Context, m transform.Message) (transform.Message, error)
 	// ReachesServices is that of [broker.ServiceOptions].
 	ReachesServices func(subject []byte) bool
+	// Prepare, if set, is called with the service before its first request.
+	Prepare func(*broker.Service)
 
 	mu      sync.Mutex // guards all below
 	service *broker.Service
@@ -147,6 +149,9 @@ func (rq *Requester) ensureService() (*broker.Service, error) {
 		})
 		if err != nil {
 			return nil, err
+		}
+		if rq.Prepare != nil {
+			rq.Prepare(service)
 		}
 		rq.service = service
 		rq.waiting = make(map[string]chan reply)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -64,6 +65,8 @@ type claims struct {
 	work    chan func() // slow work, in order of arrival
 	// lookups do not wait behind updates: an update may itself wait for a lookup on a server that applies the same one.
 	lookups chan func()
+	// responder sends to the subjects that requesters choose. Unlike service, it can send no request.
+	responder *broker.Service
 }
 
 // maxQueued is the length of the work queues. Further requests wait in the inbox.
@@ -96,6 +99,11 @@ func (k *Keeper) Serve(b *broker.Broker, o ServeOptions) error {
 	if err != nil {
 		return err
 	}
+	c.responder, err = b.NewService(broker.ServiceOptions{Name: "claims responses"})
+	if err != nil {
+		return err
+	}
+	(*delivery.Target)(c.responder.Target()).SendForOthers()
 	go c.run(c.work)
 	if o.Role == Full {
 		go c.run(c.lookups)
@@ -188,7 +196,7 @@ func (c *claims) respond(reply string, body []byte) {
 	if reply == "" {
 		return
 	}
-	if err := c.service.Publish(c.options.System, reply, "", nil, body); err != nil {
+	if err := c.responder.Publish(c.options.System, reply, "", nil, body); err != nil {
 		c.keeper.log.Debugf("Error responding to a claims request: %v", err)
 	}
 }

@@ -144,7 +144,7 @@ func (s *stream) validateAndSubmit(b *engine.Batch, route intake.Route) {
 	config := s.config.Load()
 	for i := range b.Messages {
 		var h wire.PublishHeaders
-		config.normalize(&b.Messages[i], &h)
+		s.normalize(config, &b.Messages[i], &h)
 		s.validate(config.StreamConfig, &b.Messages[i], &h, route)
 	}
 	joinContinued(b.Messages)

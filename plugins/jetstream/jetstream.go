@@ -148,7 +148,7 @@ func Start(o Options) (*JetStream, error) {
 	service, err := o.Broker.NewService(options)
 	if err == nil {
 		js.env.Service = service
-		(*delivery.Target)(service.Target()).SendNoRequests()
+		(*delivery.Target)(service.Target()).SendForOthers()
 		err = service.SubscribeEverywhere(0, wire.APIPrefix+">", wire.DirectGetPrefix+">", wire.PullPrefix+">")
 	}
 	if err != nil {

@@ -86,7 +86,7 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 	p.prepareBatch(fast && p.fast.Restarts(m.Reply) || config.AllowSchedules && schedule.MayCancel(m.Header()))
 	added := p.batch.Add(m.Subject, m.Header(), m.Body(), m.Reply)
 	var h wire.PublishHeaders
-	config.normalize(added, &h)
+	p.stream.normalize(config, added, &h)
 	if len(h.BatchID) > 0 && config.AllowAtomic {
 		if !fast {
 			p.addToAtomic(config.StreamConfig, p.batch.Messages[len(p.batch.Messages)-1:], &h)

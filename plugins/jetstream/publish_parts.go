@@ -65,7 +65,7 @@ func (p *publisher) addParts(parts []transform.Message, reply []byte) {
 	start := len(p.batch.Messages)
 	headers := make([]wire.PublishHeaders, len(parts))
 	for i, m := range parts {
-		config.normalize(p.batch.Add(m.Subject, m.Header, m.Payload, nil), &headers[i])
+		p.stream.normalize(config, p.batch.Add(m.Subject, m.Header, m.Payload, nil), &headers[i])
 	}
 	added := p.batch.Messages[start:]
 	batched := slices.IndexFunc(headers, func(h wire.PublishHeaders) bool { return len(h.BatchID) > 0 })

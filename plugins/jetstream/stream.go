@@ -57,6 +57,8 @@ type stream struct {
 	accountedBytes atomic.Int64 // the stream's part of account.usage and JetStream.usage
 	unaccounted    bool         // set for good by close; guarded by the lock of the engine's stream
 
+	warnedOfMask atomic.Bool // the log says that subject_transform renames what a mask selects
+
 	reservedLocally int64 // the stream's part of catalog.local; guarded by account.mu
 
 	// emptyFirstSeq is reported as the first sequence while the stream has never had a message: 0, or what its snapshot
@@ -99,7 +101,7 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 		return nil, fmt.Errorf("starting stream %q: %w", config.Name, err)
 	}
 	(*delivery.Target)(s.service.Target()).TakeBundles(tagPublish, tagBundle)
-	(*delivery.Target)(s.service.Target()).SendNoRequests()
+	(*delivery.Target)(s.service.Target()).SendForOthers()
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,

@@ -16,7 +16,7 @@ func (s *stream) trace(m *broker.Message) *broker.StreamTrace {
 	config := s.config.Load()
 	candidate := new(engine.Batch).Add(m.Subject, m.Header(), m.Body(), m.Reply)
 	var h wire.PublishHeaders
-	config.normalize(candidate, &h)
+	s.normalize(config, candidate, &h)
 	if candidate.Refusals[engine.OnArrival] == nil {
 		candidate.Refusals[engine.OnArrival] = checkMessage(config.StreamConfig, candidate, &h, intake.Published)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -26,11 +27,11 @@ const (
 
 // normalize applies the stream's subject transform, parses the headers into h and strips those that are never stored.
 // It rejects a message whose subject would become too long, also when it is republished.
-func (c *compiledConfig) normalize(m *engine.Message, h *wire.PublishHeaders) {
+func (s *stream) normalize(c *compiledConfig, m *engine.Message, h *wire.PublishHeaders) {
 	err := c.inputMapping.Check(m.Subject)
 	if err == nil {
 		if mapped, ok := c.inputMapping.Append(nil, m.Subject); ok {
-			m.Subject = mapped
+			s.rename(m, mapped)
 		}
 		err = c.republishMapping.Check(m.Subject)
 	}
@@ -42,6 +43,21 @@ func (c *compiledConfig) normalize(m *engine.Message, h *wire.PublishHeaders) {
 			m.Header = wire.StripTransient(m.Header)
 		}
 	}
+}
+
+// rename gives a message the subject under which it is stored. If a mask would then miss it, the old subject becomes
+// its origin.
+func (s *stream) rename(m *engine.Message, to []byte) {
+	if mask := s.Delegate().MissedAfterRename(m.Subject, to); mask != "" {
+		m.Header = origin.Add(m.Header, m.Subject)
+		warned := s.warnedOfMask.Swap(true)
+		if !warned {
+			s.Log.Warn("The stream's subject_transform renames messages that a transform selects. The transform "+
+				"misses those that were stored before it was added: let it select the stored subjects too",
+				"transform", mask, "published", string(m.Subject), "stored", string(to))
+		}
+	}
+	m.Subject = to
 }
 
 // validate records in a normalized message why it is rejected, and what its headers ask of the engine. Each rejection

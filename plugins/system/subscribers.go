@@ -85,6 +85,7 @@ func (c *cluster) answerRemoteSubscribers(reply string, body []byte) {
 	}
 	b := c.system.Broker
 	if state, _ := b.InspectAccount(q.Account); state.Connections > 0 {
-		c.publish(reply, "", strconv.AppendInt(nil, int64(b.Subscribers(q.Account, q.Subject, string(q.Queue))), 10))
+		n := b.Subscribers(q.Account, q.Subject, string(q.Queue))
+		c.system.publish(c.system.account, reply, plain, strconv.AppendInt(nil, int64(n), 10))
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/passage"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/msgtrace"
 	"github.com/trellismq/trellis/internal/core/origin"
@@ -138,6 +139,7 @@ func (p *rejectPublisher) drain(account string) {
 	service, closed := p.broker().NewService(broker.ServiceOptions{Name: "rejects", Handle: func(*broker.Message) {}})
 	if closed == nil {
 		defer service.Close()
+		(*delivery.Target)(service.Target()).SendForOthers()
 	}
 	for q := p.take(account); len(q.copies) > 0; q = p.take(account) {
 		err := closed

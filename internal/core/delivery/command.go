@@ -1,47 +1,91 @@
 package delivery
 
 import (
-	"slices"
+	"fmt"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/core/drops"
+	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
-// A requester chooses where the response goes, and the response has the responder's rights. So it must not become a
-// command to the server. A reply subject that is a command is checked with the request. One that a service import turns
-// into a command is checked with the response, whose server applies the import.
+// A delegated message is sent on someone's behalf, as a response or a delivery is: one party chooses its subject, and
+// it travels with the rights of another. It stays delegated however it is renamed, and Source.check keeps it from every
+// receiver that would get it on the subject of a command.
 
 const flowControlPrefix = "$JS.FC."
 
-// leadsToCommand reports whether the import, or a later one, gives a message the subject of a command.
-func (r *serviceRoute) leadsToCommand(s *Source) bool {
-	e := r.entry
-	if e.mapping != nil {
-		e = s.matcher.applyMapping(e)
+// isCommand reports whether the server acts on a message with this subject, or is taken for its author.
+func isCommand(name []byte) bool {
+	if hasReplyPrefix(name) { // the next server removes it
+		name = name[replyPrefixLen:]
 	}
-	return reserved.Command.Covers(e.subject) || e.importsCommand(s)
+	return len(name) > 0 && name[0] == '$' && reserved.Command.Covers(name) // inboxes skip the table
 }
 
-func (e *matchEntry) importsCommand(s *Source) bool {
-	return slices.ContainsFunc(e.services, func(r serviceRoute) bool { return r.leadsToCommand(s) })
-}
-
-// isAliasOfCommand reports whether the import turns an ordinary subject into that of a command.
-func (r *serviceRoute) isAliasOfCommand(s *Source, name []byte) bool {
-	return !reserved.Command.Covers(name) && r.leadsToCommand(s)
-}
-
-// mayBeLeafResponse reports whether m may be a response or a delivery of a leaf node's JetStream, which does not know
-// the imports of this server. A request has a reply subject of its own.
-func (im *importer) mayBeLeafResponse(m *Message) bool {
-	return im.source.leaf != nil && m.requester == nil && (len(m.Reply) == 0 || reserved.Command.Covers(m.Reply))
-}
-
-// useResponse reports whether allow_responses permits a message on the subject of e, and uses up one response.
-func (e *matchEntry) useResponse(s *Source, m *Message) bool {
+// isRequest reports whether a subject belongs to the API of JetStream or of the system account.
+func isRequest(name []byte) bool {
 	// For a stream that is named API, these look like requests to a domain.
-	confirms := header.HasPrefix(e.subject, ackPrefix) || header.HasPrefix(e.subject, flowControlPrefix)
-	isRequest := reserved.Request.Covers(e.subject) && !confirms
-	isAlias := !reserved.Command.Covers(e.subject) && e.importsCommand(s)
-	return !isRequest && !isAlias && s.sender.UseResponse(m.Subject)
+	confirms := header.HasPrefix(name, ackPrefix) || header.HasPrefix(name, flowControlPrefix)
+	return !confirms && reserved.Request.Covers(name)
+}
+
+// MarkDelegated declares that someone other than its sender has chosen the subject of m.
+//
+// A message that is addressed as an acknowledgement or an advisory remains one. The server has chosen that subject
+// itself, or has checked it with the request that named it.
+func (m *Message) MarkDelegated() {
+	m.delegated = !isCommand(m.Subject) || hasReplyPrefix(m.Subject) || isRequest(m.Subject)
+}
+
+// SendForOthers makes the messages of a service delegated ones. It is for a service that sends where users ask, and
+// must precede its first message.
+func (t *Target) SendForOthers() { t.sendsForOthers = true }
+
+// expectsResponse reports whether m has a reply subject of its own, as a request has. A response has none, and that of
+// a delivery or a snapshot takes acknowledgements.
+func (m *Message) expectsResponse() bool {
+	return len(m.Reply) > 0 && !peerproto.IsAck(m.Reply) && !isCommand(m.Reply)
+}
+
+// inferDelegated marks a message from another server that is neither a request nor addressed as a command. e is the
+// entry for its subject. This needs no help from that server, which cannot tell its clients' responses from their
+// other messages, and may be a nats-server.
+func (m *Message) inferDelegated(e *matchEntry) {
+	m.delegated = m.delegated || !e.command && !m.expectsResponse()
+}
+
+// needsDelegatedMark reports whether m is delegated, but looks like a request to another server, as a dead letter does.
+func (m *Message) needsDelegatedMark() bool { return m.delegated && m.expectsResponse() }
+
+// cutDelegatedMark reports whether the peer has marked a frame as delegated, and returns the rest of its queue list.
+func (p *Peer) cutDelegatedMark(queues []byte) (rest []byte, marked bool) {
+	if len(queues) == 0 || !p.Delegated {
+		return queues, false
+	}
+	return peerproto.CutDelegated(queues)
+}
+
+// checksDelegated reports whether a destination may refuse the delegated message m, or needs a mark on it.
+func (e *matchEntry) checksDelegated(m *Message) bool {
+	return e.reachesCommand || e.hasPeers && m.needsDelegatedMark()
+}
+
+// useResponse reports whether allow_responses permits a message on the subject of e. If so, it uses up one response
+// and marks the message as delegated.
+func (e *matchEntry) useResponse(s *Source, m *Message) bool {
+	if isRequest(e.subject) || !s.sender.UseResponse(m.Subject) {
+		return false
+	}
+	m.MarkDelegated()
+	return true
+}
+
+// reportRefusedCommand counts and logs a delegated message that a destination of e has refused.
+func (e *matchEntry) reportRefusedCommand(s *Source) {
+	s.refusedCommands++
+	s.dispatcher.drops.Report(drops.Command, 1, s.id(), func() string {
+		return fmt.Sprintf("%.256q in account %q: a response, delivery or copy cannot become a command, and a "+
+			"command that is renamed after it has left its server needs a reply subject", e.subject, e.account(s).name)
+	})
 }

@@ -41,6 +41,22 @@ func (g Delegate) MarkCopy(block, from, to []byte) []byte {
 	return origin.Add(block, from)
 }
 
+// MissedAfterRename returns the name of a transform on the way to receivers that selects a message on one subject, but
+// not on the other. It returns "" if there is none.
+func (g Delegate) MissedAfterRename(from, to []byte) (name string) {
+	p := g.dispatcher.pipeline.Load()
+	if p == nil {
+		return ""
+	}
+	anyStage(p, egressHooks, func(s *pipeline.Stage) bool {
+		if selects(s, g.account, from) && !selects(s, g.account, to) {
+			name = s.Name
+		}
+		return name != ""
+	})
+	return name
+}
+
 // Passed reports whether a message needs no call of a publish transform.
 type Passed func(*pipeline.Stage) bool
 

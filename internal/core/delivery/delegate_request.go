@@ -66,10 +66,6 @@ func (s *Source) delegationOn(name []byte) delegation {
 	return noDelegation
 }
 
-// SendNoRequests keeps the messages of a service from the subjects of requests, also through imports and on other
-// servers. It is for one that sends where users ask, and must precede the service's first message.
-func (t *Target) SendNoRequests() { t.sendsNoRequests = true }
-
 // deniesReply reports whether a client may not ask for responses on a subject.
 func (s *Source) deniesReply(name []byte) bool {
 	if !s.role().MayReply(name) {

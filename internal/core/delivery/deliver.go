@@ -37,6 +37,7 @@ func (s *Source) deliver(e *matchEntry, m *Message) bool {
 		return s.deliverCopy(e, m)
 	}
 	needsChecks := len(m.Payload)+len(m.Reply) > e.safeSize || s.split != nil || m.audience != peerproto.Everyone
+	needsChecks = needsChecks || m.delegated && e.checksDelegated(m)
 	if needsChecks && e.shape != shapeHooked {
 		s.output.endRun()
 		return s.deliverEach(e, m).accepted
@@ -109,6 +110,10 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
 		result = s.offer(e.replyPath, m)
 	} else {
 		result = s.offerAll(e, m)
+	}
+	if result.refusedCommand {
+		e.reportRefusedCommand(s)
+		result.refusedCommand = false
 	}
 	if len(s.backlogEntries) > 0 {
 		s.flushToBacklogs()
@@ -196,6 +201,8 @@ func (s *Source) check(d *destination, m *Message) skipReason {
 		return skipAudience
 	case d.sub.closed.Load():
 		return skipUnsubscribed
+	case m.delegated && d.command:
+		return skipCommand
 	case s.output.canStall() && t.out.Congested() && s.dispatcher.limits.Load().NoStall:
 		return skipCongested
 	case d.sub.filtered.Load() && t.subscriber.Denies(d.sub, d.localSubject(m)):
@@ -278,6 +285,7 @@ const (
 	skipLimit
 	skipClosed
 	skipAudience
+	skipCommand
 )
 
 // String returns the text used in message traces.
@@ -292,5 +300,6 @@ func (r skipReason) String() string {
 		skipLimit:        "Not delivered because auto-unsubscribe exceeded",
 		skipClosed:       "Not delivered because client is closed",
 		skipAudience:     "Not delivered because the stream gets the message separately",
+		skipCommand:      "Not delivered because a message that is sent for another cannot be a command",
 	}[r]
 }

@@ -5,7 +5,6 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
 	"github.com/trellismq/trellis/internal/base/fastpath"
-	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 )
@@ -52,8 +51,12 @@ type matchEntry struct {
 	hooked   bool  // an egress hook must run per message
 	returned bool  // for a response that came with a reply prefix, and counts as published here
 	hasPeers bool  // a destination is another server
-	subject  []byte
-	scope    *importScope // nil in the source's own account
+
+	command        bool // the subject is that of a command
+	reachesCommand bool // a destination gets the messages as commands
+
+	subject []byte
+	scope   *importScope // nil in the source's own account
 
 	mapping *cachedRewrite // the account's subject mapping, or nil
 
@@ -103,6 +106,7 @@ type destination struct {
 	prefix []byte     // of MSG lines; see protocol.AppendPrefix
 	count  int64      // messages not yet added to sub.delivered
 
+	command       bool // the subject is that of a command, before or after a stream import
 	deferred      bool // its deliver hook is left to the backlog of its account
 	marksCopies   bool // it is a stream that stores the messages under the subject of an import
 	leadsToStream bool // it is the stream that captures the subject, or a server on the way there
@@ -196,6 +200,8 @@ func (e *matchEntry) account(s *Source) *Account {
 func (e *matchEntry) findDestinations(s *Source, a *Account) {
 	e.checked, e.hooked, e.hooks, e.hookIDs = false, false, nil, nil
 	e.watchesCopies = s.egress.active()
+	e.command = isCommand(e.subject)
+	e.reachesCommand = e.command
 	e.plain, e.frames, e.queues, e.names = e.plain[:0], e.frames[:0], e.queues[:0], e.names[:0]
 	e.hasPeers, e.peers, s.matcher.plainPeers = false, nil, s.matcher.plainPeers[:0]
 	found := &s.matcher.result
@@ -240,9 +246,6 @@ func (e *matchEntry) reaches(s *Source, sub *Subscription) bool {
 	if e.share != 0 && !e.share.includes(s, sub) {
 		return false
 	}
-	if s.own != nil && s.own.sendsNoRequests && reserved.Request.Covers(e.subject) {
-		return false
-	}
 	if IsReaderSubject(e.subject) && !carriesReaderTraffic(s, sub) {
 		return false
 	}
@@ -264,13 +267,16 @@ func (e *matchEntry) newDestination(s *Source, sub *Subscription) destination {
 		d.name, d.sub, d.shadow = name, link.parent, sub
 		s.output.crossAccount = true
 	}
+	d.command = e.command || isCommand(d.name)
 	d.deferred = s.defersTo(d.sub)
 	if s.egress.active() {
 		e.addSubscriberHooks(s, &d, name)
 		if d.name != nil {
 			name = d.name
+			d.command = d.command || isCommand(name)
 		}
 	}
+	e.reachesCommand = e.reachesCommand || d.command
 	if sub.target.peer != nil {
 		d.prefix, e.hasPeers = e.keepName(e.appendPeerPrefix(e.names, s, sub, name)), true
 	} else if sub.target.framer == nil {

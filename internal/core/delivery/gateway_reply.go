@@ -185,7 +185,9 @@ func (e *matchEntry) followReplyPath(s *Source, a *Account, path replyPath) *des
 // directTo returns a destination for messages that a peer gets without having subscribed.
 func (e *matchEntry) directTo(s *Source, target *Target, a *Account, name []byte) *destination {
 	sub := &Subscription{target: target, account: a}
-	return &destination{sub: sub, staged: s.output.stagedFor(target), prefix: e.appendPeerPrefix(nil, s, sub, name)}
+	return &destination{
+		sub: sub, staged: s.output.stagedFor(target), prefix: e.appendPeerPrefix(nil, s, sub, name), command: e.command,
+	}
 }
 
 // takesReplyPath reports whether m goes only to e.replyPath. A leaf node's message does if it came with a prefix;
@@ -218,6 +220,7 @@ func (s *Source) publishReturned(g *Gateways, m *Message) {
 	}
 	m.Subject, e.returned = name, true
 	e.build(s, m.Subject)
+	m.inferDelegated(e)
 	if e.mayJoinBatch() {
 		e = e.detached()
 	}

@@ -115,6 +115,7 @@ func (q *deferredMessages) add(a *Account, m *Message) bool {
 		return false
 	}
 	kept := BuildMessage(nil, a.name, m.Subject, m.Reply, m.Header(), m.Body())
+	kept.delegated = m.delegated
 	q.messages = append(q.messages, deferredMessage{a, kept})
 	q.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload) + overhead
 	return true

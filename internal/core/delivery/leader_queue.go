@@ -75,6 +75,7 @@ func (q *leaderQueue) add(m *Message, inOutage bool) bool {
 	q.charge(size)
 	added := &queuedMessage{message: BuildMessage(nil, q.account, m.Subject, nil, m.Header(), m.Body())}
 	added.message.Connection = m.Connection
+	added.message.delegated = m.delegated
 	added.message.audience = peerproto.StreamOnly
 	if q.head == nil {
 		q.head = added

@@ -73,6 +73,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 	if status, marked := p.publishMarked(m, queues); marked {
 		return status
 	}
+	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
 	s.takeReplyPrefix(m)
 	s.classify(m)
 	m.schedules = false
@@ -88,6 +89,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		s.reportRefusal()
 		return netio.More
 	}
+	m.inferDelegated(e)
 	m.queues, m.share = queues, 0
 	m.arrival = arrival{}
 	mayRename := e.mapping != nil || e.stage != nil
@@ -96,6 +98,7 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		if e == nil {
 			return netio.More
 		}
+		m.inferDelegated(e) // a mapping may have made an ordinary subject of a command
 	}
 	if (m.HeaderSize > 0 || m.StoredSubject != nil) && !s.admitCopy(e, m) {
 		return netio.More

@@ -32,6 +32,7 @@ type Message struct {
 	kind        verdict.Kind          // set by Source.classify
 	arrival     arrival               // of a message from a leaf node connection
 	schedules   bool                  // it may define a schedule whose subjects need authorization
+	delegated   bool                  // it is sent on someone's behalf, and must not become a command
 	replyPrefix *[replyPrefixLen]byte // that Reply had when it came from a peer, or nil
 	transformed *egressItem           // the results of its egress hooks, once they have run
 	requester   *RequestInfo          // of a request that came through a service import
@@ -69,6 +70,7 @@ func (m *Message) withHeader(name, value string) Message {
 	block := header.AppendSet(nil, m.Header(), name, []byte(value))
 	next := BuildMessage(nil, m.Account, m.Subject, m.Reply, block, m.Body())
 	next.kind = m.kind
+	next.delegated = m.delegated
 	next.Connection, next.requester = m.Connection, m.requester
 	next.StoredSubject, next.queues = m.StoredSubject, m.queues
 	next.share, next.replyPrefix = m.share, m.replyPrefix

@@ -25,6 +25,7 @@ type Peer struct {
 	MarkedGets     bool         // it takes the responses to gets with their mark; see [getresponse]
 	Splits         bool         // it keeps the parts of a split message together; see package split
 	Audiences      bool         // it exchanges stream marks, and frames that name a [peerproto.Audience]
+	Delegated      bool         // it exchanges frames with the mark of [peerproto.AppendDelegated]
 	JetStream      bool         // it may have streams that this server's stream directory does not list
 	Replicates     bool         // it may have streams of this server's cluster
 	Leaf           *LeafLink    // nil unless it is a leaf node connection
@@ -95,6 +96,7 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	if len(queues) > 0 && s.peer.peer.Audiences {
 		m.audience, queues = peerproto.CutAudience(queues)
 	}
+	queues, m.delegated = s.peer.peer.cutDelegatedMark(queues)
 	m.queues, m.share = queues, 0
 	s.takeReplyPrefix(m)
 	s.classify(m)
@@ -110,7 +112,9 @@ func (s *Source) PublishRouted(m *Message, queues []byte) {
 	if s.peer.peer.forGroupsOnly(queues) {
 		m.share = shareNoPlain
 	}
-	switch e := s.matcher.lookup(m.Subject); {
+	e := s.matcher.lookup(m.Subject)
+	m.inferDelegated(e)
+	switch {
 	case e.gated:
 	case m.HeaderSize > 0 && s.mayRequestTrace(m.Header()):
 		s.deliverRoutedTraced(e, m)
@@ -310,6 +314,9 @@ func (d *destination) withQueues(queues []byte) *destination {
 
 // stageFrame stages a message that is within the peer's limits.
 func (s *Source) stageFrame(d *destination, m *Message) {
+	if m.needsDelegatedMark() && d.sub.target.peer.Delegated {
+		d = d.withQueues(peerproto.AppendDelegated(bytes.Clone(d.queueList())))
+	}
 	if m.audience != peerproto.Everyone && d.sub.target.peer.Audiences && !d.otherCluster {
 		d = d.withQueues(m.audience.Append(bytes.Clone(d.queueList())))
 	}

@@ -19,7 +19,7 @@ import (
 
 const (
 	// lineOverhead exceeds what a control line adds to its prefix, reply, stored subject and queue groups.
-	lineOverhead = 64 + split.MaxMarkSize
+	lineOverhead = 64 + split.MaxMarkSize + peerproto.DelegatedMarkSize
 	// refusalLogInterval is the least time between two log lines about messages that one peer cannot take.
 	refusalLogInterval = time.Second
 )
@@ -118,6 +118,7 @@ func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted 
 	case !accepted && len(m.Reply) > 0 && !peerproto.IsAck(m.Reply):
 		a := e.account(s)
 		response := BuildMessage(nil, a.name, m.Reply, nil, excessStatus(cause), nil)
+		response.MarkDelegated()
 		to := &matchEntry{scope: &importScope{account: a}}
 		to.buildInScope(s, response.Subject)
 		to.services = nil

@@ -91,7 +91,9 @@ func (p *Publisher) Publish(m *Message) netio.Status {
 			return netio.More
 		}
 	}
-	return p.publishOrQueue(e, m)
+	status := p.publishOrQueue(e, m)
+	m.delegated = false // authorize marks a response, and the caller reuses m for its next message
+	return status
 }
 
 // Drain completes the messages that wait for transforms. Call it before any other operation of the connection and
@@ -173,7 +175,11 @@ func (p *Publisher) publishChecked(e *matchEntry, m *Message, published []byte) 
 	if p.acks && !hooked {
 		s.sender.Accepted()
 	}
+	refusedCommands := s.refusedCommands
 	accepted := s.deliverTraceable(e, m)
+	if e.denied && s.refusedCommands != refusedCommands { // allow_responses has let it in
+		s.sender.DeniedSubject(m.Subject)
+	}
 	if p.acks && hooked { // an egress hook may still reject the message
 		if s.output.endRun(); s.egress.rejections == rejections {
 			s.sender.Accepted()
@@ -306,6 +312,7 @@ func (p *Publisher) enqueue(e *matchEntry, m *Message, published []byte) {
 	// Field by field: copying the whole struct would stall on the stores that have just filled it.
 	it.Account, it.Connection, it.Subject, it.Reply = m.Account, m.Connection, published, m.Reply
 	it.kind = m.kind
+	it.delegated = m.delegated
 	it.HeaderSize, it.Payload, it.Tail = m.HeaderSize, m.Payload, m.Tail
 	if p.source.leaf != nil {
 		it.StoredSubject, it.queues = m.StoredSubject, m.queues

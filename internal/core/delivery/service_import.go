@@ -118,9 +118,6 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
 		return false // with another reply subject it would be an ordinary message that no transform has judged
 	}
-	if im.mayBeLeafResponse(m) && r.isAliasOfCommand(im.source, m.Subject) {
-		return false
-	}
 	v := im.source.decideRequest(r, m)
 	if v == verdict.Refuse {
 		return false
@@ -186,6 +183,7 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	mem := s.arena.Alloc(MessageSize(e.subject, reply, block, m.Body()))
 	*request = BuildMessage(mem, r.service.exporter.name, e.subject, reply, block, m.Body())
 	request.requester, request.Connection = info, m.Connection
+	request.delegated = m.delegated
 	s.classify(request)
 	if stored := s.observer != nil && s.observer.Importing(request); !stored {
 		*request = *request.WithoutStoredCopy()
@@ -234,7 +232,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	e.buildInScope(s, []byte(r.reply))
 	// An account that imports ">" also imports its inboxes, but a response is no request to the same service.
 	e.services = slices.DeleteFunc(e.services, func(route serviceRoute) bool {
-		return route.service.Export == r.export || route.isAliasOfCommand(s, e.subject)
+		return route.service.Export == r.export
 	})
 	if e.mayJoinBatch() {
 		e = e.detached()
@@ -244,6 +242,7 @@ func (im *importer) sendResponse(r *responseMapping, m *Message) offerResult {
 	*response = *m.WithoutStoredCopy()
 	response.Account, response.Subject, response.Tail = r.requester.name, e.subject, nil
 	response.share = 0
+	response.MarkDelegated() // the requester has chosen this subject
 	if !bytes.HasPrefix(response.Reply, []byte(ackPrefix)) {
 		response.Reply = nil
 	}

@@ -63,6 +63,8 @@ type Source struct {
 	arena    buffer.Arena    // backs the messages created during the batch
 	trace    *msgtrace.Trace // of the message being delivered, or nil
 
+	refusedCommands int // delegated messages that have been kept from a receiver of commands
+
 	holdBudget holdBudget // limits the waits for holds of leaf clusters
 
 	entrySubjects []string // the patterns for which the hub is known to choose an entry server
@@ -213,6 +215,9 @@ func (s *Source) stagesActive() bool { return s.inBatch && s.pipeline != nil }
 func (s *Source) Publish(m *Message) (accepted, storedDenied bool) {
 	s.count(m)
 	s.classify(m)
+	if s.own != nil && s.own.sendsForOthers {
+		m.MarkDelegated()
+	}
 	result := s.deliverStored(s.matcher.lookup(m.Subject), m)
 	return result.accepted, result.storedDenied
 }

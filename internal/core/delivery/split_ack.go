@@ -148,6 +148,7 @@ func (c *ackCollector) respond() {
 	if c.peer != nil && c.peer.kind != KindGateway {
 		responder.sendControl(c.peer, a, split.Mark{}, &m)
 	} else {
+		m.MarkDelegated()
 		responder.Publish(&m)
 	}
 }

@@ -24,9 +24,9 @@ type Target struct {
 	out        outbox.Outbox
 	sweeper    *sweeper
 
-	readsOriginals  bool // see Delegate.ReadOriginals
-	sendsNoRequests bool // see SendNoRequests
-	ignoresDrops    bool // see IgnoreDrops
+	readsOriginals bool // see Delegate.ReadOriginals
+	sendsForOthers bool // see SendForOthers
+	ignoresDrops   bool // see IgnoreDrops
 
 	headers      atomic.Bool
 	logged       atomic.Bool

@@ -24,6 +24,7 @@ const (
 	APIQueueFull
 	NoLeader
 	ConnectionClosed
+	Command
 	NumCauses
 )
 
@@ -31,7 +32,7 @@ var names = [NumCauses]string{
 	InboxFull: "inbox_full", StreamRefused: "stream_refused", StreamClosed: "stream_closed",
 	SlowConsumer: "slow_consumer", NoStall: "no_stall", TooLarge: "too_large", InvalidSubject: "invalid_subject",
 	Masked: "masked", SplitFailed: "split_failed", RejectsFull: "rejects_full", APIQueueFull: "api_queue_full",
-	NoLeader: "no_leader", ConnectionClosed: "connection_closed",
+	NoLeader: "no_leader", ConnectionClosed: "connection_closed", Command: "command",
 }
 
 // String returns the name that metrics and the log use.

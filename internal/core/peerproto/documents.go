@@ -84,6 +84,7 @@ type Extensions struct {
 	MarkedGets bool `json:"marked_gets,omitempty"`  // see package getresponse
 	Splits     bool `json:"splits,omitempty"`       // see package split
 	Audiences  bool `json:"stream_marks,omitempty"` // see Audience and ToStreamMark
+	Delegated  bool `json:"delegated,omitempty"`    // see AppendDelegated
 	// Limits is set by a leaf node or hub that sends its Limits before any interest, and obeys those that it receives.
 	Limits bool `json:"limits,omitempty"`
 	Holds  bool `json:"holds,omitempty"`  // see LeafHold

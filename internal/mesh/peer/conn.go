@@ -173,7 +173,7 @@ func (c *Conn) Establish(r Remote) {
 		Log: c.traceDelivery, MessageOrigin: r.LeafSupport.Origin || r.LeafSupport.NoOrigin, Leaf: r.leaf,
 		Gateway: r.gateway, GroupsOnly: r.Extensions.GroupsOnly, MarkedGets: r.Extensions.MarkedGets,
 		Splits: r.Extensions.Splits, JetStream: r.JetStream, Replicates: r.Replicates, Dropped: c.reportDropped,
-		Audiences: r.Extensions.Audiences && r.leaf == nil,
+		Audiences: r.Extensions.Audiences && r.leaf == nil, Delegated: r.Extensions.Delegated,
 	}
 	p.SetLimits(r.Limits)
 	c.target.SetPeer(p)

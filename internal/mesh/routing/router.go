@@ -142,7 +142,9 @@ func (r *Router) infoLocked() *peerproto.Info {
 	info.Domain = s.Domain
 	info.Missing = r.config.Missing
 	info.Deployed = r.deployed
-	info.Extensions = peerproto.Extensions{GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true}
+	info.Extensions = peerproto.Extensions{
+		GroupsOnly: true, MarkedGets: true, Splits: true, Audiences: true, Delegated: true,
+	}
 	info.Limits = s.Limits.Announced()
 	info.GatewayURL = r.gatewayURL
 	if s.advertiseHost != "" {

@@ -39,12 +39,15 @@ func TestAllowResponsesPermitsNoCommand(t *testing.T) {
 	responder := accepted(t, s, password("responder", "s"))
 	responder.Send("SUB local 1\r\n")
 	responder.Sync()
+	commands := natsgo.Subscribe(t, natsgo.Connect(t, s.URL("a:s")), "$JS.API.STREAM.>")
 	for reply, user := range map[string]string{"alias.STREAM.PURGE.S": "asker", "$JS.API.STREAM.PURGE.S": "b"} {
 		accepted(t, s, password(user, "s")).Send(wire.PubReply("local", reply, "x"))
 		responder.Expect(wire.MsgReply("local", "1", reply, "x"))
 		responder.Send(wire.Pub(reply, ""))
 		responder.ExpectErr(fmt.Sprintf("Permissions Violation for Publish to %q", reply))
 	}
+	natsgo.Publish(t, natsgo.Connect(t, s.URL("b:s")), "alias.STREAM.INFO.S", "own")
+	natsgo.Expect(t, commands, "$JS.API.STREAM.INFO.S", "own")
 }
 
 func TestReplyOnAnAdvisorySubjectNeedsPermission(t *testing.T) {

@@ -115,6 +115,6 @@ func (r *Relay) sendStatuses(statuses []broker.Outgoing) {
 		return
 	}
 	defer service.Close()
-	(*coredelivery.Target)(service.Target()).SendNoRequests()
+	(*coredelivery.Target)(service.Target()).SendForOthers()
 	e.Send(service, statuses)
 }

@@ -80,7 +80,7 @@ func start(s *Service, name string) (*Service, error) {
 	if s.service, err = e.Broker.NewService(options); err != nil {
 		return nil, err
 	}
-	(*delivery.Target)(s.service.Target()).SendNoRequests()
+	(*delivery.Target)(s.service.Target()).SendForOthers()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.impatient = impatient(s.ctx)
 	err = errors.Join(

@@ -36,6 +36,9 @@ func (n inProcess) Connect(name string, h Handler) (Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if h.reachesServices != nil { // it is confined, because clients choose its subjects
+		(*delivery.Target)(service.Target()).SendForOthers()
+	}
 	if h.readsOriginals {
 		n.broker.Sessions().Dispatcher().Delegate(n.account).ReadOriginals((*delivery.Target)(service.Target()))
 	}
