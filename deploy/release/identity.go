@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/internal/base/buildinfo"
 )
 
 // identity is what a release records about its source.
@@ -76,7 +78,7 @@ func checkoutVersion(ctx context.Context, folder, hash string, committed time.Ti
 	}
 	tag, err := git(ctx, folder, "describe", "--tags", "--abbrev=0", "--match", "v[0-9]*")
 	if err != nil { // there is no tag yet
-		return "0.0.0-" + suffix, nil
+		return buildinfo.ComingVersion + "-" + suffix, nil
 	}
 	match := semanticVersion.FindStringSubmatch(tag)
 	if match == nil {

@@ -11,8 +11,11 @@ const Name = "trellis"
 
 const module = "github.com/trellismq/trellis"
 
+// ComingVersion is the release that this source leads to. Builds without a tag are its pre-releases.
+const ComingVersion = "0.8.0"
+
 // unversioned is the version of a program built from a working copy.
-const unversioned = "0.0.0-devel"
+const unversioned = ComingVersion + "-devel"
 
 // Build identifies the source of a program.
 type Build struct {
@@ -40,7 +43,13 @@ var current = sync.OnceValue(func() Build {
 // buildOf finds Trellis as the main module or as a dependency.
 func buildOf(info *debug.BuildInfo) Build {
 	if info.Main.Path == module {
-		return Build{Version: versionText(info.Main.Version), Commit: revision(info.Settings)}
+		b := Build{Version: versionText(info.Main.Version), Commit: revision(info.Settings)}
+		// A downloaded module has no commit. It keeps its version, under which `trellis build` downloads it again.
+		stamp, untagged := strings.CutPrefix(b.Version, "0.0.0-")
+		if untagged && b.Commit != "" {
+			b.Version = ComingVersion + "-" + stamp
+		}
+		return b
 	}
 	for _, dependency := range info.Deps {
 		if dependency.Path == module {

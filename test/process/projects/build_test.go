@@ -96,7 +96,7 @@ func TestBuildForAConfigurationHasOnlyWhatItNeeds(t *testing.T) {
 	w.build([]string{"-c", "my server.conf", "--keep", "my project"}, true,
 		"streams, jetstream\n", "userpass\n", "file, memory\n", "it accepts my server.conf")
 	w.expectStreams(configuration, "ann:secret")
-	w.run(w.path("broker"), []string{"version"}, true, "v0.0.0-devel", "modules: drivers, jetstream, streams\n")
+	w.run(w.path("broker"), []string{"version"}, true, "v0.8.0-devel", "modules: drivers, jetstream, streams\n")
 
 	info, err := buildinfo.ReadFile(w.path("broker"))
 	if err != nil {
