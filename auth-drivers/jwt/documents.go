@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -102,6 +103,9 @@ func (a *authenticator) Save(_ context.Context, account string, text []byte, by 
 
 // validate checks claims, except for their times.
 func validate(claims *jwt.AccountClaims) error {
+	if slices.Contains(claims.Exports, nil) { // Validate may panic on it
+		return errors.New("validation errors: [null export is not allowed]")
+	}
 	issues := jwt.CreateValidationResults()
 	claims.Validate(issues)
 	if issues.IsBlocking(false) {

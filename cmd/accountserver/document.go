@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,6 +45,9 @@ func decode(text string) (*jwt.AccountClaims, *document, error) {
 	claims, err := jwt.DecodeAccountClaims(text)
 	if err != nil {
 		return nil, nil, err
+	}
+	if slices.Contains(claims.Exports, nil) { // validating the claims may panic on it
+		return nil, nil, errors.New("null export is not allowed")
 	}
 	d := &document{
 		key: claims.Subject, text: text, id: claims.ID, issuer: claims.Issuer,

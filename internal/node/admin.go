@@ -16,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
@@ -150,7 +151,7 @@ func (a *adminSocket) serve(l *socketListener) {
 func (a *adminSocket) handler() http.Handler {
 	mux := http.NewServeMux()
 	for _, e := range append(a.endpoints(), a.loginEndpoint()) {
-		mux.Handle("POST /"+e.Name(), endpointHandler(e))
+		mux.Handle("POST /"+e.Name(), endpointHandler(a.log, e))
 	}
 	backup, found := module.Find[wiring.Backup](a.host)
 	if !found {
@@ -212,12 +213,22 @@ func listenOnSocketFile(path string) (net.Listener, error) {
 	return listenPrivately(path)
 }
 
-func endpointHandler(e system.Endpoint) http.Handler {
+func endpointHandler(log panics.Logger, e system.Endpoint) http.Handler {
+	// Package http would recover from any panic too, but send no response.
+	answer := func(body []byte) (_ any, err error) {
+		defer panics.Recover(log, &err)
+		data, err := e.Answer(body)
+		if err != nil || data == nil {
+			return nil, err
+		}
+		encoded, err := json.Marshal(data) // here, so that a failure is the response
+		return json.RawMessage(encoded), err
+	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxAdminRequest))
 		var response AdminResponse
 		if err == nil {
-			response.Data, err = e.Answer(body)
+			response.Data, err = answer(body)
 		}
 		w.Header().Set("Content-Type", "application/json")
 		if err != nil {

@@ -134,7 +134,7 @@ func (d *deployments) warnOfIdleDeployments(o *config.Options) {
 func (d *deployments) openManager(ctx context.Context, o *config.Options) error {
 	runtime := &deploy.Runtime{
 		Transforms: d.Transforms(), Plugins: d.Plugins(), Policy: d.policy.Load, Budgets: d.Budgets(),
-		Lacks: d.noteUnsupported, ResolvesAccounts: d.ResolvesAccounts,
+		Lacks: d.noteUnsupported, ResolvesAccounts: d.ResolvesAccounts, Log: d.Logger,
 	}
 	options := rollout.Options{
 		Server: d.Broker().Name(), Stores: d.DeploymentStores, Runtime: runtime, Log: d.Process().PluginLog,

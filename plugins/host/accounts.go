@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/core/tenure"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
@@ -87,11 +87,7 @@ func callAccounts[T any](
 		if g.description.Capabilities&capability == 0 {
 			continue
 		}
-		defer func() {
-			if r := recover(); r != nil {
-				err = tenure.Caught(r)
-			}
-		}()
+		defer panics.Recover(panics.Slog(g.host.log), &err)
 		return ask(g.authenticator)
 	}
 	return answer, errors.ErrUnsupported

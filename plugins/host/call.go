@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/outage"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/hostservice"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -39,6 +40,7 @@ func (g *generation) startCall(ctx context.Context, attempt *auth.Attempt, onRes
 		res := result{err: errNoResult}
 		defer func() {
 			if r := recover(); r != nil {
+				panics.Count()
 				res = result{err: tenure.Caught(r)}
 			}
 			onResult(res)

@@ -14,9 +14,11 @@ import (
 
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/migrate/transfer"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/mirror"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -58,7 +60,8 @@ func (js *JetStream) sendersTo(account string, subjects []string) (names []strin
 }
 
 // checkMigration handles transfer.Check.
-func (r *request) checkMigration(response *transfer.CheckResponse) error {
+func (r *request) checkMigration(response *transfer.CheckResponse) (err error) {
+	defer panics.Recover(panics.Slog(r.js.Log), &err)
 	var body transfer.CheckRequest
 	if err := r.decodeRequired(&body); err != nil {
 		return err
@@ -83,7 +86,7 @@ func (r *request) checkMigration(response *transfer.CheckResponse) error {
 	var resolved []*api.ConsumerConfig
 	for i := range body.Consumers {
 		config := &body.Consumers[i]
-		if err := consumer.ResolveMigrated(config, unserved.ConsumerRules(config.Replicas)); err != nil {
+		if err := consumer.ResolveMigrated(r.js.Log, config, unserved.ConsumerRules(config.Replicas)); err != nil {
 			return consumer.About(config.Name, err)
 		}
 		resolved = append(resolved, config)
@@ -183,8 +186,8 @@ func (r *request) prepareMigrated(response *transfer.Response) error {
 	if err := r.decodeRequired(&body); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(body.Consumers, func(c *api.ConsumerInfo) bool { return c == nil || c.Config == nil }) {
-		return api.ErrConsumerConfigRequired
+	if err := checkPrepareRequest(&body); err != nil {
+		return err
 	}
 	s, err := r.stream()
 	if err != nil {
@@ -204,6 +207,24 @@ func (r *request) prepareMigrated(response *transfer.Response) error {
 	})
 	response.State = s.migrationState()
 	return err
+}
+
+// checkPrepareRequest refuses missing parts, and times that can be decoded but not encoded.
+func checkPrepareRequest(body *transfer.PrepareRequest) error {
+	for _, c := range body.Consumers {
+		if c == nil || c.Config == nil {
+			return api.ErrConsumerConfigRequired
+		}
+		if err := document.CheckStorable(c.Created.UTC()); err != nil {
+			return consumer.About(c.Name, err)
+		}
+	}
+	for _, f := range body.Followers {
+		if err := document.CheckStorable(f.Origin); err != nil {
+			return api.ErrConsumerCreate.With(fmt.Sprintf("for the stream %.80q: %v", f.Stream, err))
+		}
+	}
+	return nil
 }
 
 // resetMigrated deletes the consumers of a closed copy, and sets the offsets of its sources.

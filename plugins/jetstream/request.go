@@ -11,6 +11,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -181,7 +182,9 @@ func (r *request) encode(response api.Answer) outcome {
 	text, err := json.Marshal(response)
 	if err != nil {
 		r.js.Log.Error("Failed to encode an API response", "subject", r.subject, "error", err)
-		return outcome{}
+		head := *response.Head()
+		head.Error = api.ErrStreamGeneral.With("the response cannot be encoded: " + err.Error())
+		return outcome{Body: wire.MustMarshal(&head), Failed: true}
 	}
 	failure := response.Head().Error
 	return outcome{
@@ -224,7 +227,10 @@ func (r *request) arg(i int) string {
 	return ""
 }
 
-func (r *request) decode(into any) error { return api.Decode(r.body, !r.js.settings.Load().Lax, into) }
+func (r *request) decode(into any) (err error) {
+	defer panics.Recover(panics.Slog(r.js.Log), &err)
+	return api.Decode(r.body, !r.js.settings.Load().Lax, into)
+}
 
 // decodeOptional is decode for an operation that ignores a body which is not a JSON object.
 func (r *request) decodeOptional(into any) error {

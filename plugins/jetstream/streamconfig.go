@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // Bytes that a message counts for besides its subject, header and body. They match nats-server, so that limits and
@@ -20,6 +22,9 @@ const (
 	fileHeaderOverhead = 4 // in addition, for a message with a header
 	memoryOverhead     = 16
 )
+
+// maxFirstSequence is the highest sequence that the engine gives to a message.
+const maxFirstSequence uint64 = storage.MaxSequence - 1<<32
 
 // compiledConfig is a stream's configuration with its compiled subject mappings. It is replaced, never modified.
 type compiledConfig struct {
@@ -52,7 +57,8 @@ func decodeStreamConfig(text []byte) (*api.StreamConfig, error) {
 
 // resolveConfig fills in the defaults of a stream's configuration and validates it. The limits that depend on the
 // account's other streams are checked only for a new stream.
-func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error {
+func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) (err error) {
+	defer panics.Recover(panics.Slog(a.js.Log), &err)
 	if err := document.CheckStorable(c); err != nil {
 		return api.ErrStreamInvalidConfig.With(err)
 	}
@@ -70,6 +76,11 @@ func (a *account) resolveConfig(c *api.StreamConfig, isNew, pedantic bool) error
 	}
 	if c.Replicas > 1 && a.js.cluster == nil {
 		return api.ErrStreamReplicasNotSupported
+	}
+	// The engine checks this too, but in a cluster only after the assignment, which its servers could never apply.
+	if a.js.cluster != nil && c.FirstSeq > maxFirstSequence {
+		return api.ErrStreamInvalidConfig.With(
+			fmt.Errorf("%w: sequence %d, the maximum is %d", engine.ErrOutOfRange, c.FirstSeq, maxFirstSequence))
 	}
 	if isNew {
 		return a.js.checkDurability(context.Background(), c, a.js.Store(c.Storage), a.js.engineSettings(c).Store)

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -21,6 +22,9 @@ type ClaimsIssue struct {
 	TimeCheck   bool   `json:"time_check"`
 }
 
+// lastEncodableSecond is the end of the year 9999, in Unix time. JSON has no form for later times.
+const lastEncodableSecond = 253402300799
+
 // describe adds the fields from the account's document. Its claims include the JetStream limits and the account for
 // cluster traffic.
 func (i *AccountInfo) describe(d *Described) {
@@ -28,7 +32,7 @@ func (i *AccountInfo) describe(d *Described) {
 	i.Expired = d.Expired
 	i.Complete = !d.Incomplete
 	claims, err := jwt.DecodeAccountClaims(d.Document)
-	if err != nil {
+	if err != nil || slices.Contains(claims.Exports, nil) { // Validate may panic on a null export
 		return
 	}
 	i.JWT = d.Document
@@ -42,7 +46,7 @@ func (i *AccountInfo) describe(d *Described) {
 	if len(claims.Revocations) > 0 {
 		i.RevokedUsers = make(map[string]time.Time, len(claims.Revocations))
 		for user, at := range claims.Revocations {
-			i.RevokedUsers[user] = time.Unix(at, 0).UTC()
+			i.RevokedUsers[user] = time.Unix(min(max(at, 0), lastEncodableSecond), 0).UTC()
 		}
 	}
 }

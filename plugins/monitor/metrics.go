@@ -12,6 +12,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/panics"
 )
 
 // namespace is the prefix of metric names. Dashboards expect this one, which prometheus-nats-exporter took from
@@ -84,6 +85,7 @@ type collector struct {
 	memory    []described[*budget.Server]
 	pools     []described[poolUsage]
 	drops     []described[int64]
+	panics    []described[int64]
 	clients   []described[*ConnInfo]
 	outbound  []described[RemoteGateway]
 	inbound   []described[RemoteGateway]
@@ -118,6 +120,7 @@ func newCollector(m *Monitor) *collector {
 		memory:    describe("memory", memoryMetrics),
 		pools:     describe("memory_pool", poolMetrics, "pool"),
 		drops:     describe("dropped", dropMetrics, "cause"),
+		panics:    describe("recovered", panicMetrics),
 		clients:   describe("connz", clientMetrics(), clientLabels...),
 		outbound:  describe("gatewayz_outbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
 		inbound:   describe("gatewayz_inbound_gateway", gatewayConnMetrics, gatewayConnLabels...),
@@ -148,6 +151,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	c.collectBudgets(to, options.Monitoring.MetricsLimit, id)
 	c.collectMemory(to, id)
 	c.collectDrops(to, id)
+	collect(to, c.panics, panics.Total(), id)
 	c.collectClients(to, options.Monitoring.MetricsConnections, id)
 	c.collectGatewayConns(to)
 	collect(to, c.conns, c.monitor.connSums(), id)
@@ -243,4 +247,9 @@ func (p prefixed) Gather() ([]*dto.MetricFamily, error) {
 		}
 	}
 	return families, err
+}
+
+var panicMetrics = []metric[int64]{
+	{"panics_total", "Panics in this process that have failed one request or one call of a driver.", counter,
+		func(n int64) float64 { return float64(n) }},
 }

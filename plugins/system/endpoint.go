@@ -3,6 +3,8 @@ package system
 import (
 	"encoding/json"
 	"errors"
+
+	"github.com/trellismq/trellis/internal/base/panics"
 )
 
 // ErrSilent is returned by an endpoint to send no response.
@@ -11,16 +13,43 @@ var ErrSilent = errors.New("no answer")
 // Endpoint serves one kind of request about the server, such as VARZ.
 type Endpoint struct {
 	name   string
-	answer func(body []byte) (any, error)
+	decode func(body []byte) (answerFunc, error)
 	// slow endpoints run in the background.
 	slow bool
 }
+
+// answerFunc executes a decoded request.
+type answerFunc func() (any, error)
 
 // Name returns the endpoint's name in request subjects.
 func (e Endpoint) Name() string { return e.name }
 
 // Answer serves a request that did not arrive as a NATS message.
-func (e Endpoint) Answer(body []byte) (any, error) { return e.answer(body) }
+func (e Endpoint) Answer(body []byte) (any, error) {
+	answer, err := e.decode(body)
+	if err != nil {
+		return nil, err
+	}
+	return answer()
+}
+
+// answerRecovering is Answer, except that a panic fails only the request. Slow endpoints are the ones that change
+// state, so for them this holds only while the request is decoded.
+func (e Endpoint) answerRecovering(log panics.Logger, body []byte) (any, error) {
+	answer, err := recovering(log, func() (answerFunc, error) { return e.decode(body) })
+	switch {
+	case err != nil:
+		return nil, err
+	case e.slow:
+		return answer()
+	}
+	return recovering[any](log, answer)
+}
+
+func recovering[T any](log panics.Logger, do func() (T, error)) (_ T, err error) {
+	defer panics.Recover(log, &err)
+	return do()
+}
 
 // Slowly returns a copy of the endpoint that runs in the background, so that it does not delay other requests.
 func (e Endpoint) Slowly() Endpoint {
@@ -31,12 +60,12 @@ func (e Endpoint) Slowly() Endpoint {
 // About returns an Endpoint that decodes the request's JSON body into options and calls answer. An empty body yields
 // zero options. An error from answer is sent to the requester.
 func About[O any](name string, answer func(O) (any, error)) Endpoint {
-	return Endpoint{name: name, answer: func(body []byte) (any, error) {
+	return Endpoint{name: name, decode: func(body []byte) (answerFunc, error) {
 		var o O
 		if err := decode(body, &o); err != nil {
 			return nil, err
 		}
-		return answer(o)
+		return func() (any, error) { return answer(o) }, nil
 	}}
 }
 

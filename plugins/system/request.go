@@ -100,9 +100,11 @@ func (s *System) respond(r *request, data any, err error) {
 		return
 	}
 	if err == nil {
-		s.sendEncoded(s.account, r.reply, encodingFor(r.field("Accept-Encoding")), func(sv *serverInfo) any {
+		err = s.sendEncoded(s.account, r.reply, encodingFor(r.field("Accept-Encoding")), func(sv *serverInfo) any {
 			return &response{Server: sv, Data: data}
 		})
+	}
+	if err == nil {
 		return
 	}
 	var f *apiError

@@ -4,25 +4,27 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 
 	"github.com/trellismq/trellis/core/broker"
 )
 
 // send publishes in an account the JSON document that build returns for the message's server object.
 func (s *System) send(account, subject string, build func(*serverInfo) any) {
-	s.sendEncoded(account, subject, plain, build)
+	_ = s.sendEncoded(account, subject, plain, build) // it is logged
 }
 
-// sendEncoded is send with a content encoding.
-func (s *System) sendEncoded(account, subject string, as encoding, build func(*serverInfo) any) {
+// sendEncoded is send with a content encoding. It logs and returns the error if the document has no JSON form.
+func (s *System) sendEncoded(account, subject string, as encoding, build func(*serverInfo) any) error {
 	s.sendMu.Lock()
 	defer s.sendMu.Unlock()
 	document, err := s.marshal(build)
 	if err != nil {
 		s.Log.Errorf("Error encoding a message on %q: %v", subject, err)
-		return
+		return fmt.Errorf("the response cannot be encoded: %w", err)
 	}
 	s.publish(account, subject, as, document)
+	return nil
 }
 
 // marshal builds and encodes a document with the next sequence number. The caller holds sendMu.

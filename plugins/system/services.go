@@ -3,6 +3,8 @@ package system
 import (
 	"bytes"
 	"fmt"
+
+	"github.com/trellismq/trellis/internal/base/panics"
 )
 
 // subscribe registers the handlers and subscribes to their subjects.
@@ -19,7 +21,7 @@ func (s *System) subscribe() error {
 	server("IDZ", s.answerIDZ)
 	server("PROFILEZ", s.answerProfilez)
 	for _, e := range s.Server {
-		answer := func(r *request) { s.serve(r, func() (any, error) { return e.answer(r.body) }) }
+		answer := func(r *request) { s.serve(r, func() (any, error) { return e.answerRecovering(s.Log, r.body) }) }
 		if e.slow {
 			server(e.name, func(r *request) {
 				r.header, r.body = bytes.Clone(r.header), bytes.Clone(r.body)
@@ -35,7 +37,10 @@ func (s *System) subscribe() error {
 	add(kindServer, "LDM", s.lameDuckClient, own+"LDM")
 	for _, e := range s.Account {
 		add(kindAccount, e.name, func(r *request) {
-			s.serve(r, func() (any, error) { return e.answer(r.account, r.body) })
+			s.serve(r, func() (_ any, err error) {
+				defer panics.Recover(s.Log, &err)
+				return e.answer(r.account, r.body)
+			})
 		}, "$SYS.REQ.ACCOUNT.*."+e.name)
 	}
 	add(kindAccount, "CONNS", s.answerConns, "$SYS.REQ.ACCOUNT.*.CONNS")

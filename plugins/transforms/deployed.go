@@ -10,6 +10,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/passage"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/observe"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -40,7 +41,7 @@ func (t *Transforms) OpenDeployed(ctx context.Context, d Deployment, drivers Dri
 		confined.Accounts = []string{d.Tenant}
 		d.Config = &confined
 	}
-	plan, err := NewPlan(&config.Options{Transforms: []*config.Transform{d.Config}}, drivers)
+	plan, err := t.planDeployed(d, drivers)
 	if err != nil {
 		return nil, err
 	}
@@ -53,6 +54,12 @@ func (t *Transforms) OpenDeployed(ctx context.Context, d Deployment, drivers Dri
 	forHistory, _ := t.samplePools()
 	g.history.start(forHistory)
 	return &Deployed{owner: t, generation: g}, nil
+}
+
+// planDeployed validates the manifest and the settings that a user has sent.
+func (t *Transforms) planDeployed(d Deployment, drivers Drivers) (_ *Plan, err error) {
+	defer panics.Recover(panics.Slog(t.log), &err)
+	return NewPlan(&config.Options{Transforms: []*config.Transform{d.Config}}, drivers)
 }
 
 // OpenUnavailable returns a placeholder for a version that cannot be opened. It fails on every message, so that

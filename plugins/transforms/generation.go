@@ -8,6 +8,7 @@ import (
 
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 
@@ -44,6 +45,7 @@ func (t *Transforms) openGeneration(ctx context.Context, p planned, shadow bool)
 	}
 	defer func() {
 		if r := recover(); r != nil {
+			panics.Count()
 			err = tenure.Caught(r)
 		}
 		if err != nil {

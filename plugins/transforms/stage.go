@@ -12,6 +12,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/tenure"
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/sdk/auth"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -177,6 +178,7 @@ func (s *stage) check(batch *transform.Batch, answer *transform.Answer, err erro
 func (s *stage) call(ctx context.Context, batch *transform.Batch, answer *transform.Answer) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
+			panics.Count()
 			err = tenure.Caught(r)
 		}
 	}()

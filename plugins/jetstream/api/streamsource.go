@@ -79,9 +79,10 @@ func (c *StreamConfig) checkSources(r *StreamRules) error {
 	}
 	known, durables := make(map[string]bool), make(map[string]bool)
 	for _, s := range c.Sources {
-		switch key := s.key(); {
-		case !ValidName(s.Name):
+		if s == nil || !ValidName(s.Name) {
 			return ErrSourceInvalidStreamName
+		}
+		switch key := s.key(); {
 		case known[key]:
 			return ErrSourceDuplicateDetected
 		case !s.consumerValid():

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 )
@@ -123,7 +124,8 @@ func (s *Service) deploy(
 	return manager.Deploy(ctx, change, rollout.Deployment{
 		Module: q.module, Signatures: d.Signatures, Shadow: d.Shadow, MaxFailures: d.MaxFailures,
 		Visible: q.visibleSamples(),
-		Version: func(current *api.Version) (*api.Version, error) {
+		Version: func(current *api.Version) (_ *api.Version, err error) {
+			defer panics.Recover(panics.Slog(s.Log), &err)
 			v, err := nextVersion(current, &d, int64(len(q.module)))
 			if err != nil {
 				return nil, err

@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/internal/base/buildinfo"
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/rollout"
 	"github.com/trellismq/trellis/internal/observe"
@@ -25,6 +26,7 @@ type Runtime struct {
 	Plugins    *host.Plugins
 	Policy     func() *Policy
 	Budgets    *budget.Table
+	Log        panics.Logger
 	// ResolvesAccounts reports whether an authenticator defines accounts. Nil means that none does.
 	ResolvesAccounts func() bool
 	// Lacks is called if a committed version needs a driver or runtime that the program lacks.
@@ -47,7 +49,8 @@ func configOf(c *rollout.Candidate) (*config.Transform, error) {
 }
 
 // Authorize implements rollout.Runtime.
-func (r *Runtime) Authorize(c *rollout.Candidate, others int) error {
+func (r *Runtime) Authorize(c *rollout.Candidate, others int) (err error) {
+	defer panics.Recover(r.Log, &err)
 	t, err := r.boundedConfigOf(c)
 	if err != nil {
 		return err

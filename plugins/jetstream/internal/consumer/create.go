@@ -3,10 +3,12 @@ package consumer
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/selector"
@@ -98,7 +100,7 @@ func (s *Set) deleteSuperseded(ctx context.Context, c *api.ConsumerConfig) error
 func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, error) {
 	config := r.Config
 	rules := s.stream.ConsumerRules(config.Replicas)
-	if err := resolveConfig(&config, rules, r.Pedantic); err != nil {
+	if err := resolveConfig(s.env.Log, &config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
 	admitted, err := s.checkSelection(&config, r.client)
@@ -149,7 +151,8 @@ func omitsThreshold(requested *api.ConsumerConfig, stream *api.StreamConfig) boo
 }
 
 // resolveConfig fills in the defaults of a configuration and validates it.
-func resolveConfig(config *api.ConsumerConfig, rules *api.ConsumerPlace, pedantic bool) error {
+func resolveConfig(log *slog.Logger, config *api.ConsumerConfig, rules *api.ConsumerPlace, pedantic bool) (err error) {
+	defer panics.Recover(panics.Slog(log), &err)
 	// A client that edits a consumer sends back the metadata of an info.
 	maps.DeleteFunc(config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, api.ReportPrefix) })
 	if err := config.Complete(rules, pedantic); err != nil {

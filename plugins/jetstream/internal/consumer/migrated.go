@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -21,14 +22,14 @@ const maxMigratedPending = 1 << 16
 const clientsMoveTime = 24 * time.Hour
 
 // ResolveMigrated completes and checks the configuration of a consumer from another system.
-func ResolveMigrated(config *api.ConsumerConfig, rules *api.ConsumerPlace) error {
+func ResolveMigrated(log *slog.Logger, config *api.ConsumerConfig, rules *api.ConsumerPlace) error {
 	if !api.ValidName(config.Name) || len(config.Name) > maxNameLength || config.Direct {
 		return api.ErrConsumerCreate.With("the consumer has an invalid name, or is direct")
 	}
 	if config.Replicas > max(rules.Stream.Replicas, 1) { // the stream has fewer replicas than it had
 		config.Replicas = 0
 	}
-	return resolveConfig(config, rules, false)
+	return resolveConfig(log, config, rules, false)
 }
 
 // CheckMigrated resolves the consumers that are to be added to a closed copy, and returns an error unless the limits
@@ -41,7 +42,7 @@ func (s *Set) CheckMigrated(added []*api.ConsumerInfo, followers int, replace bo
 	for _, from := range added {
 		config := from.Config
 		config.Name = from.Name
-		err := ResolveMigrated(config, s.stream.ConsumerRules(config.Replicas))
+		err := ResolveMigrated(s.env.Log, config, s.stream.ConsumerRules(config.Replicas))
 		if err != nil {
 			return About(from.Name, err)
 		}
@@ -83,7 +84,7 @@ func About(name string, err error) error {
 func (s *Set) StoreMigrated(ctx context.Context, from *api.ConsumerInfo, givenUpTo uint64) error {
 	config := from.Config
 	config.Name = from.Name
-	if err := ResolveMigrated(config, s.stream.ConsumerRules(config.Replicas)); err != nil {
+	if err := ResolveMigrated(s.env.Log, config, s.stream.ConsumerRules(config.Replicas)); err != nil {
 		return err
 	}
 	config.Stamp()

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/trellismq/trellis/internal/base/panics"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
@@ -59,11 +61,14 @@ func (s *Set) Snapshot(lastSeq uint64) (all []Snapshot, err error) {
 	return all, nil
 }
 
-// Restore creates and starts a consumer from a snapshot.
-func (s *Set) Restore(ctx context.Context, from Snapshot) error {
-	var d snapshotDocument
+// decodeSnapshot decodes a consumer's document, and completes and validates its configuration.
+func (s *Set) decodeSnapshot(from Snapshot) (d snapshotDocument, err error) {
+	defer panics.Recover(panics.Slog(s.env.Log), &err)
+	if from.Name == "" {
+		return d, errors.New("it has no name")
+	}
 	if err := json.Unmarshal(from.Document, &d); err != nil {
-		return fmt.Errorf("consumer %q: %w", from.Name, err)
+		return d, err
 	}
 	config, rules := &d.Config, s.stream.ConsumerRules(d.Config.Replicas)
 	config.Name = from.Name
@@ -71,11 +76,20 @@ func (s *Set) Restore(ctx context.Context, from Snapshot) error {
 		config.Replicas = 0
 	}
 	if err := config.Complete(rules, false); err != nil {
-		return err
+		return d, err
 	}
-	if err := cmp.Or(document.CheckStorable(config), config.Check(rules)); err != nil {
-		return fmt.Errorf("consumer %q: %w", from.Name, err)
+	// An update of the stream may have added the dead letter subject to it, which must not make its backup unusable.
+	noSubjects := new(api.StreamConfig)
+	return d, cmp.Or(document.CheckStorable(config), config.Check(rules), checkDeadLetterSubject(config, noSubjects))
+}
+
+// Restore creates and starts a consumer from a snapshot.
+func (s *Set) Restore(ctx context.Context, from Snapshot) error {
+	d, err := s.decodeSnapshot(from)
+	if err != nil {
+		return fmt.Errorf("consumer %.255q: %w", from.Name, err)
 	}
+	config := &d.Config
 	config.Stamp()
 	defer s.lockName(from.Name)()
 	if s.streamIsFull(config, nil) || s.tierIsFull(config, nil) {

@@ -15,6 +15,7 @@ import (
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/archive"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/document"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/intake"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
@@ -133,6 +134,9 @@ func (l *loader) handle(item *archive.Item) error {
 		}
 		if old.Name != l.target.Config.Name {
 			return errors.New("stream names do not match")
+		}
+		if err := document.CheckStorable(old.Created.UTC()); err != nil {
+			return fmt.Errorf("creation time: %w", err)
 		}
 		return l.create(old.FirstSeq, old.Created)
 	case archive.Consumer:
