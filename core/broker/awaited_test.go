@@ -14,12 +14,12 @@ import (
 )
 
 // exchanging is a broker with an account "service" that offers a service, and an account
-// "requester" that uses it. It is measured as latency says, nil for not at all.
-func exchanging(t testing.TB, latency *exchange.Latency) *broker.Broker {
+// "requester" that uses it. It is measured as latency says, nil for not at all. imports are those of "service".
+func exchanging(t testing.TB, latency *exchange.Latency, imports ...*exchange.Import) *broker.Broker {
 	t.Helper()
 	accounts := account.NewSet()
 	change, err := accounts.Prepare(account.Definitions{Accounts: []account.Definition{
-		{Name: "service", Limits: account.Unlimited(), Exports: []*exchange.Export{{
+		{Name: "service", Limits: account.Unlimited(), Imports: imports, Exports: []*exchange.Export{{
 			Kind: exchange.Services, Subject: "work", Latency: latency,
 		}}},
 		{Name: "requester", Limits: account.Unlimited(), Imports: []*exchange.Import{{Kind: exchange.Services, Account: "service", Subject: "work"}}},
@@ -37,6 +37,25 @@ func exchanging(t testing.TB, latency *exchange.Latency) *broker.Broker {
 		t.Fatal(err)
 	}
 	return b
+}
+
+func TestALatencyMetricThatReachesAMeasuredServiceIsNotMeasured(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		loop := &exchange.Import{Kind: exchange.Services, Account: "service", Subject: "work", To: "took"}
+		b := exchanging(t, &exchange.Latency{Subject: "took", Sampling: 100}, loop)
+		defer b.Shutdown()
+		heard := new(recorder)
+		c, err := b.Attach(broker.Conn{Transport: heard})
+		if err != nil {
+			t.Fatal(err)
+		}
+		take(t, c, `CONNECT {"verbose":false,"user":"service"}`+"\r\nSUB work 1\r\nPUB took 1\r\n?\r\n")
+		synctest.Wait()
+		if n := strings.Count(heard.String(), `"status":400`); n != 1 {
+			t.Errorf("%d metrics in %q", n, heard.String())
+		}
+	})
 }
 
 // That a requester has gone is said by the broker's timers, not by whoever made it go,

@@ -85,7 +85,11 @@ func (b *Broker) assemble(s settings) (err error) {
 	b.started = b.clock.Now()
 	b.events.closed.capacity = max(o.MaxClosed, 0)
 	b.metrics = sync.OnceValues(func() (*Service, error) {
-		return b.NewService(ServiceOptions{Name: "service latency", Handle: func(*Message) {}})
+		service, err := b.NewService(ServiceOptions{Name: "service latency", Handle: func(*Message) {}})
+		if err == nil {
+			service.target.SendMetrics()
+		}
+		return service, err
 	})
 	b.network = netio.NewNetwork(b.clock, o.Logger)
 	b.dispatcher = delivery.NewDispatcher(b.ctx, delivery.Config{

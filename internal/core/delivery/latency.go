@@ -55,6 +55,12 @@ var (
 	statusServiceTimeout = latencyStatus{504, "Service Timeout"}
 )
 
+// SendMetrics declares that a service publishes the latency metrics. Its messages neither start nor end a measurement:
+// that would publish a metric while the service is locked for the previous one. It must precede the first message.
+func (t *Target) SendMetrics() { t.sendsMetrics = true }
+
+func (t *Target) isMetricSender() bool { return t != nil && t.sendsMetrics }
+
 // startMeasurement returns nil if the request m is not sampled.
 func (d *Dispatcher) startMeasurement(r *serviceRoute, m *Message, requester *RequestInfo) *measurement {
 	config := r.service.Export.Latency

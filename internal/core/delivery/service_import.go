@@ -163,7 +163,10 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 	s := im.source
 	s.output.crossAccount = true
 	info := im.requestInfo(r, m)
-	latency := s.dispatcher.startMeasurement(r, m, info)
+	var latency *measurement
+	if !s.own.isMetricSender() {
+		latency = s.dispatcher.startMeasurement(r, m, info)
+	}
 	reply := m.Reply
 	var response *responseMapping
 	switch {
@@ -201,6 +204,8 @@ func (im *importer) forward(r *serviceRoute, e *matchEntry, m *Message) bool {
 func (im *importer) respond(e *matchEntry, m *Message) offerResult {
 	r := e.account(im.source).responses.find(e.subject)
 	switch {
+	case im.source.own.isMetricSender(): // a metric answers no request
+		return offerResult{}
 	case r == nil: // too late, or for another server
 		im.reportResponse(e.subject)
 		return offerResult{}

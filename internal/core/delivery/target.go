@@ -28,6 +28,8 @@ type Target struct {
 	sendsForOthers bool // see SendForOthers
 	ignoresDrops   bool // see IgnoreDrops
 
+	sendsMetrics bool // see SendMetrics
+
 	headers      atomic.Bool
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds
