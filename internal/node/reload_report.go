@@ -32,6 +32,9 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		}
 		return nil
 	})
+	if progress, found := module.Find[wiring.MoveProgress](n.host); found && err == nil {
+		report.Notes = slices.Concat(report.Notes, progress())
+	}
 	return report, err
 }
 

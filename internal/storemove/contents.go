@@ -33,9 +33,12 @@ func (s *Server) contents(ctx context.Context, q Selection) (*Contents, error) {
 		}
 	}
 	c.Holders = s.holders(inv, q.From)
-	copied, err := list(ctx, target)
-	if err != nil {
-		return nil, err
+	var copied listing
+	if len(inv.logs) > 0 { // a finished move is checked again and again, and its target may be large
+		copied, err = list(ctx, target)
+		if err != nil {
+			return nil, err
+		}
 	}
 	s.measure(c, inv, copied, q)
 	c.Staying = s.staying(inv, q)

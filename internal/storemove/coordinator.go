@@ -16,6 +16,8 @@ import (
 )
 
 const (
+	// DefaultWait is the usual time for which a server may be silent, or the move of a stream blocked.
+	DefaultWait = 30 * time.Second
 	// maxPasses bounds the passes on one server, where clients may keep creating streams in the store.
 	maxPasses = 3
 	// retryPause is the time between two requests while a server is silent.
@@ -34,6 +36,9 @@ type Coordinator struct {
 	// Say gets a line for each step, and Progress the state of the server that is working.
 	Say      func(line string)
 	Progress func(Progress)
+
+	// admit, if set, sees each complete set of reports. An error ends the move.
+	admit func([]Report) error
 
 	seen     map[string]bool // the servers that have reported the store; nil until one has answered
 	passes   map[string]int  // by the server's name
@@ -60,22 +65,22 @@ type Result struct {
 	Notes   []string
 }
 
-// silenceError lists the servers that have given no report.
-type silenceError []string
+// waitError lists what a move waits for, such as servers that have given no report.
+type waitError []string
 
-func (e silenceError) Error() string { return strings.Join(e, "; ") }
+func (e waitError) Error() string { return strings.Join(e, "; ") }
 
 // Run moves what is selected. It returns an error if it refuses to, or cannot reach any server.
 func (c *Coordinator) Run(ctx context.Context) (Result, error) {
-	c.passes = make(map[string]int)
 	result, err := c.run(ctx)
-	if silent, ok := errors.AsType[silenceError](err); ok {
+	if silent, ok := errors.AsType[waitError](err); ok {
 		return Result{Incomplete: true, Failures: c.failures, Holders: silent}, nil
 	}
 	return result, err
 }
 
 func (c *Coordinator) run(ctx context.Context) (Result, error) {
+	c.passes = make(map[string]int)
 	reports, err := c.ask(ctx, Request{})
 	if err != nil {
 		return Result{}, err
@@ -120,7 +125,10 @@ func (c *Coordinator) ask(ctx context.Context, q Request) ([]Report, error) {
 		}
 		silent := slices.Concat(silentServers(reports, q), c.vanished(reports), ownerless(reports, q))
 		if err != nil {
-			silent = silenceError{fmt.Sprintf("the server that the command is connected to does not answer: %v", err)}
+			silent = waitError{fmt.Sprintf("the server that the command is connected to does not answer: %v", err)}
+		}
+		if len(silent) == 0 && c.admit != nil {
+			return reports, c.admit(reports)
 		}
 		if len(silent) == 0 {
 			return reports, nil
@@ -140,7 +148,7 @@ func (c *Coordinator) ask(ctx context.Context, q Request) ([]Report, error) {
 }
 
 // silentServers describes the servers whose report is missing, although one of the others expects it.
-func silentServers(reports []Report, q Request) (silent silenceError) {
+func silentServers(reports []Report, q Request) (silent waitError) {
 	answered := make(map[string]bool)
 	var members, nodes []string
 	for _, r := range reports {
@@ -169,7 +177,7 @@ func silentServers(reports []Report, q Request) (silent silenceError) {
 }
 
 // ownerless describes a shared store that no server has open, so that its contents are unknown.
-func ownerless(reports []Report, q Request) silenceError {
+func ownerless(reports []Report, q Request) waitError {
 	shared := ""
 	for _, r := range reports {
 		if q.Run != "" || r.Contents == nil || r.Contents.Owns || r.Contents.Refusal != "" {
@@ -180,11 +188,11 @@ func ownerless(reports []Report, q Request) silenceError {
 	if shared == "" {
 		return nil
 	}
-	return silenceError{fmt.Sprintf("no server has the shared store %q open", shared)}
+	return waitError{fmt.Sprintf("no server has the shared store %q open", shared)}
 }
 
 // vanished describes the servers that have the store and no longer report, although no other server expects them.
-func (c *Coordinator) vanished(reports []Report) (silent silenceError) {
+func (c *Coordinator) vanished(reports []Report) (silent waitError) {
 	if c.seen == nil {
 		c.seen = make(map[string]bool)
 	}

@@ -30,11 +30,12 @@ var errNotRunning = errors.New("this server does not run it; see its log and /he
 
 // pass moves everything that one server has selected at its start.
 type pass struct {
-	server  *Server
-	log     *slog.Logger
-	query   Selection
-	maxWait time.Duration
-	done    chan struct{} // closed at its end
+	server   *Server
+	log      *slog.Logger
+	query    Selection
+	maxWait  time.Duration
+	moveFrom bool          // the configuration has asked for it
+	done     chan struct{} // closed at its end
 
 	mu      sync.Mutex
 	status  PassStatus
@@ -48,6 +49,9 @@ func (p *pass) renew() {
 }
 
 func (p *pass) wanted(ctx context.Context) bool {
+	if p.moveFrom && !isConfigured(p.server.Stores, p.query) {
+		return false
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return ctx.Err() == nil && time.Since(p.renewed) < lease

@@ -21,6 +21,9 @@ type Selection struct {
 // Narrowed reports whether only some streams are selected.
 func (s Selection) Narrowed() bool { return s.Account != "" || s.Stream != "" }
 
+// nobody is a Request.Run that is no server's ID, so that no server lists its stores.
+const nobody = "-"
+
 // Request asks for the servers' reports, and may start or continue a pass on one of them.
 type Request struct {
 	Selection
@@ -30,6 +33,8 @@ type Request struct {
 	Pass string `json:"pass,omitempty"`
 	// MaxWait is how long the move of one stream may wait for other servers.
 	MaxWait time.Duration `json:"max_wait,omitempty"`
+	// MoveFrom is set if the configuration asks for the move. The pass then ends when the server loses that option.
+	MoveFrom bool `json:"move_from,omitempty"`
 	// Alone asks only the server that gets the request.
 	Alone bool `json:"alone,omitempty"`
 }
@@ -45,6 +50,11 @@ type Report struct {
 	// Members are the JetStream servers that must answer too, and Nodes the nodes of NATS Streaming.
 	Members []string `json:"members,omitempty"`
 	Nodes   []string `json:"nodes,omitempty"`
+
+	// HasSource is Contents.Configured, also for a report without contents.
+	HasSource bool `json:"has_source,omitempty"`
+	// Status is set if the server's configuration asks for the move.
+	Status *Status `json:"status,omitempty"`
 
 	Contents *Contents   `json:"contents,omitempty"`
 	Pass     *PassStatus `json:"pass,omitempty"` // the server's latest one

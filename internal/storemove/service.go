@@ -93,6 +93,7 @@ func (s *Service) start(server *Server, q Request) {
 	s.latest = &pass{
 		server: server, log: s.log, query: q.Selection, maxWait: q.MaxWait, done: make(chan struct{}),
 		status: PassStatus{Selection: q.Selection, ID: q.Pass, Running: true}, renewed: time.Now(),
+		moveFrom: q.MoveFrom,
 	}
 	go s.latest.run(s.ctx)
 }

@@ -15,8 +15,12 @@ const maxStaying = 10
 
 func (s *Server) isShared(name string) bool { return slices.Contains(s.Stores.Shared(), name) }
 
-// has reports whether a store is open, or is shared and may be open on another server.
-func (s *Server) has(name string) bool { return s.Stores.Store(name) != nil || s.isShared(name) }
+func (s *Server) has(name string) bool { return hasStore(s.Stores, name) }
+
+// hasStore reports whether a store is open, or is shared and may be open on another server.
+func hasStore(stores *store.Stores, name string) bool {
+	return stores.Store(name) != nil || slices.Contains(stores.Shared(), name)
+}
 
 // sharedRefusal is refusal for what only a shared store rules out.
 func (s *Server) sharedRefusal(q Selection) string {
@@ -65,7 +69,7 @@ func (s *Server) staying(inv *inventory, q Selection) (lines []string) {
 			replicated++
 			if replicated <= maxStaying {
 				lines = append(lines, fmt.Sprintf("%s has %d replicas, and the shared store %q takes none. To move "+
-					"it, run `nats stream edit %s --replicas 1` as a user of that account, and this command again",
+					"it, run `nats stream edit %s --replicas 1` as a user of that account first",
 					held, held.replicas, q.To, shellword.Quote(held.name.Stream)))
 			}
 		}
@@ -75,7 +79,7 @@ func (s *Server) staying(inv *inventory, q Selection) (lines []string) {
 	}
 	if others {
 		lines = append(lines, fmt.Sprintf("NATS Streaming, deployments and the cluster's metadata cannot be in the "+
-			"shared store %q. To move them, run this command with a local store as --to", q.To))
+			"shared store %q. They can move only to a local store", q.To))
 	}
 	return lines
 }

@@ -31,6 +31,10 @@ type StoreChange func(old, next *config.Options, plugins *host.Plugins) (warning
 // ReloadNotes returns what an operator should know after the latest reload. The caller holds the control lock.
 type ReloadNotes func() []string
 
+// MoveProgress returns a line for each move between stores that the configuration asks for. The caller must not hold
+// the control lock.
+type MoveProgress func() []string
+
 // Backup serves [BackupVerb] on the admin socket.
 type Backup http.Handler
 

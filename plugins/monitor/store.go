@@ -9,6 +9,7 @@ type Store struct {
 	State  string `json:"state"`            // online, stalled, recovering or offline
 	Reason string `json:"reason,omitempty"` // why it is not online
 	Logs   int    `json:"logs"`
+	Move   string `json:"move,omitempty"` // the progress of move_from, in sentences
 
 	Epoch   uint64 `json:"epoch"`
 	Waiting int    `json:"waiting_bytes"` // bytes of batches in flight

@@ -29,6 +29,8 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 		keep = "Leave its role unchanged"
 	}
 	switch {
+	case current.moveTarget(old.Name) != "" && next.moveTarget(old.Name) != "":
+		return keep + ", until the log or `trellis doctor` says that it can be removed"
 	case heir == nil || old.persistent() && !heir.persistent():
 		return keep + ", until its data is deleted or has moved to a persistent store"
 	case sameLocation(old, heir):

@@ -118,6 +118,9 @@ func (s *Stores) reportImplicit() {
 	if s.open[Implicit] == nil || to == nil || to.Name == Implicit || s.catalogue.Stores()[Implicit] == 0 {
 		return
 	}
+	if plan.moveTarget(Implicit) != "" { // the move logs its progress
+		return
+	}
 	const remain = "Existing streams stay in the implicit store, and new ones go to the default store"
 	log := s.log.With("store", to.Name)
 	switch {

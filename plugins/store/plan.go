@@ -51,6 +51,7 @@ type Plan struct {
 	Standby *Planned
 
 	roles [roles]string
+	moves []PlannedMove
 	dir   string // the catalogue's directory; empty if the catalogue is in memory only
 	limit int64  // max_file in bytes; 0 if it is not set
 
@@ -80,7 +81,7 @@ type Planned struct {
 	shared   bool            // several servers of a cluster can open it, so it is opened only by Acquire
 	origin   string          // identifies the plugin; empty for a compiled-in driver
 	external bool            // the driver is a service, whose paths may be on another machine
-	written  *option.Value   // the store's configuration block; nil for a built-in store
+	written  *option.Value   // the store's block without move_from; nil for a built-in store
 	rebuild  *rebuildOptions // may be nil
 }
 
@@ -145,6 +146,7 @@ var (
 
 	hostTable = option.NewTable(
 		driverOption, processOption, wasmOption, addressOption, configOption, sealOption, budgetOption, scrubOption,
+		moveFromOption,
 	)
 )
 
@@ -186,6 +188,9 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 		p.streaming(o)
 	}
 	p.markShared(o)
+	if p.report.Clean() {
+		p.planMoves()
+	}
 	if err := p.report.Err(); err != nil {
 		return nil, err
 	}
@@ -298,6 +303,7 @@ func (p *planner) readStore(entry *option.Node) {
 	ours, drivers := Split(entry.Value.Fields)
 	before := len(p.report.Errors)
 	settings := hostTable.Read(p.subset(entry, ours))
+	p.readMoves(entry.Key, settings)
 	place, written := p.locateDriver(entry, settings, drivers)
 	if place == nil {
 		return
@@ -309,7 +315,8 @@ func (p *planner) readStore(entry *option.Node) {
 	planned := Planned{
 		Name: entry.Key, Pos: entry.Pos, Driver: driver, origin: origin, external: place.Address != "",
 		Settings: driver.Describe().Options.Read(written),
-		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings), written: entry.Value,
+		Budget:   int(budgetOption.Get(settings)), Scrub: scrubOption.Get(settings),
+		written: withoutMoveFrom(entry.Value),
 	}
 	pluginsettings.Check(origin, planned.Settings, &p.report)
 	if block := sealOption.Get(settings); block != nil {
@@ -425,11 +432,12 @@ func (p *planner) assignRoles() {
 		return
 	}
 	if p.named[Default] == nil {
-		if len(p.plan.Stores) > 1 {
-			p.report.Errorf(p.plan.Stores[1].Pos, "storage has several stores: name the default one")
+		remaining := p.plan.remainingStores()
+		if len(remaining) > 1 {
+			p.report.Errorf(remaining[1].Pos, "storage has several stores: name the default one")
 			return
 		}
-		p.plan.roles[Default] = p.plan.Stores[0].Name
+		p.plan.roles[Default] = remaining[0].Name
 	}
 	if p.named[Memory] == nil {
 		p.builtIn(memoryDriver, memoryDriver)

@@ -113,7 +113,7 @@ func (c *change) reportLeftBehind(before *Plan) {
 // Both are nil if there is no such store.
 func formerDefault(before, next *Plan) (from, to *Planned) {
 	from, to = next.includeImplicit().find(before.Of(Default)), next.find(next.Of(Default))
-	if from == nil || to == nil || from.Name == to.Name {
+	if from == nil || to == nil || from.Name == to.Name || next.moveTarget(from.Name) != "" {
 		return nil, nil
 	}
 	return from, to

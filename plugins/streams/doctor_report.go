@@ -27,7 +27,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	}
 	ctx, cancel := context.WithTimeout(ctx, doctorTimeout/2)
 	defer cancel()
-	r.Findings = s.storeFindings(ctx)
+	r.Findings = append(s.storeFindings(ctx), s.moveFindings()...)
 	if replication := s.Replication(); replication != nil {
 		r.Cluster = describeCluster(replication)
 		r.Findings = append(r.Findings, s.membership(replication.Meta))

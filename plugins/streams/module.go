@@ -6,9 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/streamhost"
-	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
-	"github.com/trellismq/trellis/plugins/store"
 )
 
 // Module returns the module "streams".
@@ -19,11 +17,8 @@ func Module() module.Module {
 		Validate: func(next, active *config.Options) error {
 			return cmp.Or(validateReplication(next), validateExtension(next, active), checkStoreDir(next))
 		},
-		Preview: func(o *config.Options) ([]string, error) { return nil, checkStoreDir(o) },
-		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
-			_, err := store.NewPlan(o, plugins)
-			return nil, err
-		},
+		Preview:      func(o *config.Options) ([]string, error) { return nil, checkStoreDir(o) },
+		CheckDrivers: checkStores,
 		New: func(contract *module.Host) []module.Component {
 			h := streamhost.HostOf(contract)
 			guard := &deploymentGuard{Host: h}

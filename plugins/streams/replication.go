@@ -150,8 +150,17 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 	return nil
 }
 
-// locateMeta returns the usual store of the meta group, unless `store move` has taken the replica to another one.
+// locateMeta returns the usual store of the meta group, unless a move has taken the replica to another one, or has yet
+// to bring it.
 func (s *replicationService) locateMeta(ctx context.Context, usual *store.Store) (*store.Store, error) {
+	// The edit that adds move_from also changes the roles, so a start may find the replica still in the source.
+	homes := []*store.Store{usual}
+	for _, move := range s.Stores().Moves() {
+		if source := s.Stores().Store(move.From); source != nil && holdsMeta(source) {
+			homes = append(homes, source)
+		}
+	}
+	usual = meta.FirstHome(ctx, s.Broker().Name(), homes)
 	var others []*store.Store
 	for _, status := range s.Stores().Statuses() {
 		if other := s.Stores().Store(status.Name); other != usual && holdsMeta(other) {

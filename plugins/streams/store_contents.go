@@ -56,7 +56,12 @@ func volatileCondition(h streamhost.Host, name string) diagnosis.Condition {
 	if len(left) == 0 {
 		return diagnosis.Of(nil)
 	}
-	return diagnosis.Wait("a move", "is volatile, so the next restart loses "+describeStreams(left),
+	summary := "is volatile, so the next restart loses " + describeStreams(left)
+	if slices.ContainsFunc(h.Stores().Moves(), func(move store.PlannedMove) bool { return move.From == name }) {
+		// A failure would stop the rollout that the move waits for.
+		return diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: "Let its move finish first."}
+	}
+	return diagnosis.Wait("a move", summary,
 		fmt.Sprintf("Name it in `move_from` of a persistent store and reload, or run "+
 			"`trellis store move --from %s --to %s`.", shellword.Quote(name), shellword.Quote(target)))
 }

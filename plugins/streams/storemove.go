@@ -23,7 +23,7 @@ import (
 
 var errStarting = errors.New("it is starting")
 
-// storeMoveService answers the requests of `trellis store move`.
+// storeMoveService answers the requests of `trellis store move`, and runs the moves of move_from.
 type storeMoveService struct {
 	streamhost.Host
 	service *storemove.Service // set by Start; read it under the control lock
@@ -32,14 +32,23 @@ type storeMoveService struct {
 func storeMoveComponent(h streamhost.Host) module.Component {
 	s := &storeMoveService{Host: h}
 	module.Provide[streamhost.MoveInquiry](h.Contract(), s.answerPeer)
+	module.Provide[wiring.MoveProgress](h.Contract(), s.progress)
+	var stopReconciler func()
 	return module.Component{
 		Name:  "store move",
 		Stage: module.AfterServices,
 		Start: func(context.Context, *config.Options) error {
 			s.service = storemove.NewService(s.Log)
+			stopReconciler = s.startReconciler()
 			return nil
 		},
-		Stop: func(context.Context) { s.service.Close() },
+		Prepare: func(context.Context, *config.Options, *config.Options) (config.Change, error) {
+			return module.OnCommit(reconcilerOf(h).Reloaded), nil
+		},
+		Stop: func(context.Context) {
+			stopReconciler()
+			s.service.Close()
+		},
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{system.About(storemove.Move.Serve(s.gather)).Slowly()}
 		},
@@ -55,6 +64,7 @@ func (s *storeMoveService) report(ctx context.Context, q storemove.Request) stor
 	if s.Serving() {
 		err = s.WhileServing(ctx, func() (err error) {
 			service = s.service
+			reconcilerOf(s.Host).Describe(q.Selection, &r)
 			server, err = s.describe(&r)
 			return err
 		})

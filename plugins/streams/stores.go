@@ -162,6 +162,7 @@ func (m *storeManager) stats() []monitor.Store {
 			Name: name, State: "offline", Reason: "the store is not configured", Logs: logs,
 		})
 	}
+	addMoves(all, newsworthyMoves(m.Host))
 	slices.SortFunc(all, func(a, b monitor.Store) int { return strings.Compare(a.Name, b.Name) })
 	return all
 }

@@ -41,7 +41,9 @@ func moveCommand() *cli.Command {
 			&cli.StringFlag{Name: "to", Required: true, Usage: "`NAME` of the store to move to"},
 			&cli.StringFlag{Name: "account", Usage: "move only the streams of the account `NAME`"},
 			&cli.StringFlag{Name: "stream", Usage: "move only the streams called `NAME`"},
-			&cli.DurationFlag{Name: "wait", Value: 30 * time.Second, Usage: "how long to wait for a silent server"}),
+			&cli.DurationFlag{
+				Name: "wait", Value: storemove.DefaultWait, Usage: "how long to wait for a silent server",
+			}),
 		Action: moveStore,
 	}
 }
@@ -126,7 +128,7 @@ func (d *moveDisplay) say(line string) {
 }
 
 func (d *moveDisplay) progress(p storemove.Progress) {
-	text := fmt.Sprintf("%s: %d of %d items, %s of %s", p.Server, p.Moved, p.Items, size(p.Copied), size(p.OfSize))
+	text := p.String()
 	if d.bar.shown {
 		fmt.Fprintf(d.bar.out, "\r%s  %s\x1b[K", terminal.Bar(float64(p.Copied)/float64(max(p.OfSize, 1))), text)
 	} else if time.Since(d.lastLine) >= progressLineInterval {

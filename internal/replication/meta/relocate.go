@@ -148,6 +148,17 @@ func Locate(
 	return home, nil
 }
 
+// FirstHome returns the first store that has a server's replica, or may have it but cannot be read. If none does, it
+// returns the first of all.
+func FirstHome(ctx context.Context, server string, stores []*store.Store) *store.Store {
+	for _, s := range stores {
+		if id, err := readIdentity(ctx, s); err != nil || id.Server == server {
+			return s
+		}
+	}
+	return stores[0]
+}
+
 // isListed reports whether the catalogue has a cluster's Raft log in a store.
 func isListed(catalogue *store.Catalogue, s *store.Store, cluster ID) bool {
 	listed, _ := catalogue.Where(logOf(cluster))

@@ -303,7 +303,8 @@ func TestReadmeSwapsTheStorage(t *testing.T) {
 	const heading = "Swap the storage"
 	w := newWorkspace(t)
 	text := blocks(t, "README.md", heading, "nats")[0]
-	s := server.Start(t, server.Options{Config: text, Dir: w.dir})
+	before, _, _ := strings.Cut(text, "storage {")
+	s := server.Start(t, server.Options{Config: before, Dir: w.dir})
 	js, err := natsgo.Connect(t, s.URL("")).JetStream(nats.MaxWait(server.Patience))
 	if err == nil {
 		_, err = js.AddStream(&nats.StreamConfig{Name: "notes"})
@@ -317,13 +318,10 @@ func TestReadmeSwapsTheStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	swapped := strings.NewReplacer("store: main", "store: archive", "default: main", "default: archive").Replace(text)
-	s.Write("server.conf", swapped)
-	reload, move, _ := strings.Cut(blocks(t, "README.md", heading, "sh")[0], "\n")
-	w.run(reload).succeeds()
-	s.WaitFor("Reloaded server configuration")
+	s.Write("server.conf", text)
+	w.run(blocks(t, "README.md", heading, "sh")[0]).succeeds()
 	s.WaitFor("Stream was moved to another store")
-	w.run(move).succeeds()
+	s.WaitFor(`Store "default" has moved to store "lite"`)
 	for _, stream := range []string{"notes", "ORDERS"} {
 		if m, err := js.GetMsg(stream, 1); err != nil || string(m.Data) != "tea" {
 			t.Errorf("%s: message %v, error %v", stream, m, err)

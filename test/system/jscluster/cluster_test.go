@@ -90,7 +90,9 @@ func (c *cluster) start() *cluster {
 	for _, s := range c.Servers {
 		s.Start()
 	}
-	c.AwaitMesh()
+	if len(c.Servers) > 1 {
+		c.AwaitMesh()
+	}
 	c.awaitHealthy()
 	return c
 }

@@ -197,6 +197,7 @@ func TestMovesBetweenLocalAndSharedStores(t *testing.T) {
 			block := startDatabase(t, driver)
 			t.Run("by metadata", func(t *testing.T) { t.Parallel(); testSharedMoveByMetadata(t, block("a_")) })
 			t.Run("by command", func(t *testing.T) { t.Parallel(); testSharedMoveByCommand(t, block("b_")) })
+			t.Run("by move_from", func(t *testing.T) { t.Parallel(); testSharedMoveByOption(t, block("o_")) })
 		})
 	}
 }

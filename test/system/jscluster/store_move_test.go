@@ -36,6 +36,7 @@ func startSwapCluster(t *testing.T, size int, block string) *swapCluster {
 	dir := t.TempDir()
 	c := &swapCluster{reserveCluster(t, size), dir, make(map[string]string)}
 	for _, s := range c.Servers {
+		s.Settings.Standalone = size == 1
 		c.base[s.Name] = s.Settings.Config
 		check(t, os.Mkdir(filepath.Join(dir, s.Name), 0o700))
 		c.configure(s, block)

@@ -194,6 +194,7 @@ export interface Store {
   state: string;
   reason?: string;
   logs: number;
+  move?: string;
   waiting_bytes: number;
   records: number;
   bytes: number;

@@ -23,7 +23,7 @@ function usage(label, used, limit) {
 /** @param {Store} s */
 function state(s) {
   const tone = s.state === "online" ? "ok" : s.state === "offline" ? "bad" : "warn";
-  return stack(badge(s.state, tone), h("span.wrap", {}, s.reason));
+  return stack(badge(s.state, tone), h("span.wrap", {}, s.reason ?? s.move));
 }
 
 /**

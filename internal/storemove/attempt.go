@@ -1,0 +1,101 @@
+package storemove
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// attempt is one check of a move that move_from asks for, on a server that has the source.
+type attempt struct {
+	Selection
+	self     string // the server's ID
+	gather   func(Request) ([]Report, error)
+	last     Status
+	progress func(Status)
+}
+
+// run coordinates the move, or returns its status on the server that does.
+func (a *attempt) run(ctx context.Context) Status {
+	reports, err := a.gather(Request{Selection: a.Selection, Run: nobody})
+	if err != nil {
+		return a.status(Failed, err.Error())
+	}
+	if first := coordinatorOf(reports); first != nil && first.ID != a.self {
+		return *first.Status
+	}
+	result, err := a.coordinate(ctx)
+	if reasons, waits := errors.AsType[waitError](err); waits {
+		return a.status(Waiting, reasons...)
+	}
+	if err != nil {
+		return a.status(Failed, strings.Split(err.Error(), "\n")...)
+	}
+	return a.statusAfter(result)
+}
+
+// coordinatorOf returns the first server that has both the move and its source, or nil.
+func coordinatorOf(reports []Report) *Report {
+	i := slices.IndexFunc(reports, func(r Report) bool { return r.Status != nil && r.HasSource })
+	if i < 0 {
+		return nil
+	}
+	return &reports[i]
+}
+
+func (a *attempt) coordinate(ctx context.Context) (Result, error) {
+	c := Coordinator{
+		Selection: a.Selection,
+		Ask:       a.ask,
+		Say:       func(line string) { a.progress(a.status(Moving, line)) },
+		Progress:  func(p Progress) { a.progress(a.status(Moving, p.String())) },
+		admit:     a.admit,
+	}
+	reports, err := c.ask(ctx, Request{})
+	if err != nil {
+		return Result{}, err
+	}
+	// A pass also cleans up after an interrupted one, so new holders get one even if there is nothing to copy.
+	result := c.verdict(reports)
+	status := a.statusAfter(result)
+	if status.State == Done || status.State == Held && status == a.last {
+		return result, nil
+	}
+	return c.run(ctx)
+}
+
+func (a *attempt) ask(_ context.Context, q Request) ([]Report, error) {
+	q.MoveFrom = true
+	q.MaxWait = DefaultWait
+	return a.gather(q)
+}
+
+// admit returns what the move must wait for, although all servers have reported.
+func (a *attempt) admit(reports []Report) error {
+	// A finished move waits for nothing, so the option can leave one server at a time.
+	finished := !slices.ContainsFunc(reports, func(r Report) bool {
+		return r.Contents == nil || len(r.Contents.Holders) > 0
+	})
+	if finished {
+		return nil
+	}
+	var reasons waitError
+	for _, r := range reports {
+		hasSource := r.HasSource || r.Contents != nil && r.Contents.Configured // release 0.7 sends only the latter
+		switch {
+		case hasSource && r.Status == nil:
+			reasons = append(reasons, r.label()+" does not have this move_from yet")
+		case r.Pass != nil && r.Pass.Running && r.Pass.Selection != a.Selection:
+			reasons = append(reasons, fmt.Sprintf("%s is moving store %q to %q", r.label(), r.Pass.From, r.Pass.To))
+		}
+	}
+	if len(reasons) > 0 {
+		return reasons
+	}
+	if first := coordinatorOf(reports); first == nil || first.ID != a.self {
+		return waitError{"another server takes over"}
+	}
+	return nil
+}
