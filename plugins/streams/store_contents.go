@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -68,6 +69,7 @@ func volatileCondition(h streamhost.Host, name string) diagnosis.Condition {
 
 func hasFileStorage(s *engine.Stream) bool {
 	var config struct{ Storage string }
-	err := json.Unmarshal(s.Config(), &config) // a stream that is being restored has no configuration yet
+	// In a cluster, a version follows the JSON text. A stream that is being restored has no configuration yet.
+	err := json.NewDecoder(bytes.NewReader(s.Config())).Decode(&config)
 	return err == nil && config.Storage == "file"
 }
