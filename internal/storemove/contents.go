@@ -130,7 +130,8 @@ func notesOn(inv *inventory, source, target *store.Store) (notes []string) {
 		notes = append(notes, fmt.Sprintf("store %q has stale copies of %d logs: delete its data when you remove it",
 			source.Name(), inv.stale))
 	}
-	if name := foreignEntry(source.Path()); name != "" {
+	// The verdict on the implicit store says to keep its directory anyway.
+	if name := foreignEntry(source.Path()); name != "" && source.Name() != store.Implicit {
 		notes = append(notes, fmt.Sprintf("keep the directory of store %q, which also holds %q", source.Name(), name))
 	}
 	return notes
