@@ -45,7 +45,7 @@ func runCommand(ctx context.Context, args []string) error {
 	if err != nil {
 		return fmt.Errorf("%w\nRun \"trellis declare --help\" for usage", err)
 	}
-	if err := in.readFile(); err != nil {
+	if err := in.readFile(ctx); err != nil {
 		return err
 	}
 	var res result
@@ -101,11 +101,20 @@ func parseArguments(args []string) (*invocation, error) {
 }
 
 // readFile takes the socket and the digest of the declarations from the configuration file, if there is one.
-func (in *invocation) readFile() error {
+func (in *invocation) readFile(ctx context.Context) error {
 	if in.file == "" {
 		return nil
 	}
 	o, settings, err := Module().Load(in.file)
+	if err != nil && in.socket == "" { // the server may have the variables that this process lacks
+		socket, several := module.FindSocket(ctx, in.file)
+		if socket == "" {
+			return errors.Join(err, several)
+		}
+		in.socket = socket
+		in.CompareFile = true
+		return nil
+	}
 	if err != nil {
 		return err
 	}

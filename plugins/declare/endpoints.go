@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/sdk/option"
 )
 
 const (
@@ -25,6 +27,8 @@ type request struct {
 	Digest  string   `json:"digest,omitempty"`
 	Names   []string `json:"names,omitempty"`
 	Discard bool     `json:"discard,omitempty"`
+	// CompareFile has the server take Digest from its configuration file, which the caller cannot read.
+	CompareFile bool `json:"compare_file,omitempty"`
 	// Forwarded is set by another server, which asks only for the tenants that this one has loaded.
 	Forwarded bool `json:"forwarded,omitempty"`
 }
@@ -46,7 +50,28 @@ func (s *service) apply(q request) (any, error) {
 	return s.serve(applyEndpoint, apply, q)
 }
 
+// fileDigest identifies the declarations that the server's configuration file has now.
+func (s *service) fileDigest() (string, error) {
+	written := s.host.Options().Written
+	if written == nil || written.Pos().File == "" {
+		return "", errors.New("the server has no configuration file")
+	}
+	o, settings, err := Module().Load(written.Pos().File)
+	if err != nil {
+		return "", err
+	}
+	return newPlan(o, settings, new(option.Report)).digest, nil
+}
+
 func (s *service) serve(endpoint string, mode mode, q request) (*result, error) {
+	if q.CompareFile {
+		digest, err := s.fileDigest()
+		if err != nil {
+			return nil, err
+		}
+		q.Digest = digest
+		q.CompareFile = false // other servers get the digest
+	}
 	p := s.plan.Load()
 	switch {
 	case p == nil:

@@ -25,3 +25,9 @@ func Ask(ctx context.Context, socket, endpoint string, request, response any) er
 	}
 	return admin.Socket(socket).Exchange(ctx, endpoint, body, response)
 }
+
+// FindSocket returns the admin socket of the daemon that runs with a configuration file, or "". Unlike [Module.Load] it
+// does not read the file, so it needs none of the daemon's variables. It fails if several daemons run with the file.
+func FindSocket(ctx context.Context, file string) (string, error) {
+	return admin.FindByFile(ctx, file)
+}

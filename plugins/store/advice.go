@@ -35,8 +35,11 @@ func removalAdvice(current, next *Plan, old *Planned) string {
 		return keep + ", until its data is deleted or has moved to a persistent store"
 	case sameLocation(old, heir):
 		return "A store cannot be renamed. " + keep
+	case old.written != nil && heir.Name == Implicit:
+		return fmt.Sprintf("First write `%s, default: %s` in the storage block, reload, and run `%s`",
+			blockText(old.Name, old), Implicit, current.moveCommand(old.Name, heir.Name))
 	case old.written == nil || !heir.takesMoveFrom():
-		return fmt.Sprintf("%s, until %s has emptied it", keep, moveCommand(old, heir))
+		return fmt.Sprintf("%s, reload, and empty it with `%s`", keep, current.moveCommand(old.Name, heir.Name))
 	}
 	return entriesAdvice(next, old, heir, heir.Name)
 }
@@ -73,28 +76,43 @@ func entriesAdvice(next *Plan, old, heir *Planned, name string) string {
 			entries = append(entries, role.String()+": "+configWord(name))
 		}
 	}
-	return fmt.Sprintf("To move the data, write this in the storage block instead, and remove %q when empty: `%s`",
+	advice := fmt.Sprintf("To move the data, write this in the storage block instead, and remove %q when empty: `%s`",
 		old.Name, strings.Join(entries, ", "))
+	if strings.Contains(advice, ": ...") {
+		advice += `. Replace each "..." with the value that you had written`
+	}
+	return advice
 }
 
 // leftBehindNote says that data does not follow the default role from one store to another.
-func leftBehindNote(from, to *Planned, held string) string {
+func (p *Plan) leftBehindNote(from, to *Planned, held string) string {
 	note := fmt.Sprintf("New streams go to store %q, but store %q keeps %s", to.Name, from.Name, held)
 	if !from.persistent() {
 		note += ". It is volatile, so the next restart loses that data"
 	}
 	switch {
 	case to.takesMoveFrom():
-		return fmt.Sprintf("%s. To move the data, add `move_from: %s` to store %q and reload, or run %s",
-			note, configWord(from.Name), to.Name, moveCommand(from, to))
+		return fmt.Sprintf("%s. To move the data, add `move_from: %s` to store %q and reload, or run `%s`",
+			note, configWord(from.Name), to.Name, p.moveCommand(from.Name, to.Name))
 	case to.persistent() || !from.persistent():
-		return note + ". To move the data, run " + moveCommand(from, to)
+		return note + ". To move the data, run `" + p.moveCommand(from.Name, to.Name) + "`"
 	}
 	return note + ". The data cannot move to a volatile store"
 }
 
-func moveCommand(from, to *Planned) string {
-	return fmt.Sprintf("`trellis store move --from %s --to %s`", shellword.Quote(from.Name), shellword.Quote(to.Name))
+// MoveCommand returns the command that moves a store of this server. Internal use: only the server needs it.
+func (s *Stores) MoveCommand(from, to string) string {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.plan.moveCommand(from, to)
+}
+
+func (p *Plan) moveCommand(from, to string) string {
+	command := fmt.Sprintf("trellis store move --from %s --to %s", shellword.Quote(from), shellword.Quote(to))
+	if p.configFile == "" {
+		return command
+	}
+	return command + " -c " + shellword.Quote(absolute(p.configFile))
 }
 
 func (p *Planned) persistent() bool { return p.Driver.Describe().Capabilities&storage.Persistent != 0 }

@@ -77,6 +77,17 @@ func (p *Plan) includeImplicit() *Plan {
 	return &with
 }
 
+func (p *Plan) excludeImplicit() *Plan {
+	without := *p
+	without.Stores = slices.DeleteFunc(slices.Clone(p.Stores), func(s Planned) bool { return s.Name == Implicit })
+	return &without
+}
+
+// movesFromTemporaryDir reports whether a server without a store directory needs the implicit store only to empty it.
+func (p *Plan) movesFromTemporaryDir() bool {
+	return p.dir == "" && p.implicit != nil && p.moveTarget(Implicit) != "" && p.localOf(Default) != Implicit
+}
+
 func implicitExists(dir string) bool {
 	return slices.ContainsFunc(implicitFiles[:2], func(checkpoint string) bool {
 		_, err := os.Stat(filepath.Join(dir, checkpoint))
@@ -106,6 +117,9 @@ func (c *change) keepImplicit(catalogue *Catalogue) error {
 		c.plan = c.plan.includeImplicit()
 	case c.plan.localOf(Default) == Implicit:
 		c.plan = c.plan.includeImplicit()
+	case c.catalogue != nil && c.plan.movesFromTemporaryDir() && implicitExists(c.plan.implicit.path()):
+		// Only with the first stores: what a later reload would find there is another server's.
+		c.plan = c.plan.includeImplicit()
 	case !open && catalogue != nil:
 		c.plan = c.plan.WithImplicit(catalogue)
 	}
@@ -129,14 +143,14 @@ func (s *Stores) reportImplicit() {
 			"dir", plan.implicit.Settings.String("dir"))
 	case to.shared:
 		log.Warn(remain+". To move those with one replica, add `move_from: default` to that store, or run the command",
-			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name))
+			"online", plan.moveCommand(Implicit, to.Name))
 	case to.Driver.Describe().Capabilities&storage.Persistent == 0:
 		log.Warn(remain + ". They cannot be migrated to it, because it is volatile")
 	default:
 		dir, _ := os.Getwd() // relative paths in the configuration depend on it
 		log.Warn(remain+". To move them, add `move_from: default` to that store, or run the online command, "+
 			"or stop the server and run the other",
-			"online", "trellis store move --from "+Implicit+" --to "+shellword.Quote(to.Name),
+			"online", plan.moveCommand(Implicit, to.Name),
 			"workdir", dir, "command", plan.migrateCommand(Implicit, to.Name))
 	}
 }

@@ -47,7 +47,7 @@ func (e *MissingError) Error() string {
 func moveAdvice(name string) string {
 	return fmt.Sprintf("Another driver or location does not take the data along: keep the old settings of %q, and "+
 		"add the new ones as a second store NEW with `move_from: %[3]s`. Or leave that out, and run "+
-		"`trellis store move --from %[2]s --to NEW` while the server runs, or "+
+		"`trellis store move --from %[2]s --to NEW -c CONFIG` while the server runs, or "+
 		"`trellis store migrate -c CONFIG --from %[2]s --to NEW` while it is stopped",
 		name, shellword.Quote(name), configWord(name))
 }

@@ -189,6 +189,7 @@ func NewPlan(o *config.Options, drivers Drivers) (*Plan, error) {
 	}
 	p.markShared(o)
 	if p.report.Clean() {
+		p.checkTables()
 		p.planMoves()
 	}
 	if err := p.report.Err(); err != nil {

@@ -136,7 +136,8 @@ func (p *Plan) moveWarning(move *PlannedMove) string {
 	case p.adopter != "":
 		return fmt.Sprintf("the store in store_dir is configured as %q; use that name", p.adopter)
 	case p.dir == "":
-		return "a start finds the implicit store only if store_dir is set to its directory"
+		return "without store_dir, each start takes the streams that any server has left in the temporary " +
+			"directory; remove it when the move is complete"
 	case !slices.Contains(p.chainFrom(Implicit), p.Of(Default)):
 		return fmt.Sprintf("%q is the implicit store in store_dir; to move the default store, write %q",
 			Implicit, p.Of(Default))

@@ -20,7 +20,7 @@ func TestMoveFromIsPlannedOrRefused(t *testing.T) {
 		{dir, a + from("b", "fake", "a") + from("c", "far", "b"), "a>c() b>c() default c"},
 		{cluster, a + from("b", "fake", "a") + from("c", "far", "b"), "a>b() b>c() default c"},
 		{dir, from("a", "fake", "gone"), `there is no store "gone"`},
-		{"", from("a", "fake", "default"), "only if store_dir is set"},
+		{"", from("a", "fake", "default"), "without store_dir"},
 		{dir, a + from("b", "fake", "default") + "default: a", `to move the default store, write "a"`},
 		{dir, from("a", "fake", "a"), "to itself"},
 		{dir, from("a", "fake", `""`), "must not be empty"},

@@ -102,7 +102,7 @@ func (c *change) reportLeftBehind(before *Plan) {
 	if held == "" {
 		return
 	}
-	note := leftBehindNote(from, to, held)
+	note := c.plan.leftBehindNote(from, to, held)
 	c.users.Note(note)
 	if from.Name != Implicit { // every start and reload logs what the implicit store holds
 		c.stores.log.Warn(note)
@@ -133,7 +133,7 @@ func (p *Plan) ReloadWarnings(next *Plan) (warnings []string) {
 		}
 	}
 	if from, to := formerDefault(p, next); from != nil {
-		warnings = append(warnings, leftBehindNote(from, to, "any existing streams"))
+		warnings = append(warnings, p.leftBehindNote(from, to, "any existing streams"))
 	}
 	return warnings
 }

@@ -132,11 +132,21 @@ func (c *change) openNew(ctx context.Context) error {
 	ctx = storage.WithSpace(ctx, storage.Space{Limit: c.limit})
 	ctx = pagecache.With(ctx, c.stores.cache)
 	for _, planned := range c.plan.Stores {
+		if err := c.checkTablesAreFree(ctx, &planned); err != nil {
+			return err
+		}
 		managed := c.stores.open[planned.Name]
 		switch {
 		case managed == nil && planned.shared:
 		case managed == nil:
 			fresh, logs, err := c.open(ctx, &planned)
+			implicitIsTaken := planned.Name == Implicit && errors.Is(err, storage.ErrLocked)
+			if implicitIsTaken && c.plan.movesFromTemporaryDir() {
+				c.stores.log.Warn("Another server uses the default store directory, so nothing moves from it",
+					"dir", planned.path())
+				c.plan = c.plan.excludeImplicit()
+				continue
+			}
 			if planned.lacksKey(err) {
 				c.stores.log.Warn("The store is offline until its key is configured; its data is unchanged",
 					"store", planned.Name, "error", err)

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/internal/streamhost"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/store"
@@ -63,8 +62,7 @@ func volatileCondition(h streamhost.Host, name string) diagnosis.Condition {
 		return diagnosis.Condition{State: diagnosis.Serving, Summary: summary, Advice: "Let its move finish first."}
 	}
 	return diagnosis.Wait("a move", summary,
-		fmt.Sprintf("Name it in `move_from` of a persistent store and reload, or run "+
-			"`trellis store move --from %s --to %s`.", shellword.Quote(name), shellword.Quote(target)))
+		"Name it in `move_from` of a persistent store and reload, or run `"+h.Stores().MoveCommand(name, target)+"`.")
 }
 
 func hasFileStorage(s *engine.Stream) bool {

@@ -39,6 +39,11 @@ func listCommand(drivers daemon.Drivers) *cli.Command {
 			rows := tabwriter.NewWriter(cmd.Root().Writer, 0, 0, 2, ' ', 0)
 			if file := cmd.String("config"); file != "" {
 				o, err := load(file)
+				if err != nil && isRunning(ctx, file) {
+					fmt.Fprintf(cmd.Root().ErrWriter,
+						"warning: the file cannot be read here, so only the server's plugins are listed: %v\n", err)
+					return showStatus(ctx, cmd)
+				}
 				if err != nil {
 					return err
 				}

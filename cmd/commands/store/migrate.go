@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
+	"github.com/trellismq/trellis/internal/base/shellword"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/plugins/store/transfer"
 	"github.com/trellismq/trellis/sdk/storage"
@@ -46,7 +47,8 @@ The source keeps an old copy, which is not served, until it is written again. If
 			err := migrate(ctx, cmd)
 			if _, served := errors.AsType[*servedError](err); served {
 				return fmt.Errorf("%w: stop it first, or move the store while it runs with "+
-					"`trellis store move --from %s --to %s`", err, cmd.String("from"), cmd.String("to"))
+					"`trellis store move --from %s --to %s -c %s`", err, shellword.Quote(cmd.String("from")),
+					shellword.Quote(cmd.String("to")), shellword.Quote(cmd.String("c")))
 			}
 			return err
 		},

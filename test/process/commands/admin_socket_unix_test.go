@@ -35,7 +35,14 @@ func TestCommandsFindTheServerOfAFileWithoutItsVariables(t *testing.T) {
 		ask("store", "inspect", "--store", "other").expect(t, fails, `no store "other"`)
 		ask("store", "backup", "--out", s.Path("backup")).expect(t, succeeds, "backed up 3 logs")
 		ask("config", "reload").expect(t, succeeds, "No option has changed")
+		ask("plugin", "list").expect(t, succeeds, "RUNTIME")
+		ask("declare", "status").expect(t, succeeds, "All declared objects match")
+		s.Write("server.conf", declaring("streams: [{ name: $TRELLIS_TEST_KEY }]"))
+		ask("declare", "apply").expect(t, fails, "reload it first")
+		s.Write("server.conf", declaring("streams: [{ name: $TRELLIS_TEST_KEY, colour: red }]"))
+		ask("declare", "status").expect(t, fails, "colour")
 		s.Kill()
+		ask("declare", "status").expect(t, fails, "TRELLIS_TEST_KEY")
 		ask("config", "reload").expect(t, fails, "no server of this user", "TRELLIS_TEST_KEY")
 	}
 }

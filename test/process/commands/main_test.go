@@ -48,9 +48,10 @@ func run(t *testing.T, args ...string) result {
 
 func (c command) run(t *testing.T) result {
 	t.Helper()
+	program := c.path(t) // may build it, which must not count against the timeout
 	ctx, cancel := context.WithTimeout(context.Background(), 6*server.Patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, c.path(t), c.args...)
+	cmd := exec.CommandContext(ctx, program, c.args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(c.stdin), &stdout, &stderr
 	cmd.Dir = c.dir

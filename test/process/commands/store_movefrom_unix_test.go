@@ -4,6 +4,7 @@ package commands
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -165,4 +166,82 @@ func TestTestModeRefusesOnlyATargetThatIsKnownToBeVolatile(t *testing.T) {
 	s.trellis("-t").expect(t, fails, "is volatile")
 	s.write(t, "server.conf", withStores(plugin))
 	s.trellis("-t").expect(t, succeeds)
+}
+
+func TestMoveFromStartsAndResumesWithoutAStoreDir(t *testing.T) {
+	t.Parallel()
+	const moving = "jetstream {}\nstorage { lite { driver: sqlite, file: lite.db, move_from: default } }"
+	s := newSwap(t, "jetstream {}")
+	names := []string{"OLD"}
+	for i := range 10 {
+		names = append(names, fmt.Sprint("S", i))
+		s.create(names[i+1])
+	}
+	neighbour := server.Start(t, server.Options{Config: moving, Env: []string{"TMPDIR=" + s.dir}})
+	neighbour.WaitForAt("WRN", "so nothing moves from it")
+	s.Stop()
+	neighbour.Reload(moving)
+	run(t, "doctor", "-c", neighbour.Path("server.conf")).expect(t, succeeds, "has nothing on this server")
+
+	s.start(moving)
+	s.WaitFor("Stream was moved")
+	s.Kill()
+	s.start(moving)
+	s.WaitFor("has moved to store")
+	s.Stop()
+	s.start("jetstream {}\n" + liteBlock)
+	s.expect(names...)
+}
+
+func TestAdviceForARemovedStorageBlockWorksAsPrinted(t *testing.T) {
+	t.Parallel()
+	s := newSwap(t, plainJetStream+liteBlock)
+	parts := strings.Split(s.Reload(plainJetStream).Text, "`")
+	if len(parts) != 5 {
+		t.Fatalf("want entries and a command, got %q", parts)
+	}
+	s.applyByReload(plainJetStream + "storage { " + parts[1] + " }")
+	shell := exec.Command("sh", "-c", `"$0"`+strings.TrimPrefix(parts[3], "trellis"), server.Binary(t))
+	if out, err := shell.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", parts[3], err, out)
+	}
+	s.applyByReload(plainJetStream)
+	s.expect("OLD")
+}
+
+func TestSecondStoreInTheSameTablesIsRefused(t *testing.T) {
+	t.Parallel()
+	const refusal = `store "b" has the same tables as store "a"`
+	both := func(dsn, second string) string {
+		return fmt.Sprintf("%sstorage { a { driver: postgres, dsn: %q }, b { driver: postgres, move_from: a, %s } }",
+			plainJetStream, dsn, second)
+	}
+	run(t, "-t", "-c", file(t, "a.conf", both("dbname=x", `dsn: "dbname=x"`))).expect(t, fails, refusal)
+	run(t, "-t", "-c", file(t, "a.conf", both("dbname=x", `dsn: "dbname=y"`))).expect(t, succeeds)
+
+	t.Run("by another connection string", func(t *testing.T) {
+		testsize.ExtendedOnly(t)
+		dsn := testdb.Start(t, dbserver.Postgres).DSN
+		s := newSwap(t, fmt.Sprintf("%sstorage { a { driver: postgres, dsn: %q } }", plainJetStream, dsn))
+		s.Write("dsn.txt", dsn)
+		s.Write("server.conf", both(dsn, "dsn_file: dsn.txt"))
+		s.trellis("config", "reload").expect(t, fails, refusal)
+		s.expect("OLD")
+		s.applyByReload(both(dsn, "dsn_file: dsn.txt, prefix: b_"))
+		s.WaitFor("can be removed")
+		s.expect("OLD")
+	})
+}
+
+func TestDoctorFindsAVolatileStoreInThePlaceOfAPersistentOne(t *testing.T) {
+	t.Parallel()
+	const volatile = plainJetStream + "storage { lite { driver: memory } }"
+	s := newSwap(t, volatile)
+	s.Kill()
+	s.trellis("doctor").expect(t, succeeds)
+
+	s = newSwap(t, plainJetStream+liteBlock)
+	s.Stop()
+	s.Write("server.conf", volatile)
+	s.trellis("doctor").expect(t, fails, "is volatile now", "OLD")
 }

@@ -42,7 +42,7 @@ func (k storeCheck) examine(ctx context.Context) (diagnosis.Condition, remedy) {
 	capabilities := k.Driver.Describe().Capabilities
 	switch {
 	case capabilities&storage.Persistent == 0:
-		return diagnosis.Of(nil), nil
+		return k.examineVolatile(ctx), nil
 	case capabilities&storage.Local == 0 && configured.Replicated(k.server.options):
 		return diagnosis.Wait("a running server", "was not checked, because that would take it from its owner",
 			"Run `trellis doctor` against a running server."), nil
@@ -241,4 +241,20 @@ func someOf(names []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
 	}
 	return strings.Join(names, ", ")
+}
+
+// examineVolatile finds a volatile store that has taken the name of a persistent one, which fails the start.
+func (k storeCheck) examineVolatile(ctx context.Context) diagnosis.Condition {
+	if len(k.catalogue.In(k.Name)) == 0 {
+		return diagnosis.Of(nil)
+	}
+	opened, err := k.OpenListed(ctx, slog.New(slog.DiscardHandler), k.catalogue, false)
+	if missing, found := errors.AsType[*store.MissingError](err); found {
+		return diagnosis.Wait("its former driver", "is volatile now, and lacks "+k.describe(missing.Logs),
+			"Put its old settings back, and give the volatile store another name.")
+	}
+	if err == nil {
+		_, err = opened.Close(context.WithoutCancel(ctx))
+	}
+	return diagnosis.Of(err)
 }
