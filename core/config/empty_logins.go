@@ -30,8 +30,13 @@ func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
 			if block := fieldNamed(field.Value, "authorization", "authentication"); block != nil {
 				checkPortLogin(o, known.Name, *block, report)
 				warnOfPasswordAlone(*block, report)
+			} else if field.Value.EmptyInclude && (known.Name == "cluster" || known.Name == "gateway") {
+				report.Warnf(field.Pos, "%q has no authorization, and one of its includes is empty", field.Key)
 			}
 		}
+	}
+	if tree.EmptyInclude && !o.requiresLogin() {
+		report.Warnf(tree.Pos, "the configuration has no credentials for clients, and one of its includes is empty")
 	}
 }
 
@@ -88,6 +93,8 @@ func warnOfPasswordAlone(block option.Field, report *option.Report) {
 		report.Warnf(password.Pos, "%q has no user, so it protects nothing", password.Key)
 	}
 }
+
+func (o *Options) requiresLogin() bool { return o.LoginRequired || o.hasClientCredentials() }
 
 func (o *Options) hasClientCredentials() bool {
 	a := cmp.Or(o.Authorization, new(Authorization))

@@ -62,7 +62,7 @@ func TestNoProtectingOptionIsEmptiedByAVariableUnnoticed(t *testing.T) {
 
 func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 	t.Parallel()
-	s := setup{"$E": "", "empty.conf": "# nothing\n", "nested.conf": "include? none.conf\n"}
+	s := setup{"$E": "", "$ADDRESS": ":8222", "empty.conf": "# nothing\n", "nested.conf": "include? none.conf\n"}
 	for _, test := range []struct{ text, refusal, warning string }{
 		{`accounts: "${E}"`, "because ${E}", ""},
 		{`auth: [{ driver: ldap, config { ca_file: "${E}" } }]`, "because ${E}", ""},
@@ -82,7 +82,15 @@ func TestEmptyValuesAreRefusedOrWarnedOf(t *testing.T) {
 		{`accounts { A { users: [] }, B { users: [{ user: b, password: b }] } }`, "", ""},
 		{`accounts { $SYS { users: [include? none.conf] } }`, "", ""},
 		{`auth: [{ process: p, env { USER: "${E}" } }]`, "", ""},
-		{"HOST: '${E}'\nserver_name: $HOST\ninclude? none.conf", "", ""},
+		{"HOST: '${E}'\nserver_name: $HOST\ninclude? none.conf\nauthorization { token: t }", "", ""},
+		{`include? none.conf`, "", "no credentials for clients"},
+		{`cluster { include? none.conf }`, "", "has no authorization"},
+		{`authorization { user: a, include? none.conf }`, "has no password", ""},
+		{`accounts { A { users: [{ user: a, include empty.conf }] } }`, "has no password", ""},
+		{`authorization { users: [{ user: a, password: "", include? none.conf }] }`, "", `"password" is empty`},
+		{`http: "${E}:8222"`, "has no host, because ${E} is", ""},
+		{`cluster { listen: "${E}:${PORT:-6222}" }`, "has no host, because ${E} is", ""},
+		{`listen: "${E:-}:4222", http: "${ADDRESS}"`, "", ""},
 	} {
 		o, report := s.read(t, "c.conf", test.text)
 		check := func(got []option.Complaint, want string) {

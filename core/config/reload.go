@@ -80,14 +80,14 @@ type RefusedError struct{ Difference option.Difference }
 func (e *RefusedError) Error() string { return e.Difference.Refusal() }
 
 // Refused returns a *RefusedError for the first difference that a reload cannot
-// apply, or nil.
+// apply, another error if a restriction has gone together with its included file, or nil.
 func Refused(old, new *Options) error {
 	for _, d := range Diff(old, new) {
 		if d.Refusal() != "" && !excused(d, old, new) {
 			return &RefusedError{Difference: d}
 		}
 	}
-	return nil
+	return refuseLostIncludes(old, new)
 }
 
 // excused reports whether a difference that is refused in general can be applied

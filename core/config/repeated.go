@@ -78,6 +78,9 @@ func mergeEntries(entries []option.Field) option.Field {
 	last := entries[len(entries)-1]
 	scope := syntax.NewScope(last.Pos)
 	for _, entry := range entries[first:] {
+		if entry.Value.OptionalInclude {
+			scope.Value().OptionalInclude = true
+		}
 		if entry.Value.EmptyInclude {
 			scope.Value().EmptyInclude = true
 		}

@@ -68,7 +68,9 @@ func streamingBlock(tree *option.Value) (option.Field, bool) {
 // knownFields returns a copy of a block without the fields that table lacks. It warns about those that the other
 // table, which may be nil, lacks too. Nested blocks that both tables have are treated likewise.
 func knownFields(block *option.Value, table, other *option.Table, report *option.Report) *option.Value {
-	known := &option.Value{Kind: option.Map, Pos: block.Pos, EmptyInclude: block.EmptyInclude}
+	known := &option.Value{
+		Kind: option.Map, Pos: block.Pos, EmptyInclude: block.EmptyInclude, OptionalInclude: block.OptionalInclude,
+	}
 	for _, f := range block.Fields {
 		var counterpart *option.Option
 		if other != nil {

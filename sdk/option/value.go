@@ -57,14 +57,16 @@ type Value struct {
 	// (a later entry replaces an earlier one, keeping the later position) and
 	// keep the case they were written in.
 	Fields []Field
-	// Variable is set for a value from the environment that string options take literally, that is empty, or that is
-	// only a part of the variable's text.
+	// Variable is set for a value from the environment that string options take literally, that is empty or an
+	// address without a host, or that is only a part of the variable's text.
 	Variable *Variable
 	// Invisible is the character, such as a no-break space, that a string begins or ends with although an editor does
 	// not show it. It is 0 if there is none, or if it was written as an escape sequence.
 	Invisible rune
 	// EmptyInclude is set for a Map or List with an include that has added nothing to it.
 	EmptyInclude bool
+	// OptionalInclude is set for a Map with an include that is optional or a pattern, so that a file may be missing.
+	OptionalInclude bool
 	// FileTexts holds, by path, the texts that ${file:PATH} references have yielded. Only the root of a tree has it.
 	FileTexts map[string]string
 }

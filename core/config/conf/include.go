@@ -18,6 +18,9 @@ func (p *parser) include(word string, pos option.Position) error {
 		p.innermost().Add(in.Field(pos))
 		return nil
 	}
+	if !in.IsPlain() {
+		p.innermost().Value().OptionalInclude = true
+	}
 	roots, err := p.world.include(in)
 	if err == nil {
 		err = p.innermost().Join(roots)

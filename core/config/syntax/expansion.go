@@ -122,6 +122,8 @@ func (e *Expansion) Expand(
 	}
 	if text == "" { // some options refuse that, and name the reference
 		expanded.Variable = &option.Variable{Name: v.Text, Literal: true, Parsed: &option.Value{Kind: option.String}}
+	} else if strings.HasPrefix(text, ":") && strings.HasPrefix(v.Text, "${") { // it may be an address without its host
+		expanded.Variable = &option.Variable{Name: v.Text, Text: text}
 	}
 	return expanded, nil
 }

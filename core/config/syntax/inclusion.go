@@ -138,6 +138,9 @@ func (s *Scope) Join(files []*option.Value) error {
 	}
 	seen := make(keyTree)
 	for _, file := range files {
+		if file.OptionalInclude {
+			s.value.OptionalInclude = true
+		}
 		for _, field := range file.Fields {
 			if err := seen.add(field, s.merges(field.Key)); err != nil {
 				return err

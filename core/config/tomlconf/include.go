@@ -71,6 +71,9 @@ func (b *builder) include(t *table, key string, at place) error {
 			t.scope.Add(d.Field(d.pos))
 			continue
 		}
+		if !d.IsPlain() {
+			t.scope.Value().OptionalInclude = true
+		}
 		roots, err := b.world.include(d.Inclusion)
 		if err == nil {
 			err = t.scope.Join(roots)

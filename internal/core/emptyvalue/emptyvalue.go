@@ -27,7 +27,11 @@ var (
 		// An empty host is every interface.
 		"host", "net",
 	}
+	addresses  = []string{"listen", "http", "https"}
 	protecting = slices.Concat(passwords, keys, allowLists, permissions, others)
+
+	// logins are the blocks, and the lists of blocks, that define a user.
+	logins = []string{"authorization", "authentication", "users"}
 
 	// freeMaps have the user's own names as keys.
 	freeMaps = []string{"env", "headers", "metadata", "server_metadata"}
@@ -41,12 +45,18 @@ func Check(tree *option.Value) *option.Report {
 }
 
 func walk(name string, v *option.Value, report *option.Report) {
+	if v.EmptyInclude && slices.Contains(logins, name) {
+		checkIncludedPassword(v, report)
+	}
 	for _, element := range v.List {
 		walk(name, element, report)
 	}
 	for _, field := range v.Fields {
 		if protects(name, field) {
 			checkField(field, report)
+		}
+		if slices.Contains(addresses, strings.ToLower(field.Key)) {
+			checkAddress(field, report)
 		}
 		walk(strings.ToLower(field.Key), field.Value, report)
 	}
@@ -80,6 +90,31 @@ func checkField(field option.Field, report *option.Report) {
 			field.Key)
 	case isSecret && isEmptyText(v), isAllowList && (v.Kind == option.List || isEmptyText(v)):
 		report.Warnf(field.Pos, "%q is empty, so it protects nothing", field.Key)
+	}
+}
+
+// checkIncludedPassword refuses a user who would log in by name alone, in a block with an empty include.
+func checkIncludedPassword(block *option.Value, report *option.Report) {
+	has := func(names ...string) bool {
+		return slices.ContainsFunc(block.Fields, func(f option.Field) bool {
+			return slices.Contains(names, strings.ToLower(f.Key))
+		})
+	}
+	if has("user", "username") && !has(passwords...) {
+		report.Errorf(block.Pos, `the user has no password, and an include is empty: add a file, or write password: ""`)
+	}
+}
+
+// checkAddress refuses "${HOST}:4222" with an empty host, which is every interface.
+func checkAddress(field option.Field, report *option.Report) {
+	v := field.Value
+	if v.Variable == nil || !strings.HasPrefix(v.Text, ":") {
+		return
+	}
+	host, _, hasPort := strings.Cut(v.Variable.Name, "}:")
+	if hasPort && !strings.Contains(host, ":-") {
+		report.Errorf(field.Pos, "%q has no host, because %s} is empty: set the variable, or write ${NAME:-} to "+
+			"listen on every interface", field.Key, host)
 	}
 }
 

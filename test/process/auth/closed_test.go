@@ -63,6 +63,23 @@ func TestDeletingTheLastIncludedUserAdmitsNobody(t *testing.T) {
 	}
 }
 
+func TestDeletingTheIncludedAuthorizationBlockFailsTheReload(t *testing.T) {
+	t.Parallel()
+	for file, config := range map[string]string{"s.conf": `include? "*.part"`, "s.toml": `"include?" = "*.part"`} {
+		dir := folderWith(t, "a.part", "authorization = { user = 'a', password = 'b' }\n")
+		s := server.Start(t, server.Options{Config: config, File: file, Dir: dir})
+		s.Write("b.part", "debug = false\n")
+		if err := os.Remove(s.Path("a.part")); err != nil {
+			t.Fatal(err)
+		}
+		if line := s.Reload(config); !strings.Contains(line.Text, "a.part is empty or no longer included") {
+			t.Errorf("%s: the reload ends with %q", file, line.Text)
+		}
+		refused(t, s)
+		accepted(t, s, password("a", "b"))
+	}
+}
+
 func TestLeafPortWithoutIncludedUsersAdmitsNobody(t *testing.T) {
 	t.Parallel()
 	address := freeport.Addr(t)
