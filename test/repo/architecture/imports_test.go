@@ -111,7 +111,7 @@ var importRules = []importRule{
 	{folder: "examples", ours: []string{
 		"cmd", "server", "core", "plugins", "sdk", "auth-drivers", "storage-drivers", "wasm",
 	}},
-	{folder: "deploy", standard: true},
+	{folder: "deploy", ours: []string{"internal/base/buildinfo"}, standard: true},
 	{folder: "test", ours: []string{""}},
 }
 
