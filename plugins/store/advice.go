@@ -81,6 +81,9 @@ func entriesAdvice(next *Plan, old, heir *Planned, name string) string {
 	if strings.Contains(advice, ": ...") {
 		advice += `. Replace each "..." with the value that you had written`
 	}
+	if decrypts(old, heir) {
+		advice += fmt.Sprintf(". Store %q is encrypted, so give %q a `seal` block too", old.Name, name)
+	}
 	return advice
 }
 

@@ -83,6 +83,7 @@ type Planned struct {
 	external bool            // the driver is a service, whose paths may be on another machine
 	written  *option.Value   // the store's block without move_from; nil for a built-in store
 	rebuild  *rebuildOptions // may be nil
+	fallback *seal.Master    // opens the store if it is sealed although Master is nil; may be nil
 }
 
 // Of returns the name of the store that has a role.
@@ -101,6 +102,7 @@ func (p *Planned) open(ctx context.Context, c clock.Clock, log *slog.Logger, cat
 	s, err := Open(ctx, Options{
 		Name: p.Name, Driver: p.Driver, Settings: p.Settings, Host: driverHost{log.With("store", p.Name), c},
 		Master: p.Master, Budget: p.Budget, Clock: c, Log: log, catalogue: catalogue, rebuild: p.rebuild,
+		fallback: p.fallback,
 	})
 	if err == nil {
 		s.path = p.path()

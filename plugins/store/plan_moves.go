@@ -122,9 +122,15 @@ func (p *Plan) moveRefusal(move *PlannedMove) string {
 		return fmt.Sprintf("store %q is volatile, and would lose the data at a restart", move.To)
 	case p.isShared(move.From) && p.isShared(move.To):
 		return fmt.Sprintf("stores %q and %q are both shared: move to a local store first", move.From, move.To)
+	case decrypts(p.includeImplicit().find(move.From), p.find(move.To)):
+		return fmt.Sprintf("store %q is encrypted, but store %q is not: give it a `seal` block, "+
+			"or decrypt the data with `%s` instead", move.From, move.To, p.moveCommand(move.From, move.To))
 	}
 	return ""
 }
+
+// decrypts reports whether a move would write encrypted data in plain form. from may be nil.
+func decrypts(from, to *Planned) bool { return from != nil && from.Master != nil && to.Master == nil }
 
 // moveWarning returns why a move may find no source, or "". That is no error, since the option may outlive its source.
 func (p *Plan) moveWarning(move *PlannedMove) string {

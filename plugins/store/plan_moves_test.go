@@ -10,6 +10,7 @@ import (
 func TestMoveFromIsPlannedOrRefused(t *testing.T) {
 	t.Parallel()
 	const dir, cluster = "store_dir: d\n", "jetstream {}\ncluster { port: 1 }\n"
+	const sealed, channels = "fake, seal { key: k }", "streaming { store: file, dir: s, encryption_key: k }\n"
 	from := func(name, driver, sources string) string {
 		return fmt.Sprintf("%s { driver: %s, move_from: %s }\n", name, driver, sources)
 	}
@@ -28,6 +29,12 @@ func TestMoveFromIsPlannedOrRefused(t *testing.T) {
 		{dir, from("a", "fake", "b") + from("b", "fake", "a"), "cycle (a -> b -> a)"},
 		{dir, a + from("b", "fake", "a") + from("c", "fake", "a"), `already moves to store "b"`},
 		{dir, from("a", "memory", "default"), "is volatile"},
+		{dir, from("a", sealed, "[]") + from("b", "fake", "a"), `"a" is encrypted, but store "b" is not`},
+		{dir, from("a", sealed, "[]") + from("b", sealed, "a"), "a>b()"},
+		{dir, a + from("b", sealed, "a"), "a>b()"},
+		{dir + "jetstream { key: k }\n", from("a", "fake", "default"), "default>a()"},
+		{dir + channels, from("a", "fake", "streaming"), `"streaming" is encrypted`},
+		{dir + channels, from("a", "fake", "streaming") + "streaming: a", "streaming>a()"},
 		{cluster, from("a", "far", "[]") + from("b", "far", "a"), "both shared"},
 	} {
 		plan, err := NewPlan(options(t, c.top+"storage {\n"+c.block+"\n}"), newProgram())
@@ -41,6 +48,32 @@ func TestMoveFromIsPlannedOrRefused(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%sgot %s, want %s", c.block, got, c.want)
 		}
+	}
+}
+
+const streamingKey = "\nstreaming { encryption_key: k }"
+
+func TestStoreStillOpensAfterTheStreamingKeyHasGoneToAnother(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.load(`{ a { driver: fake } }` + streamingKey)
+	s.stores.Close(t.Context())
+	s.boot()
+	s.load(`{ a { driver: fake }, c { driver: file, dir: x }, b { driver: far, move_from: [a, c] } }` + streamingKey)
+	for name, want := range map[string]bool{"a": true, "b": true, "c": false} {
+		if got := s.stores.Store(name).Sealed(); got != want {
+			t.Errorf("store %s: sealed is %t", name, got)
+		}
+	}
+}
+
+func TestReloadRefusesTheStreamingKeyForAnOpenPlainStore(t *testing.T) {
+	t.Parallel()
+	s := newServer(t)
+	s.load(`{ a { driver: fake }, b { driver: far }, default: a }` + streamingKey)
+	_, err := s.prepare(`{ a { driver: fake }, b { driver: far, move_from: a } }` + streamingKey)
+	if !strings.Contains(fmt.Sprint(err), "it is not encrypted") {
+		t.Errorf("got %v", err)
 	}
 }
 

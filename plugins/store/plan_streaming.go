@@ -16,15 +16,16 @@ import (
 func (p *planner) streaming(o *config.Options) {
 	s := o.Streaming
 	name := Streaming.String() // a reserved key, so no configured store has this name
+	persistent := s.Store == "FILE" || s.Store == "SQL"
+	isMoveSource := p.plan.moveTarget(name) != "" && s.FTGroup == ""
 	switch {
 	case p.named[Streaming] != nil || s.Store == "" && o.Storage != nil:
 		name = p.plan.roles[Streaming]
-	case s.Store == "FILE":
-		p.builtIn(name, fileDriver, streamingFileSettings(s)...)
-	case s.Store == "SQL" && s.SQL.Driver == "sqlite":
-		p.builtIn(name, s.SQL.Driver, textField("file", s.SQL.Source))
-	case s.Store == "SQL":
-		p.builtIn(name, s.SQL.Driver, textField("dsn", stanstore.DSN(s.SQL.Driver, s.SQL.Source)))
+		if persistent && isMoveSource {
+			p.addStreamingStore(s)
+		}
+	case persistent:
+		p.addStreamingStore(s)
 	case p.plan.find(memoryDriver) != nil && p.named[Memory] == nil:
 		name = memoryDriver
 	default:
@@ -34,18 +35,55 @@ func (p *planner) streaming(o *config.Options) {
 	if chosen == nil {
 		return
 	}
-	if key := s.Key(); key != "" && chosen.Master == nil && name != memoryDriver {
-		chosen.Master = &seal.Master{Key: []byte(key), Cipher: seal.AES}
-		if s.Cipher == "CHACHA" {
-			chosen.Master.Cipher = seal.ChaCha
-		}
-	}
+	p.plan.applyStreamingKey(streamingMaster(s), name)
 	p.plan.roles[Streaming] = name
 	if p.plan.roles[Default] == "" && chosen.Driver.Describe().Capabilities&storage.Persistent != 0 {
 		p.plan.roles[Default] = name // for the commands that take the default store
 	}
 	if s.FTGroup != "" {
 		p.deferStreaming(o, *chosen)
+	}
+}
+
+// addStreamingStore adds the FILE or SQL store of the streaming block.
+func (p *planner) addStreamingStore(s *config.Streaming) {
+	switch name := Streaming.String(); {
+	case s.Store == "FILE":
+		p.builtIn(name, fileDriver, streamingFileSettings(s)...)
+	case s.SQL.Driver == "sqlite":
+		p.builtIn(name, s.SQL.Driver, textField("file", s.SQL.Source))
+	default:
+		p.builtIn(name, s.SQL.Driver, textField("dsn", stanstore.DSN(s.SQL.Driver, s.SQL.Source)))
+	}
+}
+
+// streamingMaster returns the key of the streaming block, or nil.
+func streamingMaster(s *config.Streaming) *seal.Master {
+	key := s.Key()
+	if key == "" {
+		return nil
+	}
+	master := &seal.Master{Key: []byte(key), Cipher: seal.AES}
+	if s.Cipher == "CHACHA" {
+		master.Cipher = seal.ChaCha
+	}
+	return master
+}
+
+// applyStreamingKey seals the store with the streaming role, unless it has a key of its own. Any other store may have
+// had that role, and then still needs the key to open.
+func (p *Plan) applyStreamingKey(master *seal.Master, chosen string) {
+	for i := range p.Stores {
+		switch s := &p.Stores[i]; {
+		case s.Master != nil || s.Name == memoryDriver:
+		case s.Name == chosen:
+			s.Master = master
+		default:
+			s.fallback = master
+		}
+	}
+	if p.implicit != nil {
+		p.implicit.fallback = master
 	}
 }
 

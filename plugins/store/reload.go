@@ -28,6 +28,10 @@ func (c *change) checkKept(managed *managedStore, next *Planned) error {
 	switch {
 	case !managed.store.sameSettings(old, next):
 		return errStoreChanges
+	case next.Master != nil && !managed.store.Sealed() && managed.store.persistent():
+		// A role can bring a key. The data would stay plain, and the next start would refuse the store.
+		return fmt.Errorf("%w: it is not encrypted, but a key applies to it now. Use a new store, "+
+			"or restart the server if this one has never held data", errStoreChanges)
 	case old.origin == next.origin:
 	case !managed.store.persistent():
 		return fmt.Errorf("%w: the store is volatile, replacing its plugin would lose all data", errStoreChanges)

@@ -36,6 +36,7 @@ type Options struct {
 
 	catalogue *Catalogue
 	rebuild   *rebuildOptions // may be nil
+	fallback  *seal.Master    // see Planned
 }
 
 // DefaultBudget is the default limit on the bytes of a store's pending batches.
@@ -154,6 +155,9 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 	}
 	s.changed.L = &s.mu
 	err = s.initSealer(ctx, o.Master)
+	if errors.Is(err, ErrSealed) && o.fallback != nil {
+		err = s.initSealer(ctx, o.fallback)
+	}
 	if err == nil && o.rebuild != nil {
 		err = s.makeRebuildable(ctx, o.rebuild)
 	}
