@@ -60,7 +60,7 @@ func TestAReloadAppliesRotatedKeys(t *testing.T) {
 	s.awaitObjects(func(o *monitor.StoreObjects) bool { return strings.Contains(o.Reason, "InvalidAccessKeyId") })
 	for _, c := range []struct{ storage, want string }{
 		{strings.Replace(current, `"trellis"`, `"another"`, 1), "config reload not supported"},
-		{"main { driver: sqlite, file: main.db }", "trellis store move --from main"},
+		{"main { driver: sqlite, file: main.db }", "main2 { driver: sqlite, file: main.db, move_from: main }"},
 		{current, "Reloaded server configuration"},
 	} {
 		s.configure(c.storage)
