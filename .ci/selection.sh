@@ -36,8 +36,16 @@ needed() {
   return 1
 }
 
-# skip_unless_changed PATTERN PATH... adds tests to the caller's variable skip, unless their own files have changed.
-skip_unless_changed() { needed "$@" || skip+="|^$1"; }
+# edited_tests prints the folder and the name of each new or edited test.
+edited_tests() { go run ./test/repo/stress -list -base "$base"; }
+
+# skip_unless_changed PATTERN PATH... adds tests to the caller's variable skip, unless one of them or of their own files
+# has changed.
+skip_unless_changed() {
+  local edited
+  selective && edited=$(edited_tests) || return 0
+  grep -Eq " $1" <<<"$edited" || needed "$@" || skip+="|^$1"
+}
 
 # sample WHAT COMMAND... filters its input. It keeps the lines that the command prints too, and a quarter of the rest.
 sample() {
