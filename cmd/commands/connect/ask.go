@@ -25,7 +25,7 @@ func ServerFlags() []cli.Flag {
 }
 
 // ServerHelp describes [ServerFlags] in the help of a command.
-const ServerHelp = `The command connects to the server's admin socket, or else as a client of the system account.`
+const ServerHelp = `The command connects to the server's admin_socket, or else as a client of the system account.`
 
 // askTimeout is how long a server may take to answer.
 const askTimeout = time.Minute
