@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,22 +106,35 @@ func (p *Plugin) readVersion(ctx context.Context) string {
 	return fresh.Manifest.Version
 }
 
-// Version returns the version of the running artefact. For a restarted storage plugin, it may differ from the one first
-// loaded.
-func (p *Plugin) Version() string {
+// loadedVersion returns the digest and version of the artefact as it was last loaded or renewed.
+func (p *Plugin) loadedVersion() artefactVersion {
 	if e := p.restarted.Load(); e != nil {
-		return e.version
+		return *e
 	}
-	return p.Manifest.Version
+	return artefactVersion{p.Sum, p.Manifest.Version}
 }
 
-// Digest returns the digest of the running file, or zero for an address. For a restarted storage plugin, it may differ
-// from the one first loaded.
-func (p *Plugin) Digest() artefact.Sum {
-	if e := p.restarted.Load(); e != nil {
-		return e.sum
+// Version returns the version of the running artefact. It is empty if a replaced file was started after a failure.
+func (p *Plugin) Version() string {
+	loaded := p.loadedVersion()
+	if p.Digest() != loaded.sum {
+		return ""
 	}
-	return p.Sum
+	return loaded.version
+}
+
+// Digest returns the digest of the running file, or zero for an address. After a restart, it may differ from the one
+// first loaded.
+func (p *Plugin) Digest() artefact.Sum {
+	if p.Status == nil {
+		return p.loadedVersion().sum
+	}
+	return cmp.Or(p.Status().Sum, p.loadedVersion().sum)
+}
+
+// needsRestart reports whether the plugin has stopped, or runs another file than the one that was loaded.
+func (p *Plugin) needsRestart() bool {
+	return p.Status().State == artefact.Stopped || p.Digest() != p.loadedVersion().sum
 }
 
 // lookup finds a plugin by its name, with or without the contract prefix.

@@ -123,11 +123,13 @@ func TestRegistry(t *testing.T) {
 	for name, drivers := range map[string][]auth.Driver{
 		"same name": {&fake{name: "a"}, &fake{name: "b"}, &fake{name: "a"}},
 		"no name":   {&fake{}},
-		"no table":  {noTable{}},
 	} {
 		if _, err := NewRegistry(Drivers{Auth: drivers}); err == nil {
 			t.Errorf("%s: accepted", name)
 		}
+	}
+	if _, err := NewRegistry(Drivers{Auth: []auth.Driver{noTable{}}}); err != nil {
+		t.Errorf("a driver without options: %v", err)
 	}
 	r, err := NewRegistry(Drivers{Auth: []auth.Driver{&fake{name: "b"}, &fake{name: "a"}}})
 	if err != nil {

@@ -152,7 +152,7 @@ func compiledIn[D any](known map[string]D, message string, at *config.Place, rep
 }
 
 // find loads an artefact and returns its plugin. If the plugin of that name is unchanged, find returns the existing
-// one, and restarts it if it has stopped.
+// one, and restarts it if it has stopped or runs another file.
 func (p *Plugins) find(contract, name string, at *config.Place, report *option.Report) *Plugin {
 	return p.findIn(context.Background(), "", contract, name, at, report)
 }
@@ -178,13 +178,17 @@ func (p *Plugins) findIn(
 		Name: fresh.Name, Location: location, Content: content, Settings: settings,
 		Log: NewLog(p.log).With("plugin", fresh.Name), Cache: p.cache,
 	}
-	if runtime.Options().Lookup("sha256") != nil {
+	readsFile := runtime.Options().Lookup("sha256") != nil
+	if readsFile {
 		a.Sum = artefact.SumOption.Get(settings)
 	}
 	fresh.source = a
 	fresh.loader = runtime
 	var err error
 	fresh.Plugin, err = p.load(ctx, runtime, a, at.Pos)
+	if readsFile && content == "" {
+		err = explainMissing(err, location, at.Pos.File)
+	}
 	if mustOpen := p.takeRenewal(fresh.Name); fresh.Optional && (err == nil || !mustOpen) {
 		fresh.Plugin = p.makeOptional(runtime, a, fresh.Plugin, err, mustOpen)
 		err = nil
@@ -194,7 +198,7 @@ func (p *Plugins) findIn(
 		return nil
 	}
 	found := p.register(fresh, settings)
-	if found != fresh && found.Restart != nil && found.Status().State == artefact.Stopped {
+	if found != fresh && found.Restart != nil && found.needsRestart() {
 		_ = found.Restart(context.Background()) // a failure is logged, and is not a configuration error
 	}
 	return found
@@ -220,7 +224,7 @@ func (p *Plugin) sameAs(fresh *Plugin, settings *option.Settings) bool {
 		return p.Origin == fresh.Origin
 	}
 	original := &Plugin{Plugin: p.Plugin, Runtime: fresh.Runtime, Location: fresh.Location}
-	return p.Digest() == fresh.Sum && p.Origin == origin(original, settings, 0)
+	return p.loadedVersion().sum == fresh.Sum && p.Origin == origin(original, settings, 0)
 }
 
 // takeRenewal reports whether Renew was last called for this plugin, and clears that mark. A failure to load the plugin

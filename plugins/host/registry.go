@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/auth"
-	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -40,8 +39,7 @@ type authDriver struct {
 	description auth.Description
 }
 
-// NewRegistry returns a registry. Names must be unique among the drivers of a contract and among the runtimes, and each
-// driver and runtime must describe its settings.
+// NewRegistry returns a registry. Names must be unique among the drivers of a contract and among the runtimes.
 func NewRegistry(drivers Drivers) (*Registry, error) {
 	r := &Registry{
 		auth:      make(map[string]authDriver, len(drivers.Auth)),
@@ -52,13 +50,13 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 		omittedStorage: maps.Clone(drivers.OmittedStorage),
 	}
 	for _, runtime := range drivers.Runtimes {
-		if err := register(r.runtimes, "runtime", runtime.Name(), runtime.Options(), runtime); err != nil {
+		if err := register(r.runtimes, "runtime", runtime.Name(), runtime); err != nil {
 			return nil, err
 		}
 	}
 	for _, driver := range drivers.Auth {
 		d := driver.Describe()
-		if err := register(r.auth, "authenticator driver", d.Name, d.Options, authDriver{driver, d}); err != nil {
+		if err := register(r.auth, "authenticator driver", d.Name, authDriver{driver, d}); err != nil {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {
@@ -67,13 +65,13 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 	}
 	for _, driver := range drivers.Storage {
 		d := driver.Describe()
-		if err := register(r.storage, "storage driver", d.Name, d.Options, driver); err != nil {
+		if err := register(r.storage, "storage driver", d.Name, driver); err != nil {
 			return nil, err
 		}
 	}
 	for _, driver := range drivers.Transform {
 		d := driver.Describe()
-		if err := register(r.transform, "transform driver", d.Name, d.Options, driver); err != nil {
+		if err := register(r.transform, "transform driver", d.Name, driver); err != nil {
 			return nil, err
 		}
 		if err := d.Validate(); err != nil {
@@ -84,14 +82,12 @@ func NewRegistry(drivers Drivers) (*Registry, error) {
 }
 
 // register adds a driver under its name.
-func register[D any](known map[string]D, what, name string, options *option.Table, driver D) error {
+func register[D any](known map[string]D, what, name string, driver D) error {
 	switch _, taken := known[name]; {
 	case name == "":
 		return fmt.Errorf("the %s of type %T has no name", what, driver)
 	case taken:
 		return fmt.Errorf("two %ss are named %q", what, name)
-	case options == nil:
-		return fmt.Errorf("the %s %q does not describe its settings", what, name)
 	}
 	known[name] = driver
 	return nil

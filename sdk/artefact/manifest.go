@@ -191,9 +191,9 @@ func (d *driverJSON) table() *option.Table {
 func (m *Manifest) Validate() error {
 	switch {
 	case m.Auth == nil && m.Transform == nil && m.Storage == nil:
-		return errors.New("it describes no driver")
+		return errors.New("it describes no driver: set one of Auth, Transform and Storage")
 	case m.Auth != nil && m.Auth.Name == "", m.Storage != nil && m.Storage.Name == "":
-		return errors.New("a driver has no name")
+		return errors.New("a driver has no name: set Name in its description")
 	}
 	if m.Auth != nil {
 		if err := m.Auth.Validate(); err != nil {

@@ -55,6 +55,9 @@ type Status struct {
 	PID int
 	// Memory is the plugin's memory in bytes, if the runtime knows it.
 	Memory uint64
+	// Sum is the digest of the file that was started last, if the runtime reads the file at each start. It differs from
+	// Plugin.Sum if a replaced file was started after a failure.
+	Sum Sum
 	// Figures are the plugin's own counters by name; nil if it has none.
 	Figures map[string]uint64
 }

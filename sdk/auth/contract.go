@@ -45,7 +45,7 @@ type Description struct {
 	CacheKey []AttemptField
 	// Tick is the interval between calls of [Ticker.Tick], at least one second. 0 means never.
 	Tick time.Duration
-	// Options describes the driver's settings.
+	// Options describes the driver's settings. It may be nil if there are none.
 	Options      *option.Table
 	Capabilities Capability
 }

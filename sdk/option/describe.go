@@ -24,8 +24,8 @@ type manifestOption struct {
 // MarshalJSON encodes the table as a list of options. Rules that are Go functions are left out: a reader of the list
 // can reject unknown fields and wrong types, and leaves the other checks to the plugin.
 func (t *Table) MarshalJSON() ([]byte, error) {
-	list := make([]manifestOption, len(t.options))
-	for i, o := range t.options {
+	list := make([]manifestOption, len(t.Options()))
+	for i, o := range t.Options() {
 		list[i] = manifestOption{
 			Name: o.Name, Aliases: o.Aliases, Type: o.Type, Custom: o.custom, Default: writtenDefault(o.Default),
 			Unit: o.Unit, Secret: o.Secret, Required: o.Required, Doc: o.Doc, Deprecated: o.Deprecated, Fields: o.Table,

@@ -333,7 +333,12 @@ func (o *Of[V]) Fields(t *Table) *Of[V] {
 
 // Get returns the option's value in s, its default when it was not written, and
 // the zero V when it has none. s must come from a table that holds the option.
+// Nil settings, such as those of a block that was not written, yield the default.
 func (o *Of[V]) Get(s *Settings) V {
+	if s == nil {
+		v, _ := o.desc.Default.(V)
+		return v
+	}
 	v, _ := s.entry(o.desc.Name).value.(V)
 	return v
 }

@@ -50,7 +50,7 @@ func (s *Settings) Written() *Value {
 }
 
 // Has reports whether the option was written.
-func (s *Settings) Has(name string) bool { return s.entry(name).set }
+func (s *Settings) Has(name string) bool { return s != nil && s.entry(name).set }
 
 // PosOf returns where the option was written, or the block's position.
 func (s *Settings) PosOf(name string) Position {
@@ -93,6 +93,9 @@ func (s *Settings) Blocks(name string) []*Settings { return get[[]*Settings](s, 
 func (s *Settings) Value(name string) any { return s.entry(name).value }
 
 func (s *Settings) entry(name string) entry {
+	if s == nil {
+		panic("option: " + name + " is read from a block that was not written: check for nil, or use the option's Get")
+	}
 	e, ok := s.entries[name]
 	if !ok {
 		panic("option: the table has no option " + name)
@@ -120,7 +123,7 @@ func (s *Settings) Format(f fmt.State, _ rune) {
 
 func (s *Settings) text() string {
 	var parts []string
-	for _, o := range s.table.options {
+	for _, o := range s.table.Options() {
 		e := s.entries[o.Name]
 		if e.value == nil || isZero(e.value) {
 			continue

@@ -4,6 +4,8 @@ import "strings"
 
 // Table is the description of a block: its options, in the order in which they
 // are documented. A Table is immutable and safe for concurrent use once built.
+//
+// A nil or zero Table describes a block without options.
 type Table struct {
 	options []*Option
 	byName  map[string]*Option
@@ -63,16 +65,30 @@ func (t *Table) Check(rule func(n *Node, s *Settings)) *Table {
 	return t
 }
 
+// orEmpty returns t, or a table without options if t was not made by NewTable.
+func (t *Table) orEmpty() *Table {
+	switch {
+	case t == nil:
+		return NewTable()
+	case t.byName == nil && t.unknown.text == "":
+		completed := *t
+		completed.unknown.text = NewTable().unknown.text
+		return &completed
+	}
+	return t
+}
+
 // Options returns the rows in the order of their description. The slice is the
 // table's own and must not be changed.
-func (t *Table) Options() []*Option { return t.options }
+func (t *Table) Options() []*Option { return t.orEmpty().options }
 
 // Lookup returns the option that is called name, in any letter case, or nil.
-func (t *Table) Lookup(name string) *Option { return t.byName[strings.ToLower(name)] }
+func (t *Table) Lookup(name string) *Option { return t.orEmpty().byName[strings.ToLower(name)] }
 
 // Read validates a block against the table and returns its settings, with defaults filled in. Errors go to the node's
 // report, and options with errors keep their defaults. A node without a value is an empty block.
 func (t *Table) Read(n *Node) *Settings {
+	t = t.orEmpty()
 	s := newSettings(t, n.Pos)
 	if k := n.Kind(); k != Map && k != Invalid {
 		n.Errorf("wrong type for %q: expected a block, got %s", n.Key, kindName(k))

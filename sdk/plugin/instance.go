@@ -59,10 +59,16 @@ func (i *instance) open(
 		if err == nil {
 			i.authenticator, err = d.Auth.Open(ctx, settings, i.host)
 		}
+		if err == nil && i.authenticator == nil {
+			err = errors.New("the driver's Open returned neither an Authenticator nor an error")
+		}
 	case request.GetContract() == proto.Transform && d.Transform != nil:
 		settings, err = readSettings(d.Transform.Describe().Options, request, opened)
 		if err == nil {
 			i.transformer, err = d.Transform.Open(ctx, settings, i.host)
+		}
+		if err == nil && i.transformer == nil {
+			err = errors.New("the driver's Open returned neither a Transformer nor an error")
 		}
 		if err == nil {
 			opened.Opening = transformOpening(i.transformer)

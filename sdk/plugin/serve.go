@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
@@ -85,17 +86,38 @@ func Run(d Drivers, args []string, stdout, stderr io.Writer) int {
 
 // serveBroker serves the broker that has started the process.
 func serveBroker(d Drivers) {
-	// Log to the original stderr. From here on, go-plugin captures all other output.
 	stderr := os.Stderr
+	direct := directOutput()
 	served := newServer(d, newLog(stderr))
 	go exitWithBroker(served)
 	goplugin.Serve(&goplugin.ServeConfig{
 		HandshakeConfig:  proto.Handshake,
 		VersionedPlugins: map[int]goplugin.PluginSet{proto.Version: {"trellis": &services{server: served}}},
 		TLSProvider:      brokerTLS(),
-		GRPCServer:       newGRPCServer,
 		Logger:           hclog.New(&hclog.LoggerOptions{Output: stderr, Level: hclog.Error, JSONFormat: true}),
+		GRPCServer: func(options []grpc.ServerOption) *grpc.Server {
+			return newGRPCServer(append(options, direct...))
+		},
 	})
+}
+
+// directOutput returns server options that put the current os.Stdout and os.Stderr back before the first call.
+// go-plugin replaces them with pipes that a goroutine forwards, which loses what is printed just before an exit.
+func directOutput() []grpc.ServerOption {
+	stdout, stderr := os.Stdout, os.Stderr
+	restore := sync.OnceFunc(func() {
+		os.Stdout = stdout
+		os.Stderr = stderr
+	})
+	call := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		restore()
+		return next(ctx, request)
+	}
+	stream := func(service any, s grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		restore()
+		return next(service, s)
+	}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(call), grpc.ChainStreamInterceptor(stream)}
 }
 
 // exitWithBroker exits the process when the broker has exited. The broker holds the other end of stdin and never writes

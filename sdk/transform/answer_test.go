@@ -32,7 +32,7 @@ func TestDescriptions(t *testing.T) {
 		"good":            {func(*transform.Description) {}, true},
 		"subject":         {subjects, true},
 		"no name":         {func(d *transform.Description) { d.Name = "" }, false},
-		"no options":      {func(d *transform.Description) { d.Options = nil }, false},
+		"no options":      {func(d *transform.Description) { d.Options = nil }, true},
 		"no hook":         {func(d *transform.Description) { d.Hooks = 0 }, false},
 		"unknown hook":    {func(d *transform.Description) { d.Hooks = 1 << 7 }, false},
 		"reads sender":    {func(d *transform.Description) { d.Reads |= transform.Publisher }, true},

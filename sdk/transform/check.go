@@ -10,10 +10,10 @@ import (
 func (d *Description) Validate() error {
 	switch {
 	case d.Name == "":
-		return errors.New("no name")
-	case d.Options == nil:
-		return errors.New("no table of options; a driver without settings has an empty one")
-	case d.Hooks == 0 || d.Hooks&^allHooks != 0:
+		return errors.New("no name: set Name in the description")
+	case d.Hooks == 0:
+		return errors.New("no hooks: set Hooks in the description, for example to OnPublish")
+	case d.Hooks&^allHooks != 0:
 		return fmt.Errorf("hooks %#x: want one or more known hooks", uint8(d.Hooks))
 	case d.Reads&^allParts != 0, d.Writes&^writable != 0:
 		return fmt.Errorf("reads %#x and writes %#x: want parts of a message", uint8(d.Reads), uint8(d.Writes))

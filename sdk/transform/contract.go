@@ -59,7 +59,7 @@ type Description struct {
 	// Deployable lets users deploy a compiled-in driver to a running server, with settings of their choice. Set it only
 	// if no setting can reach the server's files or network. A setting named "file" is refused for them.
 	Deployable bool
-	// Options describes the driver's settings.
+	// Options describes the driver's settings. It may be nil if there are none.
 	Options      *option.Table
 	Capabilities Capability
 }

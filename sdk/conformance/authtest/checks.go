@@ -29,9 +29,6 @@ func (s *Suite) checkDescription(t *testing.T) {
 	if d.Summary == "" || strings.Contains(d.Summary, "\n") {
 		t.Errorf("summary %q: want one line", d.Summary)
 	}
-	if d.Options == nil {
-		t.Fatal("no table of options; a driver without settings has an empty one")
-	}
 	if err := d.Validate(); err != nil {
 		t.Error(err)
 	}

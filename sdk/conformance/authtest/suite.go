@@ -93,7 +93,11 @@ func open(t testing.TB, driver auth.Driver, text string, h host.Host) (auth.Auth
 	if err != nil {
 		return nil, err
 	}
-	return driver.Open(context.Background(), settings, h)
+	opened, err := driver.Open(context.Background(), settings, h)
+	if err == nil && opened == nil {
+		t.Fatal("the driver's Open returned neither an Authenticator nor an error")
+	}
+	return opened, err
 }
 
 func closeDriver(t testing.TB, a auth.Authenticator) {

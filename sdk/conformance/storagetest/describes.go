@@ -20,9 +20,6 @@ func (k *kit) describes() {
 	if d.Summary == "" || strings.Contains(d.Summary, "\n") {
 		k.Errorf("summary %q: want one line", d.Summary)
 	}
-	if d.Options == nil {
-		k.Fatal("no table of options; a driver without settings has an empty one")
-	}
 	for _, o := range d.Options.Options() {
 		if o.Doc == "" {
 			k.Errorf("option %q is not documented", o.Name)

@@ -83,6 +83,9 @@ func open(t rapid.TB, suite *Suite, settings *option.Settings) *session {
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
+	if store == nil {
+		t.Fatalf("the driver's Open returned neither a Store nor an error")
+	}
 	s := &session{
 		t: t, suite: suite, driver: suite.Driver, settings: settings, store: store, opening: opening,
 		model: NewModel(), callbacks: new(callbackOrder),

@@ -111,7 +111,11 @@ func open(t testing.TB, driver transform.Driver, text string, h host.Host) (tran
 	if err != nil {
 		return nil, err
 	}
-	return driver.Open(context.Background(), settings, h)
+	opened, err := driver.Open(context.Background(), settings, h)
+	if err == nil && opened == nil {
+		t.Fatal("the driver's Open returned neither a Transformer nor an error")
+	}
+	return opened, err
 }
 
 func closeDriver(t testing.TB, opened transform.Transformer) {

@@ -91,6 +91,9 @@ func dispatch(q *frame.Question, r *frame.Reply) error {
 }
 
 func describe(r *frame.Reply) (err error) {
+	if served.Auth == nil && served.Storage == nil && served.Transform == nil {
+		return errors.New(`it serves no driver: write "var _ = guest.Serve(...)" outside main, which does not run`)
+	}
 	m := artefact.Manifest{Version: served.Version}
 	if served.Auth != nil {
 		d := served.Auth.Describe()
@@ -127,6 +130,9 @@ func open(q *frame.Question, r *frame.Reply) error {
 			return err
 		}
 		transformer, err = served.Transform.Open(context.Background(), settings, new(broker))
+		if err == nil && transformer == nil {
+			return errors.New("the driver's Open returned neither a Transformer nor an error")
+		}
 		return err
 	case q.Contract == frame.Auth && served.Auth != nil:
 		settings, err := readSettings(q.Settings, served.Auth.Describe().Options)
@@ -134,6 +140,9 @@ func open(q *frame.Question, r *frame.Reply) error {
 			return err
 		}
 		authenticator, err = served.Auth.Open(context.Background(), settings, new(broker))
+		if err == nil && authenticator == nil {
+			return errors.New("the driver's Open returned neither an Authenticator nor an error")
+		}
 		return err
 	case q.Contract == frame.Storage && served.Storage != nil:
 		settings, err := readSettings(q.Settings, served.Storage.Describe().Options)

@@ -44,6 +44,9 @@ func Open(
 	if err != nil {
 		return nil, err
 	}
+	if s.Store == nil {
+		return nil, errors.New("the driver's Open returned neither a Store nor an error")
+	}
 	s.gauge = r.Opening.Gauge
 	_, reloads := s.Store.(credentialReloader)
 	r.Features = frame.StoreFeatures{
@@ -57,9 +60,6 @@ func Open(
 
 // credentialOptions returns the paths of the options that a reload can change.
 func credentialOptions(table *option.Table, prefix string) (paths []string) {
-	if table == nil {
-		return nil
-	}
 	for _, o := range table.Options() {
 		if o.Reload.Always {
 			paths = append(paths, prefix+o.Name)

@@ -44,6 +44,7 @@ def serve(driver: type[Driver]) -> None:
             sys.exit("This program is a Trellis plugin, which a broker starts. The argument 'manifest' describes it.")
         print(manifest(driver), file=sys.__stdout__)
         return
+    sys.stdout = sys.stderr  # which is line-buffered, so that a crash loses no printed line
     handler = logging.StreamHandler()
     handler.setFormatter(JSONFormatter())
     logging.basicConfig(level=logging.INFO, handlers=[handler])
