@@ -116,11 +116,10 @@ func (p *Plugin) loadedVersion() artefactVersion {
 
 // Version returns the version of the running artefact. It is empty if a replaced file was started after a failure.
 func (p *Plugin) Version() string {
-	loaded := p.loadedVersion()
-	if p.Digest() != loaded.sum {
+	if p.runsReplacedFile() {
 		return ""
 	}
-	return loaded.version
+	return p.loadedVersion().version
 }
 
 // Digest returns the digest of the running file, or zero for an address. After a restart, it may differ from the one
@@ -134,8 +133,11 @@ func (p *Plugin) Digest() artefact.Sum {
 
 // needsRestart reports whether the plugin has stopped, or runs another file than the one that was loaded.
 func (p *Plugin) needsRestart() bool {
-	return p.Status().State == artefact.Stopped || p.Digest() != p.loadedVersion().sum
+	return p.Status().State == artefact.Stopped || p.runsReplacedFile()
 }
+
+// runsReplacedFile reports whether a restart after a failure has started another file than the one that was loaded.
+func (p *Plugin) runsReplacedFile() bool { return p.Digest() != p.loadedVersion().sum }
 
 // lookup finds a plugin by its name, with or without the contract prefix.
 func (p *Plugins) lookup(name string) (*Plugin, error) {

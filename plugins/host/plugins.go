@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -208,8 +209,14 @@ func (p *Plugins) findIn(
 func (p *Plugins) register(fresh *Plugin, settings *option.Settings) *Plugin {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	known := p.loaded[fresh.Name]
+	isStore := strings.HasPrefix(fresh.Name, storageContract+"/")
+	if known != nil && !isStore && known.runsReplacedFile() {
+		// Even if the file was put back, only a new generation drops the cached results of the replacement.
+		p.renewed[fresh.Name]++
+	}
 	fresh.Origin = origin(fresh, settings, p.renewed[fresh.Name])
-	if known := p.loaded[fresh.Name]; known != nil && known.sameAs(fresh, settings) {
+	if known != nil && known.sameAs(fresh, settings) {
 		return known
 	}
 	p.loaded[fresh.Name] = fresh
