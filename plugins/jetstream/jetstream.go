@@ -197,11 +197,11 @@ func (js *JetStream) close(withServer bool) {
 		js.declineBacklogs()
 	}
 	js.mu.Lock()
-	defer js.mu.Unlock()
 	for _, a := range js.accounts {
 		a.close()
 	}
-	js.env.Wheel.Close()
+	js.mu.Unlock()
+	js.env.Wheel.Close() // it waits for a running timer, which may need the lock
 }
 
 // background starts a long task, which Close cancels and waits for. After Close it does nothing.
