@@ -10,11 +10,18 @@ var (
 	chargedHeap atomic.Int64
 	// otherHeap is the part of liveHeap that was not charged. It includes what the charges underestimate.
 	otherHeap atomic.Int64
+	// inboxPeak is the most that inboxes have held while an atomic batch grew, since the last collection.
+	inboxPeak atomic.Int64
+	// inboxHeap is the part of otherHeap that those inboxes took. Their pooled buffers outlive one collection.
+	inboxHeap atomic.Int64
 )
 
 // SetLiveHeap reports the size of the process's heap after a collection.
 func SetLiveHeap(bytes int64) {
-	otherHeap.Store(max(bytes-chargedHeap.Load(), 0))
+	other := max(bytes-chargedHeap.Load(), 0)
+	inboxes := inboxPeak.Swap(0)
+	inboxHeap.Store(min(inboxes, other))
+	otherHeap.Store(other)
 	liveHeap.Store(bytes)
 }
 
@@ -80,12 +87,16 @@ func (s *Server) BatchLimit() int64 {
 	if s.Limit() == 0 {
 		return FallbackMemory
 	}
-	free := s.freeBelow(s.Limit()/16*13) - s.Accounts.Used()
+	// The last 3/16 are kept for inboxes. So the messages of a fast publisher, which wait there, do not count against
+	// its own batch.
+	inboxes := min(inboxHeap.Load(), s.Limit()/16*3)
+	free := s.freeBelow(s.Limit()/16*13+inboxes) - s.Accounts.Used()
 	return max(free/batchCopies, s.Limit()/batchPart, minBatchLimit)
 }
 
 // AddBatch counts bytes of an open atomic batch, and reports whether they fit. The caller releases them in either case.
 func (s *Server) AddBatch(bytes int64) bool {
+	inboxPeak.Store(max(inboxPeak.Load(), s.Inboxes.Used())) // the next message repairs a lost update
 	chargedHeap.Add(bytes)
 	s.batches.Add(bytes)
 	return s.idle.reclaimUntil(&s.idle.all, func() bool { return s.batches.Load() <= s.BatchLimit() })

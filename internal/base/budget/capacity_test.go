@@ -84,6 +84,24 @@ func TestAccountsAndBatchesGetTheMemoryThatIsFree(t *testing.T) {
 }
 
 //nolint:paralleltest // the heap belongs to the process
+func TestMessagesInAnInboxDoNotShrinkTheirOwnBatch(t *testing.T) {
+	defer SetLiveHeap(0)
+	var s Server
+	s.SetLimit(256 * mib)
+	s.SetHeapLimited(true)
+	inbox := Share{Pool: &s.Inboxes}
+	for _, test := range []struct{ inbox, rest, want int64 }{{0, 24, 92}, {48, 24, 92}, {60, 24, 86}, {0, 72, 68}} {
+		inbox.Set(test.inbox * mib)
+		s.AddBatch(mib)
+		SetLiveHeap(chargedHeap.Load() + (test.inbox+test.rest)*mib)
+		if got := s.BatchLimit() / mib; got != test.want {
+			t.Errorf("%+v: got %d MiB", test, got)
+		}
+		s.ReleaseBatch(mib)
+	}
+}
+
+//nolint:paralleltest // the heap belongs to the process
 func TestFreeMemoryIsLentToWorkingSetsButNotToLeases(t *testing.T) {
 	defer SetLiveHeap(0)
 	table := sharing()
