@@ -54,9 +54,10 @@ func withStream(document []byte) []byte {
 }
 
 // hasPublishedSchema reports false for the responses of Trellis's own APIs that look like JetStream's: the list of
-// unacknowledged messages, and the errors of deployments, whose code is a word.
+// unacknowledged messages, the check of a migration, and the errors of deployments, whose code is a word.
 func hasPublishedSchema(document []byte) bool {
 	return !bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.consumer_unacked_response"`)) &&
+		!bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.stream_restore_check_response"`)) &&
 		!bytes.HasPrefix(document, []byte(`{"error":{"code":"`))
 }
 
