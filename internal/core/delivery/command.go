@@ -13,7 +13,10 @@ import (
 // it travels with the rights of another. It stays delegated however it is renamed, and Source.check keeps it from every
 // receiver that would get it on the subject of a command.
 
-const flowControlPrefix = "$JS.FC."
+const (
+	flowControlPrefix = "$JS.FC."
+	advisoryPrefix    = "$JS.EVENT."
+)
 
 // isCommand reports whether the server acts on a message with this subject, or is taken for its author.
 func isCommand(name []byte) bool {
@@ -81,11 +84,18 @@ func (e *matchEntry) useResponse(s *Source, m *Message) bool {
 	return true
 }
 
-// reportRefusedCommand counts and logs a delegated message that a destination of e has refused.
-func (e *matchEntry) reportRefusedCommand(s *Source) {
+// deniesLeafReply reports whether a leaf node asks for a response that would be a command, and that its user may not
+// publish. Its deliveries pass: their reply subjects take acknowledgements, and they are never addressed as commands.
+func (s *Source) deniesLeafReply(e *matchEntry, m *Message) bool {
+	mayBeDelivery := !e.command && !header.HasPrefix(m.Reply, advisoryPrefix)
+	return !mayBeDelivery && s.isHub() && isCommand(m.Reply) && !s.mayPublish(m.Reply)
+}
+
+// reportRefusedCommand counts and logs a delegated message on a subject, which a destination has refused.
+func (s *Source) reportRefusedCommand(account string, name []byte) {
 	s.refusedCommands++
 	s.dispatcher.drops.Report(drops.Command, 1, s.id(), func() string {
 		return fmt.Sprintf("%.256q in account %q: a response, delivery or copy cannot become a command, and a "+
-			"command that is renamed after it has left its server needs a reply subject", e.subject, e.account(s).name)
+			"command that is renamed after it has left its server needs a reply subject", name, account)
 	})
 }

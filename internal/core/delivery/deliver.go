@@ -112,7 +112,7 @@ func (s *Source) deliverEach(e *matchEntry, m *Message) offerResult {
 		result = s.offerAll(e, m)
 	}
 	if result.refusedCommand {
-		e.reportRefusedCommand(s)
+		s.reportRefusedCommand(e.account(s).name, e.subject)
 		result.refusedCommand = false
 	}
 	if len(s.backlogEntries) > 0 {

@@ -89,6 +89,10 @@ func (p *Publisher) PublishFromLeaf(m *Message, queues []byte) netio.Status {
 		s.reportRefusal()
 		return netio.More
 	}
+	if s.deniesLeafReply(e, m) {
+		p.logDelegation(m.Subject, m.Reply)
+		return netio.More
+	}
 	m.inferDelegated(e)
 	m.queues, m.share = queues, 0
 	m.arrival = arrival{}
@@ -200,6 +204,10 @@ func (s *Source) sendToLeaf(d *destination, m *Message) {
 		s.egress.eachOutput(d, m, func(next *Message, item *pipeline.Item) {
 			to := d
 			if item.Changed&transform.Subject != 0 {
+				if m.delegated && isCommand(item.Subject) { // an import has renamed the output of a transform
+					s.reportRefusedCommand(d.sub.account.name, item.Subject)
+					return
+				}
 				to = new(*d)
 				to.count, to.prefix = 0, peerproto.AppendPrefix(nil, "", item.Subject)
 			}
