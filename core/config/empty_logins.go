@@ -10,6 +10,9 @@ import (
 
 // This file handles blocks that are meant to hold credentials, and have none.
 
+// portCredentials are the options of an authorization block that make its port ask for a login.
+var portCredentials = []string{"user", "username", "token", "nkey", "users"}
+
 // checkEmptyLogins keeps a port closed if its credentials are to come from files that are missing or empty. It warns of
 // the other blocks that look like a login and are none. The options must have been read from the tree without errors.
 func checkEmptyLogins(o *Options, tree *option.Value, report *option.Report) {
@@ -66,16 +69,20 @@ func checkClientUsers(o *Options, block option.Field, report *option.Report) {
 		report.Warnf(block.Pos, "no client can log in: there are no users, and an include in %q is empty", block.Key)
 	case fieldNamed(block.Value, "users") != nil:
 		report.Warnf(block.Pos, `"users" is empty, so it protects nothing`)
+	case block.Value.OptionalInclude:
+		report.Warnf(block.Pos, "%q has no credentials: a file of its include may be missing", block.Key)
 	}
 }
 
 // checkPortLogin checks the authorization block of a port other than that of clients.
 func checkPortLogin(o *Options, port string, block option.Field, report *option.Report) {
 	switch {
-	case isSet(block.Value, "user", "username", "token", "nkey", "users"):
+	case isSet(block.Value, portCredentials...):
 	case !lacksIncludedUsers(block.Value):
 		if fieldNamed(block.Value, "users") != nil {
 			report.Warnf(block.Pos, `"users" is empty, so it protects nothing`)
+		} else if block.Value.OptionalInclude {
+			report.Warnf(block.Pos, "%s: %q has no credentials: a file of its include may be missing", port, block.Key)
 		}
 	case port != "leafnodes":
 		report.Errorf(block.Pos, "%s: %q has no credentials, because its include is empty: add a file, or remove %[2]q",

@@ -20,6 +20,8 @@ var (
 		"permissions", "permission", "default_permissions", "default_permission", "publish", "pub", "subscribe", "sub",
 		"allow", "deny", "allowed_connection_types", "connection_types", "source_networks", "times", "proxy_required",
 	}
+	// loginBlocks hold credentials, themselves or in their elements.
+	loginBlocks = []string{"authorization", "authentication", "users"}
 	// namedEntries are the blocks whose keys are the user's own names.
 	namedEntries = []string{"accounts", "mappings", "maps"}
 )
@@ -77,7 +79,7 @@ func (c *includeCheck) compare(path []string, before, after *option.Value, mayLa
 			if err := c.compare(fieldPath, field.Value, same, mayLackFile); err != nil {
 				return err
 			}
-		} else if lostFile && c.restricts(fieldPath, field.Value) {
+		} else if lostFile && (c.restricts(fieldPath, field.Value) || weakensLogin(fieldPath, after)) {
 			return fmt.Errorf("config reload would remove %q and allow more, because %s is empty or no longer "+
 				"included: restore the file, or restart the server to do without it", field.Key, field.Pos.File)
 		}
@@ -103,6 +105,22 @@ func (c *includeCheck) restricts(path []string, v *option.Value) bool {
 	}
 	block, name := path[len(path)-2], path[len(path)-1]
 	return slices.Contains(restrictions, name) && !slices.Contains(namedEntries, block)
+}
+
+// weakensLogin reports whether the option at a path was a credential, without which the remaining block admits a user
+// by name alone, or everybody on its port.
+func weakensLogin(path []string, remaining *option.Value) bool {
+	if len(path) < 2 || !slices.Contains(loginBlocks, path[len(path)-2]) {
+		return false
+	}
+	switch name := path[len(path)-1]; {
+	case name == "password" || name == "pass":
+		return isSet(remaining, "user", "username") && fieldNamed(remaining, "password", "pass") == nil
+	case len(path) == 3 && path[1] != "users" && slices.Contains(portCredentials, name):
+		isClosed := lacksIncludedUsers(remaining) // checkPortLogin then admits none
+		return !isClosed && !isSet(remaining, portCredentials...)
+	}
+	return false
 }
 
 func usersByName(list *option.Value) map[string]*option.Value {

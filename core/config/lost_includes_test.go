@@ -71,3 +71,43 @@ func TestReloadLiftsNoRestrictionThatWentWithItsFile(t *testing.T) {
 		}
 	}
 }
+
+func TestCredentialThatIsLostFromAPatternFailsAReloadAndWarnsAtAStart(t *testing.T) {
+	t.Parallel()
+	const pattern = "include \"*.part\"\n"
+	type loss struct{ main, lost, kept string }
+	losses := []loss{
+		{"authorization { users: [{ user: a, " + pattern + "}] }", "password: b", "permissions { pub: a }"},
+		{"accounts { A { users: [{ " + pattern + "}] } }", "pass: b", "user: a"},
+	}
+	for _, around := range []string{
+		"...", "leaf { port: 7422, ... }", "cluster { port: 6222, ... }", "gateway { name: a, port: 7222, ... }",
+		"websocket { port: 80, no_tls: true, ... }", "mqtt { port: 1883, ... }",
+	} {
+		main := strings.Replace(around, "...", "authorization { "+pattern+"}", 1)
+		losses = append(losses, loss{main, "password: b", "user: a"}, loss{main, "user: a, pass: b", "timeout: 2"})
+	}
+	for _, test := range losses {
+		s := setup{"a.part": test.lost, "b.part": test.kept}
+		main := s.write(t, "c.conf", test.main)
+		read := func() *Options {
+			tree, err := Parse(main, s.env)
+			if err != nil {
+				t.Fatalf("%+v: %v", test, err)
+			}
+			o, report := Read(main, tree)
+			if len(report.Errors) > 0 {
+				t.Fatalf("%+v: %v", test, report)
+			}
+			return o
+		}
+		old := read()
+		if err := os.Remove(filepath.Join(filepath.Dir(main), "a.part")); err != nil {
+			t.Fatal(err)
+		}
+		next := read()
+		if refuseLostIncludes(old, next) == nil || len(old.EmptyValues) > 0 || len(next.EmptyValues) == 0 {
+			t.Errorf("%+v: error %v, warnings %v", test, refuseLostIncludes(old, next), next.EmptyValues)
+		}
+	}
+}

@@ -45,7 +45,7 @@ func Check(tree *option.Value) *option.Report {
 }
 
 func walk(name string, v *option.Value, report *option.Report) {
-	if v.EmptyInclude && slices.Contains(logins, name) {
+	if slices.Contains(logins, name) {
 		checkIncludedPassword(v, report)
 	}
 	for _, element := range v.List {
@@ -93,15 +93,20 @@ func checkField(field option.Field, report *option.Report) {
 	}
 }
 
-// checkIncludedPassword refuses a user who would log in by name alone, in a block with an empty include.
+// checkIncludedPassword refuses a user who would log in by name alone, in a block with an empty include. It warns if
+// the block has a pattern that still matches: the user may log in with a certificate.
 func checkIncludedPassword(block *option.Value, report *option.Report) {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(block.Fields, func(f option.Field) bool {
 			return slices.Contains(names, strings.ToLower(f.Key))
 		})
 	}
-	if has("user", "username") && !has(passwords...) {
+	switch {
+	case !has("user", "username") || has(passwords...):
+	case block.EmptyInclude:
 		report.Errorf(block.Pos, `the user has no password, and an include is empty: add a file, or write password: ""`)
+	case block.OptionalInclude:
+		report.Warnf(block.Pos, "the user has no password: a file of its include may be missing")
 	}
 }
 
