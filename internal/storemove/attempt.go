@@ -19,7 +19,7 @@ type attempt struct {
 
 // run coordinates the move, or returns its status on the server that does.
 func (a *attempt) run(ctx context.Context) Status {
-	reports, err := a.gather(Request{Selection: a.Selection, Run: nobody})
+	reports, err := a.gather(Request{Selection: a.Selection, Run: noServer})
 	if err != nil {
 		return a.status(Failed, err.Error())
 	}

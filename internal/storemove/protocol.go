@@ -21,8 +21,8 @@ type Selection struct {
 // Narrowed reports whether only some streams are selected.
 func (s Selection) Narrowed() bool { return s.Account != "" || s.Stream != "" }
 
-// nobody is a Request.Run that is no server's ID, so that no server lists its stores.
-const nobody = "-"
+// noServer is a Request.Run that is no server's ID, so that no server lists its stores.
+const noServer = "-"
 
 // Request asks for the servers' reports, and may start or continue a pass on one of them.
 type Request struct {

@@ -42,7 +42,7 @@ type JetStream interface {
 	Controller() *controller.Controller
 }
 
-// StoreFollower is told of the local stores that a reload closes and opens. It is provided while JetStream runs.
+// StoreFollower is notified of the local stores that a reload closes and opens. It is provided while JetStream runs.
 type StoreFollower interface {
 	// StoreClosed stops serving the store's unreplicated streams, which are given, and its replicas.
 	StoreClosed(ctx context.Context, store string, streams []*engine.Stream)

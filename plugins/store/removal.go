@@ -23,7 +23,7 @@ type storeUsers interface {
 	// Vacate is Held for a store that is about to close. If it returns "", no data arrives until the reload has ended.
 	// Of a store that has failed, it names only what the server cannot run without.
 	Vacate(store string, failed bool) string
-	// Note passes a line on to whoever has requested the reload.
+	// Note passes a line on to the requester of the reload.
 	Note(line string)
 }
 

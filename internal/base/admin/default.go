@@ -19,7 +19,7 @@ import (
 )
 
 // A daemon's default socket is named PID-GIVEN-RESOLVED-RANDOM.sock. GIVEN and RESOLVED are hashes of the absolute path
-// of its configuration file, before and after resolving the links in the file's folder. Either may be what a command
+// of its configuration file, with and without resolving the links in the file's folder. Either may be what a command
 // sees: it may take another way to the folder, or a deployment may have changed a link since the start.
 const (
 	pidPart = iota

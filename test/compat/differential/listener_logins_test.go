@@ -308,7 +308,7 @@ func (f *loginFixture) compare(t *testing.T, c loginCase, servers pair[map[strin
 	return admitted
 }
 
-// checkHTTP checks that the HTTP API and the console admit nobody whom the client port refuses.
+// checkHTTP checks that the HTTP API and the console admit no login that the client port refuses.
 func (f *loginFixture) checkHTTP(t *testing.T, c loginCase, addresses map[string]string, admitted bool) {
 	client := f.client(c)
 	status, err := client.post(addresses["httpapi"], "/v1/publish/x")

@@ -32,7 +32,7 @@ func (d *delegator) publish(m *nats.Msg) {
 	}
 }
 
-// request repeats a request until it succeeds, since a cluster has no leader at first.
+// request repeats a request until it succeeds, since a new cluster has no leader yet.
 func (d *delegator) request(subject, body string) (response string) {
 	d.t.Helper()
 	poll.Until(d.t, func() error {
