@@ -107,6 +107,15 @@ func (p *Permissions) CanPublish(name []byte) bool {
 	return p.publish.deny == nil || p.publish.deny.Match(literal, found)
 }
 
+// CanPublishAll reports whether one allow entry covers a valid pattern, and no deny entry overlaps it.
+func (p *Permissions) CanPublishAll(pattern string) bool {
+	if p == nil {
+		return true
+	}
+	denied := p.publish.deny != nil && !p.publish.deny.Intersecting(pattern, func(rule) bool { return false })
+	return !denied && p.publish.allows(pattern, "")
+}
+
 // PublishDenied reports whether the deny list matches a literal subject, regardless of the allow list.
 func (p *Permissions) PublishDenied(name []byte) bool {
 	return p != nil && p.publish.denies(subject.View(name), "")

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -28,10 +29,10 @@ func TestDeadLetters(t *testing.T) {
 	c.ack(in.next(), "+TERM  no use ")
 	c.ack(in.next(), "")
 	in.expectAdvancing("s.1")
-	unanswered, attempted := c.listen("dead.s"), make(map[string]bool)
+	unanswered, attempted := c.listen("dead.s"), make(map[string]string)
 	c.await("both dead letters", time.Second, func() bool {
 		if m, err := unanswered.NextMsg(time.Millisecond); err == nil {
-			attempted[string(m.Data)] = true
+			attempted[string(m.Data)] = m.Header.Get("Nats-Msg-Id")
 		}
 		return len(attempted) == 2
 	})
@@ -63,7 +64,10 @@ func TestDeadLetters(t *testing.T) {
 		"s.2": {"Trellis-Deliveries": "1", "Trellis-Reason": "no use", "Trellis-Sequence": "2"},
 	} {
 		want["Trellis-Stream"], want["Trellis-Consumer"], want["Trellis-Subject"] = "S", "C", body
-		want["Nats-Msg-Id"] = "dead.S.C." + want["Trellis-Sequence"]
+		want["Nats-Msg-Id"] = attempted[body] // that of an earlier attempt
+		if !strings.HasPrefix(attempted[body], "dead.") {
+			t.Errorf("%s has the ID %q", body, attempted[body])
+		}
 		got := letters[body]
 		for name, value := range want {
 			if got.Get(name) != value {

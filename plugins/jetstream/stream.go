@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/consumer"
@@ -105,7 +106,8 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 	s.consumers = consumer.NewSet(consumer.Options{
 		Env: s.Stream, Stream: s, Service: s.service, LongReplies: js.LongReplies,
 		Interest: &a.interest, AccountTotal: &a.consumers, Clustered: js.cluster != nil, Changed: s.consumerChanged,
-		AllServersSelect: func() bool { return js.cluster == nil || js.cluster.Meta.Level() >= selectionLevel },
+		AllServersSelect:  func() bool { return js.cluster == nil || js.cluster.Meta.Level() >= selectionLevel },
+		AllServersForward: js.allServersForward,
 	})
 	s.upstreams = mirror.NewSet(s.Stream, s, existing != nil)
 	s.scheduler = schedule.New(s.Stream, s)
@@ -116,6 +118,19 @@ func (a *account) newStream(config *api.StreamConfig, existing *engine.Stream) (
 
 // selectionLevel is the cluster's format level from which on consumers may have a filter, a transform or order per key.
 const selectionLevel = 2
+
+// allServersForward reports whether every server that could lead a stream works forwarding consumers.
+func (js *JetStream) allServersForward() bool {
+	if js.cluster == nil {
+		return true
+	}
+	for _, server := range js.cluster.Meta.Servers() {
+		if server.Level < meta.ForwardLevel {
+			return false
+		}
+	}
+	return true
+}
 
 // Config returns the current configuration. The caller must not modify it.
 func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfig }

@@ -19,6 +19,8 @@ const (
 	OrderBy = Prefix + "order_by"
 	// DeadLetter names a consumer's dead-letter subject.
 	DeadLetter = Prefix + "dead_letter"
+	// Forward names the subjects on which the server publishes a consumer's messages.
+	Forward = Prefix + "forward"
 )
 
 // The keys that `trellis migrate` sets.
@@ -68,6 +70,7 @@ var table = []Key{
 	{Name: Transform, Owner: Consumer},
 	{Name: OrderBy, Owner: Consumer},
 	{Name: DeadLetter, Owner: Consumer},
+	{Name: Forward, Owner: Consumer},
 	{Name: Declared, Owner: Stream, Internal: true},
 	{Name: Applied, Owner: Stream, Internal: true},
 	{Name: Origin, Owner: Stream, Internal: true},

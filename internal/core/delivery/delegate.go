@@ -103,7 +103,7 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 // Errors of [Delegate.AdmitRequest].
 var (
 	ErrProtocolSubject = errors.New("the subject belongs to a protocol of the server")
-	errNotOneRequest   = errors.New("a publish transform has dropped or split the message")
+	ErrNotOneRequest   = errors.New("a publish transform has dropped or split the message")
 )
 
 // AdmitRequest is Admit for a request to a subject that a user or a transform has chosen. It must stay one message,
@@ -117,7 +117,7 @@ func (g Delegate) AdmitRequest(ctx context.Context, m transform.Message, passed 
 	case err != nil:
 		return m, err
 	case len(outputs) != 1:
-		return m, errNotOneRequest
+		return m, ErrNotOneRequest
 	}
 	return outputs[0], nil
 }

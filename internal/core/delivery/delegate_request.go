@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
@@ -23,7 +25,7 @@ type delegation uint8
 
 const (
 	noDelegation    delegation = iota
-	createsConsumer            // its body names the subjects of deliveries and dead letters
+	createsConsumer            // its body names the subjects of deliveries, forwards and dead letters
 	pullsMessages              // its reply subject gets deliveries
 	acknowledges               // the same, if its body is "+NXT"
 )
@@ -40,6 +42,14 @@ func (s *Source) mayPublish(name []byte) bool {
 		return s.leaf.Gate.MayReceive(name)
 	}
 	return CanPublish(s.permissions, name)
+}
+
+// mayPublishAll reports whether a restricted source may publish on every subject of a pattern.
+func mayPublishAll(s *Source, pattern string) bool {
+	if s.leaf != nil {
+		return s.leaf.Gate.MayReceiveAll(pattern)
+	}
+	return s.permissions.CanPublishAll(pattern)
 }
 
 // mayRead reports whether a restricted source may get the messages on a subject.
@@ -142,11 +152,14 @@ func (s *Source) deniedByConsumer(body []byte) []byte {
 	_ = json.NewDecoder(bytes.NewReader(body)).Decode(&request) // JetStream reports a malformed request
 	deliveries := []byte(request.Config.DeliverSubject)
 	deadLetters := []byte(request.Config.Metadata[metakey.DeadLetter])
+	forwards := forward.Pattern(request.Config.Metadata[metakey.Forward])
 	switch {
 	case s.deniesDestination(verdict.ConsumerDelivery, deliveries, 0):
 		return deliveries
 	case s.deniesDestination(verdict.UserCopy, deadLetters, verdict.ToDeadLetters):
 		return deadLetters
+	case subject.ValidSubscription(forwards) && !mayPublishAll(s, forwards): // JetStream refuses an invalid one
+		return []byte(forwards)
 	}
 	return nil
 }

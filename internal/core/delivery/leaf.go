@@ -48,6 +48,8 @@ type LeafGate interface {
 	MaySend(subject []byte, queue string) bool
 	// MayReceive reports whether the other side may send a message.
 	MayReceive(subject []byte) bool
+	// MayReceiveAll is MayReceive for every subject of a pattern.
+	MayReceiveAll(pattern string) bool
 	// MayPresent reports whether the other side may name a subject as the stored subject of a consumer's delivery.
 	MayPresent(subject []byte) bool
 	// TracksReplies reports whether Sending must see the reply subject of every request, to permit its response.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/getresponse"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/peerproto"
@@ -32,7 +33,7 @@ func kindByHeader(block []byte) verdict.Kind {
 	switch {
 	case !origin.Present(block):
 		return verdict.Published
-	case header.Has(block, deadLetterField), header.Has(block, scheduledField):
+	case header.Has(block, deadLetterField), header.Has(block, scheduledField), header.Has(block, forward.HopField):
 		return verdict.UserCopy
 	}
 	return verdict.ConfiguredCopy

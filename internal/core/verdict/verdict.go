@@ -8,7 +8,7 @@ const (
 	Published        Kind = iota // on the subject by which transforms select it
 	ConsumerDelivery             // a stored message that a consumer sends with its stored subject
 	GetResponse                  // a stored message inside the response to a get
-	UserCopy                     // a dead letter or scheduled message, whose subject any user may have chosen
+	UserCopy                     // a dead letter, forward or scheduled message, whose subject any user may choose
 	ConfiguredCopy               // a copy whose subject an operator or administrator has chosen, as with republish
 
 	numKinds

@@ -82,6 +82,12 @@ func (f *filter) allows(name, queue string) bool {
 	return f.compiled.CanSubscribe(name, queue) || f.except != nil && f.except.allows(name, queue)
 }
 
+// allowsAll reports whether every subject of a pattern passes.
+func (f *filter) allowsAll(pattern string) bool {
+	passes := f.compiled.CanSubscribe(pattern, "") && !f.compiled.NeedsDeliveryFilter(pattern, "")
+	return passes || f.except != nil && f.except.allowsAll(pattern)
+}
+
 // allowsSome reports whether a subscription may match a subject that passes.
 func (f *filter) allowsSome(name, queue string) bool {
 	if f.compiled == nil || !subject.HasWildcard(name) {
@@ -200,6 +206,11 @@ func (g *gate) MayReceive(wire []byte) bool {
 	return !strings.HasPrefix(name, "_GR_.") && g.inbound.allows(name, "") &&
 		(g.userSends.allows(name, "") || isServerReply(name) && g.userAcks.allows(name, "")) &&
 		originalsPass(name, &g.copies.receiving)
+}
+
+// MayReceiveAll implements [delivery.LeafGate].
+func (g *gate) MayReceiveAll(pattern string) bool {
+	return g.inbound.allowsAll(pattern) && g.userSends.allowsAll(pattern)
 }
 
 // MayPresent implements [delivery.LeafGate]. The deny lists do not apply: they keep buckets and subjects from being

@@ -10,7 +10,11 @@ import (
 )
 
 // FormatLevel is the highest format of replicated data that this server can read and write.
-const FormatLevel = 4
+const FormatLevel = 5
+
+// ForwardLevel is the first level at which a server works forwarding consumers. They have no format of their own, so no
+// cluster rises to it, and its servers can go back.
+const ForwardLevel = 5
 
 // ServerInfo is what a server says of itself.
 type ServerInfo struct {

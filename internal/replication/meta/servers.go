@@ -27,8 +27,8 @@ func (s *step) registerServers() error {
 			lowest = min(lowest, record.Level)
 		}
 	}
-	if lowest == SharedMoveLevel {
-		lowest-- // see startStoreMove
+	if lowest == SharedMoveLevel || lowest == ForwardLevel {
+		lowest = SharedMoveLevel - 1 // see startStoreMove
 	}
 	if lowest > s.level {
 		s.level = lowest

@@ -32,6 +32,7 @@ func (c *ConsumerConfig) Check(place *ConsumerPlace) error {
 		(*ConsumerConfig).checkStart,
 		(*ConsumerConfig).checkRest,
 		(*ConsumerConfig).checkPriority,
+		(*ConsumerConfig).checkForward,
 	} {
 		if err := check(c, place); err != nil {
 			return err

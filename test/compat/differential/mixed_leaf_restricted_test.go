@@ -61,3 +61,29 @@ func TestMixedLeafSpokeMayRespond(t *testing.T) {
 	echo(t, natsgo.Connect(t, spoke.URL("")), "ask")
 	awaitResponse(t, natsgo.Connect(t, hub.URL("a:p")), "ask", "hello", "hello")
 }
+
+func TestMixedLeafForwardsIntoAStreamOfTheHub(t *testing.T) {
+	t.Parallel()
+	hub, address := startHub(t, referenceBinary, `jetstream { store_dir: store, domain: hub }
+	accounts { A { jetstream: enabled, users: [{user: a, password: p}
+	  {user: edge, password: p, permissions: {publish: "central.>", subscribe: "$JS.FWD.>"}}] } }`, "")
+	spoke := startSpoke(t, server.Binary(t), "jetstream { store_dir: store, domain: edge }", "nats://edge:p@"+address, "")
+	ctx, local := t.Context(), domain(t, natsgo.Connect(t, spoke.URL("")), "edge")
+	check := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	target, err := domain(t, natsgo.Connect(t, hub.URL("a:p")), "hub").CreateStream(ctx,
+		jetstream.StreamConfig{Name: "T", Subjects: []string{"central.>"}})
+	check(nil, err)
+	queue, err := local.CreateStream(ctx,
+		jetstream.StreamConfig{Name: "S", Subjects: []string{"alarms.>"}, Retention: jetstream.WorkQueuePolicy})
+	check(nil, err)
+	check(local.Publish(ctx, "alarms.fire", nil))
+	check(queue.CreateConsumer(ctx,
+		jetstream.ConsumerConfig{Durable: "up", Metadata: map[string]string{"trellis.forward": "central.>"}}))
+	awaitMessages(t, queue, 0)
+	check(target.GetLastMsgForSubject(ctx, "central.alarms.fire"))
+}

@@ -166,7 +166,7 @@ func TestLogAndMonitoringQuoteNoPayload(t *testing.T) {
 	pull(t, nc, "S.c", "+TERM")
 	b.act("publish", object{"subject": "strict.direct", "stream": "STRICT", "payload": []byte(payload)}).
 		is(http.StatusBadGateway, secret)
-	for _, line := range []string{"Copying is paused", "A stream rejects dead letters", "Console action"} {
+	for _, line := range []string{"Copying is paused", "Failed to publish dead letters", "Console action"} {
 		equal(t, line, strings.Contains(s.WaitFor(line).Text, "rejected by strict"), true)
 	}
 	s.expectNowhere()

@@ -33,6 +33,7 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 
 	app.must("CONSUMER.CREATE.S.W", orderedConfig("S", ""), nil)
 
+	forward, forwardBody := durableRequest("S", "up", `"deliver_policy":"new",`+forwardToT+"}")
 	var last, acked, watched uint64
 	for i, step := range []struct {
 		server  int
@@ -63,6 +64,10 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 		}
 
 		app.expectSelection("S")
+		if i == 1 { // the third server is still old
+			app.refused(forward, forwardBody, api.ErrConsumerCreate.Code,
+				"trellis.forward needs all servers of the cluster to be upgraded")
+		}
 
 		// Each program deletes and scales what another has created.
 		p.connect("sys").leadMeta(p)
@@ -76,6 +81,12 @@ func TestRollingUpgradeUnderLoadCanGoBackBeforeTheLastServer(t *testing.T) {
 		app.must("STREAM.DELETE."+older, "", nil)
 	}
 	app.expectMessages("S", last)
+	poll.Until(t, func() error {
+		if err := app.call(forward, forwardBody, nil); err != nil {
+			return err
+		}
+		return nil
+	})
 	var names api.StreamNamesResponse
 	app.must("STREAM.NAMES", "", &names)
 	if fmt.Sprint(names.Streams) != "[OLD7 S]" {

@@ -107,6 +107,10 @@ var delegations = []struct {
 		d.addConsumer(fmt.Sprintf(`,"max_deliver":1,"ack_wait":100000000,"metadata":{%q:%q}`, metakey.DeadLetter, to))
 		d.request("$JS.API.CONSUMER.MSG.NEXT.SHARED."+d.stream, "")
 	}},
+	{"forward", func(d *delegator, to string) {
+		d.nc = d.server.Connect(as("FIRST")) // it needs the permission to publish there
+		d.addConsumer(fmt.Sprintf(`,"metadata":{%q:%q}`, metakey.Forward, to))
+	}},
 	{"trace", func(d *delegator, to string) {
 		d.nc = d.server.Connect(as("FIRST")) // it needs the permission to publish there
 		d.publish(&nats.Msg{Subject: "traced", Header: nats.Header{"Nats-Trace-Dest": {to}}})

@@ -206,6 +206,9 @@ func TestAUserWhoMayPublishOnAnExportSendsNoOriginalsThere(t *testing.T) {
 	s.must(s.clerk.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.ORDERS.pull", "open.out.pull", nil))
 	s.must(natsgo.Expect(t, seen, "orders.x", masked).Term())
 	natsgo.Expect(t, seen, "open.out.dead", masked)
+	forwarded := natsgo.Subscribe(t, s.clerk, "open.out.up")
+	s.addConsumer(s.clerk, "ORDERS", "up", `"metadata": {"trellis.forward": "open.out.up"}`)
+	natsgo.Expect(t, forwarded, "open.out.up", masked)
 
 	natsgo.Publish(t, s.clerk, "open.end", "")
 	natsgo.Expect(t, imported, "a.open.end", "")

@@ -36,6 +36,7 @@ func (n *network) servicePaths() map[string]path {
 			send: asking(n.tenants), receive: responder(n.tenants), stream: fromStream(n.tenants, pull),
 			exempt: all(entered, exemptions{permission: "the transform's grant decides"}),
 		},
+		"forward in":     {send: forwarding(n.home), receive: fromStream(n.home, pull), exempt: entered},
 		"dead letter in": {send: burying(n.home), receive: fromStream(n.home, pull), exempt: entered},
 		"schedule in": {
 			send: scheduling(n.home), receive: scheduled(n.home),
@@ -64,6 +65,7 @@ func (n *network) servicePaths() map[string]path {
 		out("renaming source", renamedBySource(p), copied)
 		out("schedule source", sampled(p), all(copied, neverSent))
 		out("stored republish", storedCopy(p, republish), copied)
+		out("stored forward", storedCopy(p, forwards), copied)
 		out("stored dead letter", storedCopy(p, deadLetters), copied)
 		out("stored renaming import", storedImport(p), otherAccount)
 		if prefix != "routed " { // nothing would wait for the subscriber's interest
@@ -93,6 +95,12 @@ func deadLetters(c cell, p place) func() {
 	s := p.addStream(c, owner, c.originals())
 	consumer := must(s.CreateConsumer(c.Context(), withDeadLetters(c.copySubject("dead"))))(c)
 	return func() { c.must(must(consumer.Next(jetstream.FetchMaxWait(patience)))(c).Term()) }
+}
+
+func forwards(c cell, p place) func() {
+	config := jetstream.ConsumerConfig{Durable: "up", Metadata: map[string]string{"trellis.forward": c.copySubject("up")}}
+	must(p.addStream(c, owner, c.originals()).CreateConsumer(c.Context(), config))(c)
+	return func() {}
 }
 
 func withDeadLetters(to string) jetstream.ConsumerConfig {
@@ -215,6 +223,18 @@ func burying(p place) sender {
 			m := must(s.nc.Request("$JS.API.CONSUMER.MSG.NEXT."+config.Name+".worker", nil, patience))(c)
 			must(s.nc.Request(m.Reply, []byte("+TERM"), patience))(c)
 		}
+	}
+}
+
+// forwarding has a consumer forward the message to the cell's subject.
+func forwarding(p place) sender {
+	return func(c cell, user, name, payload string) {
+		config := jetstream.StreamConfig{Name: c.id + "-" + name, Subjects: []string{c.copySubject(name)}}
+		s := p.addStream(c, user, config)
+		must(s.nc.Request(c.copySubject(name), []byte(payload), patience))(c)
+		create := fmt.Sprintf(`{"stream_name": %q, "config": {"durable_name": "up", "ack_policy": "explicit",
+			"metadata": {"trellis.forward": %q}}}`, config.Name, c.subject(name))
+		request(c.T, s.nc, "$JS.API.CONSUMER.CREATE."+config.Name+".up", create)
 	}
 }
 

@@ -74,6 +74,11 @@ func storedSettings(c *api.ConsumerConfig) engine.ConsumerSettings {
 	}
 	settings.AckWait, settings.Backoff = c.AckWait, c.Backoff
 	settings.MaxDeliver, settings.MaxPending = c.MaxDeliver, c.MaxAckPending
+	if forwards(c) { // the forwarder applies these itself, and not to the time in which its target is away
+		settings.AckWait = 0
+		settings.Backoff = nil
+		settings.MaxDeliver = 0
+	}
 	settings.DeadLetters = c.Metadata[metakey.DeadLetter] != ""
 	return settings
 }

@@ -48,6 +48,10 @@ type Consumer struct {
 	cancel   context.CancelFunc
 	fetchCtx context.Context // ctx with buffer and the hook awaitDownload
 
+	// Each is nil unless the metadata asks for it. Other goroutines read only their progress.
+	forwarder   atomic.Pointer[forwarder]
+	deadLetters atomic.Pointer[deadLetters]
+
 	mailbox mailbox
 	failed  failedDeliveries
 
@@ -56,9 +60,8 @@ type Consumer struct {
 	pull         *delivery.Pull  // nil for a push consumer
 	push         *delivery.Push  // nil for a pull consumer
 	out          delivery.Outbox
-	buffer       *budget.Buffer // covers the messages in out that were read from the store
-	awaitsBuffer bool           // the current step has joined the queue for it
-	deadLetters  deadLetters
+	buffer       *budget.Buffer     // covers the messages in out that were read from the store
+	awaitsBuffer bool               // the current step has joined the queue for it
 	selector     *selector.Selector // nil unless it has a filter, a transform or order per key
 	stalled      bool               // the log says that the selector does not work
 	deliveredAt  int64              // last delivery; 0 if none
@@ -89,7 +92,6 @@ func newConsumer(s *Set, e *engine.Consumer, stored *storedConfig, admitted *sel
 	c.fetchCtx = storage.WithDownloadHook(budget.With(c.ctx, c.buffer), c.awaitDownload)
 	c.touch()
 	c.keptUntil.Store(c.env.FromWall(nanotime.From(e.Settings().KeptUntil)))
-	c.deadLetters.consumer = c
 	if stored.Config.AckPolicy == api.AckFlowControl {
 		e.DeliverInOrder()
 	}
@@ -140,7 +142,8 @@ func (c *Consumer) applyConfig(config *api.ConsumerConfig) {
 		c.pausedUntil = 0 // a pause in the past gets no advisory of its end
 	}
 	c.demand.Configure(config)
-	c.deadLetters.configure(config.Metadata[metakey.DeadLetter])
+	c.configureDeadLetters(config.Metadata[metakey.DeadLetter])
+	c.configureForward(config)
 }
 
 // touch records client activity, which postpones deletion for inactivity, and returns the time.

@@ -103,6 +103,9 @@ func (s *Set) createOrUpdate(ctx context.Context, r *createRequest) (Created, er
 	if err := resolveConfig(s.env.Log, &config, rules, r.Pedantic); err != nil {
 		return Created{}, err
 	}
+	if err := s.checkServersForward(&config); err != nil {
+		return Created{}, err
+	}
 	admitted, err := s.checkSelection(&config, r.client)
 	if err != nil {
 		return Created{}, err

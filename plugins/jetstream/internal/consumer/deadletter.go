@@ -1,21 +1,14 @@
 package consumer
 
 import (
-	"cmp"
-	"encoding/json"
 	"errors"
-	"maps"
-	"slices"
-	"strconv"
 	"strings"
-	"time"
+	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/printable"
-	"github.com/trellismq/trellis/internal/base/redact"
 	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -37,26 +30,25 @@ const (
 )
 
 const (
-	maxDeadLettersInFlight = 64
-	deadLetterRetry        = 5 * time.Second
-	// deadLetterPause is the wait for room among the account's copies, and assumedLetter the size of an unread one.
-	deadLetterPause = 20 * time.Millisecond
-	assumedLetter   = 1 << 20
-	maxReasonLength = 1024 // bytes of a client's +TERM reason that a dead letter keeps
+	deadLetterWindow = 64
+	maxReasonLength  = 1024 // bytes of a client's +TERM reason that a dead letter keeps
 )
 
-var errNoDeadLetterStream = errors.New("no stream captures the subject")
-
 // deadLetters publishes the messages that reached max_deliver or were terminated to the dead-letter subject. The engine
-// retains each message until a stream has acknowledged its copy. The consumer's goroutine owns all fields but warnedAt.
+// retains each message until a stream has acknowledged its copy. The consumer's goroutine owns all fields but backlog.
 type deadLetters struct {
 	consumer *Consumer
-	subject  string // empty if the consumer has none
-	queued   []engine.Event
-	inFlight map[uint64]engine.Event // published and not acknowledged, by stream sequence
-	charged  map[uint64]int64        // bytes of those in flight, in the account's budget
-	retryAt  int64                   // when to publish those in flight again
-	warnedAt int64                   // when a rejection was last logged; owned by the stream's service goroutine
+	copier   *copier
+	subject  string
+	idPrefix string
+	queued   []deadLetter
+	backlog  atomic.Uint64 // those that are queued or with the copier
+}
+
+type deadLetter struct {
+	seq      uint64
+	attempts int
+	reason   string
 }
 
 // checkDeadLetterSubject validates the dead-letter subject of a configuration, if it has one.
@@ -75,117 +67,96 @@ func checkDeadLetterSubject(c *api.ConsumerConfig, stream *api.StreamConfig) err
 	return nil
 }
 
-// configure sets the dead-letter subject. Publish acks arrive on <inbox prefix><stream>.<consumer>.<sequence>.
-func (d *deadLetters) configure(to string) {
-	if to != "" && d.subject == "" {
-		c := d.consumer
-		d.releaseAll()
-		d.inFlight = make(map[uint64]engine.Event)
-		d.charged = make(map[uint64]int64)
-		acks := wire.InboxPrefix + c.env.Name + ".*.*"
-		if err := c.set.service.SubscribeTagged(tagDeadLetterAck, c.env.Account, acks, ""); err != nil {
-			c.env.Log.Error("Failed to subscribe to dead-letter acknowledgements", "error", err)
+// configureDeadLetters sets the dead-letter subject, which is empty for none.
+func (c *Consumer) configureDeadLetters(to string) {
+	d := c.deadLetters.Load()
+	if to == "" {
+		if d != nil {
+			d.copier.reset()
+			c.deadLetters.Store(nil)
 		}
+		return
+	}
+	if d == nil {
+		d = &deadLetters{consumer: c, idPrefix: "dead." + c.fingerprint("")}
+		d.copier = newCopier(c, d, &c.set.deadLetterAcks, deadLetterWindow)
+		d.copier.progress.warning = "Failed to publish dead letters"
+		c.deadLetters.Store(d)
 	}
 	d.subject = to
 }
 
+// add queues a dead letter. d may be nil.
 func (d *deadLetters) add(e engine.Event) {
-	if _, known := d.inFlight[e.Seq]; !known && d.subject != "" {
-		d.queued = append(d.queued, e)
+	if d != nil && !d.copier.has(e.Seq) {
+		d.queued = append(d.queued, deadLetter{e.Seq, e.Attempts, deadLetterReason(e)})
 	}
 }
 
-// tick publishes queued and overdue dead letters, and returns when to call it again.
+// tick publishes queued and overdue dead letters, and returns when to call it again. d may be nil.
 func (d *deadLetters) tick(now int64) int64 {
-	if len(d.inFlight) > 0 && d.retryAt <= now {
-		d.queued = slices.AppendSeq(d.queued, maps.Values(d.inFlight))
-		clear(d.inFlight)
-		d.releaseAll()
+	if d == nil || d.consumer.stopped {
+		return nanotime.Never
 	}
-	var firstErr error
-	next := int64(nanotime.Never)
-	for len(d.queued) > 0 && len(d.inFlight) < maxDeadLettersInFlight && !d.consumer.stopped {
-		e := d.queued[0]
-		hadRoom := d.charge(e.Seq, assumedLetter)
-		if !hadRoom {
-			d.charge(e.Seq, 0)
-			next = now + int64(deadLetterPause)
-			break
-		}
-		d.queued = d.queued[1:]
-		sent, err := d.publish(e)
-		d.charge(e.Seq, sent)
-		firstErr = cmp.Or(firstErr, err)
-		d.inFlight[e.Seq] = e
-		d.retryAt = now + int64(deadLetterRetry)
+	p := d.copier
+	p.tick(now)
+	for hadRoom := true; hadRoom && len(d.queued) > 0; {
+		hadRoom = p.send(now, func(int) { d.readNext() })
 	}
-	if c := d.consumer; firstErr != nil {
-		c.env.Log.Warn("Failed to publish dead letters",
-			"consumer", c.name, "subject", d.subject, "error", redact.Rejection(firstErr))
-	}
-	if len(d.inFlight) == 0 {
-		return next
-	}
-	return min(next, d.retryAt)
-}
-
-// charge sets the bytes that a dead letter has in flight, and reports whether the account had room for more.
-func (d *deadLetters) charge(seq uint64, bytes int64) (hadRoom bool) {
-	hadRoom = d.consumer.env.Budget().AddInFlight(bytes - d.charged[seq])
-	if bytes == 0 {
-		delete(d.charged, seq)
+	backlog := len(d.queued) + len(p.sent) + len(p.waiting)
+	d.backlog.Store(uint64(backlog))
+	if backlog == 0 {
+		p.progress.idle()
 	} else {
-		d.charged[seq] = bytes
+		p.progress.begin(now)
 	}
-	return hadRoom
+	return p.dueAt()
 }
 
-func (d *deadLetters) releaseAll() {
-	for seq := range d.charged {
-		d.charge(seq, 0)
-	}
-}
-
-// publish sends one dead letter, and returns its size. A message that has left the stream counts as done.
-func (d *deadLetters) publish(e engine.Event) (bytes int64, err error) {
-	c := d.consumer
+// readNext gives the copier the first queued dead letter. A message that has left the stream counts as done.
+func (d *deadLetters) readNext() {
+	c, letter := d.consumer, d.queued[0]
+	d.queued = d.queued[1:]
 	var page storage.Frame
-	_, err = c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: e.Seq}, &page)
-	if errors.Is(err, engine.ErrNotFound) {
-		c.engine.DeadLettered(e.Seq)
-		return 0, nil
+	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: letter.seq}, &page)
+	var copied transform.Message
+	switch {
+	case errors.Is(err, engine.ErrNotFound):
+		c.engine.DeadLettered(letter.seq)
+		return
+	case err != nil:
+		err = errors.New(wire.DescribeUnavailable(err))
+	default:
+		copied, err = d.format(letter, &page.Records[0])
 	}
-	if err != nil {
-		return 0, err
-	}
-	m := &page.Records[0]
-	id := c.shortPath + strconv.FormatUint(e.Seq, 10)
+	pending := &pendingCopy{seq: letter.seq, attempts: letter.attempts, reason: letter.reason}
+	d.copier.add(pending, []transform.Message{copied}, err)
+}
+
+func (d *deadLetters) format(letter deadLetter, m *storage.Record) (transform.Message, error) {
+	c := d.consumer
 	w := header.New(nil)
-	w.Copy(m.Header, func(name []byte) bool { return header.HasPrefix(name, "Nats-") }) // meant for this stream only
+	w.Copy(m.Header, isForOwnStream)
 	w.Add(headerDeadStream, c.env.Name)
 	w.AddBytes(headerDeadSubject, m.Subject)
 	w.AddUint(headerDeadSequence, m.Seq)
 	w.Add(headerDeadConsumer, c.name)
-	w.AddUint(headerDeadDeliveries, uint64(e.Attempts))
-	w.Add(headerDeadReason, deadLetterReason(e))
-	w.Add(wire.HeaderMsgID, "dead."+id)
-	delegate := c.env.Delegate()
-	copied := transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}
-	copied, err = delegate.AdmitRequest(c.ctx, copied, delegate.PassedOn(m.Subject))
-	if err != nil {
-		return 0, err
+	w.AddUint(headerDeadDeliveries, uint64(letter.attempts))
+	w.Add(headerDeadReason, letter.reason)
+	w.AddBytes(wire.HeaderMsgID, copyID(d.idPrefix, m))
+	return c.admitCopy(transform.Message{Subject: []byte(d.subject), Header: w.End(), Payload: m.Payload}, m.Subject)
+}
+
+func (d *deadLetters) stored(m *pendingCopy) { d.consumer.engine.DeadLettered(m.seq) }
+
+// refused leaves a dead letter with the copier, since it has nowhere else to go.
+func (d *deadLetters) refused(*pendingCopy, error) bool { return false }
+
+// retry queues dead letters behind the others, so that those which keep failing block none.
+func (d *deadLetters) retry(messages []*pendingCopy) {
+	for _, m := range messages {
+		d.queued = append(d.queued, deadLetter{m.seq, m.attempts, m.reason})
 	}
-	letter := []broker.Outgoing{
-		{Subject: copied.Subject, Reply: []byte(wire.InboxPrefix + id), Header: copied.Header, Body: copied.Payload},
-	}
-	if err := c.set.service.Send(c.env.Account, letter); err != nil {
-		return 0, err
-	}
-	if !letter[0].Reached {
-		return 0, errNoDeadLetterStream
-	}
-	return int64(len(copied.Header) + len(copied.Payload)), nil
 }
 
 // deadLetterReason returns the client's reason, shortened and without control characters, or a default.
@@ -198,31 +169,4 @@ func deadLetterReason(e engine.Event) string {
 		return "terminated"
 	}
 	return printable.Line(strings.ToValidUTF8(e.Reason[:min(len(e.Reason), maxReasonLength)], ""))
-}
-
-// handleDeadLetterAck releases a message once its dead letter is stored. After any other response, tick retries.
-func (s *Set) handleDeadLetterAck(m *broker.Message) {
-	tokens := strings.Split(string(m.Subject), ".")
-	c, err := s.Get(tokens[len(tokens)-2])
-	if err != nil {
-		return
-	}
-	var ack struct {
-		Stream string     `json:"stream"`
-		Error  *api.Error `json:"error"`
-	}
-	if err := json.Unmarshal(m.Body(), &ack); err != nil || ack.Error != nil || ack.Stream == "" {
-		if now := s.env.Now(); ack.Error != nil && now-c.deadLetters.warnedAt >= int64(deadLetterRetry) {
-			c.deadLetters.warnedAt = now
-			s.env.Log.Warn("A stream rejects dead letters",
-				"consumer", c.name, "destination", ack.Stream, "error", redact.Rejection(ack.Error))
-		}
-		return
-	}
-	seq := wire.ParseSequence([]byte(tokens[len(tokens)-1]))
-	c.engine.DeadLettered(seq)
-	c.post(func() {
-		delete(c.deadLetters.inFlight, seq)
-		c.deadLetters.charge(seq, 0)
-	})
 }

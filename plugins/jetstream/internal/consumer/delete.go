@@ -105,7 +105,12 @@ func (c *Consumer) stop(deleted bool) {
 	c.call(func() {
 		c.stopped = true
 		c.selector.Close()
-		c.deadLetters.releaseAll()
+		if d := c.deadLetters.Load(); d != nil {
+			d.copier.reset()
+		}
+		if f := c.forwarder.Load(); f != nil {
+			f.copier.reset()
+		}
 		c.demand.Stop(deleted)
 		c.flushOutbox()
 		c.env.Wheel.Stop(&c.timer)

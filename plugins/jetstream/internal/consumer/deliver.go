@@ -25,11 +25,15 @@ func (c *Consumer) step(assign assignFunc) (starved bool) {
 		c.pausedUntil = 0
 		c.advisePause(c.Config().PauseUntil)
 	}
-	next := min(c.demand.Tick(now), c.deadLetters.tick(now))
+	next := min(c.demand.Tick(now), c.deadLetters.Load().tick(now))
 	if c.selector != nil {
 		c.selector.BeginStep()
 	}
-	starved = c.fillOutbox(assign, now)
+	if f := c.activeForwarder(); f != nil {
+		starved = f.step(now)
+	} else {
+		starved = c.fillOutbox(assign, now)
+	}
 	if c.selector != nil {
 		c.selector.EndFetch()
 	}
@@ -131,6 +135,8 @@ func (c *Consumer) fetch(limit int, page *engine.Page, now int64) bool {
 		c.awaitsBuffer = true
 	case errors.Is(err, errDownloading):
 		c.wake(time.Time{})
+	case c.activeForwarder() != nil:
+		c.activeForwarder().fetchFailed(err, now)
 	case c.selector != nil || errors.Is(err, engine.ErrUnreadable):
 		c.stall(err, now)
 	}
@@ -238,10 +244,10 @@ func (c *Consumer) wakeAt(t int64) {
 }
 
 // inactiveAt returns when the consumer is to be deleted for inactivity, or nanotime.Never. A bound subscriber, a
-// waiting pull request and a running ack wait all count as activity.
+// waiting pull request, a running ack wait and forwarding all count as activity.
 func (c *Consumer) inactiveAt(now int64) int64 {
 	threshold := c.Config().InactiveThreshold
-	if threshold == 0 {
+	if threshold == 0 || c.activeForwarder() != nil {
 		return nanotime.Never
 	}
 	activeAt := max(c.activeAt.Load(), c.deliveredAt, c.keptUntil.Load())

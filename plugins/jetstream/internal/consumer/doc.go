@@ -8,5 +8,8 @@
 // [Consumer] is an actor: other goroutines post tasks to it, and its own goroutine exists only while it has work.
 // While commits are slow, as between distant replicas, a pull consumer overlaps them; see pipeline.go.
 //
+// Forwards and dead letters share a copier, which publishes a message until a stream acknowledges it. It keeps only
+// sequences, and reads a message again for each retry. The engine's ack state is all that is stored.
+//
 // Lock order: Set.changeMu, the lock of a name, claims.mu, Set.mu, Consumer.mailbox.
 package consumer

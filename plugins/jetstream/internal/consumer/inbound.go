@@ -24,19 +24,13 @@ const (
 	tagBits = 4
 )
 
-// tagDeadLetterAck tags the one subscription for the publish acks of all dead letters. Tags 0 and 15 are the stream's.
-const tagDeadLetterAck uint32 = 1
-
-// tagWithheld tags the one subscription for the reports to consumers without acknowledgements.
+// tagWithheld tags the one subscription for the reports to consumers without acknowledgements. Tags 0 and 15 are the
+// stream's.
 const tagWithheld uint32 = 2
 
 // Handle processes a message that arrived on a subscription of the set. It and the handlers in this file run on the
 // stream's service goroutine.
 func (s *Set) Handle(m *broker.Message) {
-	if m.Tag == tagDeadLetterAck {
-		s.handleDeadLetterAck(m)
-		return
-	}
 	if m.Tag == tagWithheld {
 		s.handleWithheld(m)
 		return
@@ -185,6 +179,8 @@ func (r *pullRequest) run(c *Consumer) {
 	switch {
 	case c.pull == nil:
 		r.respond(c, wire.StatusPushBased)
+	case c.activeForwarder() != nil:
+		r.respond(c, wire.StatusForwarding)
 	case r.needsNewerAPI:
 		r.respond(c, wire.StatusRequiredAPILevel)
 	case r.err != nil:

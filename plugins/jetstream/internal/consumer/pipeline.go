@@ -57,7 +57,7 @@ func (c *Consumer) assignPipelined(limit int, now int64) {
 		c.assign(limit, now)
 		return
 	}
-	p := pipeline{consumer: c, dueAt: c.deadLetters.tick(now)}
+	p := pipeline{consumer: c, dueAt: c.deadLetters.Load().tick(now)}
 	p.fetch(limit, now)
 	p.run()
 }

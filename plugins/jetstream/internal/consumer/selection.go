@@ -49,6 +49,9 @@ func (s *Set) checkSelection(config *api.ConsumerConfig, client func() *api.Clie
 // admitCopied is checkSelection for a consumer from a snapshot or a migration, whose author is unknown. A selector that
 // cannot work is no error here, and stalls the consumer.
 func (s *Set) admitCopied(config *api.ConsumerConfig) (*selector.Selector, error) {
+	if err := s.checkServersForward(config); err != nil {
+		return nil, err
+	}
 	spec := selector.SpecOf(config.Metadata)
 	if spec.IsZero() {
 		return nil, nil

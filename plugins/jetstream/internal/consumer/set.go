@@ -47,6 +47,8 @@ type Options struct {
 	Clustered bool
 	// AllServersSelect reports whether all servers know filters, transforms and order per key. Nil means yes.
 	AllServersSelect func() bool
+	// AllServersForward is the same for forwarding.
+	AllServersForward func() bool
 	// Changed, if set, is called when a consumer may have been created, updated or deleted.
 	Changed func(name string)
 }
@@ -61,8 +63,11 @@ type Set struct {
 	longReplies  bool
 	clustered    bool
 
-	allServersSelect func() bool
-	changed          func(name string)
+	allServersSelect  func() bool
+	allServersForward func() bool
+	changed           func(name string)
+
+	forwardAcks, deadLetterAcks copyInbox
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing
@@ -91,7 +96,10 @@ func NewSet(o Options) *Set {
 	s := &Set{
 		env: o.Env, stream: o.Stream, service: o.Service, longReplies: o.LongReplies, clustered: o.Clustered,
 		interest: o.Interest, accountTotal: o.AccountTotal, allServersSelect: o.AllServersSelect, changed: o.Changed,
-		index: index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
+		allServersForward: o.AllServersForward,
+		forwardAcks:       copyInbox{prefix: wire.ForwardInboxPrefix},
+		deadLetterAcks:    copyInbox{prefix: wire.InboxPrefix},
+		index:             index{byName: make(map[string]*Consumer), byID: make(map[uint32]*Consumer)},
 	}
 	if o.Stream.Config().Retention == api.WorkQueueRetention {
 		s.byFilter = new(subjectindex.Index[*Consumer])
@@ -176,7 +184,7 @@ func (s *Set) HandleEvent(e engine.Event) {
 		return
 	}
 	if e.Kind != engine.Disappeared && c.Config().Metadata[metakey.DeadLetter] != "" {
-		c.post(func() { c.deadLetters.add(e) })
+		c.post(func() { c.deadLetters.Load().add(e) })
 	}
 	switch e.Kind {
 	case engine.Exhausted:

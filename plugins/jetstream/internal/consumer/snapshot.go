@@ -78,9 +78,14 @@ func (s *Set) decodeSnapshot(from Snapshot) (d snapshotDocument, err error) {
 	if err := config.Complete(rules, false); err != nil {
 		return d, err
 	}
-	// An update of the stream may have added the dead letter subject to it, which must not make its backup unusable.
-	noSubjects := new(api.StreamConfig)
-	return d, cmp.Or(document.CheckStorable(config), config.Check(rules), checkDeadLetterSubject(config, noSubjects))
+	// An update of the stream may have added the subject of dead letters or of a forward to it, which must not make its
+	// backup unusable.
+	noSubjects := *rules.Stream
+	noSubjects.Subjects = nil
+	if forwards(config) {
+		rules.Stream = &noSubjects
+	}
+	return d, cmp.Or(document.CheckStorable(config), config.Check(rules), checkDeadLetterSubject(config, &noSubjects))
 }
 
 // Restore creates and starts a consumer from a snapshot.

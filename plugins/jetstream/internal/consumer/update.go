@@ -131,6 +131,9 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) (uint64, error) {
 	c.ackedAt.Store(0)
 	c.call(func() {
 		c.deliveredAt = 0
+		if f := c.activeForwarder(); f != nil {
+			f.restart()
+		}
 		if c.push != nil {
 			c.push.ResetFlow()
 		}

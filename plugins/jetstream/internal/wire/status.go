@@ -14,6 +14,7 @@ const (
 	StatusTimeout          = "408 Request Timeout"
 	StatusRequestsPending  = "408 Requests Pending"
 	StatusPushBased        = "409 Consumer is push based"
+	StatusForwarding       = StatusPushBased + ": the server forwards its messages"
 	StatusConsumerDeleted  = "409 Consumer Deleted"
 	StatusServerShutdown   = "409 Server Shutdown"
 	StatusLeaderChanged    = "409 Leadership Change"

@@ -16,6 +16,9 @@ const (
 	MetricPrefix    = "$JS.EVENT.METRIC."
 	// InboxPrefix starts the reply subjects of requests that the server itself sends.
 	InboxPrefix = "$JSC.R."
+	// ForwardInboxPrefix starts those of forwarded messages. Unlike InboxPrefix, it crosses routes and gateways to
+	// nats-server.
+	ForwardInboxPrefix = "$JS.FWD."
 )
 
 // Generated names consist of nameLength characters of the alphabet.
