@@ -84,7 +84,8 @@ func startLeafPair(t *testing.T, hubConfig string) (hub, site *client, link *vne
 	c := reserveStandalones(t, 2, "")
 	address := c.Servers[0].ReserveLeafAddr()
 	c.Servers[0].Settings.Config += leafListener(address) + "\n" + hubConfig
-	c.Servers[1].Settings.Config += fmt.Sprintf(`leafnodes { remotes: [{ account: APP, url: "nats://app:app@%s",
+	c.Servers[1].Settings.Config += fmt.Sprintf(`max_payload: 2MB
+		leafnodes { remotes: [{ account: APP, url: "nats://app:app@%s",
 		deny_imports: "S.>", deny_exports: "S.>" }] }`, address)
 	for _, s := range c.Servers {
 		s.Start()
@@ -192,7 +193,8 @@ func TestForwardKeepsOrderBehindARefusedMessage(t *testing.T) {
 }
 
 func TestForwardAppliesTheConsumersFilterAndTransform(t *testing.T) {
-	const lean = `transforms: [{ name: lean, driver: rule, on: consumer, config { rules: [{ payload: 'json.v' }] } }]`
+	const lean = `transforms: [{ name: lean, driver: rule, on: consumer, subjects: "L.>",
+		config { rules: [{ payload: 'json.v' }] } }]`
 	withWorkQueue(t, lean, func(_ *testing.T, app *client) {
 		app.putStream("L", "")
 		app.storeAll("L.a", `{"v":"a"}`, `{"v":"b"}`, `{"v":"c"}`)
@@ -255,7 +257,7 @@ func TestForwardCrossesANarrowLinkOnceAndGivesUpWhatCannotCross(t *testing.T) {
 		site.putStream("DEAD", "")
 		site.server.AwaitLeafInterest("T.>", 1)
 		link.Narrow(10_000)
-		site.storeAll("S.a", strings.Repeat("x", 30_000))
+		site.storeAll("S.a", strings.Repeat("x", 1_500_000))
 		site.storeAll("S.a", slices.Repeat([]string{strings.Repeat("x", 5000)}, 40)...)
 		site.putConsumer("S", "up", forwardToT+andDeadOnes)
 		time.Sleep(time.Minute)
