@@ -47,6 +47,9 @@ func TestFolder(t *testing.T) {
 					t.Errorf("%s: %q, %v, want %q", step[0], got, err, step[1])
 				}
 			}
+			if strings.Contains(h.Logged(), "needs the grant") != (name == "not granted") {
+				t.Errorf("the log must name the grant exactly if it is missing: %s", h.Logged())
+			}
 			if !strings.Contains(h.Logged(), "read /") && !strings.Contains(h.Logged(), "open ") {
 				t.Errorf("what the guest printed is not logged: %s", h.Logged())
 			}

@@ -250,6 +250,7 @@ func (i *instance) call(ctx context.Context, q *frame.Question, r *frame.Reply, 
 	if err != nil {
 		return fmt.Errorf("%s: %w", q.Call, err)
 	}
-	r.Failure = redact.Replace(r.Failure, i.hostState.secrets)
+	r.Failure = i.withSandboxHint(redact.Replace(r.Failure, i.hostState.secrets))
+	r.Verdict.Detail += i.sandboxHint(r.Verdict.Detail)
 	return nil
 }

@@ -71,6 +71,9 @@ func (p *plugin) describe(ctx context.Context) (m artefact.Manifest, err error) 
 	if err = i.call(ctx, &frame.Question{Call: frame.Describe}, &r, startFuel); err != nil {
 		return m, err
 	}
+	if r.Manifest == nil && r.Failure != nil {
+		return m, fmt.Errorf("%w: it has no manifest, and Describe fails: %w", artefact.ErrNoManifest, r.Failure)
+	}
 	if r.Manifest == nil {
 		return m, fmt.Errorf("%w: it has no manifest and does not return one from Describe", artefact.ErrNoManifest)
 	}

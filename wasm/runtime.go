@@ -36,8 +36,20 @@ func (Runtime) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 // maxModuleSize is the largest module file in bytes. A module is held in memory several times while it is loaded.
 const maxModuleSize = 128 << 20
 
-// readModule checks the size of a module's file before it reads it.
+// readModule reads a module, and checks its format.
 func readModule(a *artefact.Artefact) ([]byte, artefact.Sum, error) {
+	module, sum, err := readFile(a)
+	if err != nil {
+		return nil, sum, err
+	}
+	if err := checkFormat(module); err != nil {
+		return nil, sum, fmt.Errorf("%s: %w", a.Location, err)
+	}
+	return module, sum, nil
+}
+
+// readFile checks the size of a module's file before it reads it.
+func readFile(a *artefact.Artefact) ([]byte, artefact.Sum, error) {
 	if a.Content != "" {
 		return a.Read()
 	}

@@ -45,6 +45,7 @@ var engineExplanations = []struct{ part, explanation string }{
 	{" is not in grants.kv", "the bucket is not in grants.kv"},
 	{" is not in grants.ask", "the subject is not in grants.ask"},
 	{` needs the grant "`, "the script uses a function without its grant"},
+	{"SyntaxError: ", "SyntaxError, as for a payload that is not JSON"},
 }
 
 // withExplanation adds to the reason of a script's failure what the log may show of the exception's text.

@@ -239,7 +239,7 @@ func (t *transformer) ask(
 	t.recordOutput(len(b) / n)
 	if err = i.readAnswer(b, n, answer); err != nil {
 		if reported := new(frame.FailureError); errors.As(err, &reported) {
-			reported.Reason = i.hostState.redact(reported.Reason)
+			reported.Reason = i.hostState.redact(reported.Reason) + i.sandboxHint(reported.Reason)
 			return i.metered(err, budget)
 		}
 		return fmt.Errorf("%w: %w", ErrAnswer, err)

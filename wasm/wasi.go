@@ -111,11 +111,14 @@ func (i *instance) Write(b []byte) (int, error) {
 
 // logLine logs a complete line of output. A line from the guest's own logger keeps its level.
 func (i *instance) logLine() {
-	message, level, attributes, ok := artefact.LogLine(string(i.line))
+	line := string(i.line)
+	message, level, attributes, ok := artefact.LogLine(line)
+	hint := i.sandboxHint(line)
+	i.line = append(i.line, hint...)
 	switch hasSeenMessages := i.shown.Hook != 0; {
 	case ok:
-		i.hostState.log(level, []byte(message), attributes...)
-	case i.panicked != nil || hasSeenMessages && redact.IsPanic(string(i.line)):
+		i.hostState.log(level, []byte(message+hint), attributes...)
+	case i.panicked != nil || hasSeenMessages && redact.IsPanic(line):
 		i.hostState.log(slog.LevelDebug, i.line)
 		if len(i.panicked) < maxPanicText {
 			i.panicked = append(append(i.panicked, i.line...), ' ')

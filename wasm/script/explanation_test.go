@@ -23,6 +23,7 @@ func TestTheLogGetsTheEnginesExplanationsAndNoPayload(t *testing.T) {
 		`msg.subject = "SECRET"`:              "does not return it",
 		`ctx.state.get("SECRET")`:             "without its grant",
 		`throw "ctx.state is full of SECRET"`: "ctx.state is full",
+		`SECRET: msg.json()`:                  "not JSON",
 		`throw "SECRET"`:                      "script error at main.ts",
 	} {
 		batch := &transform.Batch{Hook: transform.OnPublish, Messages: []transform.Message{text(body)}}
