@@ -38,7 +38,7 @@ type authenticator struct {
 
 // Authenticate decides attempts on listeners that map certificates to users. A user who has a password must send it
 // too.
-func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.TLS == nil || !attempt.TLS.MapUser {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
@@ -54,8 +54,11 @@ func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (
 			Outcome: auth.Reject, Reason: auth.UnknownCredentials, Detail: "no user for the client certificate",
 		}, nil
 	}
-	return user.Admit(attempt, a.host.Now(),
-		user.Password.Proven(attempt) || user.Password.Matches(attempt.Password)), nil
+	matches, err := user.Password.Authenticates(ctx, a.host, attempt, attempt.Password)
+	if err != nil {
+		return auth.Verdict{}, err
+	}
+	return user.Admit(attempt, a.host.Now(), matches), nil
 }
 
 func refused(why string) auth.Verdict {

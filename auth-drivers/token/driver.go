@@ -47,9 +47,13 @@ type authenticator struct {
 }
 
 // Authenticate accepts attempts that have the token.
-func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
-	if attempt.Token == "" || !a.token.Proven(attempt) && !a.token.Matches(attempt.Token) {
+func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+	if attempt.Token == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
+	}
+	matches, err := a.token.Authenticates(ctx, a.host, attempt, attempt.Token)
+	if err != nil || !matches {
+		return auth.Verdict{Outcome: auth.NotMine}, err
 	}
 	return a.terms.Admit(attempt, a.host.Now(), a.identity), nil
 }

@@ -60,20 +60,26 @@ type authenticator struct {
 }
 
 // Authenticate decides attempts that have a known user name. The configured default user needs no password.
-func (a *authenticator) Authenticate(_ context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
+func (a *authenticator) Authenticate(ctx context.Context, attempt *auth.Attempt) (auth.Verdict, error) {
 	if attempt.User == "" {
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
 	user := a.users[attempt.User]
 	if user == nil {
 		if !attempt.Recheck && attempt.Before == nil {
-			a.decoy.Matches(attempt.Password)
+			_, _ = a.decoy.Verify(ctx, a.host, attempt.Password) // only its duration matters
 		}
 		return auth.Verdict{Outcome: auth.NotMine}, nil
 	}
-	authenticated := attempt.Default || user.Password.Proven(attempt) ||
-		user.Password.Matches(attempt.Password) && !(user.Password.Empty() && a.requirePassword)
-	return user.Admit(attempt, a.host.Now(), authenticated), nil
+	if attempt.Default {
+		return user.Admit(attempt, a.host.Now(), true), nil
+	}
+	matches, err := user.Password.Authenticates(ctx, a.host, attempt, attempt.Password)
+	if err != nil {
+		return auth.Verdict{}, err
+	}
+	certificateOnly := user.Password.Empty() && a.requirePassword
+	return user.Admit(attempt, a.host.Now(), matches && !certificateOnly), nil
 }
 
 // Close has nothing to release.

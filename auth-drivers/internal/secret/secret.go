@@ -1,16 +1,19 @@
 package secret
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"runtime"
 
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/trellismq/trellis/sdk/auth"
+	"github.com/trellismq/trellis/sdk/host"
 )
 
 // bcryptForm distinguishes a hash from plain text. The four letters mark historical implementations of the same
@@ -57,6 +60,23 @@ func (s Secret) Matches(given string) bool {
 	}
 	got := sha256.Sum256([]byte(given))
 	return subtle.ConstantTimeCompare(s.digest[:], got[:]) == 1
+}
+
+// Verify is Matches for a driver. In a WASM module it has the broker compute a hash, which would take more fuel than a
+// call has.
+func (s Secret) Verify(ctx context.Context, h host.Host, given string) (bool, error) {
+	if runtime.GOOS == "wasip1" && s.Cost() > 0 {
+		return host.VerifyPassword(ctx, h, s.text, given)
+	}
+	return s.Matches(given), nil
+}
+
+// Authenticates is Verify, unless the attempt has already [Secret.Proven] the secret.
+func (s Secret) Authenticates(ctx context.Context, h host.Host, attempt *auth.Attempt, given string) (bool, error) {
+	if s.Proven(attempt) {
+		return true, nil
+	}
+	return s.Verify(ctx, h, given)
 }
 
 // equal compares in constant time, eight bytes at once.
