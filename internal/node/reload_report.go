@@ -11,7 +11,9 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -19,6 +21,7 @@ import (
 func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 	err := n.whileServing(context.Background(), func() error {
 		old := n.Options()
+		oldDigests := pluginDigests(n.plugins)
 		next, err := n.reload(n.load)
 		if err != nil {
 			return errors.New(withPosition(err) + refusedAt(err, next))
@@ -27,6 +30,7 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		for _, d := range config.Diff(old, next) {
 			report.Changes = append(report.Changes, describe(d)...)
 		}
+		report.Changes = append(report.Changes, describeNewCode(oldDigests, pluginDigests(n.plugins))...)
 		if notes, found := module.Find[wiring.ReloadNotes](n.host); found {
 			report.Notes = notes()
 		}
@@ -36,6 +40,25 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		report.Notes = slices.Concat(report.Notes, progress())
 	}
 	return report, err
+}
+
+// pluginDigests returns the digests of the plugins in use, by name. Of two generations, the newer one counts.
+func pluginDigests(plugins *host.Plugins) map[string]artefact.Sum {
+	digests := make(map[string]artefact.Sum)
+	for _, plugin := range plugins.InUse() {
+		digests[plugin.Name] = plugin.Digest()
+	}
+	return digests
+}
+
+// describeNewCode returns a line for each plugin that runs another file than it did.
+func describeNewCode(old, next map[string]artefact.Sum) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(next)) {
+		if before, known := old[name]; known && before != next[name] {
+			lines = append(lines, fmt.Sprintf("plugin %s: new code, sha256 %.12s -> %.12s", name, before, next[name]))
+		}
+	}
+	return lines
 }
 
 // refusedAt returns where the option or the block stands that needs a restart, in parentheses, or "".

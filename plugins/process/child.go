@@ -69,6 +69,10 @@ func (c *child) Start(context.Context) error {
 	}
 	go func() {
 		c.err = c.group.wait(c.command)
+		if c.stdout.said { // otherwise the error of the start quotes the rest
+			c.stdout.rest.flush()
+		}
+		c.stderr.flush()
 		close(c.exited)
 		_ = c.stdout.to.Close()
 	}()

@@ -21,7 +21,8 @@ type endpoint interface {
 // connection is a connection to a running plugin.
 type connection struct {
 	conn *grpc.ClientConn
-	pid  int // 0 for an external plugin
+	pid  int          // 0 for an external plugin
+	sum  artefact.Sum // of the file that was started; zero for an external plugin
 	// ended is closed when the process has exited; nil for an external plugin.
 	ended <-chan struct{}
 	// reason returns why it has. Call it after ended is closed.

@@ -60,6 +60,7 @@ var behaviours = map[string]func(){
 		fmt.Print("a banner\r\n\n1|2|3|4|5\n", strings.Repeat("x", 1<<16), "\nloading...")
 		plugin.Serve(plugin.Drivers{Auth: doorkeeper{}})
 	},
+	"is bare":        serveBare,
 	"talks nonsense": serveNonsense,
 	"counts":         func() { plugin.Serve(plugin.Drivers{Transform: new(counter)}) },
 }
@@ -109,6 +110,10 @@ type door struct {
 func (d *door) Authenticate(ctx context.Context, a *auth.Attempt) (auth.Verdict, error) {
 	switch a.User {
 	case "dies":
+		os.Exit(9)
+	case "prints and dies":
+		fmt.Fprint(os.Stdout, "line on stdout\nrest on stdout")
+		fmt.Fprint(os.Stderr, "line on stderr\nrest on stderr")
 		os.Exit(9)
 	case "panics":
 		panic("out of cheese")

@@ -41,13 +41,18 @@ func (o *output) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// last returns the line that best explains the process's exit, or "".
-func (o *output) last() string {
+// flush logs a last line that has no line break.
+func (o *output) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.begun) > 0 {
-		o.line()
-	}
+	o.line()
+}
+
+// last returns the line that best explains the process's exit, or "".
+func (o *output) last() string {
+	o.flush()
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	return o.remark
 }
 

@@ -22,7 +22,7 @@ import (
 // program is a plugin's executable with its settings.
 type program struct {
 	path    string
-	check   func() error // verifies the file
+	file    *programFile
 	args    []string
 	env     map[string]string
 	limits  limits
@@ -43,7 +43,8 @@ var _ endpoint = (*program)(nil)
 
 // connect starts a process and connects to it.
 func (p *program) connect(ctx context.Context) (*connection, error) {
-	if err := p.check(); err != nil {
+	sum, err := p.file.currentSum()
+	if err != nil {
 		return nil, err
 	}
 	ours, err := newIdentity()
@@ -82,7 +83,7 @@ func (p *program) connect(ctx context.Context) (*connection, error) {
 	// The process's only connection is established, so remove the socket now: a killed broker could not.
 	process.forget()
 	return &connection{
-		conn: conn, pid: process.command.Process.Pid, ended: process.exited, reason: process.reason,
+		conn: conn, sum: sum, pid: process.command.Process.Pid, ended: process.exited, reason: process.reason,
 		kill: func() { _ = process.Kill(context.Background()) }, // never fails
 		close: func() {
 			process.end()

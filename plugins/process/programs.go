@@ -3,7 +3,6 @@ package process
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"strings"
 	"sync"
 
@@ -52,33 +51,23 @@ func (*Programs) Inspect(a *artefact.Artefact) (artefact.Manifest, error) {
 	return artefact.ReadManifest(a.Location)
 }
 
-// locate finds the program as a shell would, and returns its checksum.
-func locate(a *artefact.Artefact) (artefact.Sum, error) {
-	path, err := exec.LookPath(a.Location)
-	if err != nil {
-		return artefact.Sum{}, err
-	}
-	a.Location = path
-	return a.Digest()
-}
-
 // Load loads a program as a plugin. One without a manifest is started to describe itself, once for each version of its
 // file.
 func (r *Programs) Load(ctx context.Context, a *artefact.Artefact) (*artefact.Plugin, error) {
-	sum, err := locate(a)
+	file, err := locate(a)
 	if err != nil {
 		return nil, err
 	}
-	p := &source{endpoint: newProgram(a), timing: r.timing, log: a.Log}
+	p := &source{endpoint: newProgram(a, file), timing: r.timing, log: a.Log}
 	p.timing.start = startOption.Get(a.Settings)
 	m, err := artefact.ReadManifest(a.Location)
 	if err == artefact.ErrNoManifest {
-		m, err = r.ask(ctx, p, sum)
+		m, err = r.ask(ctx, p, file.sum)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.endpoint, err)
 	}
-	return p.load(m, sum), nil
+	return p.load(m, file.sum), nil
 }
 
 // ask returns the description of a program that has no manifest.
@@ -99,18 +88,12 @@ func (r *Programs) ask(ctx context.Context, p *source, sum artefact.Sum) (artefa
 	return m, err
 }
 
-func newProgram(a *artefact.Artefact) *program {
+func newProgram(a *artefact.Artefact, file *programFile) *program {
 	p := &program{
 		path: a.Location, args: argsOption.Get(a.Settings), env: envOption.Get(a.Settings),
 		timeout: startOption.Get(a.Settings), log: a.Log,
 		privacy: &privacy{redactors: []*strings.Replacer{a.Settings.Redactor()}},
-		check: func() error {
-			if a.Sum == (artefact.Sum{}) {
-				return nil
-			}
-			_, err := a.Digest()
-			return err
-		},
+		file:    file,
 	}
 	if l := limitsOption.Get(a.Settings); l != nil {
 		p.limits = limits{memory: memoryOption.Get(l), files: filesOption.Get(l)}

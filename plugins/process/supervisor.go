@@ -96,6 +96,7 @@ func (s *supervisor) setState(state artefact.State, current *session, reason err
 	s.status.Instances, s.status.PID = 0, 0
 	if current != nil {
 		s.status.Instances, s.status.PID = 1, current.pid
+		s.status.Sum = current.sum
 	}
 	close(s.changed)
 	s.changed = make(chan struct{})
@@ -166,6 +167,10 @@ func (s *supervisor) revive(ctx context.Context, failures *int, reason error) (c
 		if reason != nil {
 			s.setState(artefact.Restarting, nil, reason)
 		} else {
+			if old := s.currentStatus().Sum; request == nil && current.sum != old {
+				s.log.Warn("The plugin's file was replaced, and the restart runs the new one; "+
+					"reload the configuration to apply its manifest", "old_sha256", old, "sha256", current.sum)
+			}
 			s.mu.Lock()
 			s.status.Restarts++
 			s.mu.Unlock()
