@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -49,15 +50,12 @@ func chosenProject(cmd *cli.Command) (*project, error) {
 
 // build builds the artefact and writes its manifest.
 func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors io.Writer) error {
-	if err := p.refreshVendor(ctx, errors); err != nil {
+	if err := p.compile(ctx, errors); err != nil {
 		return err
 	}
-	if len(p.Build) > 0 {
-		if err := p.command(ctx, errors, p.Build...).Run(); err != nil {
-			return fmt.Errorf("%s: %w", p.Build[0], err)
-		}
-	}
-	h, err := openPluginFile(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(errors, nil)))
+	log, stop := progress.Start(errors, "loading "+p.artefact()+" for its manifest")
+	defer stop()
+	h, err := openPluginFile(drivers, p.artefact(), nil, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		return err
 	}
@@ -70,6 +68,36 @@ func (p *project) build(ctx context.Context, drivers daemon.Drivers, out, errors
 	}
 	fmt.Fprintf(out, "built %s\n%v\n", p.artefact(), sum)
 	return nil
+}
+
+// compile runs the project's build command, if it has one.
+func (p *project) compile(ctx context.Context, output io.Writer) error {
+	if len(p.Build) == 0 {
+		return nil
+	}
+	doing := fmt.Sprintf("building %s with %s, which can take minutes the first time", p.artefact(), p.Build[0])
+	output, stop := progress.Start(output, doing)
+	defer stop()
+	if err := p.refreshVendor(ctx, output); err != nil {
+		return err
+	}
+	if err := p.command(ctx, output, p.buildArguments(ctx)...).Run(); err != nil {
+		return fmt.Errorf("%s: %w", p.Build[0], err)
+	}
+	return nil
+}
+
+// builtProject builds the chosen project, so that a test never judges an artefact that is older than its source.
+func builtProject(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (*project, error) {
+	p, err := chosenProject(cmd)
+	if err != nil || len(p.Build) == 0 {
+		return p, err
+	}
+	if err := p.build(ctx, drivers, io.Discard, cmd.Root().ErrWriter); err != nil {
+		return nil, fmt.Errorf("the build has failed, so nothing was tested: %w\n"+
+			"--plugin FILE --cases FILE tests a file without building it", err)
+	}
+	return p, nil
 }
 
 // describe writes the manifest into a WASM module that has none, or beside a program.

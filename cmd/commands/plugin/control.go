@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/internal/running"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/observe"
@@ -33,6 +34,7 @@ func reloadCommand() *cli.Command {
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf(nameRequired)
 			}
+			defer progress.StartFor(cmd, "waiting until the new plugin is ready")()
 			if cmd.Bool("all") {
 				return reloadEverywhere(ctx, cmd)
 			}

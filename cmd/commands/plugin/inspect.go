@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -31,6 +32,7 @@ func inspectCommand(drivers daemon.Drivers) *cli.Command {
 			if cmd.Args().Len() != 1 {
 				return usage.Errorf("a program or module is required")
 			}
+			defer progress.StartFor(cmd, "loading "+cmd.Args().First())()
 			out := cmd.Root().Writer
 			h, err := openPluginFile(drivers, cmd.Args().First(), nil, slog.New(slog.DiscardHandler))
 			if err != nil {

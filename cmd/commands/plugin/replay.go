@@ -20,6 +20,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
 	"github.com/trellismq/trellis/cmd/commands/internal/deployment"
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/account"
@@ -65,7 +66,7 @@ func (r *replayer) checkUnused(cmd *cli.Command) error {
 }
 
 func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
-	configured, err := r.configure(cmd)
+	configured, err := r.configure(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -89,6 +90,7 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
+	defer progress.StartFor(cmd, "replaying "+cmd.String("replay"))()
 	log := slog.New(slog.DiscardHandler)
 	if cmd.Bool("verbose") {
 		log = slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil))
@@ -116,7 +118,7 @@ func (r *replayer) run(ctx context.Context, cmd *cli.Command) error {
 }
 
 // replayed returns the module to replay through, and its file of cases, which may be empty.
-func replayed(cmd *cli.Command) (module, cases string, err error) {
+func (r *replayer) replayed(ctx context.Context, cmd *cli.Command) (module, cases string, err error) {
 	module, cases = cmd.String("plugin"), cmd.String("cases")
 	if module != "" && cmd.Args().Present() || cmd.Args().Len() > 1 {
 		return "", "", usage.Errorf("give one module or one project")
@@ -128,7 +130,7 @@ func replayed(cmd *cli.Command) (module, cases string, err error) {
 		_, err = os.Stat(module)
 		return module, cases, err
 	}
-	p, err := chosenProject(cmd)
+	p, err := builtProject(ctx, cmd, r.drivers)
 	if err != nil {
 		return "", "", err
 	}
@@ -136,8 +138,8 @@ func replayed(cmd *cli.Command) (module, cases string, err error) {
 }
 
 // configure returns the transform to replay through. Flags take precedence over the settings in a file of cases.
-func (r *replayer) configure(cmd *cli.Command) (*config.Transform, error) {
-	module, cases, err := replayed(cmd)
+func (r *replayer) configure(ctx context.Context, cmd *cli.Command) (*config.Transform, error) {
+	module, cases, err := r.replayed(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}

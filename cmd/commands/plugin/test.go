@@ -15,6 +15,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/internal/script/bundle"
@@ -27,9 +28,9 @@ func testCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "test",
 		Usage:     "run the conformance test of its contract on a plugin",
 		ArgsUsage: "[FOLDER]",
-		Description: `Runs the conformance suite of the contract and the cases of the project on the last build. ` +
+		Description: `Builds the project, and runs the contract's conformance suite and the project's cases. ` +
 			`FOLDER is a project, as for "trellis plugin build".
-With --plugin and --cases any plugin can be tested:
+With --plugin and --cases any plugin can be tested, without a build:
 
    trellis plugin test geo
    trellis plugin test --plugin geo.wasm --cases cases.json
@@ -51,7 +52,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err := replay.checkUnused(cmd); err != nil {
 				return err
 			}
-			artefact, cases, err := testTarget(cmd)
+			artefact, cases, err := testTarget(ctx, cmd, drivers)
 			if err != nil {
 				return err
 			}
@@ -59,6 +60,7 @@ FOLDER may then be a module. The options are those of "trellis plugin deploy".
 			if err != nil {
 				return err
 			}
+			defer progress.StartFor(cmd, "testing "+artefact)()
 			h, err := openPluginFile(drivers, artefact, suite.Runtime, runtimeLog(cmd))
 			if err != nil {
 				return err
@@ -114,7 +116,7 @@ func isAttempt(testCase json.RawMessage) bool {
 }
 
 // testTarget returns the plugin to test and its file of cases.
-func testTarget(cmd *cli.Command) (artefact, cases string, err error) {
+func testTarget(ctx context.Context, cmd *cli.Command, drivers daemon.Drivers) (artefact, cases string, err error) {
 	artefact, cases = cmd.String("plugin"), cmd.String("cases")
 	if (artefact == "") != (cases == "") || artefact != "" && cmd.Args().Len() > 0 {
 		return "", "", usage.Errorf("give --plugin and --cases, or a project")
@@ -122,7 +124,7 @@ func testTarget(cmd *cli.Command) (artefact, cases string, err error) {
 	if artefact != "" {
 		return artefact, cases, nil
 	}
-	p, err := chosenProject(cmd)
+	p, err := builtProject(ctx, cmd, drivers)
 	if err != nil {
 		return "", "", err
 	}

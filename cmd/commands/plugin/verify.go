@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/urfave/cli/v3"
 
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/sdk/artefact"
@@ -27,6 +29,7 @@ func verifyCommand(drivers daemon.Drivers) *cli.Command {
 			if len(files) == 0 || len(files) > 1 && cmd.String("sum") != "" {
 				return usage.Errorf("a program or module is required, and exactly one with --sum")
 			}
+			defer progress.StartFor(cmd, "loading "+strings.Join(files, ", "))()
 			for _, file := range files {
 				h, err := openPluginFile(drivers, file, nil, slog.New(slog.NewTextHandler(cmd.Root().ErrWriter, nil)))
 				if err != nil {

@@ -17,13 +17,16 @@ import (
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
-// command runs a command of the program in a folder and returns what it prints.
+// progressLine is what a command prints when it is slow, as on a busy machine.
+var progressLine = regexp.MustCompile(`(?m)^.*\.\.\. \(\w+s\)\n`)
+
+// command runs a command of the program in a folder and returns what it prints, apart from its progress.
 func command(t *testing.T, dir string, args ...string) (output string, ok bool) {
 	t.Helper()
 	cmd := exec.Command(server.Binary(t), args...)
 	cmd.Dir = dir
 	text, err := cmd.CombinedOutput()
-	return string(text), err == nil
+	return progressLine.ReplaceAllString(string(text), ""), err == nil
 }
 
 // script is a plugin behind a file that can be replaced by another version of it.

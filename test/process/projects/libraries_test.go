@@ -64,7 +64,9 @@ func TestGoProjectUsesLibraries(t *testing.T) {
 			online(t, folder, "go", "mod", "tidy")
 			online(t, folder, server.Binary(t), "plugin", "build")
 			online(t, folder, "go", "test", "-vet=off", "./driver")
-			conforms(t, folder, "")
+			if out := online(t, folder, server.Binary(t), "plugin", "test"); !strings.Contains(out, "conforms to its") {
+				t.Errorf("tested: %s", out)
+			}
 			if language == "go" {
 				trellis(t, folder, "plugin", "build") // offline again: the libraries are vendored now
 			}

@@ -96,7 +96,7 @@ func newProject(t *testing.T, contract, language string) string {
 	return filepath.Join(above, "mine")
 }
 
-// conforms runs the conformance tests that match a pattern on a project's last build.
+// conforms runs the conformance tests that match a pattern on a project.
 func conforms(t *testing.T, folder, pattern string) {
 	t.Helper()
 	out := trellis(t, folder, "plugin", "test", "--run", pattern)

@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 )
 
 // exitDelay is how long an interrupted child process has to remove its temporary files.
@@ -42,8 +44,10 @@ func (g goTool) command(ctx context.Context, dir string, args ...string) *exec.C
 
 func (g goTool) run(ctx context.Context, dir string, args ...string) error {
 	cmd := g.command(ctx, dir, args...)
-	cmd.Stdout = g.log
-	cmd.Stderr = g.log
+	log, stop := progress.Start(g.log, "running go "+args[0]+", which can take minutes the first time")
+	defer stop()
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("go %s: %w", args[0], err)
 	}

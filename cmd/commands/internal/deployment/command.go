@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
-	"github.com/trellismq/trellis/cmd/commands/terminal"
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
 	"github.com/trellismq/trellis/internal/observe"
@@ -44,7 +44,7 @@ func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, er
 		return nil, nil, err
 	}
 	c := client.New(conn)
-	if terminal.Is(cmd.Root().ErrWriter) {
+	if progress.Wanted(cmd) {
 		c.Progress = func(status string) { fmt.Fprintf(cmd.Root().ErrWriter, "%s...\n", observe.Text(status)) }
 	}
 	return c, conn, nil

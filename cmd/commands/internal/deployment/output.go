@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 
 	"github.com/trellismq/trellis/cmd/commands/connect"
+	"github.com/trellismq/trellis/cmd/commands/internal/progress"
 	"github.com/trellismq/trellis/cmd/commands/terminal"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/deploy/client"
@@ -20,11 +22,20 @@ import (
 // outcome is what a command prints: as text, or with --json as it is marshalled.
 type outcome interface{ print(w io.Writer) error }
 
+// activities holds what a command is doing while it is slow, by its name.
+var activities = map[string]string{
+	"deploy":   "sending the transform, and waiting until every server has compiled and started it",
+	"rollback": "waiting until every server has compiled and started the earlier version",
+	"push":     "uploading the module to the registry",
+}
+
 // printing makes an action that prints the outcome of run, and returns its error. With --json, standard output gets
 // exactly one document, which has the member "error" after a failure.
 func printing(run func(context.Context, *cli.Command) (outcome, error)) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
+		stop := progress.StartFor(cmd, cmp.Or(activities[cmd.Name], "waiting for the servers"))
 		result, err := run(ctx, cmd)
+		stop()
 		out := cmd.Root().Writer
 		if result == nil && err != nil {
 			result = change{Error: classify(err)}

@@ -57,7 +57,8 @@ func main() { plugin.Serve(plugin.Drivers{%s: driver.%s{}}) }
 	if err := f.addProcessModules(p.Name); err != nil {
 		return nil, err
 	}
-	return f, f.addBuild(&build{Artefact: p.Name, Command: []string{"go", "build", "-trimpath", "-o", p.Name, "."}})
+	// With -trimpath, the build would share no compiled package with "go install" or the project's "go test".
+	return f, f.addBuild(&build{Artefact: p.Name, Command: []string{"go", "build", "-o", p.Name, "."}})
 }
 
 // goModule returns a project for a WASM module.
