@@ -3,6 +3,7 @@ package webhooks
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,6 +20,8 @@ const (
 	drainAckTime = 5 * time.Second
 	// pauseYears stands for "until an operator resumes it", since a pause needs an end.
 	pauseYears = 100
+	// failureLogInterval is the least time between two log lines about failed deliveries.
+	failureLogInterval = time.Minute
 )
 
 // The bodies of acknowledgements.
@@ -34,6 +37,11 @@ type delivery struct {
 	stored *nats.MsgMetadata
 	parts  []*nats.Msg
 	reply  string // of the last part, which stands for all
+
+	// These belong to the worker while the delivery has a slot, and otherwise to the puller.
+	next   int    // the first part that is not accepted yet
+	trial  trial  // of that part
+	answer string // the body of the acknowledgement; empty while it is undecided
 }
 
 // courier posts the deliveries of one connection, and acknowledges them. It is safe for concurrent use.
@@ -43,53 +51,61 @@ type courier struct {
 	// ctx ends when the endpoint drains or the connection closes. That ends waits, but not open requests.
 	ctx        context.Context
 	confirming chan struct{} // a semaphore
+	loggedAt   atomic.Int64  // the Unix time of the latest log line about a failed delivery
 }
 
 // deliver sends d to finished before the acknowledgement, so that no progress report follows that.
 func (c *courier) deliver(d *delivery, finished chan<- *delivery) {
-	reply, answer := d.reply, c.postParts(d)
+	d.answer = c.postParts(d)
+	if d.answer == "" {
+		finished <- d
+		return
+	}
 	c.confirming <- struct{}{}
 	finished <- d
-	c.acknowledge(reply, answer)
+	c.acknowledge(d.reply, d.answer)
 	<-c.confirming
 }
 
-// postParts returns the body of the acknowledgement.
+// postParts returns the body of the acknowledgement, or "" if the delivery has to wait for another turn.
 func (c *courier) postParts(d *delivery) string {
-	for i, part := range d.parts {
-		r, decided := c.post(event{Msg: part, id: eventID(c.source, d.stored, i), sequence: d.stored.Sequence.Stream})
-		if !decided {
+	for {
+		e := event{Msg: d.parts[d.next], id: eventID(c.source, d.stored, d.next), sequence: d.stored.Sequence.Stream}
+		r, sent := c.post(e, &d.trial)
+		switch {
+		case !sent:
 			return giveBack // for another server, or the next start
+		case r.outcome == failed:
+			return c.answerFailure(d.stored, r)
+		case r.outcome.isUndecided():
+			return ""
 		}
-		if r.outcome == failed {
-			return c.answerFailure(d.stored, r.reason)
+		d.next++
+		d.trial = trial{}
+		if d.next == len(d.parts) {
+			return ack
+		}
+		if c.breaker.admission().isOpen {
+			return ""
 		}
 	}
-	return ack
 }
 
-// post repeats a request until it is accepted or fails. It reports false if the courier ends before that.
-func (c *courier) post(e event) (r result, decided bool) {
+// post sends a request, and repeats it after the pause that a 410 causes. It reports false if the courier ends first.
+func (c *courier) post(e event, t *trial) (r result, sent bool) {
 	for c.ctx.Err() == nil {
 		for c.watcher.current().paused {
 			if !sleep(c.ctx, retryInterval) {
 				return r, false
 			}
 		}
-		r, sent := c.breaker.call(c.ctx, func() result { return c.target.Load().post(c.requests, e) })
-		if !sent {
-			return r, false
-		}
+		r = c.breaker.call(e.id, t, func() result { return c.target.Load().post(c.requests, e) })
 		c.counts.noteRequest(r)
-		if r.outcome == accepted || r.outcome == failed {
+		if r.outcome != gone {
 			return r, true
 		}
-		if r.outcome == gone {
-			c.pauseConsumer()
-			if !sleep(c.ctx, infoRetryInterval) {
-				return r, false
-			}
-		}
+		c.pauseConsumer()
+		sleep(c.ctx, infoRetryInterval)
 	}
 	return r, false
 }
@@ -108,7 +124,7 @@ func (c *courier) pauseConsumer() {
 }
 
 // answerFailure returns the acknowledgement for a failed delivery.
-func (c *courier) answerFailure(stored *nats.MsgMetadata, reason string) string {
+func (c *courier) answerFailure(stored *nats.MsgMetadata, r result) string {
 	isLast := func(s consumerState) bool {
 		return s.problem == nil && s.config.MaxDeliver > 0 && stored.NumDelivered >= uint64(s.config.MaxDeliver)
 	}
@@ -117,14 +133,27 @@ func (c *courier) answerFailure(stored *nats.MsgMetadata, reason string) string 
 		consumer = c.watcher.refresh(c.requests, c.js) // the limit may have been raised
 	}
 	if !isLast(consumer) {
-		return fmt.Sprintf(`%s {"delay":%d}`, nak, c.target.Load().retryDelay(stored.NumDelivered))
+		c.logFailure(stored, r)
+		delay := max(c.target.Load().retryDelay(stored.NumDelivered), r.retryAfter)
+		return fmt.Sprintf(`%s {"delay":%d}`, nak, delay)
 	}
 	c.counts.noteExhausted()
-	c.log.Warn("A webhook gives a message up", "sequence", stored.Sequence.Stream, "error", reason)
+	c.log.Warn("A webhook gives a message up", "sequence", stored.Sequence.Stream, "error", r.reason)
 	if lacksDeadLetter(consumer.config) {
 		return nak // a termination would delete it from a work queue
 	}
-	return "+TERM " + reason
+	return "+TERM " + r.reason
+}
+
+func (c *courier) logFailure(stored *nats.MsgMetadata, r result) {
+	previous := c.loggedAt.Load()
+	if time.Since(time.Unix(previous, 0)) < failureLogInterval {
+		return
+	}
+	isFirst := c.loggedAt.CompareAndSwap(previous, time.Now().Unix())
+	if isFirst {
+		c.log.Warn("A delivery of a webhook has failed", "sequence", stored.Sequence.Stream, "error", r.reason)
+	}
 }
 
 // acknowledge waits for the confirmation. Without one, the message is delivered again after ack_wait.

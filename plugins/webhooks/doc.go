@@ -7,8 +7,9 @@
 //     without an election.
 //   - A server pulls only as many messages as it has free slots. A slot is free when its request has ended: the
 //     confirmation of the acknowledgement waits for a disk, and is awaited beside the next request.
-//   - During an outage the messages in the slots are kept in progress, and take turns as the probe. Only an
-//     endpoint that drains gives them back, with an uncounted nak: nats-server and earlier releases count that too.
+//   - A message whose failure may be the path's gives up its slot, and is kept in progress. It is repeated when another
+//     one has succeeded, or as a probe. Only an endpoint that drains gives it back, with an uncounted nak: nats-server
+//     and earlier releases count that too.
 //   - A reload replaces the URL, secrets and limits of a running endpoint, so that it keeps those messages.
 //   - Requests use HTTP/1.1. A timeout then closes the connection, while HTTP/2 would go on using a dead one.
 package webhooks

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/net/http/httpguts"
 )
 
-// The headers of a request, in canonical form.
+// The headers of a request, spelled as Standard Webhooks and NATS do.
 const (
-	idHeader        = "Webhook-Id"
-	timestampHeader = "Webhook-Timestamp"
-	signatureHeader = "Webhook-Signature"
+	idHeader        = "webhook-id"
+	timestampHeader = "webhook-timestamp"
+	signatureHeader = "webhook-signature"
 	subjectHeader   = "Nats-Subject"
 	sequenceHeader  = "Nats-Sequence"
 	// headerPrefix precedes the names of a message's headers, so that none can replace another header.

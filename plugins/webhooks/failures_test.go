@@ -171,7 +171,9 @@ func TestSlowOrEndlessResponseCostsOneSlotUntilTheTimeout(t *testing.T) {
 		s.awaitDoctor()
 		vnet.ExpectDuration(t, 5*time.Second, 6*time.Second, func() {
 			vnet.ExpectDuration(t, 0, time.Second, func() {
-				s.publish("silent", "endless", "huge", "a", "b", "c")
+				s.publish("silent")
+				r.await(1)
+				s.publish("endless", "huge", "a", "b", "c")
 				r.await(6)
 			})
 			s.expectDeliveries("billing", 6)
@@ -196,6 +198,7 @@ func TestResponseThatEchoesTheRequestRevealsNoSecret(t *testing.T) {
 		s := startSite(t, 1, endpoints(r.endpoint("billing", "")))
 		s.createConsumer("billing", 1)
 		s.publish("a")
+		time.Sleep(time.Minute) // a lone message is repeated for this long
 		if got := s.awaitDeadLetters(1); got["a"] != "no valid HTTP response" {
 			t.Errorf("the dead letters are %q", got)
 		}
@@ -264,9 +267,9 @@ func TestMissingOrUnsuitableConsumerIsNamedAndWaitedFor(t *testing.T) {
 		s.createStream("ORDERS")
 		s.publish("a")
 		for reason, config := range map[string]jetstream.ConsumerConfig{
-			"its ack_policy must be explicit":     {AckPolicy: jetstream.AckAllPolicy},
-			"it has a backoff":                    {BackOff: []time.Duration{time.Minute}},
-			"its ack_wait of 15s must exceed the": {AckWait: 15 * time.Second},
+			"its ack_policy must be explicit": {AckPolicy: jetstream.AckAllPolicy},
+			"it has a backoff":                {BackOff: []time.Duration{time.Minute}},
+			"its ack_wait of 500ms must be":   {AckWait: 500 * time.Millisecond},
 		} {
 			s.awaitDoctor(`webhooks:billing waits for the consumer "billing"`)
 			config.Durable = "billing"

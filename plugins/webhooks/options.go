@@ -92,7 +92,7 @@ func checkSecrets(n *option.Node, secrets []string) {
 // ownHeaders are set by the module or by net/http, as are those that start with Nats-.
 var ownHeaders = []string{
 	idHeader, timestampHeader, signatureHeader,
-	"Host", "Content-Length", "Transfer-Encoding", "Trailer", "Connection", "Upgrade",
+	"host", "content-length", "transfer-encoding", "trailer", "connection", "upgrade",
 }
 
 func checkHeaders(n *option.Node, headers map[string]string) {
@@ -104,7 +104,7 @@ func checkHeaders(n *option.Node, headers map[string]string) {
 			n.Errorf("headers: %q is no header name", written)
 		case !httpguts.ValidHeaderFieldValue(headers[written]):
 			n.Errorf("headers: the value of %s must be one line of text", name)
-		case slices.Contains(ownHeaders, name) || strings.HasPrefix(name, "Nats-"):
+		case slices.Contains(ownHeaders, strings.ToLower(name)) || strings.HasPrefix(name, "Nats-"):
 			n.Errorf("headers: %s is set by the server", name)
 		case seen[name]:
 			n.Errorf("headers: %s is given twice", name)
@@ -154,8 +154,8 @@ func checkURL(n *option.Node, s *option.Settings) {
 	}
 }
 
-// checkEndpoints compares the endpoints with each other, and reads their TLS files.
-func checkEndpoints(_ *config.Options, settings *option.Settings, report *option.Report) {
+// checkEndpoints compares the endpoints with each other and with declared consumers, and reads their TLS files.
+func checkEndpoints(o *config.Options, settings *option.Settings, report *option.Report) {
 	names, readers := make(map[string]bool), make(map[source]string)
 	for _, s := range endpointsOption.Get(settings) {
 		from := sourceOf(s)
@@ -168,6 +168,9 @@ func checkEndpoints(_ *config.Options, settings *option.Settings, report *option
 		}
 		names[from.name] = true
 		readers[consumer] = from.name
+		if err := checkDeclared(o.Modules, from, timeoutOption.Get(s)); err != nil {
+			report.Warnf(s.PosOf("consumer"), "the webhook endpoint %q %v", from.name, err)
+		}
 		if _, err := newTarget(s, nil); err != nil {
 			report.Errorf(s.Pos(), "%v", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/trellismq/trellis/plugins/webhooks"
+	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/test/kit/sso"
 )
 
@@ -105,6 +106,37 @@ func TestCommandSendsASignedSampleOverTLS(t *testing.T) {
 		}
 		if err := webhooks.Module().Commands[0].Run(t.Context(), list); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestUnsuitableDeclaredConsumerIsReportedWithTheFile(t *testing.T) {
+	t.Parallel()
+	r := &receiver{address: "127.0.0.1:1"}
+	for fields, want := range map[string]string{
+		``:                                  "",
+		`ack_wait: "1s"`:                    "",
+		`ack_wait: "500ms"`:                 "its ack_wait of 500ms",
+		`ack_policy: all`:                   "must be explicit",
+		`backoff: ["1m"]`:                   "it has a backoff",
+		`deliver_subject: push`:             "push consumer",
+		`priority_groups: a`:                "priority groups",
+		`metadata { "trellis.forward": a }`: "it forwards",
+	} {
+		file := filepath.Join(t.TempDir(), "server.conf")
+		check(t, os.WriteFile(file, fmt.Appendf(nil, `modules {
+			declare { streams: [
+				{ name: ORDERS, consumers: [{ name: billing, ack_policy: none }] }
+				{ name: ORDERS, account: APP, consumers: [{ name: billing, %s }] }
+			] }
+			webhooks { endpoints: [%s] }
+		}`, fields, r.endpoint("billing", `timeout: "30s"`)), 0o600))
+		options, settings, err := webhooks.Module().Load(file)
+		check(t, err)
+		var report option.Report
+		webhooks.Module().Check(options, settings, &report)
+		if got := report.String(); !strings.Contains(got, want) || report.Clean() != (want == "") {
+			t.Errorf("%s: got %q, want %q", fields, got, want)
 		}
 	}
 }

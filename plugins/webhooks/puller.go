@@ -3,6 +3,7 @@ package webhooks
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -44,8 +45,10 @@ type puller struct {
 	expected int         // messages that the open request may still get
 	timer    *time.Timer // ends pullOpen and pullResting
 
-	partial  *delivery // a split message whose last part has not arrived
-	queue    []*delivery
+	partial  *delivery          // a split message whose last part has not arrived
+	queue    []*delivery        // those that wait for a slot or for the breaker
+	due      *time.Timer        // ends the wait for the breaker
+	probe    *delivery          // in a slot, or nil
 	held     map[*delivery]bool // those in the queue and in the slots
 	finished chan *delivery
 	idle     chan *delivery // to the workers that wait for their next delivery
@@ -58,7 +61,7 @@ func newPuller(c *courier, cancel context.CancelFunc, tasks *sync.WaitGroup) *pu
 	return &puller{
 		courier: c, cancel: cancel, tasks: tasks, nc: c.js.Conn(), inbox: nats.NewInbox() + ".",
 		held: make(map[*delivery]bool), finished: make(chan *delivery), idle: make(chan *delivery),
-		timer: time.NewTimer(pullExpiry), progress: time.NewTicker(time.Hour),
+		timer: time.NewTimer(pullExpiry), due: time.NewTimer(maxProbeDelay), progress: time.NewTicker(time.Hour),
 	}
 }
 
@@ -66,6 +69,7 @@ func newPuller(c *courier, cancel context.CancelFunc, tasks *sync.WaitGroup) *pu
 func (p *puller) run() error {
 	defer close(p.idle)
 	defer p.timer.Stop()
+	defer p.due.Stop()
 	defer p.progress.Stop()
 	sub, messages, err := p.subscribe()
 	if err != nil {
@@ -86,7 +90,9 @@ func (p *puller) run() error {
 			messages = nil
 			p.cancel()
 		case d := <-p.finished:
-			delete(p.held, d)
+			p.freeSlot(d)
+		case <-p.due.C:
+		case <-p.breaker.changed:
 		case <-p.timer.C:
 			p.enter(pullReady, 0)
 		case <-p.progress.C:
@@ -138,10 +144,8 @@ func (p *puller) pull() {
 		p.ackWait = consumer.config.AckWait
 		p.progress.Reset(p.ackWait / progressReports)
 	}
-	batch, expiry := p.target.Load().concurrency-len(p.held), pullExpiry
-	outage, _ := p.breaker.outage()
-	needsProbe := len(p.held) == 0 // after a new connection
-	if p.state != pullReady || batch <= 0 || consumer.paused || outage != "" && !needsProbe {
+	batch, expiry := p.breaker.admission().demand(p.queue, p.busySlots(), p.target.Load().concurrency), pullExpiry
+	if p.state != pullReady || batch <= 0 || consumer.paused {
 		return
 	}
 	if limit := consumer.config.MaxRequestBatch; limit > 0 {
@@ -204,12 +208,47 @@ func (p *puller) receiveStatus(m *nats.Msg) {
 	p.enter(pullResting, retryInterval)
 }
 
-// fillSlots starts queued deliveries. They wait only if they came late, or a reload has lowered the concurrency.
+func (p *puller) busySlots() int { return len(p.held) - len(p.queue) }
+
+func (p *puller) freeSlot(d *delivery) {
+	if p.probe == d {
+		p.probe = nil
+	}
+	if d.answer == "" {
+		p.queue = append(p.queue, d)
+		return
+	}
+	delete(p.held, d)
+}
+
+// choose returns the index of the queued delivery that starts now, or -1.
+func (p *puller) choose() int {
+	if p.ctx.Err() != nil {
+		return 0 // its worker gives it back
+	}
+	a := p.breaker.admission()
+	i, wait := a.next(p.queue, p.probe != nil)
+	if i < 0 {
+		p.due.Reset(wait)
+		return i
+	}
+	d := p.queue[i]
+	d.trial.isProbe = a.needsProbe(&d.trial)
+	if d.trial.isProbe {
+		p.probe = d
+	}
+	return i
+}
+
+// fillSlots starts the queued deliveries that the breaker admits.
 func (p *puller) fillSlots() {
-	for len(p.queue) > 0 && len(p.held)-len(p.queue) < p.target.Load().concurrency {
-		d := p.queue[0]
-		p.queue[0] = nil
-		p.queue = p.queue[1:]
+	for len(p.queue) > 0 && p.busySlots() < p.target.Load().concurrency {
+		i := p.choose()
+		if i < 0 {
+			return
+		}
+		d := p.queue[i]
+		p.queue = slices.Delete(p.queue, i, i+1)
 		select {
 		case p.idle <- d:
 		default:

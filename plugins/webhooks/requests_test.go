@@ -1,6 +1,7 @@
 package webhooks_test
 
 import (
+	"bufio"
 	"net/http"
 	"slices"
 	"strings"
@@ -115,6 +116,35 @@ func TestPartsOfASplitMessageArriveInOrderWithTheirOwnIDs(t *testing.T) {
 		}
 		if strings.Join(bodies, "") != "ababc" || len(words) != 3 || words[r.all()[1].id()] != "bb" {
 			t.Errorf("got %q with the IDs %q", bodies, words)
+		}
+	})
+}
+
+func TestHeaderNamesKeepTheirSpelling(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		r := newReceiver(t)
+		listener, err := vnet.Current().Host("receiver").Listen(t.Context(), "tcp", r.address)
+		check(t, err)
+		defer listener.Close()
+		s := startSite(t, 1, endpoints(r.endpoint("billing",
+			`headers { X-API-KEY: a, content-type: b, user-agent: c, idempotency-key: d }`)))
+		s.createConsumer("billing", 1)
+		_, err = s.js.PublishMsg(t.Context(), &nats.Msg{Subject: "orders.a", Header: nats.Header{"traceID": {"e"}}})
+		check(t, err)
+		conn, err := listener.Accept()
+		check(t, err)
+		defer conn.Close()
+		var names []string
+		for lines := bufio.NewScanner(conn); lines.Scan() && lines.Text() != ""; {
+			if name, _, isHeader := strings.Cut(lines.Text(), ": "); isHeader {
+				names = append(names, name)
+			}
+		}
+		slices.Sort(names)
+		const want = "Content-Length Host Nats-Header-traceID Nats-Sequence Nats-Subject X-API-KEY content-type " +
+			"idempotency-key user-agent webhook-id webhook-signature webhook-timestamp"
+		if got := strings.Join(names, " "); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	})
 }

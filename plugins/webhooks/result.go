@@ -12,40 +12,64 @@ import (
 	"time"
 )
 
-const maxRetryAfter = time.Hour
+const (
+	maxRetryAfter = time.Hour
+	timeoutLabel  = "timeout"
+)
 
 // outcome is what the result of a request means.
 type outcome uint8
 
 const (
 	accepted    outcome = iota
-	failed              // the message is tried again later
-	unavailable         // the receiver is down, whatever the message
+	failed              // the message's own failure, which uses up a delivery
 	gone                // the receiver wants no more messages
+	ambiguous           // the message or the path may be the cause
+	badGateway          // likewise, but it is the path unless other messages succeed
+	unavailable         // the receiver asks for a pause
+	unreachable         // the receiver has not seen the message
 )
+
+// isOutage reports whether one such outcome shows that the receiver is down.
+func (o outcome) isOutage() bool { return o == unavailable || o == unreachable }
+
+// isUndecided reports whether the request is repeated within the same delivery.
+func (o outcome) isUndecided() bool { return o == ambiguous || o == badGateway || o.isOutage() }
 
 // result describes one request. It quotes neither the URL nor the body of the response.
 type result struct {
 	outcome outcome
 	label   string // for metrics: the status code, "timeout", "no_connection" or "error"
 	reason  string // for logs, findings and dead letters
-	// retryAfter is how long an unavailable receiver has asked to be left alone.
+	// retryAfter is the wait that the receiver has asked for.
 	retryAfter time.Duration
 }
 
 func resultOfResponse(response *http.Response, now time.Time) result {
-	r := result{outcome: failed, label: strconv.Itoa(response.StatusCode)}
+	r := result{outcome: outcomeOfStatus(response.StatusCode), label: strconv.Itoa(response.StatusCode)}
 	r.reason = strings.TrimSpace("HTTP " + r.label + " " + http.StatusText(response.StatusCode))
-	switch status := response.StatusCode; {
-	case status/100 == 2:
-		r.outcome = accepted
-	case status == http.StatusGone:
-		r.outcome = gone
-	case status == http.StatusTooManyRequests, status == http.StatusBadGateway, status == http.StatusServiceUnavailable:
-		r.outcome = unavailable
+	if r.outcome != accepted {
 		r.retryAfter = parseRetryAfter(response.Header.Get("Retry-After"), now)
 	}
 	return r
+}
+
+func outcomeOfStatus(status int) outcome {
+	if status/100 == 2 {
+		return accepted
+	}
+	switch status {
+	case http.StatusBadRequest, http.StatusConflict, http.StatusRequestEntityTooLarge, http.StatusUnsupportedMediaType,
+		http.StatusUnprocessableEntity, http.StatusRequestHeaderFieldsTooLarge, http.StatusInternalServerError:
+		return failed
+	case http.StatusGone:
+		return gone
+	case http.StatusBadGateway:
+		return badGateway
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		return unavailable
+	}
+	return ambiguous
 }
 
 func resultOfError(err error, connected bool) result {
@@ -54,14 +78,14 @@ func resultOfError(err error, connected bool) result {
 	isTLSAlert := errors.As(err, &network) && network.Op == "remote error"
 	switch {
 	case !connected || isTLSAlert:
-		return result{outcome: unavailable, label: "no_connection", reason: fmt.Sprintf("no connection: %.200v", err)}
+		return result{outcome: unreachable, label: "no_connection", reason: fmt.Sprintf("no connection: %.200v", err)}
 	case errors.Is(err, context.DeadlineExceeded):
-		return result{outcome: failed, label: "timeout", reason: "no response within the timeout"}
+		return result{outcome: ambiguous, label: timeoutLabel, reason: "no response within the timeout"}
 	case network != nil, errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return result{outcome: failed, label: "error", reason: "the connection was closed without a response"}
+		return result{outcome: ambiguous, label: "error", reason: "the connection was closed without a response"}
 	}
 	// err may quote the response, and that may echo the request with its URL and credentials.
-	return result{outcome: failed, label: "error", reason: "no valid HTTP response"}
+	return result{outcome: ambiguous, label: "error", reason: "no valid HTTP response"}
 }
 
 // parseRetryAfter reads seconds or a date, and returns 0 for anything else.

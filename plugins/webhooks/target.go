@@ -60,7 +60,8 @@ func (t *target) readRequest() error {
 	header := http.Header{"User-Agent": {"Trellis"}, "Idempotency-Key": nil}
 	t.template = &http.Request{Method: http.MethodPost, URL: u, Header: header}
 	for name, value := range headersOption.Get(t.settings) {
-		header.Set(name, value)
+		header[http.CanonicalHeaderKey(name)] = nil // suppresses a default in that spelling
+		header[name] = []string{value}
 	}
 	if u.User != nil {
 		password, _ := u.User.Password()

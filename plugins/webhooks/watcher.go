@@ -113,9 +113,11 @@ func checkConsumer(c *jetstream.ConsumerConfig, timeout time.Duration) error {
 		return fmt.Errorf("%w: its ack_policy must be explicit", errUnsuitable)
 	case len(c.BackOff) > 0:
 		return fmt.Errorf("%w: it has a backoff, but the endpoint's retry sets the delays", errUnsuitable)
-	case c.AckWait <= timeout:
-		return fmt.Errorf("%w: its ack_wait of %v must exceed the endpoint's timeout of %v",
+	case c.AckWait <= timeout && c.AckWait < time.Second: // too short to rely on progress reports
+		return fmt.Errorf("%w: its ack_wait of %v must be at least 1s, or exceed the endpoint's timeout of %v",
 			errUnsuitable, c.AckWait, timeout)
+	case c.Metadata["trellis.forward"] != "":
+		return fmt.Errorf("%w: it forwards its messages", errUnsuitable)
 	case len(c.PriorityGroups) > 0:
 		return fmt.Errorf("%w: it has priority groups", errUnsuitable)
 	}
