@@ -55,7 +55,7 @@ const herdSize = 5_000
 func scenarios() []scenario {
 	return slices.Concat(deliveryScenarios(), clusterScenarios(), leafScenarios(), gatewayScenarios(), streamScenarios(),
 		replicatedScenarios(), mqttScenarios(), webSocketScenarios(), loginScenarios(), httpScenarios(),
-		webhookScenarios())
+		webhookScenarios(), forwardScenarios())
 }
 
 // deliveryScenarios are those without streams.

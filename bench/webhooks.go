@@ -61,8 +61,8 @@ func webhookScenario(name string, backlog int, requests int64) scenario {
 	return scenario{name: name, counts: "request", rawOnly: true, streams: durable, instead: run}
 }
 
-// prepareBacklog ends with a restart, so that the memory of the filling is gone.
-func prepareBacklog(ctx context.Context, s *server, backlog int) error {
+// fillAndRestart ends with a restart, so that the memory of the filling is gone.
+func fillAndRestart(ctx context.Context, s *server, backlog int) error {
 	l := &load{addr: s.addr}
 	if err := l.makeStream(jetstream.StreamConfig{}); err != nil {
 		return err
@@ -71,9 +71,14 @@ func prepareBacklog(ctx context.Context, s *server, backlog int) error {
 		return err
 	}
 	s.end(syscall.SIGTERM)
-	if err := s.launch(ctx); err != nil {
+	return s.launch(ctx)
+}
+
+func prepareBacklog(ctx context.Context, s *server, backlog int) error {
+	if err := fillAndRestart(ctx, s, backlog); err != nil {
 		return err
 	}
+	l := &load{addr: s.addr}
 	return l.prepare(func(ctx context.Context, js jetstream.JetStream) error {
 		_, err := js.CreateConsumer(ctx, streamName, jetstream.ConsumerConfig{Durable: webhookConsumer})
 		return err
