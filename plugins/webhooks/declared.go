@@ -37,9 +37,8 @@ func checkDeclaredConsumer(written *option.Value, timeout time.Duration) error {
 		return fmt.Errorf("%w: it is a push consumer", errUnsuitable)
 	}
 	c := jetstream.ConsumerConfig{
-		AckWait:  defaultAckWait,
-		BackOff:  make([]time.Duration, len(field(written, "backoff").List)),
-		Metadata: make(map[string]string),
+		AckWait: defaultAckWait,
+		BackOff: make([]time.Duration, len(field(written, "backoff").List)),
 	}
 	if cmp.Or(field(written, "ack_policy").Text, "explicit") != "explicit" {
 		c.AckPolicy = jetstream.AckNonePolicy
@@ -49,9 +48,6 @@ func checkDeclaredConsumer(written *option.Value, timeout time.Duration) error {
 	}
 	if groups := field(written, "priority_groups"); groups.Text != "" || len(groups.List) > 0 {
 		c.PriorityGroups = []string{groups.Text}
-	}
-	for _, entry := range field(written, "metadata").Fields {
-		c.Metadata[entry.Key] = entry.Value.Text
 	}
 	return checkConsumer(&c, timeout)
 }

@@ -114,14 +114,13 @@ func TestUnsuitableDeclaredConsumerIsReportedWithTheFile(t *testing.T) {
 	t.Parallel()
 	r := &receiver{address: "127.0.0.1:1"}
 	for fields, want := range map[string]string{
-		``:                                  "",
-		`ack_wait: "1s"`:                    "",
-		`ack_wait: "500ms"`:                 "its ack_wait of 500ms",
-		`ack_policy: all`:                   "must be explicit",
-		`backoff: ["1m"]`:                   "it has a backoff",
-		`deliver_subject: push`:             "push consumer",
-		`priority_groups: a`:                "priority groups",
-		`metadata { "trellis.forward": a }`: "it forwards",
+		``:                      "",
+		`ack_wait: "1s"`:        "",
+		`ack_wait: "500ms"`:     "its ack_wait of 500ms",
+		`ack_policy: all`:       "must be explicit",
+		`backoff: ["1m"]`:       "it has a backoff",
+		`deliver_subject: push`: "push consumer",
+		`priority_groups: a`:    "priority groups",
 	} {
 		file := filepath.Join(t.TempDir(), "server.conf")
 		check(t, os.WriteFile(file, fmt.Appendf(nil, `modules {

@@ -83,7 +83,8 @@ func faultCases() (cases []faultCase) {
 
 func TestFailuresUseUpDeliveriesOnlyOfTheMessagesThatCauseThem(t *testing.T) {
 	for _, c := range faultCases() {
-		name := fmt.Sprintf("%s for %d of %d, concurrency %d, %d keys", c.fault, c.hit, c.messages, c.concurrency, c.keys)
+		name := fmt.Sprintf("%s for %d of %d, concurrency %d, %d keys",
+			c.fault, c.hit, c.messages, c.concurrency, c.keys)
 		t.Run(name, func(t *testing.T) { vnet.Test(t, c.run) })
 	}
 }

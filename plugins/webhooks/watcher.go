@@ -116,8 +116,6 @@ func checkConsumer(c *jetstream.ConsumerConfig, timeout time.Duration) error {
 	case c.AckWait <= timeout && c.AckWait < time.Second: // too short to rely on progress reports
 		return fmt.Errorf("%w: its ack_wait of %v must be at least 1s, or exceed the endpoint's timeout of %v",
 			errUnsuitable, c.AckWait, timeout)
-	case c.Metadata["trellis.forward"] != "":
-		return fmt.Errorf("%w: it forwards its messages", errUnsuitable)
 	case len(c.PriorityGroups) > 0:
 		return fmt.Errorf("%w: it has priority groups", errUnsuitable)
 	}
