@@ -20,7 +20,8 @@ const (
 	budgetPause = 20 * time.Millisecond
 	assumedRead = 1 << 20
 
-	// A copy is overdue after responseTimeout, plus its time on a link of 32 kB/s.
+	// A copy is overdue after responseTimeout. Each timeout doubles that, until it covers the copy's time on a link of
+	// 32 kB/s.
 	responseTimeout = 5 * time.Second
 	timePerByte     = time.Second / 32_000
 
@@ -75,6 +76,7 @@ type copier struct {
 	lastSerial     uint64
 	answeredSerial uint64 // of the latest response
 	answeredAt     int64
+	timeout        int64 // for responses
 
 	target      targetState
 	roundAt     int64 // of the next round; 0 if none is needed
@@ -229,6 +231,7 @@ func (p *copier) fail(m *pendingCopy, err error) {
 
 func (p *copier) scheduleRound(now int64) {
 	if p.roundAt == 0 {
+		p.timeout = int64(responseTimeout)
 		p.roundAt = now + int64(retryInterval)
 		p.fullRoundAt = now + int64(fullRetryInterval)
 	}
@@ -280,7 +283,7 @@ func (p *copier) expire(now int64) {
 	for _, m := range p.sent {
 		largest = max(largest, m.bytes)
 	}
-	timeout := int64(responseTimeout) + largest*int64(timePerByte)
+	timeout := min(p.timeout, int64(responseTimeout)+largest*int64(timePerByte))
 	overdue := fmt.Errorf("no stream has acknowledged the message on %q", p.inbox.prefix+">")
 	for _, m := range p.sent {
 		since := m.sentAt
@@ -289,6 +292,7 @@ func (p *copier) expire(now int64) {
 		}
 		if now-since >= timeout {
 			p.fail(m, overdue)
+			p.timeout = 2 * timeout
 		}
 	}
 }
