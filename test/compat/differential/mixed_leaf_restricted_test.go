@@ -66,7 +66,7 @@ func TestMixedLeafForwardsIntoAStreamOfTheHub(t *testing.T) {
 	t.Parallel()
 	hub, address := startHub(t, referenceBinary, `jetstream { store_dir: store, domain: hub }
 	accounts { A { jetstream: enabled, users: [{user: a, password: p}
-	  {user: edge, password: p, permissions: {publish: "central.>", subscribe: "$JS.FWD.>"}}] } }`, "")
+	  {user: edge, password: p, permissions: {publish: "central.>", subscribe: "$FWD.>"}}] } }`, "")
 	spoke := startSpoke(t, server.Binary(t), "jetstream { store_dir: store, domain: edge }", "nats://edge:p@"+address, "")
 	ctx, local := t.Context(), domain(t, natsgo.Connect(t, spoke.URL("")), "edge")
 	check := func(_ any, err error) {

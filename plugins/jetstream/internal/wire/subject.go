@@ -17,8 +17,8 @@ const (
 	// InboxPrefix starts the reply subjects of requests that the server itself sends.
 	InboxPrefix = "$JSC.R."
 	// ForwardInboxPrefix starts those of forwarded messages. Unlike InboxPrefix, it crosses routes and gateways to
-	// nats-server.
-	ForwardInboxPrefix = "$JS.FWD."
+	// nats-server. That responds to no subject below "$JS.".
+	ForwardInboxPrefix = "$FWD."
 )
 
 // Generated names consist of nameLength characters of the alphabet.
