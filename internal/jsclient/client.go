@@ -39,14 +39,10 @@ type Client struct {
 
 // Subject returns the subject of a request. target is "", a stream, or a stream and a consumer with a dot between them.
 func (c Client) Subject(op Operation, target string) string {
-	prefix := "$JS.API."
-	if c.Domain != "" {
-		prefix = "$JS." + c.Domain + ".API."
-	}
 	if target == "" {
-		return prefix + string(op)
+		return api.Subject(c.Domain, string(op))
 	}
-	return prefix + string(op) + "." + target
+	return api.Subject(c.Domain, string(op)+"."+target)
 }
 
 // Call makes a request, and returns the error in its response. request and response may be nil.
@@ -65,7 +61,7 @@ func (c Client) Call(op Operation, target string, request any, response api.Answ
 	if response == nil {
 		response = new(api.Response)
 	}
-	return decode(body, response)
+	return api.DecodeResponse(body, response)
 }
 
 // StreamInfo returns the configuration and the state of a stream.
@@ -84,7 +80,7 @@ func (c Client) callForStream(op Operation, stream string, request any) (*api.St
 		return nil, err
 	}
 	if response.StreamInfo == nil {
-		return nil, fmt.Errorf("%w: it has no stream", errMalformed)
+		return nil, fmt.Errorf("%w: it has no stream", api.ErrMalformedResponse)
 	}
 	return response.StreamInfo, nil
 }
@@ -160,7 +156,7 @@ func (c Client) callForConsumer(op Operation, target string, request any) (*api.
 		return nil, err
 	}
 	if response.ConsumerInfo == nil || response.Config == nil {
-		return nil, fmt.Errorf("%w: it has no consumer", errMalformed)
+		return nil, fmt.Errorf("%w: it has no consumer", api.ErrMalformedResponse)
 	}
 	return response.ConsumerInfo, nil
 }

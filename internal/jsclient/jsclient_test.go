@@ -58,7 +58,7 @@ func TestResponseWithoutItsContentIsRefused(t *testing.T) {
 	for _, response := range []string{"", "+OK", "{}", "null"} {
 		_, streamErr := answering(response).StreamInfo("S")
 		_, consumerErr := answering(response).ConsumerInfo("S", "c")
-		if !errors.Is(streamErr, errMalformed) || !errors.Is(consumerErr, errMalformed) {
+		if !errors.Is(streamErr, api.ErrMalformedResponse) || !errors.Is(consumerErr, api.ErrMalformedResponse) {
 			t.Errorf("%q gives %v and %v", response, streamErr, consumerErr)
 		}
 	}

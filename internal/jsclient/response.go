@@ -2,27 +2,12 @@ package jsclient
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
-
-var errMalformed = errors.New("malformed response of JetStream")
-
-// decode reads a response, and returns the error in it.
-func decode(body []byte, response api.Answer) error {
-	if err := json.Unmarshal(body, response); err != nil {
-		return fmt.Errorf("%w: %w", errMalformed, err)
-	}
-	if refusal := response.Head().Error; refusal != nil {
-		return refusal
-	}
-	return nil
-}
 
 // ResponseError returns the error in a response or a publish acknowledgement, or nil. It is on the path of every stored
 // MQTT message, so it decodes only a body that may have one.
@@ -30,7 +15,7 @@ func ResponseError(body []byte) error {
 	if !bytes.Contains(body, []byte(`"error"`)) {
 		return nil
 	}
-	return decode(body, new(api.Response))
+	return api.DecodeResponse(body, new(api.Response))
 }
 
 // missingMessage has the descriptions with which api.ErrStreamMsgDeleteFailed is not a failure of the store.
@@ -60,7 +45,7 @@ type PubAck struct {
 
 // ParsePubAck reads a stream's response to a message, and returns the error in it.
 func ParsePubAck(body []byte) (ack PubAck, err error) {
-	err = decode(body, &ack)
+	err = api.DecodeResponse(body, &ack)
 	return ack, err
 }
 

@@ -76,7 +76,7 @@ func (c *client) request(ctx context.Context, operation string, body document) (
 	if err := errors.Join(ctx.Err(), c.open()); err != nil {
 		return nil, err
 	}
-	m := []broker.Outgoing{{Subject: []byte("$JS.API." + operation), Reply: []byte(c.inbox)}}
+	m := []broker.Outgoing{{Subject: []byte(api.Subject("", operation)), Reply: []byte(c.inbox)}}
 	if body != nil {
 		m[0].Body, _ = json.Marshal(body) // a document can be encoded
 	}

@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
 	operationHeader = "KV-Operation"
 	markerHeader    = "Nats-Marker-Reason"
-	errCodeNoEntry  = 10037 // no message found
 )
 
 // bucket says how the keys of a key-value bucket are read and written. It is immutable.
@@ -51,7 +52,7 @@ func (c *client) bucket(ctx context.Context, name string) (*bucket, error) {
 		b.followMirror(mirror)
 	}
 	if c.domain != "" && strings.HasPrefix(b.writePrefix, "$KV.") {
-		b.writePrefix = c.apiSubject(b.writePrefix)
+		b.writePrefix = api.Subject(c.domain, b.writePrefix)
 	}
 	c.buckets.Store(name, b)
 	return b, nil
@@ -79,7 +80,7 @@ func (b *bucket) get(ctx context.Context, key string) (entry, error) {
 }
 
 func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {
-	name := b.client.apiSubject("DIRECT.GET." + b.stream + "." + b.readPrefix + key)
+	name := api.Subject(b.client.domain, "DIRECT.GET."+b.stream+"."+b.readPrefix+key)
 	m, err := b.client.request(ctx, &nats.Msg{Subject: name})
 	if errors.Is(err, errNoResponders) {
 		return entry{}, failure(http.StatusServiceUnavailable, "the bucket %q is not available", b.name)
@@ -114,7 +115,7 @@ func (b *bucket) getFromLeader(ctx context.Context, key string) (entry, error) {
 	}
 	query := map[string]string{"last_by_subj": b.readPrefix + key}
 	err := b.client.callAPI(ctx, "STREAM.MSG.GET."+b.stream, query, &response)
-	if err != nil && problemOf(err).ErrCode == errCodeNoEntry {
+	if err != nil && problemOf(err).ErrCode == api.ErrNoMessageFound.Code {
 		return entry{}, nil
 	}
 	if err != nil {

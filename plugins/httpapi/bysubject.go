@@ -36,8 +36,8 @@ func (r *streamReader) mayConsume() bool {
 	permissions, err := account.Compile(r.client.grant().Permissions)
 	name := r.consumerConfig().Name
 	return err == nil && permissions.CanSubscribe(r.client.newInboxPattern(), "") &&
-		permissions.CanPublish([]byte(r.client.apiSubject(r.createOperation(name)))) &&
-		permissions.CanPublish([]byte(r.client.apiSubject(r.pullOperation(name))))
+		permissions.CanPublish([]byte(api.Subject(r.client.domain, r.createOperation(name)))) &&
+		permissions.CanPublish([]byte(api.Subject(r.client.domain, r.pullOperation(name))))
 }
 
 // readBySubject serves a stream that has opted in to a user who may subscribe to the filter. For any other it returns

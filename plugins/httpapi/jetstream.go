@@ -2,12 +2,13 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -18,66 +19,52 @@ const (
 
 // statusByErrCode has the JetStream errors whose own code does not say what HTTP would.
 var statusByErrCode = map[int]int{
-	10054: http.StatusRequestEntityTooLarge, // the stream's max_msg_size
-	10060: http.StatusPreconditionFailed,    // the expected stream
-	10070: http.StatusPreconditionFailed,    // the expected message ID
-	10071: http.StatusPreconditionFailed,    // the expected sequence
-	10164: http.StatusPreconditionFailed,    // the same, while another write is being replicated
+	api.ErrStreamMessageExceedsMaximum.Code:     http.StatusRequestEntityTooLarge,
+	api.ErrStreamNotMatch.Code:                  http.StatusPreconditionFailed,
+	api.ErrStreamWrongLastMsgID.Code:            http.StatusPreconditionFailed,
+	api.ErrStreamWrongLastSequence.Code:         http.StatusPreconditionFailed,
+	api.ErrStreamWrongLastSequenceConstant.Code: http.StatusPreconditionFailed,
 
-	10007: http.StatusServiceUnavailable, // the server has no assignment yet
-	10008: http.StatusServiceUnavailable, // there is no leader, or the outcome is unknown
-	10009: http.StatusServiceUnavailable, // the server is not the leader
-	10118: http.StatusServiceUnavailable, // the stream is offline
-	10119: http.StatusServiceUnavailable, // the consumer is offline
-	10194: http.StatusServiceUnavailable, // the stream is offline, with a reason
-	10195: http.StatusServiceUnavailable, // the consumer is offline, with a reason
+	api.ErrClusterNotAssigned.Code:    http.StatusServiceUnavailable,
+	api.ErrClusterNotAvailable.Code:   http.StatusServiceUnavailable,
+	api.ErrClusterNotLeader.Code:      http.StatusServiceUnavailable,
+	api.ErrStreamOffline.Code:         http.StatusServiceUnavailable,
+	api.ErrConsumerOffline.Code:       http.StatusServiceUnavailable,
+	api.ErrStreamOfflineReason.Code:   http.StatusServiceUnavailable,
+	api.ErrConsumerOfflineReason.Code: http.StatusServiceUnavailable,
 }
 
 // decodeResponse decodes a response of JetStream, or returns the error that it holds.
 func decodeResponse(m *nats.Msg, to any) error {
-	var head struct {
-		Error *struct {
-			Code        int    `json:"code"`
-			ErrCode     int    `json:"err_code"`
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := errors.Join(json.Unmarshal(m.Data, &head), json.Unmarshal(m.Data, to)); err != nil {
-		return errNotJetStream
-	}
-	e := head.Error
-	if e == nil {
+	err := api.DecodeResponse(m.Data, to)
+	if err == nil {
 		return nil
 	}
-	status := statusByErrCode[e.ErrCode]
+	e, refused := errors.AsType[*api.Error](err)
+	if !refused {
+		return errNotJetStream
+	}
+	status := statusByErrCode[e.Code]
 	switch {
 	case status != 0:
 	case isRejection(e.Description):
 		status = http.StatusForbidden
-	case e.Code == http.StatusBadRequest, e.Code == http.StatusNotFound, e.Code == http.StatusConflict,
-		e.Code == http.StatusTooManyRequests, e.Code == http.StatusServiceUnavailable:
-		status = e.Code
+	case e.Status == http.StatusBadRequest, e.Status == http.StatusNotFound, e.Status == http.StatusConflict,
+		e.Status == http.StatusTooManyRequests, e.Status == http.StatusServiceUnavailable:
+		status = e.Status
 	default:
 		status = http.StatusBadGateway
 	}
 	p := failure(status, "%s", e.Description)
-	p.ErrCode = e.ErrCode
+	p.ErrCode = e.Code
 	return p
 }
 
 var errNotJetStream = failure(http.StatusBadGateway, "a subscriber that is not JetStream has responded")
 
-// apiSubject returns the subject of an operation of the JetStream API, in the caller's domain.
-func (c *client) apiSubject(operation string) string {
-	if c.domain == "" {
-		return "$JS.API." + operation
-	}
-	return "$JS." + c.domain + ".API." + operation
-}
-
 // callAPI sends a request to the JetStream API. body may be nil.
 func (c *client) callAPI(ctx context.Context, operation string, body, response any) error {
-	m := &nats.Msg{Subject: c.apiSubject(operation)}
+	m := &nats.Msg{Subject: api.Subject(c.domain, operation)}
 	if body != nil {
 		m.Data = encode(body)
 	}

@@ -4,10 +4,9 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-)
 
-// errCodeConsumerLimit passes when other readers leave, or when the consumers of a crashed server expire.
-const errCodeConsumerLimit = 10026
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
 
 // isOutage reports whether the same request for events may succeed later.
 func isOutage(err error) bool {
@@ -15,7 +14,8 @@ func isOutage(err error) bool {
 		return false
 	}
 	p := problemOf(err)
-	atLimit := p.Status == http.StatusTooManyRequests || p.ErrCode == errCodeConsumerLimit
+	// The limit of consumers passes when other readers leave, or when the consumers of a crashed server expire.
+	atLimit := p.Status == http.StatusTooManyRequests || p.ErrCode == api.ErrMaximumConsumersLimit.Code
 	return p.Status >= http.StatusInternalServerError || atLimit
 }
 

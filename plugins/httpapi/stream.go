@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -210,7 +212,7 @@ func (r *streamReader) pull(ctx context.Context, messages, bytes int) error {
 	r.received = 0
 	body := map[string]any{"batch": messages, "max_bytes": bytes, "expires": pullExpiry, "idle_heartbeat": heartbeat}
 	return r.client.publish(ctx, &nats.Msg{
-		Subject: r.client.apiSubject(r.pullOperation(r.consumer.Name)),
+		Subject: api.Subject(r.client.domain, r.pullOperation(r.consumer.Name)),
 		Reply:   replySubject(r.feed.subject, r.pulls), Data: encode(body),
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -16,9 +17,6 @@ const (
 	statusNotFound   = 404
 	statusTimeout    = 408
 	statusConflict   = 409
-
-	// codeStoreFailed is the JetStream error that carries a transform's rejection.
-	codeStoreFailed = 10077
 )
 
 // refusal returns an error if a reply is a transform's rejection, or has only an error status. earlier is the number
@@ -53,7 +51,7 @@ func errorIn(body []byte) apiError {
 
 func rejection(body []byte) error {
 	e := errorIn(body)
-	if e.Code != codeStoreFailed || !strings.HasPrefix(e.Description, "rejected by ") {
+	if e.Code != api.ErrStreamStoreFailed.Code || !strings.HasPrefix(e.Description, "rejected by ") {
 		return nil
 	}
 	return fmt.Errorf("%q", e.Description)

@@ -3,7 +3,6 @@ package plugin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/jsclient/refusal"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -22,8 +22,6 @@ const (
 	maxReadAhead = 64
 	// streamTimeout limits each request to JetStream.
 	streamTimeout = 10 * time.Second
-	// noMessageCode is JetStream's error code for a message that does not exist.
-	noMessageCode = 10037
 )
 
 // storedMessage is a message of a stream.
@@ -33,14 +31,6 @@ type storedMessage struct {
 	Header   []byte `json:"hdrs"`
 	Payload  []byte `json:"data"`
 }
-
-// jetStreamError is the error in a response of JetStream.
-type jetStreamError struct {
-	Code        int    `json:"err_code"`
-	Description string `json:"description"`
-}
-
-func (e *jetStreamError) Error() string { return e.Description }
 
 // streamReader reads the messages that a stream has when it is opened. It asks for them by sequence, because a
 // consumer is refused on a work queue, and counts as interest.
@@ -104,7 +94,7 @@ func (r *streamReader) read(ctx context.Context) ([]storedMessage, error) {
 func (r *streamReader) get(ctx context.Context, sequence uint64) (storedMessage, error) {
 	var response struct{ Message storedMessage }
 	err := r.request(ctx, "MSG.GET", fmt.Appendf(nil, `{"seq":%d,"next_by_subj":">"}`, sequence), &response)
-	if refused := new(jetStreamError); errors.As(err, &refused) && refused.Code == noMessageCode {
+	if errors.Is(err, api.ErrNoMessageFound) {
 		err = nil
 	}
 	return response.Message, err
@@ -113,24 +103,21 @@ func (r *streamReader) get(ctx context.Context, sequence uint64) (storedMessage,
 func (r *streamReader) request(ctx context.Context, verb string, body []byte, response any) error {
 	ctx, cancel := context.WithTimeout(ctx, streamTimeout)
 	defer cancel()
-	request := &nats.Msg{Subject: "$JS.API.STREAM." + verb + "." + r.stream, Data: body}
+	request := &nats.Msg{Subject: api.Subject("", "STREAM."+verb+"."+r.stream), Data: body}
 	m, err := r.watchers.Request(ctx, r.conn, request, func(err error) error {
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			return err
 		}
 		return nil
 	})
-	var failure struct{ Error *jetStreamError }
 	switch {
 	case errors.Is(err, nats.ErrNoResponders):
 		err = errors.New("JetStream is not enabled for the user's account")
 	case err != nil:
 	case m.Header.Get("Status") != "":
 		err = fmt.Errorf("status %s %s", m.Header.Get("Status"), m.Header.Get("Description"))
-	case json.Unmarshal(m.Data, &failure) == nil && failure.Error != nil:
-		err = failure.Error
 	default:
-		err = json.Unmarshal(m.Data, response)
+		err = api.DecodeResponse(m.Data, response)
 	}
 	if err != nil {
 		return fmt.Errorf("reading stream %s: %w", r.stream, err)

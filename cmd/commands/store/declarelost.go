@@ -119,19 +119,13 @@ func declareInStream(
 	if err != nil {
 		return none, err
 	}
-	m, err := conn.RequestWithContext(limited, "$JS.API.STREAM.PURGE."+stream+".LOST", body)
+	m, err := conn.RequestWithContext(limited, api.Subject("", "STREAM.PURGE."+stream+".LOST"), body)
 	if err != nil {
 		return none, fmt.Errorf("stream %s: %w", stream, cmp.Or(context.Cause(ctx), err))
 	}
-	var response struct {
-		api.Response
-		engine.DeclarationResult
+	var result engine.DeclarationResult
+	if err := api.DecodeResponse(m.Data, &result); err != nil {
+		return none, fmt.Errorf("stream %s: %w", stream, err)
 	}
-	if err := json.Unmarshal(m.Data, &response); err != nil {
-		return none, fmt.Errorf("reading the server's response: %w", err)
-	}
-	if response.Error != nil {
-		return none, fmt.Errorf("stream %s: %w", stream, response.Error)
-	}
-	return response.DeclarationResult, nil
+	return result, nil
 }

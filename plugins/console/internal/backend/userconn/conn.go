@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/internal/jsclient/refusal"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -116,12 +117,7 @@ func (c *Conn) Context() context.Context { return c.alive }
 func (c *Conn) Domain() string { return c.domain }
 
 // APISubject returns the subject of an operation of the JetStream API, in the chosen domain.
-func (c *Conn) APISubject(operation string) string {
-	if c.domain == "" {
-		return "$JS.API." + operation
-	}
-	return "$JS." + c.domain + ".API." + operation
-}
+func (c *Conn) APISubject(operation string) string { return api.Subject(c.domain, operation) }
 
 // NATS returns the underlying connection.
 func (c *Conn) NATS() *nats.Conn { return c.nc }
