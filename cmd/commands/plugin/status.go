@@ -1,14 +1,12 @@
 package plugin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/urfave/cli/v3"
 
@@ -36,6 +34,7 @@ func statusCommand() *cli.Command {
 		Usage:     "show the plugins of every server, with version and digest",
 		ArgsUsage: "[NAME]",
 		Description: `Warns of a plugin that differs between the servers of the cluster.
+The table shortens long values; --json has them in full.
 ` + observeHelp + `
 
    trellis plugin status -c server.conf
@@ -111,42 +110,6 @@ func keepOnly(status *observe.Response, name string) (found bool) {
 
 func noSuchPlugin(name string) error {
 	return fmt.Errorf(`no server has a plugin named %q; "trellis plugin status" lists them`, name)
-}
-
-// printStatus prints a row for each plugin of each server, and one for a server without any.
-func printStatus(w io.Writer, status *observe.Response) error {
-	var rows, bare [][]string
-	for _, s := range status.Servers {
-		for _, p := range s.Plugins {
-			location, digest := p.Location, ""
-			if p.Deployed > 0 {
-				location = fmt.Sprintf("deployed:v%d", p.Deployed)
-			}
-			if p.SHA256 != "" {
-				digest = "sha256:" + p.SHA256
-			}
-			rows = append(rows, []string{
-				p.Name, p.Driver, p.Runtime, p.State, fmt.Sprint(p.Restarts), location, s.Server, p.Version, digest,
-			})
-		}
-		if len(s.Plugins) == 0 {
-			state := ""
-			if s.Error != "" {
-				state = "unknown"
-			}
-			bare = append(bare, []string{"", "", "", state, "", "", s.Server, "", ""})
-		}
-	}
-	slices.SortStableFunc(rows, func(a, b []string) int { return strings.Compare(a[0], b[0]) })
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tDRIVER\tRUNTIME\tSTATE\tRESTARTS\tLOCATION\tSERVER\tVERSION\tDIGEST")
-	for _, row := range append(rows, bare...) {
-		for i := range row {
-			row[i] = observe.Text(cmp.Or(row[i], "-"))
-		}
-		fmt.Fprintln(table, strings.Join(row, "\t"))
-	}
-	return table.Flush()
 }
 
 // printJSON prints a value as one line.

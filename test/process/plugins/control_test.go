@@ -59,7 +59,7 @@ func TestPluginReload(t *testing.T) {
 	natsgo.Expect(t, all, "ACME.orders.1", "a")
 
 	for _, verb := range []string{"status", "list"} {
-		if output, ok := command(t, dir, "plugin", verb, "-c", "server.conf"); !ok || !strings.Contains(output, "transform/prefix  tenant  process  running  0") {
+		if output, ok := command(t, dir, "plugin", verb, "-c", "server.conf"); !ok || !strings.Contains(output, "transform/prefix  process  running  0") {
 			t.Errorf("%s prints\n%s", verb, output)
 		}
 	}

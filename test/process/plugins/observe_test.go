@@ -192,7 +192,7 @@ func TestConfiguredPluginsAreObservedAcrossTheCluster(t *testing.T) {
 			t.Errorf("as a client:\n%s\nover the socket:\n%s", output, overSocket)
 		}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			expectAll(t, output, `transform/redact .* running .* `+name+` .* `+digestOf(t, redactModule))
+			expectAll(t, output, `transform/redact .* running .* `+name+` .* `+digestOf(t, redactModule)[7:19])
 		}
 		expectAll(t, output, `warning: transform/odd differs between servers: `,
 			digestOf(t, stampModule)[:19]+` on n1, n2`, digestOf(t, vetoModule)[:19]+` on n3`)

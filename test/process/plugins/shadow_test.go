@@ -115,7 +115,7 @@ func TestDeployedTransformsAreShadowedAndObserved(t *testing.T) {
 		deploy(t, servers[0], "admin", "--on", "publish", "--subjects", "idle", "veto", absolute(t, vetoModule))
 		output, _ := as(t, servers[0], "app", "status")
 		for _, name := range []string{"n1", "n2", "n3"} {
-			expectAll(t, output, `transform/APP/redact .* deployed:v\d+ +`+name+` .* `+digestOf(t, redactModule))
+			expectAll(t, output, `transform/APP/redact .* deployed:v\d+ +`+name+` .* `+digestOf(t, redactModule)[7:19])
 		}
 		if strings.Contains(output, "mask") || strings.Contains(output, "veto") || strings.Contains(output, "warning") {
 			t.Errorf("status prints\n%s", output)
