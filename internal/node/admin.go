@@ -158,6 +158,7 @@ func (a *adminSocket) handler() http.Handler {
 		backup = missingHandler(admin.StoreBackup.Module(), http.StatusNotImplemented)
 	}
 	mux.Handle("POST /"+admin.StoreBackup.Name(), backup)
+	mux.HandleFunc("POST /"+admin.PluginConnect.Name(), a.serveDeployer)
 	return mux
 }
 

@@ -14,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
 // A daemon's default socket is named PID-GIVEN-RESOLVED-RANDOM.sock. GIVEN and RESOLVED are hashes of the absolute path
@@ -140,7 +138,7 @@ func listening(ctx context.Context, folders []string, matches func(parts []strin
 
 // Probe returns nil if a server accepts connections on the socket.
 func (s Socket) Probe(ctx context.Context) error {
-	conn, err := hostnet.From(ctx).DialContext(ctx, "unix", string(s))
+	conn, err := s.dial(ctx)
 	if err == nil {
 		_ = conn.Close() // nothing was sent
 	}

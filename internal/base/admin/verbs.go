@@ -18,6 +18,7 @@ var (
 	Build            = declare(Verb{name: "BUILDZ", module: core})
 	Consumerz        = declare(Verb{name: "CONSUMERZ", module: core})
 	ConfigReload     = declare(Verb{name: "CONFIG.RELOAD", module: core})
+	PluginConnect    = declare(Verb{name: "PLUGIN.CONNECT", module: core, socketOnly: true})
 	PluginLogs       = declare(Verb{name: "PLUGIN.LOGS", module: core})
 	PluginQuarantine = declare(Verb{name: "PLUGIN.QUARANTINE", module: core})
 	PluginReload     = declare(Verb{name: "PLUGIN.RELOAD", module: core})

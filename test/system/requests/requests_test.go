@@ -144,7 +144,7 @@ func TestEveryEndpointHasAKind(t *testing.T) {
 		}
 	}
 	for _, verb := range admin.Verbs() {
-		if verb != admin.StoreBackup { // it has no body
+		if verb != admin.StoreBackup && verb != admin.PluginConnect { // they have no body
 			patterns = append(patterns, verb.Name())
 		}
 	}

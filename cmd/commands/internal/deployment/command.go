@@ -27,19 +27,15 @@ func jsonFlag() cli.Flag {
 
 // serverFlags returns a command's own flags, and those of every command that sends requests.
 func serverFlags(own ...cli.Flag) []cli.Flag {
-	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for a user of the system account"}
-	return slices.Concat(own, []cli.Flag{owner, jsonFlag()}, connect.Flags())
+	owner := &cli.StringFlag{Name: "owner", Usage: "`ACCOUNT` of a tenant, for -c or a user of the system account"}
+	return slices.Concat(own, []cli.Flag{owner, jsonFlag()}, socketFlags(), connect.Flags())
 }
 
 // dial connects as the flags say. The caller closes the connection. It does not reconnect, because the server ties an
 // upload and a running request to it.
 func dial(ctx context.Context, cmd *cli.Command) (*client.Client, *nats.Conn, error) {
-	dialer, err := connect.NewDialer(ctx, cmd)
-	if err != nil {
-		return nil, nil, err
-	}
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // the request returns the error
-	conn, err := dialer.Dial(cmd.FullName(), nats.NoReconnect(), quiet)
+	conn, err := open(ctx, cmd, nats.NoReconnect(), quiet)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+)
+
+const (
+	// UpgradeProtocol is the Upgrade header of [PluginConnect].
+	UpgradeProtocol = "nats"
+	// InboxPrefix begins the only subjects to which such a connection may subscribe.
+	InboxPrefix = "_INBOX.admin"
+)
+
+// Connect returns a connection that speaks the NATS protocol, and is logged in for deployment requests.
+func (s Socket) Connect(ctx context.Context) (net.Conn, error) {
+	conn, err := s.dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
+	defer stop()
+	upgraded := &bufferedConn{Conn: conn, reader: bufio.NewReader(conn)}
+	if err := upgraded.upgrade(); err != nil {
+		_ = conn.Close()
+		return nil, fmt.Errorf("%s: %w", s, err)
+	}
+	return upgraded, nil
+}
+
+// bufferedConn keeps the bytes that have arrived together with the HTTP response.
+type bufferedConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+func (c *bufferedConn) Read(p []byte) (int, error) { return c.reader.Read(p) }
+
+func (c *bufferedConn) upgrade() error {
+	const request = "POST /%s HTTP/1.1\r\nHost: admin\r\nConnection: Upgrade\r\nUpgrade: %s\r\n\r\n"
+	if _, err := fmt.Fprintf(c, request, PluginConnect.Name(), UpgradeProtocol); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(c.reader, nil)
+	if err != nil {
+		return fmt.Errorf("the server has not responded: %w", err)
+	}
+	defer response.Body.Close() //nolint:errcheck // it was read
+	switch response.StatusCode {
+	case http.StatusSwitchingProtocols:
+		return nil
+	case http.StatusNotFound:
+		return ErrOlderRelease
+	}
+	reason, err := io.ReadAll(response.Body)
+	if err != nil {
+		return err
+	}
+	return ServerError(strings.TrimSpace(string(reason)))
+}
