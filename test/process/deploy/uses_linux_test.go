@@ -122,7 +122,8 @@ func TestInstalledPackageSwapsStorageAndRunsPlugins(t *testing.T) {
 
 	t.Log("swap the storage")
 	m.followInOneShell(t, storagePage, "Leaving the implicit store")
-	m.write("/tmp/home/readme.conf", codeBlock(t, readme, "Swap the storage", "driver: sqlite"))
+	m.write("/tmp/home/readme.conf", codeBlock(t, readme, "Swap the storage", "store_dir")+
+		codeBlock(t, readme, "Swap the storage", "driver: sqlite"))
 	stop := m.serve("trellis -c readme.conf")
 	m.expect("trellis request -raw orders.new tea", `..."stream":"ORDERS"...`)
 	stop()

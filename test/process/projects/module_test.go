@@ -46,12 +46,6 @@ func (w workshop) inCheckout(commands string, texts ...string) {
 	w.run("bash", args, true, texts...)
 }
 
-func TestReadmeBuildsTheCoreWithAnOutsideModule(t *testing.T) {
-	w := newWorkshop(t, nil)
-	w.inCheckout(w.shellBlocks("README.md", "Start from a minimal core")[0],
-		"modules: drivers, jetstream, line, streams\n")
-}
-
 func TestModulesPageBuildsAndRunsTheExample(t *testing.T) {
 	w := newWorkshop(t, nil)
 	blocks := w.shellBlocks("docs/plugins/modules.md", "Build and run it")

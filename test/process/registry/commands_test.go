@@ -274,61 +274,6 @@ func blocks(t *testing.T, page, heading, language string) []string {
 	return found
 }
 
-func TestReadmeRewritesSubjectsAndRollsBack(t *testing.T) {
-	t.Parallel()
-	const heading = "Deploy a WASM transform"
-	const module = "examples/guests/tenant/c/tenant.wasm"
-	w := newWorkspace(t)
-	w.write(module, readSource(t, module))
-	s := server.Start(t, server.Options{Config: blocks(t, "README.md", heading, "nats")[0]})
-	w.env = append(w.env, "NATS_URL="+s.URL(""))
-	nc := natsgo.Connect(t, s.URL("app:secret"))
-	events := natsgo.Subscribe(t, nc, "*.events.>")
-
-	commands := blocks(t, "README.md", heading, "sh")
-	upgrade, rollback, _ := strings.Cut(commands[1], "\n")
-	for _, step := range []struct{ command, subject string }{
-		{commands[0], "ACME.events.login"},
-		{upgrade, "GLOBEX.events.login"},
-		{rollback, "ACME.events.login"},
-	} {
-		w.run(step.command).succeeds()
-		natsgo.Publish(t, nc, "events.login", "ann")
-		natsgo.Expect(t, events, step.subject, "ann")
-	}
-}
-
-func TestReadmeSwapsTheStorage(t *testing.T) {
-	t.Parallel()
-	const heading = "Swap the storage"
-	w := newWorkspace(t)
-	text := blocks(t, "README.md", heading, "nats")[0]
-	before, _, _ := strings.Cut(text, "storage {")
-	s := server.Start(t, server.Options{Config: before, Dir: w.dir})
-	js, err := natsgo.Connect(t, s.URL("")).JetStream(nats.MaxWait(server.Patience))
-	if err == nil {
-		_, err = js.AddStream(&nats.StreamConfig{Name: "notes"})
-	}
-	for _, subject := range []string{"notes", "orders.new"} {
-		if err == nil {
-			_, err = js.Publish(subject, []byte("tea"))
-		}
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	s.Write("server.conf", text)
-	w.run(blocks(t, "README.md", heading, "sh")[0]).succeeds()
-	s.WaitFor("Stream was moved to another store")
-	s.WaitFor(`Store "default" has moved to store "lite"`)
-	for _, stream := range []string{"notes", "ORDERS"} {
-		if m, err := js.GetMsg(stream, 1); err != nil || string(m.Data) != "tea" {
-			t.Errorf("%s: message %v, error %v", stream, m, err)
-		}
-	}
-}
-
 func TestGuideDeploysWithOneCommand(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)

@@ -1,3 +1,3 @@
-// Package scripts tests the program with transforms in JavaScript and TypeScript, and runs the examples of the README
-// and of docs/guides/transforms/scripts.md. Package wasm/script tests the script API itself.
+// Package scripts tests the program with transforms in JavaScript and TypeScript, and runs the examples of
+// docs/guides/transforms/scripts.md. Package wasm/script tests the script API itself.
 package scripts

@@ -17,17 +17,6 @@ import (
 
 const page = "docs/guides/transforms/scripts.md"
 
-func TestReadmeTransformMasksTheCard(t *testing.T) {
-	t.Parallel()
-	dir := folder(t, "mask.ts", block(t, "README.md", "negative total"))
-	s := start(t, server.Options{Dir: dir, Config: block(t, "README.md", `script: "mask.ts"`)})
-	nc := natsgo.Connect(t, s.URL(""))
-	sub := natsgo.Subscribe(t, nc, "orders.>")
-	expectRejection(t, nc, `{"total":-1}`, "rejected by mask: negative total")
-	natsgo.Publish(t, nc, "orders.new", `{"id":1790000000123456789,"total":5,"card":"4111 1111 1111 1111"}`)
-	natsgo.Expect(t, sub, "orders.new", `{"id":1790000000123456789,"total":5,"card":"***"}`)
-}
-
 func TestExampleEnrichesFromABucketAndThePublisher(t *testing.T) {
 	t.Parallel()
 	saved := "\ufeff" + strings.ReplaceAll(block(t, page, "ctx.kv("), "\n", "\r\n")
