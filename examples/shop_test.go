@@ -93,6 +93,16 @@ func TestShopShowsEachCustomerHerOwnResultsUntilSheLeaves(t *testing.T) {
 	shop := site.Launch(t, site.Config(t, address), "-api", api)
 	shop.WaitFor(shoptest.Ready)
 
+	// The cookie of a page on localhost would not reach the API.
+	page, err := http.Get(strings.Replace(site.Origin, "127.0.0.1", "localhost", 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.Body.Close()
+	if shown := page.Request.URL.String(); shown != site.Origin+"/" || page.StatusCode != http.StatusOK {
+		t.Errorf("localhost leads to %s: %s", shown, page.Status)
+	}
+
 	ann, bob := signUp(t, site, api, "Ann"), signUp(t, site, api, "Bob")
 	ann.order("tea", "DE", `{"order":1,"item":"tea","region":"eu","paid":true,"cents":450}`)
 	bob.order("cake", "US", `{"order":2,"item":"cake","region":"us","paid":false,"cents":0}`)

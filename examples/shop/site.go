@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/url"
 	"regexp"
 )
 
@@ -27,7 +29,7 @@ type site struct {
 func newSite(c *customers, b *billing, api string) http.Handler {
 	s := &site{customers: c, api: api}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /{$}", serveFile("page/index.html"))
+	mux.HandleFunc("GET /{$}", s.servePage)
 	mux.HandleFunc("GET /shop.js", serveFile("page/shop.js"))
 	mux.HandleFunc("POST /session", s.signUp)
 	mux.HandleFunc("GET /session", s.describe)
@@ -38,6 +40,18 @@ func newSite(c *customers, b *billing, api string) http.Handler {
 
 func serveFile(name string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, name) }
+}
+
+// servePage first moves a browser from localhost to the API's name for this machine. To a browser the two names are
+// different sites, so it would not send the cookie of one to the other.
+func (s *site) servePage(w http.ResponseWriter, r *http.Request) {
+	host, port, _ := net.SplitHostPort(r.Host) // both are empty without a port
+	broker, err := url.Parse(s.api)
+	if err == nil && host == "localhost" && net.ParseIP(broker.Hostname()).IsLoopback() {
+		http.Redirect(w, r, "//"+net.JoinHostPort(broker.Hostname(), port)+"/", http.StatusTemporaryRedirect)
+		return
+	}
+	serveFile("page/index.html")(w, r)
 }
 
 func (s *site) signUp(w http.ResponseWriter, r *http.Request) {
