@@ -79,5 +79,5 @@ func ExampleServer_ReloadConfig() {
 	// Output:
 	// <nil>
 	// nats: Authorization Violation
-	// config:1:0: unknown field "authorisation"
+	// config:1:0: unknown field "authorisation"; did you mean "authorization"?
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"regexp"
 	"strings"
 
 	"github.com/urfave/cli/v3"
@@ -114,15 +114,16 @@ func blaming(action cli.ActionFunc) cli.ActionFunc {
 	}
 }
 
+// parserDetail matches the names of Go's parsers in the error for a flag's value.
+var parserDetail = regexp.MustCompile(`strconv\.\w+: parsing ".*": `)
+
 // misused is the answer to flags and arguments that do not fit.
 func misused(_ context.Context, cmd *cli.Command, err error, _ bool) error {
 	text := strings.TrimSpace(err.Error())
 	if unknown, found := strings.CutPrefix(text, "flag provided but not defined: -"); found {
-		text = fmt.Sprintf("unknown flag -%s", unknown)
-		if near := cli.SuggestFlag(cmd.Flags, unknown, true); near != "" {
-			text += fmt.Sprintf("; did you mean -%s?", strings.TrimLeft(near, "-"))
-		}
+		text = "unknown flag -" + unknown + flagHint(cmd, unknown)
 	}
+	text = parserDetail.ReplaceAllString(text, "")
 	return &misuse{command: cmd.FullName(), err: errors.New(text)}
 }
 
@@ -134,27 +135,5 @@ func chosen(ctx context.Context, cmd *cli.Command) error {
 		return cli.ShowSubcommandHelp(cmd)
 	}
 	text := fmt.Sprintf("unrecognized command: %q", word)
-	wrong := &misuse{command: cmd.FullName(), err: errors.New(text)}
-	if near := cli.SuggestCommand(cmd.Commands, word); resembles(near, word) {
-		wrong.hint = fmt.Sprintf("Did you mean %q?", near)
-	}
-	if cmd == cmd.Root() && looksLikeFile(word) {
-		wrong.hint = fmt.Sprintf("To start a server with this configuration file, run: %s -c %q", cmd.Name, word)
-	}
-	return wrong
-}
-
-// resembles reports whether a word can be a slip for a name. The library suggests its best match, however poor.
-func resembles(name, word string) bool {
-	const maxSlip = 2 // letters added or left out
-	if name == "" || !strings.EqualFold(name[:1], word[:1]) {
-		return false
-	}
-	return strings.HasPrefix(name, word) || max(len(name), len(word))-min(len(name), len(word)) <= maxSlip
-}
-
-// looksLikeFile reports whether a word has the form of a path, which no command has, or names an existing file.
-func looksLikeFile(word string) bool {
-	info, err := os.Stat(word)
-	return strings.ContainsAny(word, `./\`) || err == nil && info.Mode().IsRegular()
+	return &misuse{command: cmd.FullName(), err: errors.New(text), hint: commandHint(cmd, word)}
 }

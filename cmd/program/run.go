@@ -96,7 +96,11 @@ func (p Process) misused(err error, modules node.Modules) int {
 		return p.fail(err)
 	}
 	fmt.Fprintln(p.Stderr, err)
-	p.printUsage(modules)
+	if p.replacesAnother() {
+		p.printUsage(modules)
+	} else {
+		fmt.Fprintf(p.Stderr, "Run %q for usage.\n", name+" --help")
+	}
 	if p.streaming() {
 		return exitOK // as that program does
 	}
@@ -148,6 +152,7 @@ func (p Process) serve(
 	n := newNode(ctx, c, program)
 	if err := n.Start(); err != nil && ctx.Err() == nil {
 		logFatal(log, err)
+		p.repeatOnStderr(o, err)
 		n.Shutdown()
 		return exitFailed
 	}
@@ -160,11 +165,19 @@ func (p Process) serve(
 	log.Noticef("Server Exiting..")
 	switch {
 	case n.Failure() != nil:
+		p.repeatOnStderr(n.Options(), n.Failure())
 		return exitFailed
 	case p.streaming() && signals.terminated.Load():
 		return exitTerminated
 	}
 	return exitOK
+}
+
+// repeatOnStderr prints a fatal error if the log goes elsewhere, so that the process does not exit silently.
+func (p Process) repeatOnStderr(o *config.Options, err error) {
+	if l := o.Logging; l.File != "" || l.RemoteSyslog != "" || l.Syslog {
+		p.fail(filetext.Of(o.Written).Err(err))
+	}
 }
 
 // newNode returns a server with the components that manage the process.

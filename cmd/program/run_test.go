@@ -260,3 +260,19 @@ func TestVersionOfNATS(t *testing.T) {
 		t.Errorf("INFO announces %s, -v says %q", announced, stdout)
 	}
 }
+
+func TestFailedStartWithALogFileIsAlsoPrinted(t *testing.T) {
+	t.Parallel()
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	address := taken.Addr().String()
+	log := filepath.Join(t.TempDir(), "server.log")
+	code, _, stderr := execute(t, "-l", log, "-c", write(t, "listen: '"+address+"'"))
+	logged, err := os.ReadFile(log)
+	if code != exitFailed || !strings.Contains(stderr, address) || !strings.Contains(string(logged), "[FTL]") {
+		t.Errorf("exit %d, stderr %q, log %q, %v", code, stderr, logged, err)
+	}
+}

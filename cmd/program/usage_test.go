@@ -92,7 +92,8 @@ func TestFlags(t *testing.T) {
 			"invalid value \"1e400\" for flag -log_size_limit: parse error\n": {"--log_size_limit=1e400"},
 		}
 		for want, args := range tests {
-			if code, stdout, stderr := execute(t, args...); code != exitFailed || stderr != want || !strings.HasPrefix(stdout, "Usage: ") {
+			want += "Run \"trellis --help\" for usage.\n"
+			if code, stdout, stderr := execute(t, args...); code != exitFailed || stderr != want || stdout != "" {
 				t.Errorf("%q: exit %d, stdout %q, stderr %q", args, code, stdout, stderr)
 			}
 		}

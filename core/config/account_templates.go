@@ -77,7 +77,9 @@ func readAccountTemplate(n *option.Node) *AccountTemplate {
 		}
 	}
 	checkPlaceholders(n)
-	t := accountTemplateSchema.Read(option.NewNode(n.Key, n.Pos, withAccountName(n.Value, name), n.Report()))
+	example := *n
+	example.Value = withAccountName(n.Value, name)
+	t := accountTemplateSchema.Read(&example)
 	t.Name = n.Key
 	t.Pos = n.Pos
 	t.body = n.Value

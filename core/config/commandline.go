@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // CommandLine is what the command line says: what to do, and which options to
@@ -117,7 +118,7 @@ func scan(flags []*Flag, args []string) (settings []setting, rest []string, err 
 		}
 		f := lookupFlag(flags, name)
 		if f == nil {
-			return settings, nil, &FlagError{"flag provided but not defined: -" + name}
+			return settings, nil, &FlagError{"flag provided but not defined: -" + name + flagHint(flags, name)}
 		}
 		if !inline {
 			text, inline = following(f, args[i+1:])
@@ -154,6 +155,21 @@ func lookupFlag(flags []*Flag, name string) *Flag {
 		}
 	}
 	return nil
+}
+
+// flagHint returns the end of the error for an unknown flag.
+func flagHint(flags []*Flag, unknown string) string {
+	var names []string
+	for _, f := range flags {
+		names = append(names, f.Names...)
+	}
+	if near := suggest.Nearest(unknown, names...); near != "" {
+		return "; did you mean -" + near + "?"
+	}
+	if Table().Lookup(unknown) != nil {
+		return "; set this option in the configuration file"
+	}
+	return ""
 }
 
 // following returns the next argument when it is the flag's value.

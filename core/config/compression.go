@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Compression of what servers send each other.
@@ -91,7 +92,7 @@ func readCompression(n *option.Node, on CompressionMode) Compression {
 			}
 		default:
 			if !field.Referenced {
-				field.Errorf("unknown field %q", field.Key)
+				field.Errorf("unknown field %q%s", field.Key, suggest.Hint(field.Key, "mode", "rtt_thresholds"))
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Export offers subjects of an account to others.
@@ -172,7 +173,7 @@ func readLatency(n *option.Node) *Latency {
 				latency.Sampling = readSampling(field)
 			default:
 				if !field.Referenced {
-					field.Errorf("unknown field %q", field.Key)
+					field.Errorf("unknown field %q%s", field.Key, suggest.Hint(field.Key, "subject", "sampling"))
 				}
 			}
 		}

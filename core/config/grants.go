@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Grants are the host services that a transform or an authenticator may use, in any runtime.
@@ -100,26 +101,20 @@ func bucketNames(n *option.Node, names []string) {
 // passRuntimeGrants adds the grants of a driver that are not host services to the settings of its runtime, whose
 // own table checks them.
 func (p *Place) passRuntimeGrants(block *option.Node, services *option.Table) {
-	var names []string
-	for _, o := range services.Options() {
-		names = append(names, o.Name)
-	}
+	names := services.Names()
+	sandboxed := p.Driver == "" && p.Process == "" && p.Address == ""
 	for _, grants := range block.Fields() {
 		if !strings.EqualFold(grants.Key, grantsKey) {
 			continue
 		}
-		rest := &option.Value{Kind: option.Map, Pos: grants.Pos}
-		for _, f := range grants.Fields() {
-			switch {
-			case services.Lookup(f.Key) != nil:
-			case p.Driver == "" && p.Process == "" && p.Address == "":
-				field := option.Field{Key: f.Key, Pos: f.Pos, Referenced: f.Referenced, Value: f.Value}
-				rest.Fields = append(rest.Fields, field)
-			case !f.Referenced:
-				f.Errorf("unknown grant %q, want one of: %s", f.Key, strings.Join(names, ", "))
+		rest := services.Rest(grants, "")
+		for _, f := range rest.Fields {
+			if !sandboxed && !f.Referenced {
+				block.Report().Errorf(f.Pos, "unknown grant %q, want one of: %s%s",
+					f.Key, strings.Join(names, ", "), suggest.Hint(f.Key, names...))
 			}
 		}
-		if p.Beside != nil && len(rest.Fields) > 0 {
+		if sandboxed && p.Beside != nil && len(rest.Fields) > 0 {
 			p.Beside.Fields = append(p.Beside.Fields, option.Field{Key: grantsKey, Pos: grants.Pos, Value: rest})
 		}
 	}

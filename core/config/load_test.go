@@ -95,8 +95,8 @@ func TestErrorsAndWarnings(t *testing.T) {
 		checkLines(t, "port: \"4222\"\nsrver_name: x\ncluster {\n  port: 24122\n  nmae: y\n  ping_interval: 5\n}\nUNUSED = 1\nmax_sub_tokens: 300\n",
 			`c.conf:6:3: invalid use of field "ping_interval": ping_interval should be converted to a duration`,
 			`c.conf:1:0: wrong type for "port": expected an integer, got a string (4222)`,
-			`c.conf:2:1: unknown field "srver_name"`,
-			`c.conf:5:3: unknown field "nmae"`,
+			`c.conf:2:1: unknown field "srver_name"; did you mean "server_name"?`,
+			`c.conf:5:3: unknown field "nmae"; did you mean "name"?`,
 			`c.conf:8:1: unknown field "UNUSED"`,
 			`c.conf:9:1: max_sub_tokens value is too big`)
 	})
@@ -113,7 +113,7 @@ func TestErrorsAndWarnings(t *testing.T) {
 			"auth: [ { driver: token, %s } ]",
 		} {
 			_, report := read(t, strings.Replace(block, "%s", "Wrong_Field: 1", 1))
-			if lines := report.Lines(); len(lines) != 1 || !strings.HasSuffix(lines[0], `unknown field "Wrong_Field"`) {
+			if lines := report.Lines(); len(lines) != 1 || !strings.Contains(lines[0], `unknown field "Wrong_Field"`) {
 				t.Errorf("%s: got %q", block, lines)
 			}
 			// Used as a variable, the same field is fine.
@@ -122,7 +122,7 @@ func TestErrorsAndWarnings(t *testing.T) {
 				used = strings.Replace(used, "Wrong_Field: 1", "Wrong_Field: 1, Wrong_Field2: $Wrong_Field", 1)
 				_, report := read(t, used)
 				for _, line := range report.Lines() {
-					if strings.HasSuffix(line, `"Wrong_Field"`) {
+					if strings.Contains(line, `"Wrong_Field"`) {
 						t.Errorf("%s: the variable is reported: %s", block, line)
 					}
 				}

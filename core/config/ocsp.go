@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // OCSP says how the server proves that its own certificate was not revoked.
@@ -66,12 +67,14 @@ func readStapling(n *option.Node) Stapling {
 			case OCSPAuto, OCSPAlways, OCSPMust, OCSPNever:
 				ocsp.Mode = mode
 			default:
-				field.Errorf("error parsing ocsp config: unsupported ocsp mode %s", field.TypeName())
+				field.Errorf("error parsing ocsp config: unsupported ocsp mode %q, want auto, always, must or never",
+					field)
 			}
 		case "url", "urls":
 			ocsp.URLs = append(ocsp.URLs, ocspURLs(field)...)
 		default:
-			field.Errorf("error parsing ocsp config: unsupported field %s", field.TypeName())
+			field.Errorf("error parsing ocsp config: unsupported field %q%s",
+				field.Key, suggest.Hint(field.Key, "mode", "url", "urls"))
 		}
 	}
 	return ocsp

@@ -2,6 +2,7 @@ package config
 
 import (
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Place says where a driver lives: it is compiled in, or in an artefact that a runtime makes
@@ -87,27 +88,31 @@ func scriptOption() *option.Of[string] {
 // the runtime of an artefact, while a driver that is compiled in has no such settings.
 func (p *Place) Settle(what string, table *option.Table, block *option.Node) {
 	p.Pos = block.Pos
+	rest := table.Rest(block, `settings of the driver belong in "config"`)
 	if p.Named() != 1 {
 		choices := "driver, process, wasm and address"
 		if table.Lookup(scriptKey) != nil {
 			choices += ", or a script"
 		}
 		block.Errorf("%s needs exactly one of %s", what, choices)
+		for _, f := range rest.Fields {
+			if hint := suggest.Hint(f.Key, table.Names()...); hint != "" && p.Named() == 0 {
+				block.Report().Errorf(f.Pos, "unknown field %q%s", f.Key, hint)
+			}
+		}
 		return
 	}
 	if p.Driver != "" && !p.Required {
 		block.Errorf("%s that is compiled in cannot set required: it applies to process, wasm and address", what)
 	}
 	if p.Driver == "" {
-		p.Beside = &option.Value{Kind: option.Map, Pos: block.Pos}
+		p.Beside = rest
+		return
 	}
-	for _, field := range block.Fields() {
-		switch {
-		case table.Lookup(field.Key) != nil:
-		case p.Beside != nil:
-			p.Beside.Fields = append(p.Beside.Fields, option.Field{Key: field.Key, Pos: field.Pos, Referenced: field.Referenced, Value: field.Value})
-		case !field.Referenced:
-			field.Errorf("unknown field %q", field.Key)
-		}
-	}
+	refuseRest(block, rest) // a compiled-in driver has no runtime
+}
+
+// refuseRest reports the remaining fields of a block as unknown.
+func refuseRest(block *option.Node, rest *option.Value) {
+	option.NewTable().Read(option.NewNode(block.Key, block.Pos, rest, block.Report()))
 }

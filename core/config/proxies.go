@@ -66,13 +66,11 @@ func readProxies(n *option.Node) *Proxies {
 		n.Errorf("expected proxies to be a map/struct, got %s", n.TypeName())
 		return nil
 	}
+	refuseRest(n, proxiesTable.Rest(n, ""))
 	proxies := new(Proxies)
 	for _, field := range n.Fields() {
 		switch {
 		case !strings.EqualFold(field.Key, "trusted"):
-			if !field.Referenced {
-				field.Errorf("unknown field %q", field.Key)
-			}
 		case field.Kind() != option.List:
 			field.Errorf("expected proxies' trusted field to be an array, got %s", field.TypeName())
 		default:

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"sync"
 
 	"github.com/trellismq/trellis/core/subject/mapping"
@@ -36,11 +37,31 @@ var root = sync.OnceValue(func() *option.Schema[*Options] {
 		Keep(func(o *Options) **option.Settings { return &o.Written }).
 		Check(func(o *Options, n *option.Node) {
 			o.Logging.settle()
+			adviseModules(n)
 			checkStoreDir(o, n)
 			checkUsers(o, n.Report())
 			checkCallout(o, n.Report())
 		})
 })
+
+// adviseModules completes the error for an unknown block at the top level, unless it has a suggestion. Only the program
+// knows the names of its modules, so any such block may be one's.
+func adviseModules(top *option.Node) {
+	errs := top.Report().Errors
+	if len(errs) == 0 {
+		return
+	}
+	unexplained := make(map[option.Complaint]bool)
+	for _, field := range top.Fields() {
+		bare := option.Complaint{Pos: field.Pos, Text: fmt.Sprintf("unknown field %q", field.Key)}
+		unexplained[bare] = field.Kind() == option.Map
+	}
+	for i, e := range errs {
+		if unexplained[e] {
+			errs[i].Text += `; a module's block belongs in "modules"`
+		}
+	}
+}
 
 // Table describes all options that a configuration file can hold.
 func Table() *option.Table { return root().Table() }

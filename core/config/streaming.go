@@ -115,11 +115,11 @@ func streamingText(name string, aliases ...string) *option.Of[string] {
 }
 
 func streamingSwitch(name string, aliases ...string) *option.Of[bool] {
-	return option.Switch(name).Alias(aliases...).Otherwise(expecting("bool"))
+	return option.Switch(name).Alias(aliases...).Otherwise(expecting("boolean"))
 }
 
 func streamingNumber(name string, aliases ...string) *option.Of[int64] {
-	return option.Number(name).Alias(aliases...).Otherwise(expecting("int64"))
+	return option.Number(name).Alias(aliases...).Otherwise(expecting("integer"))
 }
 
 func streamingBytes(name string, aliases ...string) *option.Of[int64] {
@@ -136,11 +136,10 @@ func expectingMap(what string) string { return "expected " + what + " to be a ma
 func lenientSchema[P any](rows ...[]option.Binding[P]) *option.Schema[P] {
 	schema := option.NewSchema(rows...).IgnoreUnknown()
 	return schema.Check(func(_ P, n *option.Node) {
-		for _, field := range n.Fields() {
-			if !field.Referenced && schema.Table().Lookup(field.Key) == nil {
-				field.Warnf("unknown field %q is ignored", field.Key)
-			}
-		}
+		var unknown option.Report
+		rest := option.NewNode(n.Key, n.Pos, schema.Table().Rest(n, ""), &unknown)
+		option.NewTable().Unknown(`unknown field "{key}" is ignored`).Read(rest)
+		n.Report().Warnings = append(n.Report().Warnings, unknown.Errors...)
 	})
 }
 

@@ -22,7 +22,7 @@ var streamingClusterSchema = lenientSchema([]option.Binding[*StreamingCluster]{
 	option.Into(streamingSwitch("bootstrap").Flag(groupStreamingCluster, "", "cluster_bootstrap").
 		Doc("Without stored state, start a cluster of one node that others join."),
 		func(c *StreamingCluster) *bool { return &c.Bootstrap }),
-	option.Into(option.Texts("peers").Otherwise(expecting("slice")).
+	option.Into(option.Texts("peers").Otherwise(expecting("list")).
 		Check(func(n *option.Node, peers []string) {
 			for _, peer := range peers {
 				if strings.Contains(peer, ",") {

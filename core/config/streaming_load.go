@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 const streamingKey = "streaming"
@@ -80,7 +81,7 @@ func knownFields(block *option.Value, table, other *option.Table, report *option
 		switch {
 		case o == nil:
 			if counterpart == nil && !f.Referenced {
-				report.Warnf(f.Pos, "unknown field %q is ignored", f.Key)
+				report.Warnf(f.Pos, "unknown field %q is ignored%s", f.Key, suggest.Hint(f.Key, table.Names()...))
 			}
 			continue
 		case o.Type != option.TypeBlock || o.Table == nil || f.Value.Kind != option.Map || o.Name == streamingKey:

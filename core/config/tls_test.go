@@ -64,12 +64,12 @@ func TestTLS(t *testing.T) {
 			"certs: [ {nope: 1, cert_file: cert.pem, key_file: key.pem} ]":                                   `c.conf:1:16: error parsing tls certs config, unknown field "nope"`,
 			"cert_file: cert.pem, key_file: key.pem, certs: [ {cert_file: cert.pem, key_file: key.pem} ]":    "c.conf:1:0: error parsing tls config, cannot combine 'cert_file' option with 'certs' option",
 			"certs: [ {cert_file: cert.pem, key_file: key.pem}, {cert_file: empty.pem, key_file: key.pem} ]": "c.conf:1:0: error parsing X509 certificate/key pair 2/2: tls: failed to find any PEM data in certificate input",
-			"ocsp_peer: 5":                 "c.conf:1:6: error parsing ocsp peer config: unsupported type int64",
+			"ocsp_peer: 5":                 "c.conf:1:6: error parsing ocsp peer config: unsupported type integer",
 			"ocsp_peer: { nope: 1 }":       `c.conf:1:19: error parsing tls peer config, unknown field ["nope"]`,
 			"cert_store: nope":             "c.conf:1:6: cert store type not implemented",
 			"cert_match_by: nope":          "c.conf:1:6: cert match by type not implemented",
 			"connection_rate_limit: \"1\"": "c.conf:1:6: error parsing tls config, 'connection_rate_limit' wrong type",
-			"ca_certs_match: 5":            "c.conf:1:6: error parsing ca_cert_match: unsupported type int64",
+			"ca_certs_match: 5":            "c.conf:1:6: error parsing ca_cert_match: unsupported type integer",
 			"pinned_certs: 5":              "c.conf:1:6: error parsing tls config, expected 'pinned_certs' to be a list of hex-encoded sha256 of DER encoded SubjectPublicKeyInfo",
 		} {
 			checkLines(t, "tls { "+fields+" }", want)
@@ -105,7 +105,7 @@ func TestTLS(t *testing.T) {
 			}
 		}
 		checkLines(t, "tls { first: soon }", `c.conf:1:6: field "first"'s value "soon" is invalid`)
-		checkLines(t, "tls { immediate: 5 }", `c.conf:1:6: field "immediate" should be a boolean or a string, got int64`)
+		checkLines(t, "tls { immediate: 5 }", `c.conf:1:6: field "immediate" should be a boolean or a string, got integer`)
 	})
 	t.Run("spec 02 #70 pinned_certs must be SHA-256 hex", func(t *testing.T) {
 		sum := strings.Repeat("Ab", 32)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Trace says where messages of an account are traced to.
@@ -36,7 +37,8 @@ func readTrace(n *option.Node) *Trace {
 				trace.Sampling, sampled = readTraceSampling(field), true
 			default:
 				if !field.Referenced {
-					field.Errorf("Unknown field %q parsing account message trace map/struct %q", field.Key, n.Key)
+					field.Errorf("Unknown field %q parsing account message trace map/struct %q%s",
+						field.Key, n.Key, suggest.Hint(field.Key, "dest", "sampling"))
 				}
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // moduleBlocks returns the entries of the block modules, without variables.
@@ -23,11 +24,16 @@ func moduleBlocks(o *config.Options) []option.Field {
 // checkSettings reports the problems in the block modules.
 func (ms Modules) checkSettings(o *config.Options) *option.Report {
 	report := new(option.Report)
+	var names []string
+	for _, m := range ms.list {
+		names = append(names, m.Name)
+	}
 	for _, field := range moduleBlocks(o) {
 		i := slices.IndexFunc(ms.list, func(m module.Module) bool { return strings.EqualFold(m.Name, field.Key) })
 		switch {
 		case i < 0:
-			report.Errorf(field.Pos, "this program was built without module %q; it has: %v", field.Key, ms)
+			report.Errorf(field.Pos, "this program was built without module %q; it has: %v%s",
+				field.Key, ms, suggest.Hint(field.Key, names...))
 		case ms.list[i].Options == nil:
 			report.Errorf(field.Pos, "module %q has no options in the block modules", field.Key)
 		}

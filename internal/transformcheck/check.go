@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/accountname"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 // Selection returns an *option.InvalidError if a transform selects no message, or an account that cannot exist.
@@ -104,7 +105,6 @@ func Account(o *config.Options, resolves bool, name string) error {
 		known = append(known, a.Name)
 	}
 	operator := hasOperator(o)
-	similar := slices.IndexFunc(known, func(other string) bool { return strings.EqualFold(other, name) })
 	switch {
 	case slices.Contains(known, name), operator && nkeys.IsValidPublicAccountKey(name):
 		return nil
@@ -116,8 +116,6 @@ func Account(o *config.Options, resolves bool, name string) error {
 		return fmt.Errorf("no template has the pattern %q", name)
 	case resolves && !strings.Contains(name, "*"):
 		return nil
-	case similar >= 0:
-		return fmt.Errorf("there is no account %q; did you mean %q?", name, known[similar])
 	}
-	return fmt.Errorf("there is no account %q", name)
+	return fmt.Errorf("there is no account %q%s", name, suggest.Hint(name, known...))
 }

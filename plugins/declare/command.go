@@ -15,6 +15,7 @@ import (
 
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 )
 
 const usage = `Usage: trellis declare status -c FILE [--json] [ACCOUNT/NAME...]
@@ -74,7 +75,8 @@ func parseArguments(args []string) (*invocation, error) {
 	var words []string
 	for len(args) > 0 { // flags may follow words
 		if err := flags.Parse(args); err != nil {
-			return nil, err
+			unknown := strings.TrimPrefix(err.Error(), "flag provided but not defined: ")
+			return nil, fmt.Errorf("%w%s", err, suggest.Hint(unknown, "-socket", "-json", "-discard"))
 		}
 		args = flags.Args()
 		if len(args) > 0 {
@@ -91,7 +93,7 @@ func parseArguments(args []string) (*invocation, error) {
 	case words[0] == "help":
 		return nil, flag.ErrHelp
 	case in.endpoint == "":
-		return nil, fmt.Errorf("unrecognized command: %q", words[0])
+		return nil, fmt.Errorf("unrecognized command: %q%s", words[0], suggest.Hint(words[0], "status", "apply"))
 	case in.Discard && in.endpoint != applyEndpoint:
 		return nil, errors.New("only apply takes --discard")
 	case in.file == "" && in.socket == "":

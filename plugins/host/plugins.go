@@ -1,11 +1,14 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +16,7 @@ import (
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/sdk/artefact"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
@@ -147,7 +151,8 @@ const buildAdvice = "If this build lacks a built-in one, use the full program, o
 func compiledIn[D any](known map[string]D, message string, at *config.Place, report *option.Report) D {
 	driver, ok := known[at.Driver]
 	if !ok {
-		report.Errorf(at.Pos, "%s %q, this program has: %s. %s", message, at.Driver, names(known), buildAdvice)
+		remedy := cmp.Or(suggest.Hint(at.Driver, slices.Sorted(maps.Keys(known))...), ". "+buildAdvice)
+		report.Errorf(at.Pos, "%s %q, this program has: %s%s", message, at.Driver, names(known), remedy)
 	}
 	return driver
 }

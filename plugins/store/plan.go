@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/pluginsettings"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -221,11 +222,13 @@ type planner struct {
 	report  option.Report
 }
 
+// roleKeys are the keys of the storage block that select a store, in the order of the roles.
+var roleKeys = []string{"default", "memory", "streaming", "replicated"}
+
 // read reads the storage block.
 func (p *planner) read(o *config.Options) {
 	if o.Storage != nil {
 		for _, entry := range option.NewNode("storage", o.Pos("storage"), o.Storage, &p.report).Fields() {
-			roleKeys := []string{"default", "memory", "streaming", "replicated"}
 			if role := slices.Index(roleKeys, strings.ToLower(entry.Key)); role >= 0 {
 				p.readRole(Role(role), entry)
 			} else if !entry.Referenced || entry.Kind() == option.Map {
@@ -288,6 +291,11 @@ func (p *planner) readRole(r Role, entry *option.Node) {
 			"implicit store in store_dir. Choose another name, such as main", entry.Key)
 		return
 	}
+	if entry.Kind() == option.Map {
+		entry.Errorf("a store cannot be named %q: the key selects a store for that purpose. "+
+			"Choose another name, such as main, and to select it write %s: main", entry.Key, entry.Key)
+		return
+	}
 	if entry.Kind() != option.String {
 		entry.Errorf("expected %s to be the name of a store, got %s", entry.Key, entry.TypeName())
 		return
@@ -299,15 +307,15 @@ func (p *planner) readRole(r Role, entry *option.Node) {
 // readStore reads the block of one store.
 func (p *planner) readStore(entry *option.Node) {
 	if entry.Kind() != option.Map {
-		entry.Errorf("expected store %q to be a block: { ... }", entry.Key)
+		entry.Errorf("expected store %q to be a block: { ... }%s", entry.Key, suggest.Hint(entry.Key, roleKeys...))
 		return
 	}
 	p.stores = append(p.stores, entry.Key)
-	ours, drivers := Split(entry.Value.Fields)
+	ours, _ := Split(entry.Value.Fields)
 	before := len(p.report.Errors)
 	settings := hostTable.Read(p.subset(entry, ours))
 	p.readMoves(entry.Key, settings)
-	place, written := p.locateDriver(entry, settings, drivers)
+	place, written := p.locateDriver(entry, settings)
 	if place == nil {
 		return
 	}
@@ -349,11 +357,9 @@ func (p *planner) subset(entry *option.Node, fields []option.Field) *option.Node
 }
 
 // locateDriver returns where a store's driver is and the driver's settings, or nil after reporting an error. A
-// compiled-in driver's settings are the given fields. For a plugin those fields belong to its runtime, and the driver's
+// compiled-in driver's settings are the other fields. For a plugin those fields belong to its runtime, and the driver's
 // settings are in the config block.
-func (p *planner) locateDriver(
-	entry *option.Node, settings *option.Settings, fields []option.Field,
-) (*config.Place, *option.Node) {
+func (p *planner) locateDriver(entry *option.Node, settings *option.Settings) (*config.Place, *option.Node) {
 	place := &config.Place{
 		Pos: settings.PosOf("driver"), Driver: driverOption.Get(settings),
 		Process: processOption.Get(settings), WASM: wasmOption.Get(settings), Address: addressOption.Get(settings),
@@ -362,6 +368,11 @@ func (p *planner) locateDriver(
 	switch named := place.Named(); {
 	case named == 0:
 		entry.Errorf("store %q names no driver: it needs one of driver, process, wasm and address", entry.Key)
+		for _, field := range hostTable.Rest(entry, "").Fields {
+			if hint := suggest.Hint(field.Key, hostTable.Names()...); hint != "" {
+				p.report.Errorf(field.Pos, "unknown field %q%s", field.Key, hint)
+			}
+		}
 		return nil, nil
 	case named > 1:
 		entry.Errorf("store %q names several drivers: it needs one of driver, process, wasm and address", entry.Key)
@@ -371,9 +382,9 @@ func (p *planner) locateDriver(
 			p.report.Errorf(settings.PosOf("config"),
 				"config is for plugin drivers: put these settings in the store's block")
 		}
-		return place, p.subset(entry, fields)
+		return place, option.NewNode(entry.Key, entry.Pos, hostTable.Rest(entry, ""), &p.report)
 	}
-	place.Beside = &option.Value{Kind: option.Map, Pos: entry.Pos, Fields: fields}
+	place.Beside = hostTable.Rest(entry, `settings of the driver belong in "config"`)
 	return place, option.NewNode("config", settings.PosOf("config"), configOption.Get(settings), &p.report)
 }
 
@@ -424,7 +435,8 @@ func (p *planner) assignRoles() {
 		switch {
 		case Role(r) == Default && entry.Value.Text == Implicit:
 		case !slices.Contains(p.stores, entry.Value.Text):
-			entry.Errorf("%s: there is no store %q", entry.Key, entry.Value.Text)
+			entry.Errorf("%s: there is no store %q%s",
+				entry.Key, entry.Value.Text, suggest.Hint(entry.Value.Text, p.stores...))
 		case chosen == nil: // its error has already been reported
 		case Role(r) == Replicated && chosen.Driver.Describe().Capabilities&storage.Local == 0:
 			entry.Errorf("%s: the data of store %q is not local to this server, so replicas would share it",

@@ -128,7 +128,7 @@ func TestTermsMistakes(t *testing.T) {
 		{permissions(field("publish", block(field("alow", text("a"))))), `Unknown field name "alow" parsing subject permissions, only 'allow' or 'deny' are permitted`},
 		{permissions(field("foo", text("a"))), `Unknown field "foo" parsing permissions`},
 		{permissions(field("allow_responses", block(field("expires", number(5))))), `error parsing expires, not a duration string`},
-		{permissions(field("publish", number(5))), "Expected subject permissions to be a subject, or array of subjects, got int64"},
+		{permissions(field("publish", number(5))), "Expected subject permissions to be a subject, or array of subjects, got integer"},
 		{permissions(field("publish", list(number(5)))), "Subject in permissions array cannot be cast to string"},
 		{field("permissions", text("a")), "Expected permissions to be a map/struct, got a"},
 		{field("allowed_connection_types", list(text("standard"), text("foo"))), `invalid connection types ["FOO"]`},

@@ -19,6 +19,7 @@ type Node struct {
 	// Value is nil when nothing was written.
 	Value  *Value
 	report *Report
+	scope  *scope // the nearest enclosing block that a table reads, or nil
 }
 
 // NewNode returns the root node for reading v.
@@ -79,15 +80,13 @@ func (n *Node) child(key string, pos Position, v *Value) *Node {
 	if pos.IsZero() {
 		pos = n.Pos
 	}
-	return &Node{Key: key, Pos: pos, Value: v, report: n.report}
+	return &Node{Key: key, Pos: pos, Value: v, report: n.report, scope: n.scope}
 }
 
 // errorCount returns the number of errors reported so far. Callers compare two counts to learn whether a step failed.
 func (n *Node) errorCount() int { return len(n.report.Errors) }
 
 // expand fills the placeholders {key}, {type} and {value} of an error text.
-// Types are named as nats-server names them, because operators search for the
-// texts they know.
 func (n *Node) expand(text string) string {
 	return strings.NewReplacer("{key}", visible(n.Key), "{type}", n.TypeName(), "{value}", visible(n.String())).
 		Replace(text)
@@ -107,25 +106,25 @@ func visible(text string) string {
 	return b.String()
 }
 
-// TypeName returns the type of the node's value, as nats-server's error messages name it.
+// TypeName returns the type of the node's value for a message, such as "integer" or "list".
 func (n *Node) TypeName() string {
 	switch n.Kind() {
 	case String:
 		return "string"
 	case Bool:
-		return "bool"
+		return "boolean"
 	case Int:
-		return "int64"
+		return "integer"
 	case Float:
-		return "float64"
+		return "number"
 	case Time:
-		return "time.Time"
+		return "timestamp"
 	case List:
-		return "[]interface {}"
+		return "list"
 	case Map:
-		return "map[string]interface {}"
+		return "block"
 	}
-	return "<nil>"
+	return "nothing"
 }
 
 // String renders the node's value for a message. It shows only the keys of a map, because the values may be secrets.
@@ -155,7 +154,7 @@ func (n *Node) String() string {
 		for _, f := range v.Fields {
 			parts = append(parts, f.Key)
 		}
-		return "map[" + strings.Join(parts, " ") + "]"
+		return "{" + strings.Join(parts, " ") + "}"
 	}
 	return "<invalid>"
 }

@@ -135,6 +135,9 @@ func (o *Option) wrongType(n *Node, expected string) {
 		if k := n.Kind(); k != List && k != Map && k != Invalid {
 			got += " (" + visible(n.String()) + ")"
 		}
+		if n.Kind() == Bool && o.Type == TypeText {
+			got += "; put words such as yes, no, on and off in quotes"
+		}
 		n.Errorf("wrong type for %q: expected %s, got %s", n.Key, expected, got)
 	}
 }

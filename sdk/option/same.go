@@ -3,9 +3,10 @@ package option
 import "reflect"
 
 var (
-	positionType = reflect.TypeFor[Position]()
-	settingsType = reflect.TypeFor[*Settings]()
-	variableType = reflect.TypeFor[*Variable]()
+	positionType  = reflect.TypeFor[Position]()
+	settingsType  = reflect.TypeFor[*Settings]()
+	variableType  = reflect.TypeFor[*Variable]()
+	remainderType = reflect.TypeFor[*remainder]()
 )
 
 // Same reports whether two configuration values are equal, ignoring source positions.
@@ -25,7 +26,7 @@ func sameValue(a, b reflect.Value) bool {
 	if a.Type() != b.Type() {
 		return false
 	}
-	if t := a.Type(); t == positionType || t == settingsType {
+	if t := a.Type(); t == positionType || t == settingsType || t == remainderType {
 		return true
 	}
 	if a.Type() == variableType { // 007 and 7 are one number but two passwords

@@ -23,7 +23,7 @@ func Size(name string) *Of[int64] {
 
 // Errors from parsing a size.
 var (
-	errSizeType   = errors.New("must be int64 or string")
+	errSizeType   = errors.New("must be an integer or a size such as 10MB")
 	errSizeSuffix = errors.New("sizes defined as strings must end in K, M, G, T")
 )
 

@@ -40,7 +40,7 @@ func NewTable(rows ...Row) *Table {
 	return t
 }
 
-// Unknown sets the error text for an unknown field. It may contain {key}.
+// Unknown sets the error text for an unknown field. It may contain {key}. A suggestion is appended, if there is one.
 func (t *Table) Unknown(text string) *Table {
 	t.unknown.text = text
 	return t
@@ -96,13 +96,15 @@ func (t *Table) Read(n *Node) *Settings {
 	}
 	s.written = n.Value
 	known := len(n.Report().Errors)
+	block := newScope(t, n)
 	for _, field := range n.Fields() {
+		field.scope = block
 		o := t.Lookup(field.Key)
 		if o == nil {
 			if t.unknown.ignore || field.Referenced && !t.unknown.strict {
 				continue
 			}
-			field.Errorf("%s", field.expand(t.unknown.text))
+			field.Errorf("%s%s", field.expand(t.unknown.text), block.remedy(field.Key))
 			continue
 		}
 		// Record the option even if its value is invalid, so that it is not also reported as missing.

@@ -69,6 +69,8 @@ type Value struct {
 	OptionalInclude bool
 	// FileTexts holds, by path, the texts that ${file:PATH} references have yielded. Only the root of a tree has it.
 	FileTexts map[string]string
+
+	remainder *remainder // set by Table.Rest
 }
 
 // Field is one entry of a Map.

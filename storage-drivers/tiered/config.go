@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -134,6 +135,11 @@ func nestedReader(drivers []alternative, common ...option.Row) (func(*option.Nod
 	read := func(n *option.Node) nested {
 		block := nested{common: commonTable.Read(n)}
 		if !block.common.Has("driver") {
+			for _, field := range n.Fields() {
+				if hint := suggest.Hint(field.Key, "driver"); hint != "" {
+					field.Errorf("unknown field %q%s", field.Key, hint)
+				}
+			}
 			return block
 		}
 		block.index = slices.Index(names, driverOption.Get(block.common))
@@ -141,11 +147,8 @@ func nestedReader(drivers []alternative, common ...option.Row) (func(*option.Nod
 			n.Errorf("%s cannot have the driver %q, only: %s", n.Key, driverOption.Get(block.common), choices)
 			return block
 		}
-		own := *n.Value
-		own.Fields = slices.DeleteFunc(slices.Clone(own.Fields), func(f option.Field) bool {
-			return commonTable.Lookup(f.Key) != nil
-		})
-		block.settings = drivers[block.index].options.Read(option.NewNode(n.Key, n.Pos, &own, n.Report()))
+		own := commonTable.Rest(n, "")
+		block.settings = drivers[block.index].options.Read(option.NewNode(n.Key, n.Pos, own, n.Report()))
 		return block
 	}
 	return read, unionTable(drivers, common)

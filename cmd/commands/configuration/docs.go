@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/cmd/daemon"
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/plugins/store"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -22,29 +23,26 @@ func docsCommand(drivers daemon.Drivers) *cli.Command {
 		Name:      "docs",
 		Usage:     "explain one option, or all",
 		ArgsUsage: "[OPTION]",
-		Description: `OPTION is an option name, with or without its enclosing blocks; store and storage driver ` +
-			`settings count too. Without OPTION the whole reference is printed as Markdown.
+		Description: `OPTION is an option name, with or without its enclosing blocks, or the name of a driver ` +
+			`or a module. Without OPTION the whole reference is printed as Markdown.
 
    trellis config docs max_payload
    trellis config docs storage.NAME.dsn
+   trellis config docs postgres
    trellis config docs cluster.authorization`,
-		Action: func(_ context.Context, cmd *cli.Command) error {
+		Action: func(ctx context.Context, cmd *cli.Command) error {
 			out := cmd.Root().Writer
 			switch cmd.Args().Len() {
 			case 0:
 				return config.WriteReference(out, chapters(drivers))
 			case 1:
-				return explain(out, allOptions(drivers), cmd.Args().First())
+				return newManual(drivers, standard.ModulesFrom(ctx).All()).explain(out, cmd.Args().First())
 			}
 			return usage.Errorf("only one option can be explained at a time")
 		},
-		ShellComplete: func(_ context.Context, cmd *cli.Command) {
-			var paths []string
-			for _, p := range allOptions(drivers) {
-				paths = append(paths, p.path)
-			}
-			slices.Sort(paths)
-			fmt.Fprintln(cmd.Root().Writer, strings.Join(slices.Compact(paths), "\n"))
+		ShellComplete: func(ctx context.Context, cmd *cli.Command) {
+			names := newManual(drivers, standard.ModulesFrom(ctx).All()).names()
+			fmt.Fprintln(cmd.Root().Writer, strings.Join(names, "\n"))
 		},
 	}
 }
@@ -103,25 +101,6 @@ func flatten(block optionPath, table *option.Table, around []*option.Table) []op
 	return all
 }
 
-// explain prints the documentation of the options with a name.
-func explain(out io.Writer, all []optionPath, name string) error {
-	found := named(all, name)
-	if len(found) == 0 {
-		err := fmt.Sprintf("there is no option %q", name)
-		if near := nearest(all, name); near != "" {
-			err += fmt.Sprintf("; did you mean %q?", near)
-		}
-		return fmt.Errorf("%s", err)
-	}
-	for i, p := range found {
-		if i > 0 {
-			fmt.Fprintln(out)
-		}
-		p.explain(out)
-	}
-	return nil
-}
-
 // named returns the options with that path, or else those with that name anywhere.
 func named(all []optionPath, name string) []optionPath {
 	var exact, anywhere []optionPath
@@ -146,15 +125,6 @@ func named(all []optionPath, name string) []optionPath {
 		return exact
 	}
 	return anywhere
-}
-
-// nearest returns the option path that is most similar to an unknown name.
-func nearest(all []optionPath, name string) string {
-	var candidates []*cli.Command
-	for _, p := range all {
-		candidates = append(candidates, &cli.Command{Name: p.path})
-	}
-	return cli.SuggestCommand(candidates, name)
 }
 
 func (p optionPath) explain(out io.Writer) {

@@ -134,6 +134,10 @@ func TestConfigDocs(t *testing.T) {
 	run(t, "config", "docs", "max_paylod").expect(t, fails, `there is no option "max_paylod"; did you mean "max_payload"?`)
 	run(t, "config", "docs", "Storage.Name.dsn").expect(t, succeeds,
 		"storage.NAME.dsn\n", "secret:   never printed", "driver postgres", "driver mysql", "reload:   yes")
+	run(t, "config", "docs", "postgres").expect(t, succeeds, "storage driver postgres", "storage.NAME.dsn\n")
+	run(t, "config", "docs", "http").expect(t, succeeds, "http\n", "auth driver http", "auth.config.url\n")
+	run(t, "config", "docs", "webhooks").expect(t, succeeds, "modules.webhooks.endpoints.url\n")
+	run(t, "config", "docs", "postgress").expect(t, fails, `did you mean "postgres"?`)
 	run(t, "config", "docs", "storage.NAME.dir").expect(t, succeeds, "reload:   no")
 	run(t, "config", "docs", "storage.NAME.seal.previous").expect(t, succeeds, "storage.NAME.seal.previous\n", "secret:")
 

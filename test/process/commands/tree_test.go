@@ -212,3 +212,18 @@ echo "${COMPREPLY[*]}"
 		t.Errorf("got %q, %v", out, err)
 	}
 }
+
+func TestGuessedCommandLinesGetTheirRemedy(t *testing.T) {
+	t.Parallel()
+	run(t, "start").expect(t, fails, "trellis -c FILE")
+	run(t, "deploy").expect(t, fails, `"plugin deploy"`)
+	run(t, "plugin", "status", "--config", "a.conf").expect(t, misused, "did you mean -c?")
+	run(t, "plugin", "-c", "a.conf", "status").expect(t, misused, "it belongs after a command")
+	run(t, "declare", "aply").expect(t, fails, `did you mean "apply"?`)
+	run(t, "declare", "status", "--jsn").expect(t, fails, `did you mean "-json"?`)
+	run(t, "--max_payload", "1").expect(t, fails, "in the configuration file")
+	r := run(t, "--confg", "a.conf").expect(t, fails, "flag provided but not defined: -confg; did you mean -config?")
+	if lines := strings.Count(r.stdout+r.stderr, "\n"); lines != 2 {
+		t.Errorf("an unknown flag gets %d lines", lines)
+	}
+}

@@ -51,8 +51,8 @@ func TestFiles(t *testing.T) {
 		s := start(t, server.Options{Config: `Streaming { CID: a, StoreType: File, DataStore: data, HBI: "1m" }`})
 		publish(t, connect(t, s.URL(""), "a", "c"), "foo", 1, 1)
 		for config, text := range map[string]string{
-			"id: 1":                  `parameter "id" value is expected to be string, got int64`,
-			"hb_interval: 10":        `parameter "hb_interval" value is expected to be string, got int64`,
+			"id: 1":                  `parameter "id" value is expected to be string, got integer`,
+			"hb_interval: 10":        `parameter "hb_interval" value is expected to be string, got integer`,
 			`hbt: "x"`:               `time: invalid duration "x"`,
 			"streaming: 1":           "expected streaming section to be a map/struct, got 1",
 			"limits { channels: 1 }": "expected per channel limits to be a map/struct, got 1",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/option/suggest"
 	"github.com/trellismq/trellis/sdk/textfile"
 )
 
@@ -60,7 +61,7 @@ func parseMembers(texts []string, table *option.Table) (members, error) {
 			member := table.Lookup(strings.TrimSpace(name))
 			switch {
 			case member == nil:
-				return nil, fmt.Errorf("unknown member %q", name)
+				return nil, fmt.Errorf("unknown member %q%s", name, suggest.Hint(name, table.Names()...))
 			case !hasValue && member.Type != option.TypeSwitch:
 				return nil, fmt.Errorf("%s needs a value, as in %[1]s=VALUE", member.Name)
 			case !hasValue:

@@ -1,0 +1,139 @@
+package option
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/trellismq/trellis/sdk/option/suggest"
+)
+
+// maxPlaces is the most blocks that the error for a misplaced field names.
+const maxPlaces = 3
+
+// remainder describes a block from which a table has taken its own fields.
+type remainder struct {
+	table  *Table
+	advice string
+	block  *Node
+}
+
+// Rest returns a block with the fields that the table lacks, for a second table to read. If that lacks one too, its
+// error suggests the names of both. If no name fits, the error ends with advice, which may be empty.
+func (t *Table) Rest(block *Node, advice string) *Value {
+	rest := &Value{Kind: Map, Pos: block.Pos, remainder: &remainder{table: t, advice: advice, block: block}}
+	for _, f := range block.Fields() {
+		if t.Lookup(f.Key) == nil {
+			rest.Fields = append(rest.Fields, Field{Key: f.Key, Pos: f.Pos, Referenced: f.Referenced, Value: f.Value})
+		}
+	}
+	return rest
+}
+
+// Names returns the names of the table's options, and then their aliases.
+func (t *Table) Names() []string {
+	var names, aliases []string
+	for _, o := range t.Options() {
+		names = append(names, o.Name)
+		aliases = append(aliases, o.Aliases...)
+	}
+	return append(names, aliases...)
+}
+
+// scope is a block with the tables that describe it.
+type scope struct {
+	key    string // empty for the top level of a file
+	tables []*Table
+	advice string
+	outer  *scope // nil for the outermost block that is being read
+}
+
+func newScope(t *Table, block *Node) *scope {
+	s := &scope{key: block.Key, tables: []*Table{t}, outer: block.scope}
+	if block.Value != nil && block.Value.remainder != nil {
+		r := block.Value.remainder
+		s.tables = append(s.tables, r.table)
+		s.advice = r.advice
+		s.key = r.block.Key
+		s.outer = cmp.Or(s.outer, r.block.scope)
+	}
+	return s
+}
+
+// remedy returns the end of the error for an unknown field: a similar name, the blocks that have such a field, or both.
+func (s *scope) remedy(key string) string {
+	var names []string
+	for _, t := range s.tables {
+		names = append(names, t.Names()...)
+	}
+	hint := suggest.Hint(key, names...)
+	places := strings.Join(s.placesOf(key), " or ")
+	switch {
+	case hint != "" && places != "":
+		return hint + " If not, it belongs " + places
+	case places != "":
+		return "; it belongs " + places
+	case hint == "" && s.advice != "":
+		return "; " + s.advice
+	}
+	return hint
+}
+
+// placesOf describes the nearest blocks that have an option. It searches below this block first, and then moves
+// outwards.
+func (s *scope) placesOf(key string) []string {
+	for around := s; around != nil; around = around.outer {
+		if places := around.search(key); len(places) > 0 {
+			return places
+		}
+	}
+	return nil
+}
+
+// search describes the blocks at the smallest depth, from this one down, that have an option.
+func (s *scope) search(key string) (places []string) {
+	seen := make(map[*Table]bool) // tables can be recursive
+	for level := []*scope{s}; len(level) > 0 && len(places) == 0; {
+		var next []*scope
+		for _, block := range level {
+			if slices.ContainsFunc(block.tables, func(t *Table) bool { return t.Lookup(key) != nil }) {
+				places = append(places, block.describe())
+			}
+			next = append(next, block.inner(seen)...)
+		}
+		level = next
+	}
+	if len(places) > maxPlaces {
+		return append(places[:maxPlaces], "in a similar block")
+	}
+	return places
+}
+
+// inner returns the blocks that this one can contain. It skips the tables in seen, and adds the others to it.
+func (s *scope) inner(seen map[*Table]bool) (blocks []*scope) {
+	for _, t := range s.tables {
+		if seen[t] {
+			continue
+		}
+		seen[t] = true
+		for _, o := range t.Options() {
+			if o.Table != nil {
+				blocks = append(blocks, &scope{key: o.Name, tables: []*Table{o.Table}, outer: s})
+			}
+		}
+	}
+	return blocks
+}
+
+func (s *scope) describe() string {
+	var path []string
+	for block := s; block != nil && block.key != ""; block = block.outer {
+		path = append(path, block.key)
+	}
+	if len(path) == 0 {
+		return "at the top level"
+	}
+	slices.Reverse(path)
+	return "in " + strconv.Quote(strings.Join(path, "."))
+}
