@@ -192,7 +192,10 @@ func (r *serviceReceiver) AllRequests(bufs [][]byte) bool {
 }
 
 func (r *serviceReceiver) Refuse(bufs [][]byte) {
-	type request struct{ account, reply string }
+	type request struct {
+		account, reply string
+		counts         bool // as a drop, if the response has no receiver
+	}
 	var requests []request
 	var m Message
 	var lost int64
@@ -201,20 +204,13 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 		frames = frames[n:]
 		r.refused.Add(1)
 		if len(m.Reply) > 0 {
-			requests = append(requests, request{m.Account, string(m.Reply)})
+			requests = append(requests, request{m.Account, string(m.Reply), r.target.CountsDrops(m.Tag)})
 		} else if r.target.CountsDrops(m.Tag) {
 			lost++
 		}
 	}
 	if lost > 0 {
-		cause, reason := drops.InboxFull, "its inbox is full"
-		if r.target.Closed() {
-			cause = drops.StreamClosed
-			reason = "it has ended on this server"
-		}
-		r.broker.dispatcher.Drops().Report(cause, lost, r.target.ID(), func() string {
-			return fmt.Sprintf("%s in account %q: %s", r.options.Name, m.Account, reason)
-		})
+		r.reportLost(m.Account, lost)
 	}
 	if len(requests) == 0 {
 		return
@@ -222,6 +218,9 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 	go func() { // the caller is a publisher in the middle of a write
 		refusal := r.options.Refusal
 		for _, q := range requests {
+			if q.counts && !r.broker.Interested(q.account, q.reply) { // as behind a stream import
+				r.reportLost(q.account, 1)
+			}
 			response := delivery.BuildMessage(nil, q.account, []byte(q.reply), nil, refusal.Header, refusal.Body)
 			response.MarkDelegated()
 			if err := r.publish(response); errors.Is(err, ErrClosed) {
@@ -229,6 +228,18 @@ func (r *serviceReceiver) Refuse(bufs [][]byte) {
 			}
 		}
 	}()
+}
+
+// reportLost counts refused messages whose publishers get no response.
+func (r *serviceReceiver) reportLost(account string, lost int64) {
+	cause, reason := drops.InboxFull, "its inbox is full"
+	if r.target.Closed() {
+		cause = drops.StreamClosed
+		reason = "it has ended on this server"
+	}
+	r.broker.dispatcher.Drops().Report(cause, lost, r.target.ID(), func() string {
+		return fmt.Sprintf("%s in account %q: %s", r.options.Name, account, reason)
+	})
 }
 
 func (r *serviceReceiver) Traces() bool { return r.options.Trace != nil }

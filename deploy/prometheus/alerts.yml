@@ -115,6 +115,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The mirror {{ $labels.stream_name }} in {{ $labels.account }} lacks {{ $value }} messages."
+      - alert: TrellisTransferFailing
+        expr: >-
+          max by (kind, account, stream_name, name) (
+            gnatsd_transferz_stalled == 1 or increase(gnatsd_transferz_missed_total[15m]) > 0
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The {{ $labels.kind }} {{ $labels.name }} of {{ $labels.stream_name }} in {{ $labels.account }} is stalled
+            or has missed messages; trellis doctor says why.
       - alert: TrellisMetricsOmitted
         expr: gnatsd_jsz_omitted > 0
         for: 30m

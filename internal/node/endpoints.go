@@ -48,6 +48,7 @@ func (n *Node) serverEndpoints() []system.Endpoint {
 			return z, err
 		}),
 		system.About(wiring.Consumerz.Serve(m.Consumerz)).Slowly(),
+		system.About(wiring.Transferz.Serve(m.Transferz)).Slowly(),
 		system.About(wiring.Build.Serve(func(struct{}) (buildinfo.Build, error) { return buildinfo.Current(), nil })),
 		system.About("HEALTHZ", func(o monitor.HealthzOptions) (any, error) { return m.Healthz(o), nil }),
 		system.About("EXPVARZ", func(noOptions) (any, error) { return m.Variables(), nil }),

@@ -52,6 +52,7 @@ func (m monitoring) source() monitor.Source {
 		CommandLine: m.config.CommandLine,
 		Down:        m.listenersDown,
 		Now:         m.clock.Now,
+		Transfers:   m.transfers,
 	}
 	for _, c := range m.components {
 		if c.Monitor != nil {

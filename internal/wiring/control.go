@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/hostnet"
+	"github.com/trellismq/trellis/internal/base/transfer"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -74,6 +75,12 @@ type Control interface {
 
 // Findings returns those of the running components, with the modules' names in front. The core provides it.
 type Findings func(context.Context) []module.Finding
+
+// ComponentTransfers returns the transfers that running components report. The core provides it.
+type ComponentTransfers func() []transfer.Status
+
+// StreamTransfers returns the transfers of the streams that this server leads. It is provided while JetStream runs.
+type StreamTransfers func() []transfer.Status
 
 // Need is what a component's start may have to wait for.
 type Need int

@@ -12,6 +12,8 @@ var (
 	Transformz = admin.Define[monitor.TransformzOptions, *monitor.Transformz](admin.Transformz)
 	// Consumerz returns the document of /consumerz.
 	Consumerz = admin.Define[monitor.ConsumerzOptions, any](admin.Consumerz)
+	// Transferz returns the document of /transferz.
+	Transferz = admin.Define[monitor.ConsumerzOptions, any](admin.Transferz)
 	// Build returns the server's version of Trellis.
 	Build = admin.Define[struct{}, buildinfo.Build](admin.Build)
 	// Reload reloads the configuration.

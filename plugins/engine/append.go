@@ -375,7 +375,7 @@ func (a *appender) store(m *Message, r *storage.Record) Outcome {
 		s.trimSubjectLocked(wb, s.index.Lookup(m.Replaces), 0)
 	}
 	if s.settings.MaxPerSubject > 0 {
-		s.trimSubjectLocked(wb, id, s.settings.MaxPerSubject)
+		s.evictor.trimSubjectLocked(wb, id, s.settings.MaxPerSubject)
 	}
 	s.enforceLimitsLocked(wb)
 	return Outcome{Seq: r.Seq, Time: r.Time, Previous: previous}

@@ -38,6 +38,7 @@ type Consumer struct {
 	selection selection
 	charge    heldCharge
 	activity  Activity
+	evictions consumerEvictions
 
 	uncounted seqset.Set // the consumer sequences of the latest uncounted naks; not stored
 
@@ -49,6 +50,7 @@ type Consumer struct {
 func newConsumer(s *Stream, name string) *Consumer {
 	c := &Consumer{stream: s, name: name}
 	c.cursor.consumer, c.remaining.consumer, c.live.consumer = c, c, c
+	c.evictions.consumer = c
 	c.selection.maxHeld = MaxHeld
 	return c
 }
@@ -71,6 +73,8 @@ type ConsumerState struct {
 	Skipped, Failures uint64
 	// Patience is the time at which the last ack wait or delay ends; zero if none is running.
 	Patience time.Time
+	// Evicted is what the limits have taken from the consumer. Internal use.
+	Evicted Evicted
 }
 
 // Name returns the consumer's name, which is unique in its stream.
@@ -119,6 +123,7 @@ func (c *Consumer) State() ConsumerState {
 		Scanned: c.cursor.passedLocked(), Remaining: c.remaining.getLocked() + uint64(acks.NumHeld()),
 		Pending: acks.NumPending(), Repeated: acks.NumRedelivered(), Queued: acks.NumQueued(),
 		Held: acks.NumHeld(), Skipped: acks.Skipped().Messages, Failures: acks.Skipped().Failures,
+		Evicted: c.evictions.counts,
 	}
 	if at := acks.LastDeadline(); at != 0 {
 		state.Patience = c.wallTimeLocked(time.Unix(0, at))

@@ -60,6 +60,9 @@ func (c *Consumer) Acknowledge(a Acknowledgement, durable func(error)) AckResult
 	if c.frozenLocked() {
 		return AckResult{Ahead: true}
 	}
+	if a.Kind != Progress {
+		c.evictions.settleLocked(a.Seq, a.Kind == Ack)
+	}
 	r := c.answerLocked(&a)
 	c.propagateLocked()
 	if durable != nil && !r.Ahead {

@@ -104,6 +104,7 @@ func (l *liveDelivery) dropLocked(n int) {
 	}
 	s := l.consumer.stream
 	for _, r := range l.retained[:n] {
+		l.consumer.evictions.releasedLocked(r.Seq)
 		l.bytes -= cache.Cost(&r.Record)
 		if r.refs--; r.refs == 0 {
 			s.engine.tailBudget.Add(-cache.Cost(&r.Record))

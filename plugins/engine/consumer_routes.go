@@ -30,6 +30,7 @@ const (
 	roleWaiting              // waits for new messages
 	roleLive                 // retains removed messages
 	roleTracking             // must learn of removals
+	roleCounting             // counts evictions
 	numRoles
 )
 

@@ -69,6 +69,7 @@ func (cs *consumerSet) addLocked(c *Consumer) {
 	}
 	cs.byName[c.name] = c
 	cs.routes.add(c)
+	c.evictions.enlistLocked()
 	if c.cursor.waiting {
 		c.routing.enlist(roleWaiting)
 	}

@@ -225,7 +225,7 @@ func (x *expirer) removeUnmarked(seqs []uint64) (n int, needMarker []uint64, err
 		if m, ok := s.index.Get(seq); ok && s.settings.Marker > 0 && s.index.CountOf(m.Subject) == 1 {
 			needMarker = append(needMarker, seq)
 		} else if ok {
-			s.removeLocked(wb, seq)
+			s.evictor.evictLocked(wb, seq)
 		}
 	}
 	s.writer.submitLocked()
@@ -306,7 +306,8 @@ func (x *expirer) replaceWithMarkers(records []storage.Record) {
 			continue
 		}
 		wasLast := s.index.CountOf(m.Subject) == 1
-		if s.removeLocked(a.wb, r.Seq); !wasLast {
+		s.evictor.evictLocked(a.wb, r.Seq)
+		if !wasLast {
 			continue
 		}
 		if header, ok := s.frontend.Marker(r.Subject, r.Header); ok {

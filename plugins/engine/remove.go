@@ -233,7 +233,7 @@ func (s *Stream) trimAllSubjectsLocked(keep int64) {
 		eachInChunks(x, from, x.PagedTo()+1, nil, tooMany, func(seq uint64) { s.removeExcessLocked(seq, keep) })
 	}
 	for id := range x.Subjects(index.NoSubject, nil) {
-		s.trimSubjectLocked(s.writer.batchWithRoomLocked(0), id, keep)
+		s.evictor.trimSubjectLocked(s.writer.batchWithRoomLocked(0), id, keep)
 	}
 }
 
@@ -243,7 +243,7 @@ func (s *Stream) removeExcessLocked(seq uint64, keep int64) bool {
 	if !ok || s.index.CountOf(m.Subject) <= keep || !s.index.IsFirst(seq) {
 		return false
 	}
-	s.removeLocked(s.writer.batchWithRoomLocked(0), seq)
+	s.evictor.evictLocked(s.writer.batchWithRoomLocked(0), seq)
 	return true
 }
 
@@ -255,12 +255,12 @@ func (s *Stream) enforceLimitsLocked(wb *writeBatch) {
 		return
 	}
 	if limit := uint64(set.MaxMessages); set.MaxMessages > 0 && state.Messages > limit+minBulkRemoval {
-		s.truncateLocked(wb, s.index.NthBefore(state.Last+1, limit, nil)) // the limit was lowered
+		s.evictor.evictBeforeLocked(wb, s.index.NthBefore(state.Last+1, limit, nil)) // the limit was lowered
 	}
 	for state.Messages > 0 && (set.MaxMessages > 0 && state.Messages > uint64(set.MaxMessages) ||
 		set.MaxBytes > 0 && state.Bytes > uint64(set.MaxBytes) && (state.Messages > 1 || !set.KeepNewest)) &&
 		s.index.Err() == nil {
 		s.removeUnindexedBefore(state.First)
-		s.removeLocked(wb, state.First)
+		s.evictor.evictLocked(wb, state.First)
 	}
 }

@@ -168,7 +168,7 @@ func (st *stepper) trimMessagesLocked(limit int64) error {
 	if err := cmp.Or(s.mutableLocked(), err); err != nil {
 		return err
 	}
-	s.truncateLocked(s.writer.batchLocked(), end)
+	s.evictor.evictBeforeLocked(s.writer.batchLocked(), end)
 	return nil
 }
 
@@ -206,7 +206,7 @@ func (st *stepper) trimBytesLocked(limit int64) error {
 	}
 	_, err := st.removeLocked(s.state.First, s.state.Last+1, ">", func(seq uint64) bool {
 		if tooLarge() {
-			s.removeLocked(s.writer.batchLocked(), seq)
+			s.evictor.evictLocked(s.writer.batchLocked(), seq)
 		}
 		return tooLarge()
 	})

@@ -189,6 +189,7 @@ func (f *follower) replayRecord(log layout.Log, r *storage.Record) error {
 
 func (f *follower) applyToMessages(op *storage.Op) error {
 	s := f.stream
+	s.evictor.forgetLocked()
 	switch op.Kind {
 	case storage.Append:
 		for i := range op.Records {

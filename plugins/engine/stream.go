@@ -40,6 +40,7 @@ type Stream struct {
 	reader    reader      // reads from the caches or the store
 	consumers consumerSet // routes changes to the consumers that they concern
 	expirer   expirer     // removes messages by age and TTL
+	evictor   evictor     // removes messages for the limits, and records that
 	trimmer   trimmer     // shortens the internal logs some time after a write
 	mover     mover       // moves the stream to contents.destination
 	recovery  recovery    // stops the stream after a failed write, and brings it back
@@ -52,6 +53,7 @@ func newStream(e *Engine, id layout.StreamID, name Name, created time.Time) *Str
 	s.writer.stream, s.reader.stream, s.consumers.stream, s.consumers.log.stream = s, s, s, s
 	s.expirer.stream, s.trimmer.stream, s.mover.stream, s.recovery.stream = s, s, s, s
 	s.rechecker.stream = s
+	s.evictor.stream = s
 	s.writer.queue.Init(s.writer.complete, e.completers.Go)
 	s.reader.tail.Budget = &e.tailBudget
 	return s

@@ -54,6 +54,9 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	if err != nil {
 		return wire.ClientError(err, api.ErrConsumerCreate)
 	}
+	if c, err := s.consumers.Get(created.Info.Name); err == nil {
+		r.reportMissedBySource(c)
+	}
 	s.awaitRecord(r, created.Info.Config)
 	response.ConsumerInfo = r.describeConsumer(created.Info)
 	if config := created.Info.Config; s.local != nil && !config.Push() {
@@ -112,6 +115,7 @@ func (r *request) consumerInfo(response *api.ConsumerResponse) error {
 	if err != nil {
 		return err
 	}
+	r.reportMissed(c)
 	info, err := c.CheckedInfo()
 	if err != nil {
 		return err
@@ -235,6 +239,7 @@ func (r *request) resetConsumer(response *api.ConsumerResetResponse) error {
 	if response.Sequence, err = c.Reset(r, body.Sequence); err != nil {
 		return err
 	}
+	r.reportMissedBySource(c)
 	response.ConsumerInfo = r.describeConsumer(c.Info())
 	return nil
 }

@@ -117,6 +117,10 @@ var endpoints = []endpoint{
 		clustered: typed("stream_list", (*request).listAssigned),
 	},
 	{pattern: "STREAM.INFO.*", access: readsStream, handle: typed("stream_info", (*request).streamInfo)},
+	{
+		pattern: "STREAM.TRANSFERS.*", access: readsStream, quiet: true,
+		handle: typed("stream_transfers", (*request).listTransfers),
+	},
 	{pattern: "STREAM.PURGE.*", access: dispatch.PurgeMessages, handle: typed("stream_purge", (*request).purgeStream)},
 	{
 		pattern: "STREAM.PURGE.*.LOST", idempotent: true,

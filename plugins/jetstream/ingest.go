@@ -156,11 +156,15 @@ func (s *stream) validateAndSubmit(b *engine.Batch, route intake.Route) {
 // If the results grow large, it submits the earlier ones itself.
 func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func(*engine.Message) bool) *engine.Batch {
 	var inputs []transform.Message
-	var indexes []int // of the inputs in the batch
+	var indexes []int  // of the inputs in the batch
+	var repeated []int // of the inputs that were rejected before
 	for i := range in.Messages {
 		if m := &in.Messages[i]; selected(m) {
 			inputs = append(inputs, transform.Message{Subject: m.Subject, Header: m.Header, Payload: m.Body})
 			indexes = append(indexes, i)
+			if retriedOf(in.Messages[i:]).WasRejected() {
+				repeated = append(repeated, len(inputs)-1)
+			}
 			if route != intake.Scheduled && len(m.Body) == 0 && marker.Deletes(m.Header) { // under any new subject
 				inputs[len(inputs)-1].Reply = []byte(marker.Reply)
 			}
@@ -171,7 +175,11 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 	}
 	out, next := new(engine.Batch), 0 // out refers to the memory of in, which is therefore not recycled
 	unsubmitted := 0                  // bytes
-	err := s.Broker.Ingest(s.Account, inputs, func(n int, result broker.Ingested) {
+	err := s.Delegate().Ingest(inputs, repeated, func(n int, outputs []transform.Message, by, reason string) {
+		result := broker.Ingested{Messages: outputs, By: by, Reason: reason}
+		if by != "" {
+			retriedOf(in.Messages[indexes[n]:]).NoteRejected()
+		}
 		out.Messages = append(out.Messages, in.Messages[next:indexes[n]]...)
 		next = indexes[n] + 1
 		appendIngested(out, in.Messages[indexes[n]], route, result)
@@ -186,6 +194,14 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 		out.Messages = append(out.Messages, m)
 	}
 	return out
+}
+
+// retriedOf returns the tag of the first of some copied or scheduled messages. A split one has it on its last part.
+func retriedOf(messages []engine.Message) intake.Retried {
+	for messages[0].Continued {
+		messages = messages[1:]
+	}
+	return messages[0].Tag.(intake.Retried)
 }
 
 // appendIngested appends the outputs of the ingest transforms for one message to a batch.

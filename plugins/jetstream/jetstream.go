@@ -17,6 +17,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/replication/deletions"
 	"github.com/trellismq/trellis/internal/timebase"
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
@@ -40,6 +41,8 @@ type Options struct {
 	Tiered func(store string) bool
 	// driverOf returns the name of a store's driver. It may be nil.
 	driverOf func(store string) string
+	// componentTransfers may be nil.
+	componentTransfers wiring.ComponentTransfers
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
 	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.

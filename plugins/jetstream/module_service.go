@@ -67,6 +67,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
 		drainCtx: s.Process().DrainContext, driverOf: s.driverOf,
+		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
@@ -80,6 +81,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.JetStream](s.Contract(), js)
 	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
+	module.Provide[wiring.StreamTransfers](s.Contract(), js.transfers)
 	s.applyAccounts(js, o)
 	s.loadOwners(ctx, js)
 	s.logSettings(o, &settings)

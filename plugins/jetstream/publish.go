@@ -47,8 +47,15 @@ type publisher struct {
 	taken   int64 // messages of the inbox that handled does not count yet
 
 	// Owned by the goroutine on which the engine reports commits.
-	out   []broker.Outgoing
-	arena []byte // subjects, headers and bodies of out; slices of it stay valid when it grows
+	out      []broker.Outgoing
+	refusals []refusal // among out
+	arena    []byte    // subjects, headers and bodies of out; slices of it stay valid when it grows
+}
+
+// refusal is an error response in publisher.out.
+type refusal struct {
+	index int
+	err   error
 }
 
 func newPublisher(s *stream) *publisher {
@@ -87,6 +94,9 @@ func (p *publisher) add(m *broker.Message, rejection error) {
 	added := p.batch.Add(m.Subject, m.Header(), m.Body(), m.Reply)
 	var h wire.PublishHeaders
 	p.stream.normalize(config, added, &h)
+	if len(m.Reply) == 0 {
+		adoptRepublished(config.StreamConfig, added, &h)
+	}
 	if len(h.BatchID) > 0 && config.AllowAtomic {
 		if !fast {
 			p.addToAtomic(config.StreamConfig, p.batch.Messages[len(p.batch.Messages)-1:], &h)
@@ -195,6 +205,11 @@ func (p *publisher) decline(b *engine.Batch) {
 		}
 	}
 	p.stream.Send(p.stream.service, out)
+	for i := range out {
+		if !out[i].Reached && !p.ingestAbandoned.Load() {
+			p.reportDrop(drops.StreamClosed, errStreamEnded)
+		}
+	}
 }
 
 // abandonIngest counts the messages that a transform still has and that the stream would decline. The process may end
@@ -234,11 +249,20 @@ func (p *publisher) committed(batches []*engine.Batch) {
 			if errors.Is(m.Outcome.Err, engine.ErrUnknown) { // an error would say that it was not stored
 				p.out = slices.Delete(p.out, earlier, len(p.out))
 			}
+			if m.Outcome.Err != nil && len(p.out) > earlier {
+				p.refusals = append(p.refusals, refusal{earlier, m.Outcome.Err})
+			}
 		}
 	}
 	if len(p.out) > 0 {
 		s.Send(s.service, p.out)
 	}
+	for _, r := range p.refusals {
+		if !p.out[r.index].Reached { // as behind a stream import, which carries no response back
+			p.reportDrop(drops.StreamRefused, r.err)
+		}
+	}
+	p.refusals = nil
 	clear(p.out)
 	p.out, p.arena = p.out[:0], p.arena[:0]
 	if cap(p.arena) > maxAckArena {

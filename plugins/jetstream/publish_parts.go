@@ -65,7 +65,11 @@ func (p *publisher) addParts(parts []transform.Message, reply []byte) {
 	start := len(p.batch.Messages)
 	headers := make([]wire.PublishHeaders, len(parts))
 	for i, m := range parts {
-		p.stream.normalize(config, p.batch.Add(m.Subject, m.Header, m.Payload, nil), &headers[i])
+		part := p.batch.Add(m.Subject, m.Header, m.Payload, nil)
+		p.stream.normalize(config, part, &headers[i])
+		if len(reply) == 0 {
+			adoptRepublished(config.StreamConfig, part, &headers[i])
+		}
 	}
 	added := p.batch.Messages[start:]
 	batched := slices.IndexFunc(headers, func(h wire.PublishHeaders) bool { return len(h.BatchID) > 0 })

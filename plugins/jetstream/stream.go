@@ -141,6 +141,20 @@ func (s *stream) Engine() *engine.Stream { return s.engine }
 // Go runs a task in the background until JetStream closes.
 func (s *stream) Go(task func(context.Context)) { s.js.background(task) }
 
+// Acknowledges reports whether a stream of the account captures a subject and sends publish acks.
+func (s *stream) Acknowledges(subject string) bool {
+	if c := s.js.cluster; c != nil {
+		a := c.Meta.Lookup(s.Account, c.Meta.Capturing(s.Account, []byte(subject)))
+		if a == nil {
+			return false
+		}
+		config, err := c.configOf(a)
+		return err != nil || !config.NoAck
+	}
+	found, _ := s.account.page(subject, 0, 1)
+	return len(found) > 0 && !found[0].Config().NoAck
+}
+
 // start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It
 // is called again after each update, and does nothing for a closed copy.
 func (s *stream) start() (err error) {

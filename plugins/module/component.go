@@ -69,6 +69,9 @@ type Component struct {
 	// Findings returns what `trellis doctor` lists for this server, which makes that command fail but not /healthz.
 	// It is called while the component runs, from any goroutine, and must return when ctx ends, after a few seconds.
 	Findings func(ctx context.Context) []Finding
+	// Transfers returns the state of what the component copies out of streams. It is called concurrently while the
+	// component runs, and must not block.
+	Transfers func() []monitor.Transfer
 	// ListenersDown returns the /healthz names of the component's listeners that do not accept connections. It is
 	// called while the component is enabled, from any goroutine, and possibly before Start.
 	ListenersDown func() []string

@@ -57,7 +57,7 @@ func consumerRows(streams []StreamStats) (rows []consumerRow) {
 	return rows
 }
 
-// ConsumerzOptions select a page of /consumerz, like its query parameters.
+// ConsumerzOptions select a page of /consumerz or /transferz, like their query parameters.
 type ConsumerzOptions struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
@@ -69,10 +69,14 @@ type ConsumerzOptions struct {
 
 // Consumerz returns the document of /consumerz, for encoding as JSON. Internal use: only the server needs it.
 func (m *Monitor) Consumerz(o ConsumerzOptions) (any, error) {
-	return answerConsumerz(m, &query{values: url.Values{
+	return answerConsumerz(m, o.query())
+}
+
+func (o ConsumerzOptions) query() *query {
+	return &query{values: url.Values{
 		"acc": {o.Account}, "stream": {o.Stream}, "search": {o.Search}, "sort": {o.Sort},
 		"offset": {strconv.Itoa(o.Offset)}, "limit": {strconv.Itoa(o.Limit)},
-	}})
+	}}
 }
 
 func answerConsumerz(m *Monitor, q *query) (any, error) {

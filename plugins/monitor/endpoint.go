@@ -44,6 +44,7 @@ var endpoints = []endpoint{
 	{path: "/transformz", indent: narrow, answer: answerTransformz},
 	{path: "/streamz", indent: narrow, answer: answerStreamz},
 	{path: "/consumerz", indent: narrow, answer: answerConsumerz},
+	{path: "/transferz", indent: narrow, answer: answerTransferz},
 	{path: "/storez", indent: narrow, answer: answerStorez},
 }
 

@@ -14,7 +14,7 @@ import (
 var listed = []string{
 	"varz", "jsz", "connz", "accountz", "accstatz", "subsz", "routez", "leafz", "gatewayz", "raftz", "ipqueuesz",
 	"transformz", "pluginz", "healthz",
-	"streamz", "consumerz", "storez", "stacksz", "debug/vars", "metrics",
+	"streamz", "consumerz", "transferz", "storez", "stacksz", "debug/vars", "metrics",
 }
 
 // indexFormat takes the server's name, its version, the base path and the list of links, all escaped. It is no

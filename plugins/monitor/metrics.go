@@ -90,6 +90,7 @@ type collector struct {
 	outbound  []described[RemoteGateway]
 	inbound   []described[RemoteGateway]
 	streams   *streamCollector
+	transfers transferCollector
 	leafConns leafCollector
 	protocols protocolCollector
 }
@@ -98,6 +99,7 @@ func newCollector(m *Monitor) *collector {
 	return &collector{
 		monitor:   m,
 		streams:   newStreamCollector(m),
+		transfers: newTransferCollector(),
 		server:    describe("varz", varzMetrics),
 		fields:    newVarzFieldCollector(),
 		conns:     describe("connz", connzMetrics),
@@ -201,6 +203,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 		collect(to, c.logins, &a, id, a.Name, a.Driver)
 	}
 	c.streams.collect(to, id, v.ServerName)
+	c.transfers.collect(to, c.monitor, id)
 	for _, check := range c.health {
 		check.collect(to, c.monitor, id)
 	}

@@ -40,6 +40,8 @@ type Source struct {
 	StreamTotals func() *Streams
 	// StreamStats returns every stream with its consumers, ordered by account and name. Nil: none.
 	StreamStats func() []StreamStats
+	// Transfers returns the state of everything that copies messages, ordered by account and stream. It may be nil.
+	Transfers func() []Transfer
 	// Complaints returns the health errors of the requested streams, and false while JetStream is configured but not
 	// running. It may be nil.
 	Complaints func(HealthzOptions) ([]HealthError, bool)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
+	"github.com/trellismq/trellis/internal/base/transfer"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -36,6 +37,7 @@ func (s *doctorService) report(ctx context.Context) doctor.Report {
 	s.addCopies(ctx, &r)
 	s.addHealthChecks(&r)
 	s.addModules(ctx, &r)
+	s.addTransfers(&r)
 	if router := s.Router(); router != nil && r.Node == "" {
 		_, r.UnansweredRoutes = router.Configured()
 	}
@@ -180,6 +182,14 @@ func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
 	for _, f := range findings(ctx) {
 		r.Findings = append(r.Findings, s.finding(f.Name, diagnosis.Wait("", f.Summary, f.Advice)))
 	}
+}
+
+func (s *doctorService) addTransfers(r *doctor.Report) {
+	var all []transfer.Status
+	for _, t := range s.health.Load().Transfers() {
+		all = append(all, transfer.Status(t))
+	}
+	r.AddTransfers(all, s.Clock.Now())
 }
 
 // addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.

@@ -51,6 +51,9 @@ func (t *Transforms) copyRejects(p *planned, stage *passage.Stage) {
 		if msgtrace.MayRequest(m.Header, false) && msgtrace.ParseHeaders(m.Header).TraceOnly() {
 			return
 		}
+		if t.rejects.repeated.seen(account, name, &m) {
+			return
+		}
 		rejected := broker.Outgoing{Subject: to, Header: rejectHeader(name, &m, reason), Body: bytes.Clone(m.Payload)}
 		t.rejects.add(account, rejected)
 	}
@@ -90,8 +93,9 @@ func keepsField(name string) bool {
 // rejectPublisher publishes the copies of rejected messages. A rejection happens in the middle of a delivery, which
 // must not start another one, so each account with waiting copies has a goroutine.
 type rejectPublisher struct {
-	broker func() *broker.Broker
-	log    *slog.Logger
+	broker   func() *broker.Broker
+	log      *slog.Logger
+	repeated repeatedRejects
 
 	mu     sync.Mutex
 	queues map[string]*rejectQueue // by account; an entry exists while its goroutine runs

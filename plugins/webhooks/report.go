@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/monitor"
 )
 
 // maxLag is the lag from which an endpoint is behind. The alert rule has it too.
@@ -17,7 +18,9 @@ const maxLag = 5 * time.Minute
 type tally struct {
 	requests  map[string]uint64 // by the label of their result
 	exhausted uint64
-	lastError string
+	// The latest request that has failed did so at failedAt, and the latest other one ended at acceptedAt.
+	failure              string
+	failedAt, acceptedAt time.Time
 	// The latest message was stored at storedAt, and pulled at pulledAt.
 	storedAt, pulledAt time.Time
 }
@@ -35,9 +38,12 @@ func (c *counts) noteRequest(r result) {
 		c.tally.requests = make(map[string]uint64)
 	}
 	c.tally.requests[r.label]++
-	if r.outcome != accepted {
-		c.tally.lastError = r.reason + ", at " + time.Now().UTC().Format(time.RFC3339)
+	if r.outcome == accepted {
+		c.tally.acceptedAt = time.Now()
+		return
 	}
+	c.tally.failure = r.reason
+	c.tally.failedAt = time.Now()
 }
 
 func (c *counts) noteExhausted() {
@@ -82,6 +88,40 @@ func (s status) lag() time.Duration {
 	return lag
 }
 
+// waiting returns since when nothing has moved although it should, and the error that is to blame.
+func (s status) waiting() (since time.Time, reason string) {
+	switch {
+	case s.problem != nil:
+		return s.problemSince, s.problem.Error()
+	case s.backlog == 0:
+		return time.Time{}, ""
+	case s.paused:
+		return s.movedAt, "the consumer is paused"
+	case s.outage != "":
+		return s.movedAt, s.outage
+	case s.acceptedAt.After(s.movedAt) && s.acceptedAt.After(s.failedAt):
+		return s.acceptedAt, ""
+	}
+	// Other servers share the consumer, so only its next info shows whether they have had more success.
+	isFailing := s.failedAt.After(s.acceptedAt) && s.failedAt.After(s.emptyAt)
+	if isFailing && s.readAt.After(s.movedAt) {
+		return s.movedAt, s.failure
+	}
+	return s.movedAt, ""
+}
+
+func (s *service) transfers() (all []monitor.Transfer) {
+	for _, e := range *s.endpoints.Load() {
+		now := e.status()
+		since, reason := now.waiting()
+		all = append(all, monitor.Transfer{
+			Kind: "webhook", Account: e.account, Stream: e.stream, Name: e.name,
+			Backlog: now.backlog, Missed: now.missed, WaitingSince: since, LastError: reason,
+		})
+	}
+	return all
+}
+
 func (s *service) metrics() (all []module.Metric) {
 	for _, e := range *s.endpoints.Load() {
 		now, labels := e.status(), map[string]string{"endpoint": e.name}
@@ -112,8 +152,8 @@ func (s *service) findings(context.Context) (all []module.Finding) {
 	for _, e := range *s.endpoints.Load() {
 		now, f := e.status(), module.Finding{Name: e.name}
 		lastError := ""
-		if now.lastError != "" {
-			lastError = " (last error: " + now.lastError + ")"
+		if now.failure != "" {
+			lastError = " (last error: " + now.failure + ", at " + now.failedAt.UTC().Format(time.RFC3339) + ")"
 		}
 		switch {
 		case now.problem != nil:

@@ -2,12 +2,15 @@ package webhooks
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -20,6 +23,19 @@ const (
 	apiTimeout        = 5 * time.Second
 )
 
+// With countMissedHeader in the request for a consumer's info, the response has missedHeader.
+const (
+	countMissedHeader = "Trellis-Count-Missed"
+	missedHeader      = "Trellis-Missed"
+)
+
+// consumerInfo is the response to that request.
+type consumerInfo struct {
+	jetstream.ConsumerInfo
+	Error  *jetstream.APIError `json:"error"`
+	missed uint64
+}
+
 // errUnsuitable starts the reasons for which a consumer is refused.
 var errUnsuitable = errors.New("refuses its consumer")
 
@@ -28,14 +44,20 @@ type consumerState struct {
 	// config is nil while the consumer must not be pulled from. It outlasts an info request that gets no answer.
 	config *jetstream.ConsumerConfig
 	// problem follows the endpoint's name in a sentence.
-	problem error
-	paused  bool
+	problem      error
+	problemSince time.Time
+	paused       bool
 	// backlog counts the messages that are not acknowledged yet. It was last seen to be 0 at emptyAt.
 	backlog uint64
 	emptyAt time.Time
 	// floor is the ack floor, which has stood still with a backlog since floorSince.
 	floor      uint64
 	floorSince time.Time
+	// The latest info is from readAt. The latest one that showed progress, or the start of a backlog, is from movedAt.
+	readAt, movedAt time.Time
+	lastAck         time.Time // by the clock of the stream's leader
+	// missed counts the messages that the stream's limits have removed before they were acknowledged.
+	missed uint64
 }
 
 // watcher follows the configuration and the progress of an endpoint's consumer.
@@ -53,7 +75,7 @@ type watcher struct {
 func newWatcher(from source, log *slog.Logger, timeout func() time.Duration) *watcher {
 	return &watcher{
 		source: from, log: log, timeout: timeout, stale: newSignal(), updated: newSignal(),
-		state: consumerState{problem: errors.New("has not read its consumer yet")},
+		state: consumerState{problem: errors.New("has not read its consumer yet"), problemSince: time.Now()},
 	}
 }
 
@@ -88,10 +110,31 @@ func (w *watcher) refresh(ctx context.Context, js jetstream.JetStream) consumerS
 	return w.current()
 }
 
-func (w *watcher) readInfo(ctx context.Context, js jetstream.JetStream) (*jetstream.ConsumerInfo, error) {
+// requestInfo does without the client's JetStream API, which has no access to the headers.
+func (w *watcher) requestInfo(ctx context.Context, nc *nats.Conn) (*consumerInfo, error) {
+	request := nats.NewMsg(jetstream.DefaultAPIPrefix + "CONSUMER.INFO." + w.stream + "." + w.consumer)
+	request.Header.Set(countMissedHeader, "true")
+	response, err := nc.RequestMsgWithContext(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	var info consumerInfo
+	switch err := json.Unmarshal(response.Data, &info); {
+	case err != nil:
+		return nil, err
+	case info.Error != nil:
+		return nil, info.Error
+	case info.Config.DeliverSubject != "":
+		return nil, jetstream.ErrNotPullConsumer
+	}
+	info.missed, _ = strconv.ParseUint(response.Header.Get(missedHeader), 10, 64) // nats-server sends none
+	return &info, nil
+}
+
+func (w *watcher) readInfo(ctx context.Context, js jetstream.JetStream) (*consumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
-	consumer, err := js.Consumer(ctx, w.stream, w.consumer)
+	info, err := w.requestInfo(ctx, js.Conn())
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, fmt.Errorf("waits for the stream %q in the account %q: %w", w.stream, w.account, err)
@@ -103,7 +146,6 @@ func (w *watcher) readInfo(ctx context.Context, js jetstream.JetStream) (*jetstr
 		return nil, fmt.Errorf("gets no answer from JetStream in the account %q about the consumer %q of %q: %w",
 			w.account, w.consumer, w.stream, err)
 	}
-	info := consumer.CachedInfo()
 	return info, checkConsumer(&info.Config, w.timeout())
 }
 
@@ -129,20 +171,31 @@ func (w *watcher) fail(problem error) {
 	if w.state.problem == nil || w.state.problem.Error() != problem.Error() {
 		w.log.Warn("A webhook cannot read its messages", "reason", problem)
 	}
+	if w.state.problem == nil {
+		w.state.problemSince = time.Now()
+	}
 	isMissing := errors.Is(problem, jetstream.ErrStreamNotFound) || errors.Is(problem, jetstream.ErrConsumerNotFound)
 	if isMissing || errors.Is(problem, errUnsuitable) {
-		w.state = consumerState{}
+		w.state = consumerState{problemSince: w.state.problemSince}
 	}
 	w.state.problem = problem
 }
 
-func (w *watcher) update(info *jetstream.ConsumerInfo) {
+func (w *watcher) update(info *consumerInfo) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.state
 	w.state = consumerState{
 		config: &info.Config, paused: info.Paused, backlog: info.NumPending + uint64(info.NumAckPending),
 		floor: info.AckFloor.Stream, floorSince: old.floorSince, emptyAt: old.emptyAt,
+		readAt: time.Now(), movedAt: old.movedAt, missed: info.missed,
+	}
+	if last := info.AckFloor.Last; last != nil {
+		w.state.lastAck = *last
+	}
+	// The ack floor is no sign of progress, since it also rises when limits remove messages.
+	if old.backlog == 0 || w.state.lastAck.After(old.lastAck) {
+		w.state.movedAt = w.state.readAt
 	}
 	if w.state.backlog == 0 {
 		w.state.emptyAt = time.Now()

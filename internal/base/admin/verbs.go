@@ -17,6 +17,7 @@ var (
 	AuthTest         = declare(Verb{name: "AUTH.TEST", module: core, socketOnly: true})
 	Build            = declare(Verb{name: "BUILDZ", module: core})
 	Consumerz        = declare(Verb{name: "CONSUMERZ", module: core})
+	Transferz        = declare(Verb{name: "TRANSFERZ", module: core})
 	ConfigReload     = declare(Verb{name: "CONFIG.RELOAD", module: core})
 	PluginConnect    = declare(Verb{name: "PLUGIN.CONNECT", module: core, socketOnly: true})
 	PluginLogs       = declare(Verb{name: "PLUGIN.LOGS", module: core})

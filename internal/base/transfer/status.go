@@ -3,7 +3,7 @@ package transfer
 import "time"
 
 // Kind names a way to copy messages.
-type Kind string
+type Kind = string
 
 // The kinds of transfers.
 const (
@@ -14,7 +14,7 @@ const (
 	Webhook    Kind = "webhook"
 )
 
-// Status is the state of one transfer, as the server that works it sees it.
+// Status is the state of one transfer, as the server that works it sees it. monitor.Transfer is its public form.
 type Status struct {
 	Kind    Kind   `json:"kind"`
 	Account string `json:"account"`

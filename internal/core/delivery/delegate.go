@@ -21,10 +21,25 @@ import (
 type Delegate struct {
 	dispatcher *Dispatcher
 	account    string
+	repeating  bool
 }
 
 // Delegate returns the delegate of an account.
-func (d *Dispatcher) Delegate(account string) Delegate { return Delegate{d, account} }
+func (d *Dispatcher) Delegate(account string) Delegate {
+	return Delegate{dispatcher: d, account: account}
+}
+
+// Repeating returns the delegate that admits the retry of a rejected message. rejects_to gets no second copy of it.
+func (g Delegate) Repeating() Delegate {
+	g.repeating = true
+	return g
+}
+
+// Ingest runs the ingest transforms on copied or scheduled messages. repeated has the indexes of those that are retried
+// after a rejection, of which rejects_to gets no second copy.
+func (g Delegate) Ingest(batch []transform.Message, repeated []int, result IngestResult) error {
+	return g.dispatcher.ingest(g.account, batch, nil, repeated, result)
+}
 
 // ReadOriginals lets a service receive stored messages and their copies, even if deliver transforms select them. It
 // must precede the service's subscriptions, whose subjects users must not be able to guess. The service must pass what
@@ -83,6 +98,9 @@ func (g Delegate) Admit(ctx context.Context, m transform.Message, passed Passed)
 	run := pipeline.NewRun(chain, &ingestOwner{g.dispatcher, a})
 	defer run.Release()
 	run.Add(m, 0, 0, pipeline.MaxOutputs)
+	if g.repeating {
+		run.MarkRepeated(0)
+	}
 	run.Execute(ctx)
 	if stage, reason, rejected := run.Rejection(0); rejected {
 		return nil, fmt.Errorf("rejected by %s: %.512s", stage, reason)

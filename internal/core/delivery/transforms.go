@@ -118,6 +118,13 @@ type IngestResult func(n int, outputs []transform.Message, stage, reason string)
 func (d *Dispatcher) Ingest(
 	accountName string, batch []transform.Message, connections []uint64, result IngestResult,
 ) error {
+	return d.ingest(accountName, batch, connections, nil, result)
+}
+
+// ingest is Ingest. repeated has the indexes of the messages that have been rejected before.
+func (d *Dispatcher) ingest(
+	accountName string, batch []transform.Message, connections []uint64, repeated []int, result IngestResult,
+) error {
 	p := d.acquirePipeline()
 	if p != nil {
 		defer p.Release()
@@ -139,6 +146,9 @@ func (d *Dispatcher) Ingest(
 	for n, m := range batch {
 		run.SetPublisher(d.publisherAt(p.Reads(transform.OnIngest), connections, n))
 		run.Add(m, 0, 0, pipeline.MaxOutputs)
+	}
+	for _, n := range repeated {
+		run.MarkRepeated(n)
 	}
 	ctx := d.ctx
 	if p.TenantHooks(a.name)&transform.OnIngest != 0 {

@@ -54,6 +54,7 @@ type Run struct {
 type input struct {
 	publisher           *transform.Identity // nil if unknown
 	maxOutputs, outputs int
+	repeated            bool // see MarkRepeated
 	rejected            bool
 	failed              bool   // a rejection is the failure policy's, and not a transform's verdict
 	stage, reason       string // of the first rejection
@@ -102,6 +103,9 @@ func (r *Run) Release() {
 
 // SetPublisher sets the publisher of the messages that are added from now on. Nil means unknown.
 func (r *Run) SetPublisher(p *transform.Identity) { r.publisher = p }
+
+// MarkRepeated says that an input is the retry of a rejected message. Its rejection is not copied again.
+func (r *Run) MarkRepeated(input int) { r.inputs[input].repeated = true }
 
 // Add adds a message and returns its index. changed is the parts that earlier transforms changed, and firstStage the
 // index at which it enters the chain; see [Chain.Resolve].
@@ -358,7 +362,7 @@ func (r *Run) fail(s *Stage, item *Item, reason string) {
 }
 
 func (r *Run) reject(s *Stage, item *Item, reason string) {
-	if s.Rejected != nil && !IsRejectCopy(item.Header) {
+	if s.Rejected != nil && !IsRejectCopy(item.Header) && !r.inputs[item.input].repeated {
 		s.Rejected(r.chain.Account, r.chain.presented(s, item), reason)
 	}
 	if in := &r.inputs[item.input]; !in.rejected {

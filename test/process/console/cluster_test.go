@@ -72,6 +72,7 @@ func TestCluster(t *testing.T) {
 	keepsTotalsCurrent(t, sites, nc)
 
 	showsDetails(t, nc, admin, app)
+	showsTransfers(t, nc, admin, app)
 	admin.eventually("cluster/health", `"status":"healthy"`, `"online":3`)
 
 	sites[2].Kill()
@@ -121,6 +122,16 @@ func showsDetails(t *testing.T, nc *nats.Conn, admin, app *browser) {
 	admin.get("cluster/stream?account=SHOP&stream=R").is(http.StatusNotFound)
 	admin.get("cluster/stream?account=OTHER&stream=R1").is(http.StatusNotFound)
 	admin.get("cluster/connection?server=n3&cid=1000000").is(http.StatusNotFound)
+}
+
+func showsTransfers(t *testing.T, nc *nats.Conn, admin, app *browser) {
+	insist(t, nc, "$JS.API.STREAM.CREATE.COPY", `{"name": "COPY", "sources": [{"name": "ABSENT"}]}`)
+	app.eventually("transfers?stream=COPY", `"stalled":true`)
+	admin.eventually("cluster/health", "Stalled transfers: source:SHOP/COPY/ABSENT")
+	admin.get("cluster/transfers?server=n3&account=SHOP&stream=R1").ok(`"total":0`)
+	app.get("cluster/transfers?server=n3&account=SHOP&stream=COPY").is(http.StatusForbidden)
+	insist(t, nc, "$JS.API.STREAM.DELETE.COPY", "")
+	admin.eventually("cluster/health", `"status":"healthy"`)
 }
 
 func searchesStreams(t *testing.T, nc *nats.Conn, app *browser) {

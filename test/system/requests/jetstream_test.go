@@ -199,6 +199,7 @@ func operationKinds() []kind {
 		apiKind("STREAM.MSG.GET.S", `{"next_by_subj":"S.a"}`, get),
 		apiKind("DIRECT.GET.S batch", `{"next_by_subj":"S.*","batch":2}`, get),
 		apiKind("DIRECT.GET.S last", `{"multi_last":["S.*"]}`, get),
+		apiKind("STREAM.TRANSFERS.S", `{}`, fieldsOf[api.ConsumerPageRequest]()),
 		apiKind("CONSUMER.NAMES.S", `{}`, fieldsOf[api.ConsumerPageRequest]()),
 		apiKind("CONSUMER.LIST.S", `{}`, fieldsOf[api.ConsumerPageRequest]()),
 		apiKind("CONSUMER.INFO.S.C", `{}`, nil),

@@ -39,6 +39,7 @@ func systemKinds() []kind {
 		serverKind("HEALTHZ", `{"account":"APP","stream":"S"}`, fieldsOf[monitor.HealthzOptions]()),
 		serverKind("IPQUEUESZ", `{}`, fieldsOf[monitor.IPQueueszOptions]()),
 		serverKind("RAFTZ", `{}`, fieldsIn("internal/node/endpoints.go", "raftzOptions")),
+		serverKind("TRANSFERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("CONSUMERZ", `{"account":"APP","stream":"S","offset":1}`, fieldsOf[monitor.ConsumerzOptions]()),
 		serverKind("TRANSFORMZ", `{"subject":"id.a","account":"APP"}`, fieldsOf[monitor.TransformzOptions]()),
 		serverKind("DOCTOR", `{}`, fieldsOf[doctor.Request]()),

@@ -70,6 +70,7 @@ func describeHealth(r *request) (any, error) {
 	h.checkMembers(servers)
 	h.checkStreams(r, online)
 	h.checkServers(r, online)
+	h.checkTransfers(r, online)
 	switch {
 	case len(h.Problems) > 0:
 		h.Status = statusUnhealthy

@@ -1,6 +1,6 @@
 // The documents of the console's own API, which package backend defines. Bytes are base64.
 
-import type { Endpoints, Peer, Store } from "./documents.js";
+import type { Endpoints, Peer, Store, Transfer } from "./documents.js";
 
 /** The document of each path. */
 export interface Paths {
@@ -15,6 +15,7 @@ export interface Paths {
   "cluster/server": Server & { version?: string; health?: { status: string; error?: string }; warnings?: string[] };
   "cluster/stream": DirectoryEntry;
   "cluster/consumers": Endpoints["consumerz"];
+  "cluster/transfers": Endpoints["transferz"];
   "cluster/connection": ClusterConnection & {
     rtt?: string;
     tls_version?: string;
@@ -28,6 +29,7 @@ export interface Paths {
   quarantine: List<Message & { server: string; account?: string; on: string; reason: string }>;
   streams: List<StreamRow>;
   stream: StreamInfo;
+  transfers: List<Transfer>;
   message: Message;
   consumers: List<ConsumerInfo>;
   consumer: ConsumerInfo;

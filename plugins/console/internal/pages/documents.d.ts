@@ -11,6 +11,7 @@ export interface Endpoints {
   leafz: Leafz;
   streamz: Page & { streams: Stream[] };
   consumerz: Page & { consumers: Consumer[] };
+  transferz: Page & { transfers: Transfer[] };
   storez: { now: string; stores: Store[] };
   pluginz: { now: string; plugins: Plugin[]; authenticators: Authenticator[]; mismatches?: Mismatch[] };
   transformz: { now: string; transforms: Transform[] };
@@ -240,4 +241,16 @@ export interface Transform {
   quarantined: number;
   call_time: number;
   message_time: number;
+}
+
+export interface Transfer {
+  kind: string;
+  account: string;
+  stream: string;
+  name: string;
+  backlog: number;
+  missed?: number;
+  waiting_since?: string;
+  last_error?: string;
+  stalled: boolean;
 }

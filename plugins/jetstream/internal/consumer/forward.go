@@ -70,6 +70,7 @@ func (c *Consumer) configureForward(config *api.ConsumerConfig) {
 		f = &forwarder{consumer: c, idPrefix: "fwd." + c.fingerprint("")}
 		f.copier = newCopier(c, f, &c.set.forwardAcks, forwardWindow)
 		f.copier.progress.warning = "Failed to forward messages"
+		c.engine.CountEvictions(wantsAll(config, c.set.stream.Config()))
 		c.forwarder.Store(f)
 	}
 	to := config.Metadata[metakey.Forward]

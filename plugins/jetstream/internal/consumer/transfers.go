@@ -24,13 +24,16 @@ func (s *Set) Transfers() (all []transfer.Status) {
 		if f := c.forwarder.Load(); f != nil {
 			state := c.engine.State()
 			status := f.copier.progress.status(c, transfer.Forward, state.Remaining+uint64(state.Pending))
+			status.Missed = state.Evicted.Unprocessed
 			if c.Config().PauseUntil.After(s.env.Time.Wall()) {
 				status.WaitingSince = time.Time{}
 			}
 			all = append(all, status)
 		}
 		if d := c.deadLetters.Load(); d != nil {
-			all = append(all, d.copier.progress.status(c, transfer.DeadLetter, d.backlog.Load()))
+			status := d.copier.progress.status(c, transfer.DeadLetter, d.backlog.Load())
+			status.Missed = c.engine.State().Evicted.DeadLetters
+			all = append(all, status)
 		}
 	}
 	return all
@@ -45,6 +48,8 @@ type copyProgress struct {
 	since    int64                  // when work began to wait or last moved; 0 if none waits
 	failures map[uint64]copyFailure // of the messages that are not stored yet, by stream sequence
 	obstacle copyFailure            // keeps all messages from being sent, unless its error is nil
+	// outage covers the failures since the last progress. It lasts while limits replace the failed messages.
+	outage copyFailure
 }
 
 type copyFailure struct {
@@ -66,6 +71,13 @@ func (p *copyProgress) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.since = 0
+	p.endIdleOutageLocked()
+}
+
+func (p *copyProgress) endIdleOutageLocked() {
+	if p.since == 0 && len(p.failures) == 0 {
+		p.outage = copyFailure{}
+	}
 }
 
 // advance notes that a message is done.
@@ -73,6 +85,7 @@ func (p *copyProgress) advance(seq uint64, now int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.since = now
+	p.outage = copyFailure{}
 	delete(p.failures, seq)
 }
 
@@ -84,6 +97,10 @@ func (p *copyProgress) fail(c *Consumer, m *pendingCopy, err error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.outage.err == nil {
+		p.outage.since = m.sentAt
+	}
+	p.outage.err = err
 	if p.failures == nil {
 		p.failures = make(map[uint64]copyFailure)
 	}
@@ -109,6 +126,7 @@ func (p *copyProgress) prune(remains func(seq uint64) bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.failures, func(seq uint64, _ copyFailure) bool { return !remains(seq) })
+	p.endIdleOutageLocked()
 	return len(p.failures) > 0
 }
 
@@ -117,6 +135,7 @@ func (p *copyProgress) reset() {
 	defer p.mu.Unlock()
 	p.since = 0
 	p.failures = nil
+	p.outage = copyFailure{}
 }
 
 // status reports the oldest failed message even while others move, since that one is stuck.
@@ -134,6 +153,9 @@ func (p *copyProgress) status(c *Consumer, kind transfer.Kind, backlog uint64) t
 			oldest = seq
 			shown = failure
 		}
+	}
+	if p.outage.err != nil && (shown.err == nil || p.outage.since < shown.since) {
+		shown = p.outage
 	}
 	if p.obstacle.err != nil {
 		shown = p.obstacle

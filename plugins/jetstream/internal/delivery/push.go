@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/nanotime"
@@ -69,6 +70,7 @@ func (p *Push) Tick(now int64) int64 {
 		if err := p.consumer.Unavailable(); err != nil {
 			w.Add(wire.HeaderUnavailable, wire.DescribeUnavailable(err))
 		}
+		addMissed(&w, state.Evicted)
 		if p.flow.reply != "" {
 			w.Add(wire.HeaderStalled, p.flow.reply)
 		}
@@ -135,6 +137,11 @@ func (p *Push) requestFlow() {
 	p.flow.requested(p.consumer.NewFlowSubject())
 	request := wire.Status(p.subject, wire.StatusFlowControl)
 	request.Reply = []byte(p.flow.reply)
+	if p.config.Sourcing { // one that never catches up gets no heartbeat
+		w := wire.NewStatus(wire.StatusFlowControl)
+		addMissed(&w, p.consumer.State().Evicted)
+		request.Header = w.End()
+	}
 	p.out.AddStatus(request)
 }
 
@@ -143,5 +150,11 @@ func (p *Push) requestFlow() {
 func (p *Push) requestAcks(threshold int) {
 	if p.config.AckPolicy == api.AckFlowControl && p.flow.reply == "" && p.consumer.State().Pending >= threshold {
 		p.requestFlow()
+	}
+}
+
+func addMissed(w *header.Writer, e engine.Evicted) {
+	if e.Unprocessed > 0 {
+		wire.AddMissed(w, e.Unprocessed, e.Highest)
 	}
 }

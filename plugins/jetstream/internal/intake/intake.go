@@ -43,3 +43,11 @@ func (Offline) Settled([]*engine.Batch)           {}
 func (Offline) Marker(_, _ []byte) ([]byte, bool) { return nil, false }
 func (Offline) Ready(*engine.Consumer)            {}
 func (Offline) Happened(engine.Event)             {}
+
+// Retried is the tag of a message that the server offers again after a transform has rejected it. Its methods are
+// called by the goroutine that appends the message.
+type Retried interface {
+	// WasRejected reports whether NoteRejected was called in an earlier attempt.
+	WasRejected() bool
+	NoteRejected()
+}

@@ -34,6 +34,12 @@ func (p *progress) offset() (at position, known bool) {
 	return p.stored, p.known
 }
 
+func (p *progress) uncommitted() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return uint64(p.inFlight)
+}
+
 // reset sets the offset and the identity of the upstream that it refers to.
 func (p *progress) reset(at position, identity string) {
 	p.mu.Lock()

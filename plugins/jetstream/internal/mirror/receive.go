@@ -32,6 +32,9 @@ func (w *worker) handle(m *broker.Message) {
 	} else if status, _ := header.Status(m.Header()); bytes.HasPrefix(status, []byte("100")) {
 		w.submit()
 		w.handleControl(s, m)
+		if !s.ended.Load() { // after a gap, the next session also counts the deliveries that were lost
+			w.missed.update(s, m.Header())
+		}
 	} else if string(status) == wire.StatusLeaderChanged {
 		s.fail(errNewLeader)
 	}
@@ -53,13 +56,16 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 		}
 		reason := header.Get(m.Header(), wire.HeaderUnavailable)
 		if len(reason) > 0 {
-			w.blocked.Store(w.setupError("in the upstream, " + string(reason)))
+			err := w.setupError("in the upstream, " + string(reason))
+			w.blocked.Store(err)
+			w.activity.failed(err, w.env.Now())
 		} else {
 			w.unblock()
 		}
 		reply = header.Get(m.Header(), wire.HeaderStalled)
 		if len(reply) == 0 && len(reason) == 0 { // the upstream has nothing more to deliver
 			w.clearConflict()
+			w.progress.afterCommit(func() { w.caughtUp(s) })
 		}
 		if len(reply) == 0 {
 			return
@@ -80,6 +86,13 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 			w.send(confirmation)
 		}
 	})
+}
+
+// caughtUp records that all of a session's deliveries are stored, unless one has ended it.
+func (w *worker) caughtUp(s *session) {
+	if !s.ended.Load() {
+		w.activity.moved(w.env.Now())
+	}
 }
 
 // handleDelivery adds a message of the upstream to the write batch.
@@ -109,6 +122,7 @@ func (w *worker) handleDelivery(s *session, m *broker.Message, at *wire.Metadata
 	}
 	if !w.isMirror && s.reached.reusedBy(delivered) {
 		w.reportRewind(s.reached, delivered)
+		w.missed.rewind()
 	}
 	s.reached = s.reached.advance(delivered)
 	if w.batch == nil {
@@ -171,6 +185,18 @@ func needsIngest(m *engine.Message) bool {
 	return t.mapped || t.worker.upstream.External != nil
 }
 
+// WasRejected implements [intake.Retried].
+func (t *Tag) WasRejected() bool {
+	last := t.worker.rejectedTo
+	return t.offset.Seq <= last.seq && t.offset.Time <= last.time
+}
+
+// NoteRejected implements [intake.Retried].
+func (t *Tag) NoteRejected() {
+	w := t.worker
+	w.rejectedTo = w.rejectedTo.advance(position{t.offset.Seq, t.offset.Time})
+}
+
 // Committed records the outcome of a copied message. Copying stops at a rejected message and is retried from there.
 func (t *Tag) Committed(err error) {
 	w := t.worker
@@ -180,6 +206,7 @@ func (t *Tag) Committed(err error) {
 		done = false
 	case done:
 		w.lag.Store(t.pending)
+		w.activity.moved(w.activeAt.Load())
 		w.rejection.Store(nil)
 	default:
 		t.session.rejected = true

@@ -49,6 +49,12 @@ type session struct {
 	chain    engine.Chain // keeps the engine from storing a message after a rejected one
 	rejected bool         // owned by the goroutine that commits
 
+	// The upstream's count of missed messages. Guarded by missedCount.mu.
+	missed struct {
+		reported bool
+		messages uint64
+	}
+
 	// The last delivery. Owned by the service goroutine.
 	consumerSeq, streamSeq uint64
 	reached                position // from, advanced by the accepted deliveries
@@ -113,11 +119,13 @@ func (w *worker) openSession(ctx context.Context, s *session) error {
 	case s.byTime && info.Delivered.Stream > s.from.seq && !w.durable.Load():
 		return errStartsLate
 	}
+	w.missed.opened(s, info.Delivered.Stream)
 	if w.isMirror && !w.stream.Config().Sealed { // no message up to the consumer's start will arrive
 		if err := w.skipTo(ctx, s.from, info.Delivered.Stream); err != nil {
 			return err
 		}
 	}
+	w.activity.movedAt.Store(w.env.Now())
 	w.lag.Store(info.NumPending)
 	if info.NumPending == 0 { // a rejected message has left the upstream
 		w.rejection.Store(nil)
@@ -141,7 +149,8 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 	endpoint, body := w.consumerRequest(s)
 	wasDurable := w.durable.Swap(w.ownsConsumer()) // assume that the request creates one, until the response is in
 	request := broker.Outgoing{
-		Subject: w.apiSubject(endpoint), Reply: []byte(s.reply), Header: w.progress.identityHeader(), Body: body,
+		Subject: w.apiSubject(endpoint), Reply: []byte(s.reply), Body: body,
+		Header: w.missed.ask(s, w.progress.identityHeader()),
 	}
 	if !w.send(request) {
 		w.durable.Store(wasDurable)
@@ -162,11 +171,13 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 		w.durable.Store(wasDurable)
 		if errors.Is(result.Error, api.ErrConsumerStreamIdentityMismatch) {
 			w.progress.reset(position{}, "") // the upstream was recreated, and its sequences start over
+			w.missed.rewind()
 		}
 		return nil, result.Error
 	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:
 		return nil, errors.New("the upstream's response describes no consumer")
 	}
+	w.missed.update(s, r.header)
 	s.consumer = result.ConsumerInfo.Name
 	w.durable.Store(w.ownsConsumer() && result.ConsumerInfo.Config.Durable != "")
 	if identity, ok := header.Lookup(r.header, wire.HeaderStreamIdentity); ok {

@@ -69,6 +69,8 @@ type worker struct {
 
 	session  atomic.Pointer[session] // the latest one; nil before the first
 	progress progress
+	activity activity
+	missed   missedCount
 	scanned  atomic.Pointer[lastCopy] // nil unless the offset was found by a scan
 
 	activeAt  atomic.Int64              // last contact with the upstream, Unix ns; 0 if none
@@ -84,6 +86,7 @@ type worker struct {
 	batch       *engine.Batch // received and not submitted
 	headerBuf   []byte        // scratch space for a header block
 	locationBuf []byte        // scratch space for the value of the source header
+	rejectedTo  position      // of the last message that an ingest transform has rejected
 
 	directGets   *directget.Service // for the upstream's name; nil if not serving. Owned by the run goroutine
 	servesDirect atomic.Bool        // directGets is not nil
@@ -99,6 +102,7 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	w.label, w.rules = sourceLabel(upstream), sourceRules(w.filters)
 	w.offsetName = w.label + " " + w.rules
 	w.progress.init()
+	w.missed.worker = w
 	w.durable.Store(w.ownsConsumer() && s.resuming)
 	w.service, err = s.env.Broker.NewService(broker.ServiceOptions{
 		Name: "copy of " + upstream.Name, MaxPending: maxInbox, NoEcho: true, Handle: w.handle, Drained: w.submit,
@@ -173,6 +177,7 @@ func (w *worker) run(ctx context.Context) {
 		default:
 			failures = 1
 		}
+		w.activity.failed(err, w.env.Now())
 		delay = max(min(time.Duration(failures)*retryStep, maxRetryDelay), firstAttemptDelay)
 		w.env.Log.Debug("Restarting a mirror or source", "upstream", w.upstream.Name, "reason", err)
 	}

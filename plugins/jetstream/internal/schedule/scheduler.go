@@ -33,6 +33,8 @@ type Stream interface {
 	// Append validates a batch and submits it to the engine. needsIngest selects the messages that pass the ingest
 	// transforms first. When a message is committed, the stream calls [Scheduler.Committed] with its tag.
 	Append(b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool)
+	// Acknowledges reports whether a stream of the account is known to acknowledge the messages on a subject.
+	Acknowledges(subject string) bool
 	// Go runs a task in the background. Its context ends when JetStream closes.
 	Go(task func(context.Context))
 }
@@ -57,7 +59,21 @@ type Entry struct {
 	seq     uint64 // of the message that defines it
 	due     time.Time
 	next    time.Time // while it is firing: the following due time, or zero if this is the last
+	firing  firing
 }
+
+// firing is what the attempts to store one message of a schedule share.
+type firing struct {
+	due       time.Time // of the first attempt
+	published int       // parts that have gone to subjects outside the stream
+	rejected  bool      // by a transform
+}
+
+// WasRejected implements [intake.Retried].
+func (e *Entry) WasRejected() bool { return e.firing.rejected }
+
+// NoteRejected implements [intake.Retried].
+func (e *Entry) NoteRejected() { e.firing.rejected = true }
 
 // New returns a scheduler without schedules.
 func New(e *env.Stream, stream Stream) *Scheduler { return &Scheduler{env: e, stream: stream} }
@@ -88,6 +104,7 @@ func (s *Scheduler) Committed(e *Entry, err error) {
 	case errors.As(err, &replaced), stored && e.next.IsZero():
 		s.end(e)
 	case stored:
+		e.firing = firing{}
 		s.requeue(e, e.next)
 	default:
 		if !wire.LeadershipEnded(err) {
@@ -221,9 +238,22 @@ func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *eng
 	if e.next = (time.Time{}); d.pattern.repeats() {
 		e.next = d.pattern.next(e.due, now)
 	}
-	parts, err := s.admit(ctx, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
+	if e.firing.due.IsZero() {
+		e.firing.due = e.due
+	}
+	parts, err := s.admit(ctx, e, content, []byte(d.target), d.producedHeader(e.subject, content.Header, e.next))
 	if err != nil {
 		return err
+	}
+	parts, err = s.publishForeign(ctx, e, d.target, parts)
+	if err != nil {
+		return err
+	}
+	if len(parts) == 0 && e.next.IsZero() { // no stored part ends the schedule
+		return cmp.Or(stream.Remove(ctx, e.seq, false), intake.ErrDropped)
+	}
+	if len(parts) == 0 {
+		return intake.ErrDropped
 	}
 	var m *engine.Message
 	for i, part := range parts {
@@ -241,10 +271,18 @@ func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *eng
 }
 
 // admit returns the messages to store, at least one, for the copy of content with a new subject and header block.
-func (s *Scheduler) admit(ctx context.Context, content *storage.Record, to, block []byte) ([]transform.Message, error) {
+func (s *Scheduler) admit(
+	ctx context.Context, e *Entry, content *storage.Record, to, block []byte,
+) ([]transform.Message, error) {
 	delegate := s.env.Delegate()
+	if e.WasRejected() {
+		delegate = delegate.Repeating()
+	}
 	m := transform.Message{Subject: to, Header: delegate.MarkCopy(block, content.Subject, to), Payload: content.Payload}
 	parts, err := delegate.Admit(ctx, m, delegate.PassedOn(content.Subject))
+	if err != nil {
+		e.NoteRejected()
+	}
 	if err == nil && len(parts) == 0 {
 		return nil, intake.ErrDropped
 	}

@@ -14,6 +14,7 @@ import { paged, table } from "../table.js";
 import { badge, card, empty, heading, name, stack } from "../widgets.js";
 import { replicasOf } from "./cluster.js";
 import { filterOf, kindOf } from "./consumer.js";
+import { transferTable } from "./transfers.js";
 
 /** @import {ConsumerInfo, StreamInfo} from "../../backend.js" */
 /** @import {Column} from "../table.js" */
@@ -90,6 +91,22 @@ async function consumersTab({ signal }, stream) {
   }
 }
 
+/**
+ * @param {UserContext} context
+ * @param {string} stream
+ * @returns {Promise<Drawing>}
+ */
+async function transfersTab({ signal }, stream) {
+  try {
+    const { rows, pager } = await paged(({ offset }) => read("transfers", { stream, offset }, signal));
+    return () => card("Transfers", [button("Refresh", reload), pager], transferTable(rows));
+  } catch (error) {
+    return () => card("Transfers", null, problem(messageOf(error)));
+  }
+}
+
+const listTabs = new Map([["consumers", consumersTab], ["transfers", transfersTab]]);
+
 /** @param {StreamInfo} info */
 function streamHeading(info) {
   const { config, state, cluster } = info;
@@ -113,13 +130,14 @@ function streamHeading(info) {
  */
 export async function browse(context) {
   const { stream = "", tab = "" } = context.params;
-  const openTab = tab === "consumers" ? consumersTab : messagesTab;
+  const openTab = listTabs.get(tab) ?? messagesTab;
   const [info, list] = await Promise.all([
     read("stream", { stream }, context.signal),
     tab === "configuration" ? undefined : openTab(context, stream),
   ]);
   const consumers = `Consumers (${count(info.state.consumer_count)})`;
-  const tabs = [["", "Messages"], ["consumers", consumers], ["configuration", "Configuration"]].map(([id, text]) =>
+  const titles = { "": "Messages", consumers, transfers: "Transfers", configuration: "Configuration" };
+  const tabs = Object.entries(titles).map(([id, text]) =>
     h("a", { href: linkTo("browse", { stream, tab: id }), "aria-current": id === tab && "true" }, text),
   );
   const top = [streamHeading(info), h("nav.tabs", { "aria-label": "Parts of the stream" }, tabs)];

@@ -12,6 +12,7 @@ import { badge, card, empty, facts, heading, name, tiles, warnings } from "../wi
 import { placement, placeOf, replication, serverLink } from "./cluster.js";
 import { typeOf } from "./connections.js";
 import { consumerList } from "./consumers.js";
+import { transferCard } from "./transfers.js";
 
 /** @import {DirectoryEntry, Paths} from "../../backend.js" */
 /** @import {Query} from "../api.js" */
@@ -61,7 +62,7 @@ export async function clusterServer({ params, signal }) {
 }
 
 /**
- * Returns the card of a stream's consumers, as its leader sees them.
+ * Returns the cards of a stream's transfers and consumers, as its leader sees them.
  * @param {UserContext} context
  * @param {DirectoryEntry} entry
  */
@@ -70,8 +71,12 @@ async function consumersOf(context, { account, name: stream, info, servers }) {
   if (!server) return card("Consumers", null, empty("The consumers are unknown", "The stream has no leader."));
   /** @param {Query} query */
   const load = (query) => read("cluster/consumers", query, context.signal);
+  const transfers = await read("cluster/transfers", { server, account, stream }, context.signal).then(
+    transferCard,
+    (error) => card("Transfers", null, problem(messageOf(error))),
+  );
   try {
-    return (await consumerList(context, { server, account, stream }, load)).content;
+    return [transfers, (await consumerList(context, { server, account, stream }, load)).content];
   } catch (error) {
     return card("Consumers", null, problem(messageOf(error)));
   }

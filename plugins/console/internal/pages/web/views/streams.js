@@ -5,6 +5,7 @@ import { linkTo } from "../route.js";
 import { paged, searchBox, table, toolbar } from "../table.js";
 import { badge, card, empty, facts, meter, name, noJetStream, stack, tiles } from "../widgets.js";
 import { consumerList, coverage } from "./consumers.js";
+import { transferCard } from "./transfers.js";
 
 /** @import {Peer, Stream, Upstream, Varz} from "../../documents.js" */
 /** @import {Column} from "../table.js" */
@@ -104,7 +105,11 @@ export async function stream(context) {
   const { params, varz, rates } = context;
   if (!varz.jetstream.stats) return noJetStream();
   const scope = { acc: params.acc, stream: params.stream };
-  const [page, consumers] = await Promise.all([get("streamz", { ...scope, limit: 1 }), consumerList(context, scope)]);
+  const [page, consumers, transfers] = await Promise.all([
+    get("streamz", { ...scope, limit: 1 }),
+    consumerList(context, scope),
+    get("transferz", { ...scope, sort: "status", limit: 50 }),
+  ]);
   const [s] = page.streams;
   if (!s || !params.stream) return empty("This server has no such stream", "It may have been deleted or moved.");
   const about = facts([
@@ -129,6 +134,7 @@ export async function stream(context) {
       { label: "Consumers", value: count(s.consumer_count), note: `most lag: ${count(s.max_pending)}` },
     ]),
     rows && card(label, null, table({ label, columns: upstreamColumns, rows, key: (u) => u.name })),
+    transferCard(transfers),
     consumers.content,
     s.follower && s.leader && h("p.second", {}, `The console of the leader, ${s.leader}, shows the lag of replicas.`),
   ];

@@ -1,0 +1,124 @@
+package schedule
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/transform"
+)
+
+// ackTimeout is how long another stream may take to store a part.
+const ackTimeout = 2 * time.Second
+
+// maxResponses is how many responses to one part may wait to be read.
+const maxResponses = 16
+
+var errNoAck = errors.New("its stream does not respond")
+
+// publishForeign publishes the parts that transforms have moved from the target to subjects outside the stream, and
+// returns the others. Those are stored afterwards, so the schedule stays until every stream has its parts.
+func (s *Scheduler) publishForeign(
+	ctx context.Context, e *Entry, target string, parts []transform.Message,
+) (own []transform.Message, err error) {
+	foreign := 0
+	for _, part := range parts {
+		if name := string(part.Subject); name == target || captures(s.stream.Config(), name) {
+			own = append(own, part)
+			continue
+		}
+		foreign++
+		if foreign <= e.firing.published {
+			continue
+		}
+		block := s.foreignHeader(e, foreign, part.Header)
+		m := broker.Outgoing{Subject: part.Subject, Header: block, Body: part.Payload}
+		if err := s.publish(ctx, m); err != nil {
+			return nil, fmt.Errorf("publishing a part on %q: %w", part.Subject, err)
+		}
+		e.firing.published = foreign
+	}
+	return own, nil
+}
+
+// foreignHeader leaves out the scheduler's fields, which another stream would take for a cancellation. It adds an ID
+// that is the same in each attempt.
+func (s *Scheduler) foreignHeader(e *Entry, part int, block []byte) []byte {
+	w := header.New(nil)
+	w.Copy(block, func(name []byte) bool {
+		return string(name) == wire.HeaderScheduler || string(name) == wire.HeaderScheduleNext
+	})
+	if !header.Has(block, wire.HeaderMsgID) {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d %d %d %d", s.env.Domain, s.env.Account, s.env.Name,
+			s.stream.Engine().Created().UnixNano(), e.seq, e.firing.due.UnixNano(), part))
+		w.Add(wire.HeaderMsgID, fmt.Sprintf("scheduled.%x", sum[:16]))
+	}
+	return w.End()
+}
+
+// publish sends a message on the user's behalf. If a stream of the account captures it, publish waits for the ack.
+func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing) error {
+	responses := make(chan []byte, maxResponses)
+	service, err := s.env.Broker.NewService(broker.ServiceOptions{Name: "schedule", Handle: func(r *broker.Message) {
+		select {
+		case responses <- bytes.Clone(r.Body()):
+		default:
+		}
+	}})
+	if err != nil {
+		return err
+	}
+	defer service.Close()
+	(*delivery.Target)(service.Target()).SendForOthers()
+	if !s.stream.Acknowledges(string(m.Subject)) {
+		return service.Send(s.env.Account, []broker.Outgoing{m})
+	}
+	m.Reply = []byte(wire.InboxPrefix + rand.Text())
+	if err := service.Subscribe(s.env.Account, string(m.Reply), ""); err != nil {
+		return err
+	}
+	request := []broker.Outgoing{m}
+	if err := service.Send(s.env.Account, request); err != nil {
+		return err
+	}
+	if !request[0].Reached {
+		return errNoAck
+	}
+	return s.awaitAck(ctx, responses)
+}
+
+// awaitAck skips the responses of subscribers that are no streams.
+func (s *Scheduler) awaitAck(ctx context.Context, responses <-chan []byte) error {
+	expired, release := s.env.Clock.After(ackTimeout)
+	defer release()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-expired:
+			return errNoAck
+		case body := <-responses:
+			var ack struct {
+				Stream string
+				Error  *api.Error
+			}
+			if json.Unmarshal(body, &ack) != nil || ack.Stream == "" {
+				continue
+			}
+			if ack.Error != nil {
+				return ack.Error
+			}
+			return nil
+		}
+	}
+}
