@@ -139,7 +139,7 @@ func TestForwardKeepsARefusedMessageUntilItHasDeadLetters(t *testing.T) {
 		app.storeAll("S.a", "3")
 		app.awaitPayloads("T", "1", "2", "3")
 		app.awaitMessages("S", 2)
-		//DOCTOR doctorOf(t, app.server).await("forward:APP/S/up", "exceeds maximum")
+		doctorOf(t, app.server).await("forward:APP/S/up", "exceeds maximum")
 
 		app.putConsumer("S", "up", forwardToT+andDeadOnes)
 		app.awaitMessages("S", 0)
@@ -215,7 +215,7 @@ func TestCycleOfForwardsEndsWithAnError(t *testing.T) {
 		time.Sleep(time.Minute)
 		app.awaitPayloads("T", "1")
 		app.server.Log.Await("cycle")
-		//DOCTOR doctorOf(t, app.server).await("forward:APP/S/up", "cycle")
+		doctorOf(t, app.server).await("forward:APP/S/up", "cycle")
 
 		app.putConsumer("S", "up", forwardToT+`,"trellis.dead_letter":"T.dead"}`)
 		app.putConsumer("T", "back", `"metadata":{"trellis.forward":"S.back","trellis.dead_letter":"S.dead"}`)

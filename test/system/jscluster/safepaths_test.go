@@ -209,12 +209,12 @@ func (n *pathNetwork) expectStalls(cause string) {
 	time.Sleep(10 * time.Second)
 	for _, o := range n.origins {
 		n.as(o.server, "sys", func(c *client) {
-			//DOCTOR doctorClient{c}.await("forward:"+o.account+"/S/up", "is stalled", cause)
-			//DOCTOR doctorClient{c}.await("dead_letter:"+o.account+"/S/work", "is stalled", cause)
+			doctorClient{c}.await("forward:"+o.account+"/S/up", "is stalled", cause)
+			doctorClient{c}.await("dead_letter:"+o.account+"/S/work", "is stalled", cause)
 		})
 	}
 	if n.hub[0].Running() && slices.Contains(n.targets(), "SRC") {
-		//DOCTOR n.as(n.hub[0], "sys", func(c *client) { doctorClient{c}.await("source:HUB/SRC/S", "is stalled", cause) })
+		n.as(n.hub[0], "sys", func(c *client) { doctorClient{c}.await("source:HUB/SRC/S", "is stalled", cause) })
 	}
 }
 
