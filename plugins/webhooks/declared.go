@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/option"
 )
 
@@ -49,6 +50,7 @@ func checkDeclaredConsumer(written *option.Value, timeout time.Duration) error {
 	if groups := field(written, "priority_groups"); groups.Text != "" || len(groups.List) > 0 {
 		c.PriorityGroups = []string{groups.Text}
 	}
+	c.Metadata = map[string]string{api.ForwardKey: field(field(written, "metadata"), api.ForwardKey).Text}
 	return checkConsumer(&c, timeout)
 }
 

@@ -121,6 +121,8 @@ func TestUnsuitableDeclaredConsumerIsReportedWithTheFile(t *testing.T) {
 		`backoff: ["1m"]`:       "it has a backoff",
 		`deliver_subject: push`: "push consumer",
 		`priority_groups: a`:    "priority groups",
+
+		`metadata { "trellis.forward": "up" }`: "forwards its messages",
 	} {
 		file := filepath.Join(t.TempDir(), "server.conf")
 		check(t, os.WriteFile(file, fmt.Appendf(nil, `modules {

@@ -160,6 +160,8 @@ func checkConsumer(c *jetstream.ConsumerConfig, timeout time.Duration) error {
 			errUnsuitable, c.AckWait, timeout)
 	case len(c.PriorityGroups) > 0:
 		return fmt.Errorf("%w: it has priority groups", errUnsuitable)
+	case c.Metadata[api.ForwardKey] != "":
+		return fmt.Errorf("%w: it forwards its messages, and a webhook needs a consumer of its own", errUnsuitable)
 	}
 	return nil
 }

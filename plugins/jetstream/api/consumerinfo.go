@@ -36,6 +36,9 @@ const ReportPrefix = metakey.ReportPrefix
 // DeadLetterKey is the metadata key that names a consumer's dead-letter subject.
 const DeadLetterKey = metakey.DeadLetter
 
+// ForwardKey is the metadata key that makes the server forward a consumer's messages. Its value is their subject.
+const ForwardKey = metakey.Forward
+
 // ReadBySubjectKey is the metadata key with which a stream lets the HTTP API show its messages to those who may
 // subscribe to them. Its value is "true" or "false".
 const ReadBySubjectKey = metakey.ReadBySubject
