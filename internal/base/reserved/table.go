@@ -62,6 +62,9 @@ var table = []Row{
 	{Prefix: "$JS.SNAPSHOT.", Rules: []Rule{NoStoredSubject, Command}},
 	{Prefix: "$JS.EVENT.", Rules: []Rule{Command}},
 
+	// A message here confirms that a forwarded message is stored.
+	{Prefix: "$FWD.", Rules: []Rule{NoDelegation, NoEmit}},
+
 	// Buckets hold the data of applications, so users and transforms may send there.
 	{Prefix: "$KV.", Rules: []Rule{NoStoredSubject}},
 	{Prefix: "$OBJ.", Rules: []Rule{NoStoredSubject}},
