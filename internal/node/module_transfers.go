@@ -29,15 +29,21 @@ func (n *Node) componentTransfers() (all []transfer.Status) {
 
 // transfers returns those of all accounts, for operators. It leaves out why a transform has rejected a message, since
 // the reason may quote it.
-func (n *Node) transfers() (shown []monitor.Transfer) {
+func (n *Node) transfers() []transfer.Status {
 	all := n.componentTransfers()
 	if ofStreams, found := module.Find[wiring.StreamTransfers](n.host); found {
 		all = append(all, ofStreams()...)
 	}
 	slices.SortFunc(all, transfer.Compare)
-	for _, t := range all {
+	for i, t := range all {
 		text := redact.Rejection(errors.New(t.LastError))
-		t.LastError = printable.Line(text[:min(len(text), maxTransferError)])
+		all[i].LastError = printable.Line(text[:min(len(text), maxTransferError)])
+	}
+	return all
+}
+
+func (n *Node) monitoredTransfers() (shown []monitor.Transfer) {
+	for _, t := range n.transfers() {
 		shown = append(shown, monitor.Transfer(t))
 	}
 	return shown

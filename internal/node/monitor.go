@@ -31,6 +31,7 @@ func monitorComponent(n *Node) module.Component {
 			n.monitor = monitor.New(source)
 			n.monitor.AddCollector(&moduleMetrics{Node: n})
 			n.monitor.AddHealthCheck(n.moduleHealth)
+			n.monitor.SetTransfers(n.monitoredTransfers)
 			if err := m.serveHTTP(o); err != nil {
 				return fmt.Errorf("Can't start monitoring: %w", err)
 			}
@@ -52,7 +53,6 @@ func (m monitoring) source() monitor.Source {
 		CommandLine: m.config.CommandLine,
 		Down:        m.listenersDown,
 		Now:         m.clock.Now,
-		Transfers:   m.transfers,
 	}
 	for _, c := range m.components {
 		if c.Monitor != nil {

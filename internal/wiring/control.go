@@ -76,6 +76,9 @@ type Control interface {
 // Findings returns those of the running components, with the modules' names in front. The core provides it.
 type Findings func(context.Context) []module.Finding
 
+// Transfers returns all transfers of this server, as operators may see them. The core provides it.
+type Transfers func() []transfer.Status
+
 // ComponentTransfers returns the transfers that running components report. The core provides it.
 type ComponentTransfers func() []transfer.Status
 

@@ -40,8 +40,6 @@ type Source struct {
 	StreamTotals func() *Streams
 	// StreamStats returns every stream with its consumers, ordered by account and name. Nil: none.
 	StreamStats func() []StreamStats
-	// Transfers returns the state of everything that copies messages, ordered by account and stream. It may be nil.
-	Transfers func() []Transfer
 	// Complaints returns the health errors of the requested streams, and false while JetStream is configured but not
 	// running. It may be nil.
 	Complaints func(HealthzOptions) ([]HealthError, bool)
@@ -84,6 +82,8 @@ type Monitor struct {
 	streams  streamCache
 	extra    []prometheus.Collector
 	checks   []func() []HealthError
+
+	transfers func() []Transfer // nil until SetTransfers
 }
 
 // New makes a monitor.

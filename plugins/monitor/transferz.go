@@ -45,12 +45,16 @@ func worstFirst(a, b *transferRow) int {
 
 var transferOrders = map[string]func(a, b *transferRow) int{"name": nil, "status": worstFirst}
 
+// SetTransfers sets the function that lists all transfers, ordered by account and stream. It must be called before the
+// monitor serves. Internal use: modules report theirs through their components.
+func (m *Monitor) SetTransfers(list func() []Transfer) { m.transfers = list }
+
 func (m *Monitor) transferRows() (rows []transferRow) {
-	if m.source.Transfers == nil {
+	if m.transfers == nil {
 		return nil
 	}
 	now := m.source.Now()
-	for _, t := range m.source.Transfers() {
+	for _, t := range m.transfers() {
 		rows = append(rows, transferRow{transfer.Status(t).Report(now)})
 	}
 	return rows

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
-	"github.com/trellismq/trellis/internal/base/transfer"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/meta"
@@ -185,11 +184,8 @@ func (s *doctorService) addModules(ctx context.Context, r *doctor.Report) {
 }
 
 func (s *doctorService) addTransfers(r *doctor.Report) {
-	var all []transfer.Status
-	for _, t := range s.health.Load().Transfers() {
-		all = append(all, transfer.Status(t))
-	}
-	r.AddTransfers(all, s.Clock.Now())
+	transfers := wiring.Get[wiring.Transfers](s.Contract())
+	r.AddTransfers(transfers(), s.Clock.Now())
 }
 
 // addHealthChecks adds what /healthz finds and the report does not explain yet, so that the two never disagree.

@@ -53,12 +53,18 @@ func withStream(document []byte) []byte {
 	return append([]byte(`{"stream":"unknown",`), document[1:]...)
 }
 
-// hasPublishedSchema reports false for the responses of Trellis's own APIs that look like JetStream's: the list of
-// unacknowledged messages, the check of a migration, and the errors of deployments, whose code is a word.
+// ownResponses are the types of Trellis's own endpoints in the JetStream API.
+var ownResponses = []string{"consumer_unacked", "stream_restore_check", "stream_transfers"}
+
+// hasPublishedSchema reports false for the responses of Trellis's own APIs that look like JetStream's: those of its own
+// endpoints, and the errors of deployments, whose code is a word.
 func hasPublishedSchema(document []byte) bool {
-	return !bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.consumer_unacked_response"`)) &&
-		!bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.stream_restore_check_response"`)) &&
-		!bytes.HasPrefix(document, []byte(`{"error":{"code":"`))
+	for _, name := range ownResponses {
+		if bytes.HasPrefix(document, []byte(`{"type":"io.nats.jetstream.api.v1.`+name+`_response"`)) {
+			return false
+		}
+	}
+	return !bytes.HasPrefix(document, []byte(`{"error":{"code":"`))
 }
 
 // Whether a request finds its stream or consumer can be a matter of timing, so a refusal that is seldom in the record is always judged here.

@@ -121,7 +121,8 @@ func TestSourceInAnotherAccountGivesOneCopyOfWhatItsExportRejects(t *testing.T) 
 		other.create("T", 1, `,"sources":[{"name":"S","external":{"api":"app.API","deliver":"copy"}}]`)
 		time.Sleep(20 * time.Second)
 		app.awaitMessages("R", 2)
-		other.awaitTransfer("T", "a stall", func(r transfer.Report) bool { return r.Stalled })
+		// An export that rejects a message withholds it for good, so nothing waits.
+		other.awaitTransfer("T", "no backlog", func(r transfer.Report) bool { return !r.Stalled && r.Backlog == 0 })
 	})
 }
 

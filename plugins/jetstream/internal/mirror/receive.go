@@ -90,8 +90,12 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 
 // caughtUp records that all of a session's deliveries are stored, unless one has ended it.
 func (w *worker) caughtUp(s *session) {
-	if !s.ended.Load() {
-		w.activity.moved(w.env.Now())
+	if s.ended.Load() {
+		return
+	}
+	w.activity.moved(w.env.Now())
+	if w.ownsConsumer() && !w.durable.Load() { // another one may be paused, or wait for acknowledgements
+		w.lag.Store(0) // transforms may have withheld the last messages
 	}
 }
 
