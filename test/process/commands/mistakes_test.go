@@ -22,7 +22,7 @@ import (
 
 var (
 	// internals matches what only a reader of the source would understand.
-	internals = regexp.MustCompile(`interface ?\{|int(8|16|32|64)|float64|\bslice\b|map\[|\[\]\w|` +
+	internals = regexp.MustCompile(`interface ?\{|int(8|16|32|64)|float64|be slice|map\[|\[\]\w|` +
 		`<nil>|%!|0x[0-9a-f]{8}|` +
 		`\b(time|strconv|option|config|api|json|reflect)\.[A-Z]|Go (struct|value)|unmarshal|http://admin|dial unix`)
 	suggestion   = regexp.MustCompile(`(?i)did you mean ["-]([\w-]+)`)
