@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,6 +20,10 @@ import (
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
 
+// serverBuild is held by the test that runs `trellis build`. Simultaneous builds would each compile the whole server,
+// and the next in turn finds it in the cache.
+var serverBuild sync.Mutex
+
 // workshop is a folder with a space in its name, in which `trellis build` runs without a network.
 type workshop struct {
 	t           *testing.T
@@ -28,6 +33,8 @@ type workshop struct {
 func newWorkshop(t *testing.T, files map[string]string) workshop {
 	testsize.BuildsProject(t)
 	t.Parallel()
+	serverBuild.Lock()
+	t.Cleanup(serverBuild.Unlock)
 	source, err := gotool.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)

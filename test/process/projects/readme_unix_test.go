@@ -107,6 +107,10 @@ func (r *reader) follow(section string) {
 // enter runs a command, and checks its result. Only the server's port and the path of the source are replaced.
 func (r *reader) enter(command string) {
 	r.t.Log(command)
+	if strings.HasPrefix(command, "trellis build") {
+		serverBuild.Lock()
+		defer serverBuild.Unlock()
+	}
 	if start := serverCommand.FindStringSubmatch(command); start != nil {
 		if r.server != nil {
 			r.t.Fatal("another server has the port")
