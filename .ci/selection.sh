@@ -39,11 +39,12 @@ needed() {
 # edited_tests prints the folder and the name of each new or edited test.
 edited_tests() { go run ./test/repo/stress -list -base "$base"; }
 
+edited= # the output of edited_tests, which takes seconds
+
 # skip_unless_changed PATTERN PATH... adds tests to the caller's variable skip, unless one of them or of their own files
 # has changed.
 skip_unless_changed() {
-  local edited
-  selective && edited=$(edited_tests) || return 0
+  selective && edited=${edited:-$(edited_tests)} || return 0
   grep -Eq " $1" <<<"$edited" || needed "$@" || skip+="|^$1"
 }
 
