@@ -15,6 +15,10 @@ const (
 	maxStreak = 32
 	// maxRelapses is the relapse at which a failure is the message's own, although other messages fail too.
 	maxRelapses = 3
+	// A path is flaky for flakyPeriod after a repeat has succeeded, as when some servers behind a proxy are down. A
+	// failure among successes then proves little, so maxFlakyRelapses replaces maxRelapses.
+	flakyPeriod      = 5 * time.Second
+	maxFlakyRelapses = 24
 	// loneGrace is how long a message is repeated uncounted if there is no other one to compare it with.
 	loneGrace = time.Minute
 )
@@ -69,6 +73,7 @@ type breaker struct {
 	reloadedAt  tick
 	streak      streak
 	culprit     string // the ID of the latest event that has failed alone among successes
+	flakyUntil  time.Time
 }
 
 func newBreaker(log *slog.Logger) *breaker { return &breaker{log: log, changed: newSignal()} }
@@ -104,6 +109,9 @@ func (b *breaker) call(id string, t *trial, send func() result) result {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if r.outcome == accepted && !t.isUntried() {
+		b.flakyUntil = time.Now().Add(flakyPeriod)
+	}
 	if !r.outcome.isUndecided() {
 		b.recordAnswerLocked(r, startedAt)
 		return r
@@ -120,6 +128,10 @@ func (b *breaker) call(id string, t *trial, send func() result) result {
 	b.extendStreakLocked(id, r)
 	isLoneCause := b.streak.isLone() && (id == b.culprit || time.Now().After(b.streak.graceEnd))
 	keepsRelapsing := followsSuccess && t.relapses >= maxRelapses
+	if time.Now().Before(b.flakyUntil) {
+		isLoneCause = false
+		keepsRelapsing = followsSuccess && t.relapses >= maxFlakyRelapses
+	}
 	if !r.outcome.isOutage() && (isLoneCause || keepsRelapsing) {
 		b.streak.cause = ""
 		r.outcome = failed

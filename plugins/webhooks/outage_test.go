@@ -239,6 +239,42 @@ func TestReceiverThatRefusesEverySecondMessageKeepsItsRate(t *testing.T) {
 	})
 }
 
+func TestReceiverThatIsPartlyDownCausesNoDeadLetters(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		attempts := make(map[int]int)
+		r := newReceiver(t).start(func(w http.ResponseWriter, got request) {
+			number, _ := strconv.Atoi(got.body)
+			mu.Lock()
+			defer mu.Unlock()
+			attempts[number]++
+			failures := number % 2
+			if number == 20 {
+				failures = 5
+			}
+			if attempts[number] <= failures {
+				w.WriteHeader(http.StatusBadGateway)
+			}
+		})
+		s := startSite(t, 1, endpoints(r.endpoint("billing", "concurrency: 1")))
+		s.createConsumer("billing", 1)
+		s.publish("0")
+		r.await(1)
+		for i := 1; i <= 60; i++ {
+			s.publish(fmt.Sprint(i))
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.awaitDone("billing")
+		mu.Lock()
+		got := attempts[20]
+		mu.Unlock()
+		if got != 6 {
+			t.Errorf("the message that fails five times was sent %d times", got)
+		}
+		s.awaitDeadLetters(0)
+	})
+}
+
 func TestRequestMayTakeLongerThanAckWait(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		r := newReceiver(t).start(func(http.ResponseWriter, request) { time.Sleep(50 * time.Second) })
