@@ -141,18 +141,24 @@ func (s *stream) Engine() *engine.Stream { return s.engine }
 // Go runs a task in the background until JetStream closes.
 func (s *stream) Go(task func(context.Context)) { s.js.background(task) }
 
-// Acknowledges reports whether a stream of the account captures a subject and sends publish acks.
-func (s *stream) Acknowledges(subject string) bool {
+// Capturing returns the configuration of the account's stream that captures a subject, or nil.
+func (s *stream) Capturing(subject string) *api.StreamConfig {
 	if c := s.js.cluster; c != nil {
 		a := c.Meta.Lookup(s.Account, c.Meta.Capturing(s.Account, []byte(subject)))
 		if a == nil {
-			return false
+			return nil
 		}
 		config, err := c.configOf(a)
-		return err != nil || !config.NoAck
+		if err != nil { // a newer server may serve it
+			return new(api.StreamConfig)
+		}
+		return config
 	}
 	found, _ := s.account.page(subject, 0, 1)
-	return len(found) > 0 && !found[0].Config().NoAck
+	if len(found) == 0 {
+		return nil
+	}
+	return found[0].Config()
 }
 
 // start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It

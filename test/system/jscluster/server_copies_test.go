@@ -204,5 +204,20 @@ func TestPartsOfAScheduledMessageReachTheStreamsOfTheirSubjects(t *testing.T) {
 		app.publishWith("S.schedule", "plain T.a T.b", scheduleSoon("S.due"))
 		app.awaitMessages("T", 4)
 		app.awaitMessages("S", 0)
+
+		// A TTL and a rollup apply only where they are allowed.
+		const allowing = `,"allow_msg_ttl":true,"allow_rollup_hdrs":true`
+		app.must("STREAM.UPDATE.S", streamConfig("S", 1, on("n2")+withSchedules+allowing), nil)
+		schedule := scheduleSoon("S.due")
+		schedule.Set("Nats-Schedule-TTL", "10s")
+		schedule.Set("Nats-Schedule-Rollup", "sub")
+		app.publishWith("S.schedule", "T.a", schedule)
+		app.awaitMessages("T", 5)
+		app.awaitMessages("S", 0)
+		app.must("STREAM.UPDATE.T", streamConfig("T", 1, on("n3")+allowing), nil)
+		time.Sleep(time.Second)
+		app.publishWith("S.schedule", "T.a", schedule)
+		time.Sleep(15 * time.Second)
+		app.awaitMessages("T", 2) // those on T.b
 	})
 }

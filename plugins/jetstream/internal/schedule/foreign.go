@@ -41,9 +41,10 @@ func (s *Scheduler) publishForeign(
 		if foreign <= e.firing.published {
 			continue
 		}
-		block := s.foreignHeader(e, foreign, part.Header)
+		to := s.stream.Capturing(string(part.Subject))
+		block := s.foreignHeader(e, foreign, part.Header, to)
 		m := broker.Outgoing{Subject: part.Subject, Header: block, Body: part.Payload}
-		if err := s.publish(ctx, m); err != nil {
+		if err := s.publish(ctx, m, to); err != nil {
 			return nil, fmt.Errorf("publishing a part on %q: %w", part.Subject, err)
 		}
 		e.firing.published = foreign
@@ -51,12 +52,20 @@ func (s *Scheduler) publishForeign(
 	return own, nil
 }
 
-// foreignHeader leaves out the scheduler's fields, which another stream would take for a cancellation. It adds an ID
-// that is the same in each attempt.
-func (s *Scheduler) foreignHeader(e *Entry, part int, block []byte) []byte {
+// foreignHeader leaves out the scheduler's fields, which another stream would take for a cancellation, and a TTL or
+// rollup unless that stream is known to allow it. It adds an ID that is the same in each attempt.
+func (s *Scheduler) foreignHeader(e *Entry, part int, block []byte, to *api.StreamConfig) []byte {
 	w := header.New(nil)
 	w.Copy(block, func(name []byte) bool {
-		return string(name) == wire.HeaderScheduler || string(name) == wire.HeaderScheduleNext
+		switch string(name) {
+		case wire.HeaderScheduler, wire.HeaderScheduleNext:
+			return true
+		case wire.HeaderTTL:
+			return to == nil || !to.AllowMsgTTL
+		case wire.HeaderRollup:
+			return to == nil || !to.AllowRollup || to.DenyPurge
+		}
+		return false
 	})
 	if !header.Has(block, wire.HeaderMsgID) {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d %d %d %d", s.env.Domain, s.env.Account, s.env.Name,
@@ -67,7 +76,7 @@ func (s *Scheduler) foreignHeader(e *Entry, part int, block []byte) []byte {
 }
 
 // publish sends a message on the user's behalf. If a stream of the account captures it, publish waits for the ack.
-func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing) error {
+func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing, to *api.StreamConfig) error {
 	responses := make(chan []byte, maxResponses)
 	service, err := s.env.Broker.NewService(broker.ServiceOptions{Name: "schedule", Handle: func(r *broker.Message) {
 		select {
@@ -80,7 +89,7 @@ func (s *Scheduler) publish(ctx context.Context, m broker.Outgoing) error {
 	}
 	defer service.Close()
 	(*delivery.Target)(service.Target()).SendForOthers()
-	if !s.stream.Acknowledges(string(m.Subject)) {
+	if to == nil || to.NoAck {
 		return service.Send(s.env.Account, []broker.Outgoing{m})
 	}
 	m.Reply = []byte(wire.InboxPrefix + rand.Text())

@@ -33,8 +33,8 @@ type Stream interface {
 	// Append validates a batch and submits it to the engine. needsIngest selects the messages that pass the ingest
 	// transforms first. When a message is committed, the stream calls [Scheduler.Committed] with its tag.
 	Append(b *engine.Batch, route intake.Route, needsIngest func(*engine.Message) bool)
-	// Acknowledges reports whether a stream of the account is known to acknowledge the messages on a subject.
-	Acknowledges(subject string) bool
+	// Capturing returns the configuration of the account's stream that captures a subject, or nil.
+	Capturing(subject string) *api.StreamConfig
 	// Go runs a task in the background. Its context ends when JetStream closes.
 	Go(task func(context.Context))
 }
