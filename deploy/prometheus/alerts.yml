@@ -119,6 +119,7 @@ groups:
         expr: >-
           max by (kind, account, stream_name, name) (
             gnatsd_transferz_stalled == 1 or increase(gnatsd_transferz_missed_total[15m]) > 0
+            or (gnatsd_transferz_missed_total > 0 unless gnatsd_transferz_missed_total offset 15m)
           )
         for: 2m
         labels: {severity: warning}

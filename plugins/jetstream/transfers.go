@@ -76,9 +76,22 @@ func (r *request) reportMissed(c *consumer.Consumer) {
 
 // reportMissedBySource is reportMissed for the request with which a mirror or source starts to use a consumer.
 func (r *request) reportMissedBySource(c *consumer.Consumer) {
-	if after, asked := header.Lookup(r.header, wire.HeaderCountMissed); asked {
-		r.addMissed(c.CountMissedAfter(wire.ParseSequence(after)))
+	position, asked := header.Lookup(r.header, wire.HeaderCountMissed)
+	if !asked {
+		return
 	}
+	after := wire.ParseSequence(position)
+	if reader, isNew := header.Lookup(r.header, wire.HeaderNewReader); isNew {
+		c.RecordStart(reader)
+	}
+	if reader, resumes := header.Lookup(r.header, wire.HeaderResumedReader); resumes {
+		if start, known := c.StartOf(reader); known {
+			after = start
+		} else {
+			c.RecordStart(reader)
+		}
+	}
+	r.addMissed(c.CountMissedAfter(after))
 }
 
 func (r *request) addMissed(e engine.Evicted) {

@@ -26,8 +26,8 @@ var (
 	seriesLine = regexp.MustCompile(`(?m)^(\w+)(?:\{(.*)\})? \S+$`)
 	labelPair  = regexp.MustCompile(`(\w+)(=~|!=|=)"([^"]*)"`)
 	grouping   = regexp.MustCompile(`\b(?:by|on|without|ignoring) \(([^)]*)\)`)
-	// operand matches a range, a number, or a name with its call or its label matchers.
-	operand  = regexp.MustCompile(`\[[^\]]*\]|[\d.]+|(\w+)(\s*\(|\{[^}]*\})?`)
+	// operand matches a range, an offset, a number, or a name with its call or its label matchers.
+	operand  = regexp.MustCompile(`\[[^\]]*\]|offset \w+|[\d.]+|(\w+)(\s*\(|\{[^}]*\})?`)
 	template = regexp.MustCompile(`\{\{(?: \$labels\.)?(\w+) ?\}\}`)
 )
 
@@ -60,7 +60,8 @@ func (e exported) check(expression, text string) error {
 	metrics := 0
 	for _, match := range operand.FindAllStringSubmatch(grouping.ReplaceAllString(expression, ""), -1) {
 		name := match[1]
-		if name == "" || name == "and" || strings.HasSuffix(match[2], "(") {
+		isOperator := slices.Contains([]string{"and", "or", "unless"}, name)
+		if name == "" || isOperator || strings.HasSuffix(match[2], "(") {
 			continue
 		}
 		metrics++

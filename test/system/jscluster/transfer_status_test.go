@@ -146,6 +146,37 @@ func TestSourcesAndMirrorsReportAnOutageAndWhatLimitsHaveRemoved(t *testing.T) {
 	}
 }
 
+func TestReaderThatRestartsBeforeItsFirstMessageCountsWhatItMissed(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		c := testcluster.Start(t, testcluster.Options{})
+		hub, site := c.Reserve(), c.Reserve()
+		address := hub.ReserveLeafAddr()
+		startDomain(hub, dir, fmt.Sprintf("leafnodes { listen: %q }", address))
+		startDomain(site, dir, fmt.Sprintf(
+			`leafnodes { remotes: [{url: "nats://app:app@%s", account: APP}] }`, address))
+		hub.AwaitLeafs(1)
+		to, from := connect(t, hub, "app"), connect(t, site, "app")
+		from.create("S", 1, `,"max_msgs":20`)
+		from.publishRounds(30, "S.a") // these are gone before the first contact
+		from.must("STREAM.PURGE.S", "", nil)
+		sources := fmt.Sprintf(`,"sources":[{"name":"S","external":{"api":"$JS.%s.API"}}]`, site.Name)
+		to.create("T", 1, sources)
+		time.Sleep(10 * time.Second)
+		hub.Stop()
+		from.publishRounds(100, "S.a")
+		hub.Start()
+		time.Sleep(10 * time.Second)
+		to = connect(t, hub, "app")
+		to.awaitMissed("T", 80)
+
+		to.must("STREAM.DELETE.T", "", nil)
+		to.create("T", 1, sources)
+		to.awaitMessages("T", 20)
+		to.awaitMissed("T", 0)
+	})
+}
+
 func TestStalledSourceShowsOnlyInItsOwnAccount(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3)

@@ -1,12 +1,51 @@
 package consumer
 
 import (
+	"crypto/sha256"
 	"slices"
+	"sync"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
+
+// maxReaderStarts is how many readers a stream remembers. A further one replaces any of them.
+const maxReaderStarts = 1024
+
+// readerStarts has the sequences after which mirrors and sources began. They store a position of their own only with
+// their first message.
+type readerStarts struct {
+	mu       sync.Mutex
+	byReader map[[sha256.Size]byte]uint64
+}
+
+// RecordStart remembers that a mirror or source begins at the consumer's position.
+func (c *Consumer) RecordStart(reader []byte) {
+	start := c.engine.State().Delivered.Stream
+	r := &c.set.readerStarts
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byReader == nil {
+		r.byReader = make(map[[sha256.Size]byte]uint64)
+	}
+	for other := range r.byReader {
+		if len(r.byReader) < maxReaderStarts {
+			break
+		}
+		delete(r.byReader, other)
+	}
+	r.byReader[sha256.Sum256(reader)] = start
+}
+
+// StartOf returns what RecordStart has recorded for any consumer of the stream.
+func (c *Consumer) StartOf(reader []byte) (seq uint64, known bool) {
+	r := &c.set.readerStarts
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	seq, known = r.byReader[sha256.Sum256(reader)]
+	return seq, known
+}
 
 // CountMissed returns what the stream's limits have removed before the consumer processed it. The first call starts
 // the count.

@@ -68,6 +68,7 @@ type Set struct {
 	changed           func(name string)
 
 	forwardAcks, deadLetterAcks copyInbox
+	readerStarts                readerStarts
 
 	withheldOnce sync.Once    // subscribes to the reports of withheld messages
 	holdUntil    atomic.Int64 // Unix ns before which a new consumer without acknowledgements sends nothing

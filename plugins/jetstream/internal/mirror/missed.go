@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"sync"
@@ -17,7 +18,8 @@ const missedWarningInterval = time.Minute
 // sequences may also come from a filter or a deletion, so the upstream supplies the numbers. It is safe for concurrent
 // use.
 type missedCount struct {
-	worker *worker
+	worker  *worker
+	resumed bool // the stream had this upstream when it was loaded
 
 	mu        sync.Mutex // guards all below, and session.missed
 	total     uint64
@@ -51,8 +53,26 @@ func (m *missedCount) ask(s *session, block []byte) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	w := header.Extend(nil, block)
-	w.AddUint(wire.HeaderCountMissed, m.afterLocked(s))
+	after := m.afterLocked(s)
+	w.AddUint(wire.HeaderCountMissed, after)
+	if after == math.MaxUint64 {
+		m.identify(&w)
+	}
 	return w.End()
+}
+
+// identify names a reader that has no position, if it wants every message from its first contact on.
+func (m *missedCount) identify(to *header.Writer) {
+	w := m.worker
+	startsAtFirstMessage := w.ownsConsumer() && w.upstream.StartSeq == 0 && w.upstream.StartTime == nil
+	if !startsAtFirstMessage {
+		return
+	}
+	name := wire.HeaderNewReader
+	if m.resumed {
+		name = wire.HeaderResumedReader
+	}
+	to.Add(name, fmt.Sprintf("%s.%d", w.consumerName(), w.stream.Engine().Created().UnixNano()))
 }
 
 // update applies the upstream's count for a session, if a header block has one.

@@ -103,6 +103,7 @@ func (s *Set) startWorker(upstream *api.StreamSource, isMirror bool) (*worker, e
 	w.offsetName = w.label + " " + w.rules
 	w.progress.init()
 	w.missed.worker = w
+	w.missed.resumed = s.resuming
 	w.durable.Store(w.ownsConsumer() && s.resuming)
 	w.service, err = s.env.Broker.NewService(broker.ServiceOptions{
 		Name: "copy of " + upstream.Name, MaxPending: maxInbox, NoEcho: true, Handle: w.handle, Drained: w.submit,
