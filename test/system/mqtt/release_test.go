@@ -65,6 +65,21 @@ func testRepeatedPUBRELAfterTheDuplicateWindowDeliversNothing(t *testing.T) {
 	})
 }
 
+func TestMessageOfARecreatedHeldStreamIsNoDuplicate(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		b := start(t, "", "")
+		sub := device(t, b.addr, 4, false)
+		sub.Subscribe("a", 2)
+		sub.Disconnect()
+		b.open(t, 4).Publish(at(2, "a", "old"))
+		must(t, b.streams(t).DeleteStream("$MQTT_qos2in"))
+		b.Stop()
+		b.run(t, "", "")
+		b.open(t, 4).Publish(at(2, "a", "new"))
+		equal(t, "last sequence", b.streams(t).info("$MQTT_msgs").State.LastSeq, 2)
+	})
+}
+
 func TestOnlyTheMessageStreamStoresReceipts(t *testing.T) {
 	vnet.Test(t, testOnlyTheMessageStreamStoresReceipts)
 }

@@ -92,12 +92,7 @@ func (a *account) createStreams() error {
 	for _, s := range streams {
 		config, err := a.callStream(jsclient.StreamInfo, s.name, nil)
 		if errors.Is(err, api.ErrStreamNotFound) {
-			request := fmt.Appendf(nil, `{"name":%q,"subjects":[%q],"storage":"file","num_replicas":%d,%s}`,
-				s.name, s.prefix+">", replicas, s.options)
-			config, err = a.callStream(jsclient.StreamCreate, s.name, json.RawMessage(request))
-			if errors.Is(err, api.ErrStreamNameExist) { // another server was faster
-				config, err = a.callStream(jsclient.StreamInfo, s.name, nil)
-			}
+			config, err = a.createStream(s.name, s.prefix, replicas, s.options)
 			if err != nil {
 				return fmt.Errorf("create %s stream for account %q: %w", s.what, a.name, err)
 			}
@@ -131,6 +126,27 @@ func (a *account) createStreams() error {
 		return fmt.Errorf("transfer sessions of account %q: %w", a.name, err)
 	}
 	return nil
+}
+
+// createStream creates one stream. options are further members of its configuration.
+func (a *account) createStream(name, prefix string, replicas int, options string) (streamConfig, error) {
+	if name == heldStream {
+		messages, err := a.js.StreamInfo(messageStream)
+		if err != nil {
+			return nil, err
+		}
+		// Message IDs and receipts contain held sequences, so those of a deleted stream must not be used again.
+		if messages.State.LastSeq > 0 {
+			options += fmt.Sprintf(`,"first_seq":%d`, a.manager.time.Wall().UnixMicro())
+		}
+	}
+	request := fmt.Appendf(nil, `{"name":%q,"subjects":[%q],"storage":"file","num_replicas":%d,%s}`,
+		name, prefix+">", replicas, options)
+	config, err := a.callStream(jsclient.StreamCreate, name, json.RawMessage(request))
+	if errors.Is(err, api.ErrStreamNameExist) { // another server was faster
+		return a.callStream(jsclient.StreamInfo, name, nil)
+	}
+	return config, err
 }
 
 // upgradeRetained moves JSON records from the one subject of old versions to a subject each. The limit per subject is
