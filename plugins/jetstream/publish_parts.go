@@ -6,6 +6,7 @@ import (
 
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/split"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -32,7 +33,12 @@ func (p *publisher) handleBundle(m *broker.Message) {
 // addIngested adds what the ingest transforms have made of one published message to the write batch.
 func (p *publisher) addIngested(q *queuedPublish, original *transform.Message, parts []transform.Message) {
 	s := p.stream
-	if q.collected && (s.Config().NoAck || len(parts) == 0 && q.rejection == nil) {
+	dropped := len(parts) == 0 && q.rejection == nil
+	awaitsAck := len(q.reply) > 0 && !q.collected
+	if dropped && awaitsAck && forward.IsCopy(original.Header) {
+		q.rejection = transformRejection(broker.Ingested{By: "an ingest transform", Reason: forward.Dropped})
+	}
+	if q.collected && (s.Config().NoAck || dropped) {
 		s.Send(s.service, []broker.Outgoing{{Subject: q.reply, Header: []byte(split.NoAck)}})
 	}
 	if q.rejection != nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/trellismq/trellis/internal/core/buffer"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/netio"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/internal/core/pipeline"
@@ -173,6 +174,10 @@ func (q *ingressQueue) discard(it *ingressItem) {
 	}
 	if it.verdict == transform.Rejected && !result.rejected {
 		q.reject(result, it.Reply, it.stage.Name, it.reason)
+	}
+	droppedWhole := it.verdict == transform.Dropped && result.splitBy == nil
+	if droppedWhole && q.publisher.source.leaf != nil && forward.IsCopy(it.Header()) {
+		q.publisher.rejectLeafRequest(result.subject, it.Reply, "rejected by "+it.stage.Name+": "+forward.Dropped)
 	}
 	q.completeSplit(result)
 	q.publisher.complete(result, &it.Message)

@@ -3,6 +3,7 @@ package forward
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/subject"
@@ -32,6 +33,8 @@ func Compile(filters []string, to string) (*Destination, error) {
 		return nil, fmt.Errorf("it is longer than %d bytes", maxDestination)
 	case !subject.ValidSubscription(to) || strings.ContainsAny(pattern, " \t\r\n"):
 		return nil, errors.New("it is not a valid subject")
+	case slices.ContainsFunc(strings.Split(to, "."), hasPartialCall):
+		return nil, errors.New("a mapping function must be a whole token")
 	case subject.ValidPublish(pattern):
 		return &Destination{literal: to}, nil
 	case len(filters) == 0:
@@ -52,6 +55,12 @@ func Compile(filters []string, to string) (*Destination, error) {
 		d.transforms = append(d.transforms, t)
 	}
 	return d, nil
+}
+
+// hasPartialCall reports whether a token has text beside a function, so that a mapping would copy it as it is.
+func hasPartialCall(token string) bool {
+	isCall := strings.HasPrefix(token, "{{") && strings.HasSuffix(token, "}}")
+	return !isCall && strings.Contains(token, "{{")
 }
 
 // numberWildcards makes the n-th "*" of a destination stand for the n-th one of the filter.

@@ -206,6 +206,31 @@ func TestForwardAppliesTheConsumersFilterAndTransform(t *testing.T) {
 	})
 }
 
+func TestForwardBetweenBucketsCarriesPurgesAndTTLs(t *testing.T) {
+	withWorkQueue(t, "", func(t *testing.T, app *client) {
+		for _, name := range []string{"a", "b"} {
+			app.must("STREAM.CREATE.KV_"+name, fmt.Sprintf(`{"name":"KV_%s","subjects":["$KV.%[1]s.>"],
+				"max_msgs_per_subject":5,"allow_rollup_hdrs":true,"allow_msg_ttl":true}`, name), nil)
+		}
+		app.putStream("T", "") // allows neither
+		app.putConsumer("KV_a", "up", `"filter_subject":"$KV.a.>","metadata":{"trellis.forward":"$KV.b.>"}`)
+		app.putConsumer("KV_a", "audit", `"metadata":{"trellis.forward":"T.all"}`)
+		for i, m := range []*nats.Msg{
+			{Subject: "$KV.a.lease", Header: nats.Header{"Nats-TTL": {"1m"}}},
+			{Subject: "$KV.a.key", Data: []byte("secret")},
+			{Subject: "$KV.a.key", Header: nats.Header{"KV-Operation": {"PURGE"}, "Nats-Rollup": {"sub"}}},
+		} {
+			_, err := app.PublishMsg(app.ctx, m)
+			check(t, err)
+			app.awaitMessages("T", uint64(i+1))
+			app.awaitSettled("KV_a", "up")
+		}
+		app.awaitMessages("KV_b", 2)
+		time.Sleep(time.Minute)
+		app.awaitPayloads("KV_b", "")
+	})
+}
+
 func TestCycleOfForwardsEndsWithAnError(t *testing.T) {
 	withWorkQueue(t, "", func(t *testing.T, app *client) {
 		app.putStream("T", "")
@@ -324,6 +349,7 @@ func TestInvalidForwardIsRefusedInARequestAndInADeclaration(t *testing.T) {
 			{"$JS.API.>", "", "protocol"},
 			{"T.>", `,"filter_subject":"S.a"`, "both or neither"},
 			{"T.*.*", `,"filter_subject":"S.*"`, "does not fit"},
+			{"T.site-{{wildcard(1)}}", `,"filter_subject":"S.*"`, "whole token"},
 			{"T.{{random(2)}}.>", "", "partition"},
 			{"T.>", `,"deliver_subject":"x"`, "deliver_subject"},
 			{"T.>", `,"ack_policy":"all"`, "explicit"},

@@ -9,11 +9,16 @@ import (
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/base/reserved"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 	"github.com/trellismq/trellis/sdk/storage"
 	"github.com/trellismq/trellis/sdk/transform"
 )
+
+var errDropped = permanentError{errors.New("rejected by a publish transform: " + forward.Dropped)}
 
 // fingerprint identifies a consumer among those of the same name in other accounts, at other sites and at other times.
 // It is the same on every replica and after a restart. Stored headers contain it, so it must not change.
@@ -41,16 +46,39 @@ func isForOwnStream(name []byte) bool { return header.HasPrefix(name, "Nats-") }
 
 // admitCopy passes the copy of a message that was stored on original through the publish transforms. It may modify the
 // header block.
-func (c *Consumer) admitCopy(m transform.Message, original []byte) (transform.Message, error) {
+func (c *Consumer) admitCopy(m transform.Message, original []byte) ([]transform.Message, error) {
+	if reserved.NoDelegation.Covers(m.Subject) {
+		return nil, permanentError{delivery.ErrProtocolSubject}
+	}
 	if mqttcopy.Announced(m.Header) { // MQTT has stored nothing for the subscribers of the new subject
 		mqttcopy.ClearQoS(m.Header)
 	}
 	delegate := c.env.Delegate()
-	m, err := delegate.AdmitRequest(c.ctx, m, delegate.PassedOn(original))
+	parts, err := delegate.Admit(c.ctx, m, delegate.PassedOn(original))
 	switch {
-	case err == nil, c.ctx.Err() != nil:
-	case errors.Is(err, delivery.ErrProtocolSubject), errors.Is(err, delivery.ErrNotOneRequest), isVerdict(err.Error()):
-		err = permanentError{err}
+	case c.ctx.Err() != nil:
+		return nil, c.ctx.Err()
+	case err != nil && isVerdict(err.Error()):
+		return nil, permanentError{err}
+	case err != nil:
+		return nil, err
+	case len(parts) == 0:
+		return nil, errDropped
+	case len(parts) > 1:
+		separateIDs(parts)
 	}
-	return m, err
+	return parts, nil
+}
+
+// separateIDs numbers the parts that repeat a message ID. They are published one by one, so a stream would take them
+// for duplicates.
+func separateIDs(parts []transform.Message) {
+	seen := make(map[string]bool)
+	for i := range parts {
+		id := string(header.Get(parts[i].Header, wire.HeaderMsgID))
+		if id != "" && seen[id] {
+			parts[i].Header = header.AppendReplaced(nil, parts[i].Header, wire.HeaderMsgID, id+"-"+strconv.Itoa(i))
+		}
+		seen[id] = true
+	}
 }

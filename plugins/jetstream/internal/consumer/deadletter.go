@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/origin"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -78,7 +79,7 @@ func (c *Consumer) configureDeadLetters(to string) {
 		return
 	}
 	if d == nil {
-		d = &deadLetters{consumer: c, idPrefix: "dead." + c.fingerprint("")}
+		d = &deadLetters{consumer: c, idPrefix: forward.DeadLetterIDPrefix + c.fingerprint("")}
 		d.copier = newCopier(c, d, &c.set.deadLetterAcks, deadLetterWindow)
 		d.copier.progress.warning = "Failed to publish dead letters"
 		c.deadLetters.Store(d)
@@ -119,7 +120,7 @@ func (d *deadLetters) readNext() {
 	d.queued = d.queued[1:]
 	var page storage.Frame
 	_, err := c.engine.Stream().Get(c.ctx, &engine.Lookup{Seq: letter.seq}, &page)
-	var copied transform.Message
+	var copied []transform.Message
 	switch {
 	case errors.Is(err, engine.ErrNotFound):
 		c.engine.DeadLettered(letter.seq)
@@ -130,10 +131,10 @@ func (d *deadLetters) readNext() {
 		copied, err = d.format(letter, &page.Records[0])
 	}
 	pending := &pendingCopy{seq: letter.seq, attempts: letter.attempts, reason: letter.reason}
-	d.copier.add(pending, []transform.Message{copied}, err)
+	d.copier.add(pending, copied, err)
 }
 
-func (d *deadLetters) format(letter deadLetter, m *storage.Record) (transform.Message, error) {
+func (d *deadLetters) format(letter deadLetter, m *storage.Record) ([]transform.Message, error) {
 	c := d.consumer
 	w := header.New(nil)
 	w.Copy(m.Header, isForOwnStream)

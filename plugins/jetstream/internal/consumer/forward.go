@@ -24,6 +24,8 @@ const (
 	forwardPage   = 512
 	// maxHops is how often a message may be forwarded. From so many dead letters on, a forward makes no more of it.
 	maxHops = 8
+
+	bucketPrefix = "$KV."
 )
 
 var (
@@ -67,7 +69,7 @@ func (c *Consumer) configureForward(config *api.ConsumerConfig) {
 		return
 	}
 	if f == nil {
-		f = &forwarder{consumer: c, idPrefix: "fwd." + c.fingerprint("")}
+		f = &forwarder{consumer: c, idPrefix: forward.IDPrefix + c.fingerprint("")}
 		f.copier = newCopier(c, f, &c.set.forwardAcks, forwardWindow)
 		f.copier.progress.warning = "Failed to forward messages"
 		c.engine.CountEvictions(wantsAll(config, c.set.stream.Config()))
@@ -163,7 +165,7 @@ func (f *forwarder) fetchFailed(err error, now int64) {
 	c.stall(err, now)
 }
 
-// copies returns what is published for a message. Only the consumer's transform can make that several parts.
+// copies returns what is published for a message. Transforms can make that several parts.
 func (f *forwarder) copies(d *engine.Delivery) ([]transform.Message, error) {
 	c := f.consumer
 	if err := f.checkHops(d.Header); err != nil {
@@ -185,9 +187,9 @@ func (f *forwarder) copies(d *engine.Delivery) ([]transform.Message, error) {
 	case len(outcome.Parts) == 0:
 		outcome.Parts = []transform.Message{{Header: d.Header, Payload: d.Payload}}
 	}
-	copies := make([]transform.Message, len(outcome.Parts))
+	copies := make([]transform.Message, 0, len(outcome.Parts))
 	for i, part := range outcome.Parts {
-		copied := transform.Message{Subject: to, Header: f.header(d, &part, i), Payload: part.Payload}
+		copied := transform.Message{Subject: to, Header: f.header(d, to, &part, i), Payload: part.Payload}
 		if c.Config().HeadersOnly {
 			copied.Payload = nil
 		}
@@ -195,7 +197,7 @@ func (f *forwarder) copies(d *engine.Delivery) ([]transform.Message, error) {
 		if err != nil {
 			return nil, err
 		}
-		copies[i] = admitted
+		copies = append(copies, admitted...)
 	}
 	return copies, nil
 }
@@ -221,8 +223,8 @@ func countFields(block []byte, name string) (n int) {
 	return n
 }
 
-// header returns the header block for part n of a message's copy.
-func (f *forwarder) header(d *engine.Delivery, part *transform.Message, n int) []byte {
+// header returns the header block for part n of a message's copy on the subject to.
+func (f *forwarder) header(d *engine.Delivery, to []byte, part *transform.Message, n int) []byte {
 	const addedBytes = 160
 	// These come from the stored message, so that the consumer's transform hides neither a cycle nor an origin. A
 	// delete marker without its reason would look like an empty value.
@@ -232,6 +234,9 @@ func (f *forwarder) header(d *engine.Delivery, part *transform.Message, n int) [
 	w := header.New(make([]byte, 0, len(part.Header)+len(d.Subject)+addedBytes))
 	w.Copy(part.Header, func(name []byte) bool { return isForOwnStream(name) || isKept(name) })
 	w.Copy(d.Header, func(name []byte) bool { return !isKept(name) })
+	if header.HasPrefix(d.Subject, bucketPrefix) && header.HasPrefix(to, bucketPrefix) {
+		addKeyRemoval(&w, d.Header)
+	}
 	w.AddBytes(origin.Field, d.Subject)
 	w.Add(forward.HopField, f.hop)
 	if f.consumer.Config().HeadersOnly {
@@ -243,6 +248,17 @@ func (f *forwarder) header(d *engine.Delivery, part *transform.Message, n int) [
 	}
 	w.AddBytes(wire.HeaderMsgID, id)
 	return w.End()
+}
+
+// addKeyRemoval copies the fields by which a bucket expires or purges a key. A rollup of all is left out, since the
+// target may have keys from elsewhere.
+func addKeyRemoval(w *header.Writer, block []byte) {
+	if ttl := header.Get(block, wire.HeaderTTL); len(ttl) > 0 {
+		w.AddBytes(wire.HeaderTTL, ttl)
+	}
+	if rollup := header.Get(block, wire.HeaderRollup); string(rollup) == "sub" {
+		w.AddBytes(wire.HeaderRollup, rollup)
+	}
 }
 
 func (f *forwarder) stored(m *pendingCopy) {

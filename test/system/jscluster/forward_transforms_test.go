@@ -1,0 +1,92 @@
+package jscluster
+
+import (
+	"bytes"
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/trellismq/trellis/sdk/host"
+	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/transform"
+	"github.com/trellismq/trellis/test/kit/testcluster"
+	"github.com/trellismq/trellis/test/kit/vnet"
+)
+
+// wordSplitter is a transform that makes a message of each word.
+type wordSplitter struct{}
+
+func (wordSplitter) Describe() transform.Description {
+	return transform.Description{
+		Name: "words", Summary: "splits", Reads: transform.Payload, Writes: transform.Payload,
+		Hooks: transform.OnPublish, Expansion: 8, Options: option.NewTable(),
+	}
+}
+
+func (s wordSplitter) Open(context.Context, *option.Settings, host.Host) (transform.Transformer, error) {
+	return s, nil
+}
+
+func (wordSplitter) Transform(_ context.Context, batch *transform.Batch, answer *transform.Answer) error {
+	for _, m := range batch.Messages {
+		var parts []transform.Change
+		for word := range bytes.FieldsSeq(m.Payload) {
+			parts = append(parts, transform.Change{}.WithPayload(word))
+		}
+		answer.Replace(parts...)
+	}
+	return nil
+}
+
+func (wordSplitter) Close(context.Context) error { return nil }
+
+func TestForwardStoresEachPartOfASplitOnce(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := reserveStandalones(t, 1, `transforms: [{ name: words, driver: words, on: publish, subjects: "T.>" }]`)
+		drivers := testcluster.Drivers()
+		drivers.Transform = append(drivers.Transform, wordSplitter{})
+		c.Servers[0].Drivers = &drivers
+		app := connect(t, c.start().Servers[0], "app")
+		app.putStream("S", `,"retention":"workqueue"`)
+		app.putStream("T", `,"max_msgs":2,"discard":"new"`)
+		app.putConsumer("S", "up", forwardToT+"}")
+		app.storeAll("S.a", "a b c")
+		time.Sleep(3 * time.Second)
+		app.awaitMessages("S", 1)
+
+		app.must("STREAM.UPDATE.T", streamConfig("T", 1, ""), nil)
+		app.awaitMessages("S", 0)
+		app.awaitPayloads("T", "a", "b", "c")
+	})
+}
+
+func TestForwardTakesADropForARefusal(t *testing.T) {
+	t.Parallel()
+	test := func(t *testing.T, from, to *client) {
+		to.putStream("T", "")
+		from.putStream("DEAD", "")
+		from.putConsumer("S", "up", forwardToT+andDeadOnes+`,"max_ack_pending":1`)
+		from.storeAll("S.noise", "noise")
+		from.storeAll("S.a", "next")
+		to.awaitPayloads("T", "next")
+		from.awaitPayloads("DEAD", "noise")
+		if reason := from.storedMessages("DEAD")[0].Header.Get("Trellis-Reason"); !strings.Contains(reason, "dropped") {
+			t.Errorf("the reason is %q", reason)
+		}
+	}
+	for _, hook := range []string{"publish", "ingest"} {
+		config := `transforms: [{ name: quiet, driver: rule, subjects: "T.noise", on: ` + hook + `
+			config { rules: [{ drop: true }] } }]`
+		t.Run(hook, func(t *testing.T) {
+			withWorkQueue(t, config, func(t *testing.T, app *client) { test(t, app, app) })
+		})
+		t.Run(hook+" on a hub", func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				hub, site, _ := startLeafPair(t, config)
+				site.putStream("S", "")
+				test(t, site, hub)
+			})
+		})
+	}
+}
