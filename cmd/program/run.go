@@ -88,8 +88,8 @@ func Run(ctx context.Context, p Process, list ...module.Module) int {
 func (p Process) misused(err error, modules node.Modules) int {
 	var word *config.CommandError
 	if errors.As(err, &word) && !p.replacesAnother() {
-		return p.fail(fmt.Errorf("%w\nOnly flags can follow a flag. If this is a configuration file, write: -c %q",
-			err, word.Word))
+		return p.fail(fmt.Errorf("%w\nOnly flags can follow a flag: a command goes first, and the server starts "+
+			"without one.\nIf this is a configuration file, write: -c %q", err, word.Word))
 	}
 	var flag *config.FlagError
 	if !errors.As(err, &flag) {

@@ -16,11 +16,17 @@ import (
 var errInspected = errors.New("the plugin was only inspected, not loaded")
 
 // Unchecked lists the plugins whose settings could not be checked, because their manifest is available only by running
-// them.
+// them, or because they are optional and cannot be loaded.
 func (p *Plugins) Unchecked() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.unchecked.Lines()
+}
+
+func (p *Plugins) warnUnchecked(pos option.Position, format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unchecked.Warnf(pos, format, args...)
 }
 
 // inspect builds a plugin from an artefact's manifest. If there is no manifest, it accepts any settings and records a
@@ -28,9 +34,7 @@ func (p *Plugins) Unchecked() []string {
 func (p *Plugins) inspect(runtime Runtime, a *artefact.Artefact, pos option.Position) (*artefact.Plugin, error) {
 	m, err := runtime.Inspect(a)
 	if errors.Is(err, artefact.ErrNoManifest) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.unchecked.Warnf(pos, "the settings of %s were not checked: it has no manifest", a.Location)
+		p.warnUnchecked(pos, "the settings of %s were not checked: it has no manifest", a.Location)
 		m = permissiveManifest()
 		err = nil
 	}

@@ -196,6 +196,9 @@ func (p *Plugins) findIn(
 		err = explainMissing(err, location, at.Pos.File)
 	}
 	if mustOpen := p.takeRenewal(fresh.Name); fresh.Optional && (err == nil || !mustOpen) {
+		if err != nil && p.inspectOnly {
+			p.warnUnchecked(at.Pos, "%s cannot be loaded, so the server would start without it: %v", fresh.Name, err)
+		}
 		fresh.Plugin = p.makeOptional(runtime, a, fresh.Plugin, err, mustOpen)
 		err = nil
 	}

@@ -104,7 +104,7 @@ func (t *Table) Read(n *Node) *Settings {
 			if t.unknown.ignore || field.Referenced && !t.unknown.strict {
 				continue
 			}
-			field.Errorf("%s%s", field.expand(t.unknown.text), block.remedy(field.Key))
+			field.Errorf("%s%s", field.expand(t.unknown.text), block.remedy(field))
 			continue
 		}
 		// Record the option even if its value is invalid, so that it is not also reported as missing.

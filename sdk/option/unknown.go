@@ -20,7 +20,7 @@ type remainder struct {
 }
 
 // Rest returns a block with the fields that the table lacks, for a second table to read. If that lacks one too, its
-// error suggests the names of both. If no name fits, the error ends with advice, which may be empty.
+// error suggests the names of both. Unless only a similar name fits, it adds advice, which may be empty.
 func (t *Table) Rest(block *Node, advice string) *Value {
 	rest := &Value{Kind: Map, Pos: block.Pos, remainder: &remainder{table: t, advice: advice, block: block}}
 	for _, f := range block.Fields() {
@@ -62,14 +62,16 @@ func newScope(t *Table, block *Node) *scope {
 }
 
 // remedy returns the end of the error for an unknown field: a similar name, the blocks that have such a field, or both.
-func (s *scope) remedy(key string) string {
+func (s *scope) remedy(field *Node) string {
 	var names []string
 	for _, t := range s.tables {
 		names = append(names, t.Names()...)
 	}
-	hint := suggest.Hint(key, names...)
-	places := strings.Join(s.placesOf(key), " or ")
+	hint := suggest.Hint(field.Key, names...)
+	places := strings.Join(s.placesOf(field), " or ")
 	switch {
+	case s.advice != "" && places != "": // a driver's setting may share its name with an unrelated option
+		return "; " + s.advice + ", and as an option of the server it belongs " + places + hint
 	case hint != "" && places != "":
 		return hint + " If not, it belongs " + places
 	case places != "":
@@ -82,9 +84,9 @@ func (s *scope) remedy(key string) string {
 
 // placesOf describes the nearest blocks that have an option. It searches below this block first, and then moves
 // outwards.
-func (s *scope) placesOf(key string) []string {
+func (s *scope) placesOf(field *Node) []string {
 	for around := s; around != nil; around = around.outer {
-		if places := around.search(key); len(places) > 0 {
+		if places := around.search(field); len(places) > 0 {
 			return places
 		}
 	}
@@ -92,12 +94,12 @@ func (s *scope) placesOf(key string) []string {
 }
 
 // search describes the blocks at the smallest depth, from this one down, that have an option.
-func (s *scope) search(key string) (places []string) {
+func (s *scope) search(field *Node) (places []string) {
 	seen := make(map[*Table]bool) // tables can be recursive
 	for level := []*scope{s}; len(level) > 0 && len(places) == 0; {
 		var next []*scope
 		for _, block := range level {
-			if slices.ContainsFunc(block.tables, func(t *Table) bool { return t.Lookup(key) != nil }) {
+			if slices.ContainsFunc(block.tables, func(t *Table) bool { return t.couldRead(field) }) {
 				places = append(places, block.describe())
 			}
 			next = append(next, block.inner(seen)...)
@@ -108,6 +110,16 @@ func (s *scope) search(key string) (places []string) {
 		return append(places[:maxPlaces], "in a similar block")
 	}
 	return places
+}
+
+// couldRead reports whether the table has an option for a field. A limit does not count for a list of the same name.
+func (t *Table) couldRead(field *Node) bool {
+	o := t.Lookup(field.Key)
+	if o == nil {
+		return false
+	}
+	isCollection := field.Kind() == List || field.Kind() == Map
+	return o.Type != TypeNumber || !isCollection
 }
 
 // inner returns the blocks that this one can contain. It skips the tables in seen, and adds the others to it.

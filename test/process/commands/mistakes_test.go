@@ -2,6 +2,8 @@ package commands
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -218,6 +220,48 @@ func TestMisplacedOptionGetsItsBlock(t *testing.T) {
 	}
 }
 
+func TestDriverSettingOutsideConfigIsSentThere(t *testing.T) {
+	t.Parallel()
+	c := newConfigChecker(t)
+	for _, b := range c.outermostBlocks() {
+		if !strings.Contains(b.template, "config { @ }") {
+			continue
+		}
+		for _, o := range b.table.Options() {
+			text := strings.Replace(b.template, "config { @ }", o.Name+": 1", 1)
+			message := c.check(text)
+			if strings.Contains(message, "it belongs") && !strings.Contains(message, `belong in "config"`) {
+				t.Errorf("%s: %s", text, message)
+			}
+		}
+	}
+}
+
+func TestCheckWarnsOfAnOptionalPluginThatCannotLoad(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "c.conf")
+	text := "transforms: [{ " + anyTransform + ", wasm: none.wasm, required: false }]"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := run(t, "config", "check", file)
+	for _, want := range []string{"transform/t cannot be loaded", "none.wasm", "is valid"} {
+		if output := r.stdout + r.stderr; !strings.Contains(output, want) {
+			t.Errorf("got %q, want %q", output, want)
+		}
+	}
+}
+
+func TestStoppedServerIsUnavailableForDeployments(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"-c", "--socket"} {
+		r := run(t, "plugin", "history", "--json", flag, filepath.Join(t.TempDir(), "none"))
+		if !strings.Contains(r.stdout, `"code": "unavailable"`) {
+			t.Errorf("%s: %s", flag, r.stdout)
+		}
+	}
+}
+
 func TestMistypedOptionShowsNoGoType(t *testing.T) {
 	t.Parallel()
 	values := []string{"x", "-7", "1.5", "true", "2026-01-02T03:04:05Z", "[1, [x]]", "{ x { y: 1 } }"}
@@ -279,6 +323,7 @@ func TestCommonMistakesInAConfigurationGetTheirRemedy(t *testing.T) {
 		"cluster { compression { mod: fast } }":  `did you mean "mode"?`,
 		"ocsp { mod: auto }":                     `did you mean "mode"?`,
 		"accounts { A { msg_trace { dst: a } }}": `did you mean "dest"?`,
+		"jetstream { streams: [] }":              "unknown field \"streams\"\n",
 		"colour: 1":                              "unknown field \"colour\"\n",
 	} {
 		if message := c.check(text); !strings.Contains(message, want) {

@@ -219,6 +219,7 @@ func TestGuessedCommandLinesGetTheirRemedy(t *testing.T) {
 	run(t, "deploy").expect(t, fails, `"plugin deploy"`)
 	run(t, "plugin", "status", "--config", "a.conf").expect(t, misused, "did you mean -c?")
 	run(t, "plugin", "-c", "a.conf", "status").expect(t, misused, "it belongs after a command")
+	run(t, "-c", "a.conf", "plugin", "status").expect(t, fails, "a command goes first")
 	run(t, "declare", "aply").expect(t, fails, `did you mean "apply"?`)
 	run(t, "declare", "status", "--jsn").expect(t, fails, `did you mean "-json"?`)
 	run(t, "--max_payload", "1").expect(t, fails, "in the configuration file")

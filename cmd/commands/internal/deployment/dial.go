@@ -2,6 +2,7 @@ package deployment
 
 import (
 	"context"
+	"errors"
 	"net"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/cmd/commands/usage"
 	"github.com/trellismq/trellis/internal/base/admin"
 	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/internal/deploy/api"
 )
 
 // socketTimeout limits each step of connecting through the admin socket.
@@ -39,17 +41,23 @@ func open(ctx context.Context, cmd *cli.Command, options ...nats.Option) (*nats.
 	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
 	defer cancel()
 	socket, err := selectSocket(ctx, cmd)
+	if errors.Is(err, configured.ErrNoServer) {
+		return nil, unavailable(err)
+	}
 	if err != nil {
 		return nil, err
 	}
 	conn, err := admin.Socket(socket).Connect(ctx)
 	if err != nil {
-		return nil, err
+		return nil, unavailable(err)
 	}
 	options = append(options, nats.InProcessServer(established{conn}), nats.Name(cmd.FullName()),
 		nats.CustomInboxPrefix(admin.InboxPrefix), nats.Timeout(socketTimeout))
 	return nats.Connect("", options...)
 }
+
+// unavailable gives a failure to connect the code that it has for a client.
+func unavailable(err error) error { return &api.Error{Code: api.Unavailable, Description: err.Error()} }
 
 // selectSocket returns the socket that the flags select. It refuses the flags of a client, which would have no effect.
 func selectSocket(ctx context.Context, cmd *cli.Command) (string, error) {
