@@ -30,7 +30,7 @@ func checkFormat(module []byte) error {
 	for rest := module[preambleSize:]; len(rest) > 0; {
 		s, next, ok := nextSection(rest)
 		if !ok {
-			return fmt.Errorf("%w: a section is truncated", ErrGuest)
+			return fmt.Errorf("%w: the module is truncated", ErrGuest)
 		}
 		if rest[0] == exportSectionID {
 			exports = s.content

@@ -3,6 +3,8 @@ package delivery
 import (
 	"testing"
 	"time"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 func TestFlowControl(t *testing.T) {
@@ -82,6 +84,7 @@ func TestReplayKeepsOriginalIntervals(t *testing.T) {
 func TestFlowControlAsksAgainBehindALargeMessage(t *testing.T) {
 	t.Parallel()
 	p := NewPush(new(fakeConsumer), new(Outbox), 0)
+	p.Configure(new(api.ConsumerConfig))
 	p.out.Open()
 	p.flow.sent(minWindow)
 	p.requestFlow()
