@@ -62,7 +62,6 @@ func TestForwardStoresEachPartOfASplitOnce(t *testing.T) {
 }
 
 func TestForwardTakesADropForARefusal(t *testing.T) {
-	t.Parallel()
 	test := func(t *testing.T, from, to *client) {
 		to.putStream("T", "")
 		from.putStream("DEAD", "")

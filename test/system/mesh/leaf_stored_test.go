@@ -190,7 +190,7 @@ func testMirrorCountsLostDeliveriesAsLag(t *testing.T) {
 		}
 	}
 	for _, response := range []string{`{"name":"no config"}`, `{"name":"c","config":{}}`} { // the first is retried
-		reply := await("LMSG $JS.edge.API.CONSUMER.CREATE.S")[2]
+		reply := await("HMSG $JS.edge.API.CONSUMER.CREATE.S")[2]
 		edge.Send(fmt.Sprintf("LMSG %s %d\r\n%s\r\n", reply, len(response), response))
 	}
 	deliver := await("LS+ $JS.M.")[1]
