@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 )
 
@@ -16,6 +17,9 @@ const (
 
 	fieldPrefix = "Trellis-"
 )
+
+// ConsumerField names the consumer that has made a dead letter.
+const ConsumerField = fieldPrefix + "Consumer"
 
 // Values of [Field] that are no subjects.
 const (
@@ -134,13 +138,28 @@ func with(block, value []byte) []byte {
 // Remove returns a copy of a header block without its origins and its status.
 func Remove(block []byte) []byte { return header.AppendWithout(nil, block, IsField) }
 
-// Keep returns a transform's new header block with the origins of the old one, if that has any.
+// Keep returns a transform's new header block with the provenance of the old one, if that has an origin.
 func Keep(old, changed []byte) []byte {
-	want := slices.Collect(InHeader(old))
-	if len(want) == 0 || slices.EqualFunc(want, slices.Collect(InHeader(changed)), bytes.Equal) {
+	if !Present(old) || slices.EqualFunc(provenance(old), provenance(changed), bytes.Equal) {
 		return changed
 	}
-	w := header.Extend(nil, Remove(changed))
-	w.Copy(old, func(name []byte) bool { return !IsField(name) })
+	w := header.Extend(nil, header.AppendWithout(nil, changed, isProvenance))
+	w.Copy(old, func(name []byte) bool { return !isProvenance(name) })
 	return w.End()
+}
+
+// isProvenance reports whether a header field is an origin, or names the consumer that has made a copy. The latter
+// keeps a masked copy within its account, and ends a cycle of forwards.
+func isProvenance(name []byte) bool {
+	return IsField(name) || string(name) == ConsumerField || string(name) == forward.HopField
+}
+
+// provenance returns the name and the value of each such field in turn.
+func provenance(block []byte) (fields [][]byte) {
+	for name, value := range header.Fields(block) {
+		if isProvenance(name) {
+			fields = append(fields, name, value)
+		}
+	}
+	return fields
 }

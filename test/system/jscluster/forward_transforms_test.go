@@ -89,3 +89,25 @@ func TestForwardTakesADropForARefusal(t *testing.T) {
 		})
 	}
 }
+
+func TestTransformCannotHideWhichConsumerMadeACopy(t *testing.T) {
+	for _, hook := range []string{"publish", "ingest"} {
+		config := `transforms: [{ name: strip, driver: rule, subjects: ["T.>", "DEAD.>"], on: ` + hook + `
+			config { rules: [{ remove_headers: ["Trellis-Forwarded", "Trellis-Consumer"] }] } }]`
+		t.Run(hook, func(t *testing.T) {
+			withWorkQueue(t, config, func(t *testing.T, app *client) {
+				app.putStream("T", `,"max_msgs":20,"discard":"new"`)
+				app.putStream("DEAD", "")
+				app.putConsumer("S", "up", forwardToT+andDeadOnes)
+				app.putConsumer("T", "back", `"metadata":{"trellis.forward":"S.back"}`)
+				app.storeAll("S.a", "1")
+				app.awaitPayloads("DEAD", "1")
+				app.awaitPayloads("T", "1")
+				got := app.storedMessages("DEAD")[0].Header
+				if got.Get("Trellis-Consumer") != "up" || !strings.Contains(got.Get("Trellis-Reason"), "cycle") {
+					t.Errorf("the dead letter has the headers %v", got)
+				}
+			})
+		})
+	}
+}

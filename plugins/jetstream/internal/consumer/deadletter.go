@@ -25,7 +25,7 @@ const (
 	headerDeadStream     = "Trellis-Stream"
 	headerDeadSubject    = origin.SubjectField
 	headerDeadSequence   = "Trellis-Sequence"
-	headerDeadConsumer   = "Trellis-Consumer"
+	headerDeadConsumer   = origin.ConsumerField
 	headerDeadDeliveries = "Trellis-Deliveries"
 	headerDeadReason     = "Trellis-Reason"
 )
