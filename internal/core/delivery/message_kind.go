@@ -12,7 +12,7 @@ import (
 )
 
 // The header fields of the copies that any user can have made.
-const deadLetterField, scheduledField = origin.ConsumerField, "Nats-Scheduler"
+const deadLetterField, scheduledField = origin.ConsumerField, origin.SchedulerField
 
 // classify sets the kind of a message that enters from a service, another server or a service import. A client's
 // message is always verdict.Published: it may not use the reply subjects of stored messages, and loses its origins.

@@ -116,13 +116,7 @@ func (s *Source) reportExcess(e *matchEntry, m *Message, cause string, accepted 
 	switch {
 	case s.isMQTT():
 	case !accepted && len(m.Reply) > 0 && !peerproto.IsAck(m.Reply):
-		a := e.account(s)
-		response := BuildMessage(nil, a.name, m.Reply, nil, excessStatus(cause), nil)
-		response.MarkDelegated()
-		to := &matchEntry{scope: &importScope{account: a}}
-		to.buildInScope(s, response.Subject)
-		to.services = nil
-		s.deliver(to, &response)
+		s.respondIn(e.account(s), m.Reply, excessStatus(cause), nil)
 		return true
 	case s.kind == KindClient && s.sender != nil && e.scope == nil:
 		s.sender.Rejected(m.Subject, nil, "another server", cause)

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/base/printable"
+	"github.com/trellismq/trellis/internal/core/forward"
 	"github.com/trellismq/trellis/internal/core/mqttcopy"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -35,6 +36,34 @@ func RejectionResponse(name []byte, detail string) (payload []byte, headerSize i
 // take every response to those that has a body for a stored message.
 func asksForStoredMessages(name []byte) bool {
 	return bytes.Contains(name, []byte(".CONSUMER.MSG.NEXT.")) || bytes.Contains(name, []byte(".DIRECT.GET."))
+}
+
+// respondIn sends the server's own response to a request of an account.
+func (s *Source) respondIn(a *Account, reply, block, body []byte) {
+	response := BuildMessage(nil, a.name, reply, nil, block, body)
+	response.MarkDelegated()
+	to := &matchEntry{scope: &importScope{account: a}}
+	to.buildInScope(s, response.Subject)
+	to.services = nil
+	s.deliver(to, &response)
+}
+
+// refuseCopy answers a forwarded message or a dead letter of which the hooks of a service import have left nothing.
+// Its consumer would take silence for an outage.
+func (s *Source) refuseCopy(m *Message) {
+	if !m.expectsResponse() || !forward.IsCopy(m.Header()) {
+		return
+	}
+	stage, reason, rejected := m.transformed.rejection()
+	if rejected && s.sender != nil { // reportRejection answers it
+		return
+	}
+	detail := "rejected by a transform between accounts: " + forward.Dropped
+	if rejected {
+		detail = "rejected by " + stage + ": " + reason
+	}
+	payload, headerSize := RejectionResponse(m.Subject, detail)
+	s.respondIn(m.transformed.entry.account(s), m.Reply, payload[:headerSize], payload[headerSize:])
 }
 
 // rejectLeafRequest answers a rejected request of a leaf node connection. It sends nothing if the other side has a

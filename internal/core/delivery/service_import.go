@@ -127,6 +127,9 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 		return im.requestOn(r, r.entry, m)
 	}
 	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
+	if outputs.len() == 0 {
+		im.source.refuseCopy(m)
+	}
 	accepted := true
 	outputs.each(func(item *pipeline.Item) {
 		e := r.entry

@@ -18,8 +18,8 @@ const (
 	fieldPrefix = "Trellis-"
 )
 
-// ConsumerField names the consumer that has made a dead letter.
-const ConsumerField = fieldPrefix + "Consumer"
+// ConsumerField names the consumer that has made a dead letter, and SchedulerField the schedule of a message.
+const ConsumerField, SchedulerField = fieldPrefix + "Consumer", "Nats-Scheduler"
 
 // Values of [Field] that are no subjects.
 const (
@@ -148,10 +148,14 @@ func Keep(old, changed []byte) []byte {
 	return w.End()
 }
 
-// isProvenance reports whether a header field is an origin, or names the consumer that has made a copy. The latter
+// isProvenance reports whether a header field is an origin, or names what has made a copy. The latter
 // keeps a masked copy within its account, and ends a cycle of forwards.
 func isProvenance(name []byte) bool {
-	return IsField(name) || string(name) == ConsumerField || string(name) == forward.HopField
+	switch string(name) {
+	case ConsumerField, SchedulerField, forward.HopField:
+		return true
+	}
+	return IsField(name)
 }
 
 // provenance returns the name and the value of each such field in turn.

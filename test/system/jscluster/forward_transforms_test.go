@@ -3,6 +3,7 @@ package jscluster
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,7 @@ func TestForwardStoresEachPartOfASplitOnce(t *testing.T) {
 		c.Servers[0].Drivers = &drivers
 		app := connect(t, c.start().Servers[0], "app")
 		app.putStream("S", `,"retention":"workqueue"`)
-		app.putStream("T", `,"max_msgs":2,"discard":"new"`)
+		app.putStream("T", `,"max_msgs":2,"discard":"new","duplicate_window":1000000000`)
 		app.putConsumer("S", "up", forwardToT+"}")
 		app.storeAll("S.a", "a b c")
 		time.Sleep(3 * time.Second)
@@ -87,6 +88,38 @@ func TestForwardTakesADropForARefusal(t *testing.T) {
 				test(t, site, hub)
 			})
 		})
+	}
+}
+
+func TestForwardTakesAVerdictBetweenAccountsForARefusal(t *testing.T) {
+	test := func(t *testing.T, hook, rule, want string) {
+		config := fmt.Sprintf(`jetstream { store_dir: %q }
+			transforms: [{ name: t, on: %s, driver: rule, subjects: "T.noise", config { rules: [{ %s }] } }]
+			accounts {
+			  HUB { jetstream: enabled, users: [{ user: hub, password: hub }], exports: [{ service: "T.>" }] }
+			  APP { jetstream: enabled, users: [{ user: app, password: app }]
+			    imports: [{ service: { account: HUB, subject: "T.>" } }] }
+			}`, t.TempDir(), hook, rule)
+		s := testcluster.Start(t, testcluster.Options{}).Add(testcluster.Settings{Standalone: true, Config: config})
+		app, hub := connect(t, s, "app"), connect(t, s, "hub")
+		hub.putStream("T", "")
+		app.putStream("S", "")
+		app.putStream("DEAD", "")
+		app.putConsumer("S", "up", forwardToT+andDeadOnes+`,"max_ack_pending":1`)
+		app.storeAll("S.noise", "noise")
+		app.storeAll("S.a", "next")
+		hub.awaitPayloads("T", "next")
+		app.awaitPayloads("DEAD", "noise")
+		if reason := app.storedMessages("DEAD")[0].Header.Get("Trellis-Reason"); !strings.Contains(reason, want) {
+			t.Errorf("the reason is %q", reason)
+		}
+	}
+	for _, hook := range []string{"export", "import"} {
+		for rule, want := range map[string]string{"drop: true": "dropped", `reject: "unfit"`: "unfit"} {
+			t.Run(hook+" "+want, func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) { test(t, hook, rule, want) })
+			})
+		}
 	}
 }
 

@@ -49,6 +49,7 @@ type pendingCopy struct {
 	staysInStream bool   // it must not become a dead letter
 
 	unanswered []uint64 // the numbers of its parts, of which only a split makes several
+	digests    []uint64 // of all parts of a split, by number
 	bytes      int64
 	serial     uint64 // counts the copies in the order of sending
 	sentAt     int64
@@ -72,6 +73,9 @@ type copier struct {
 	sent      map[uint64]*pendingCopy // await a response, by stream sequence
 	waiting   map[uint64]*pendingCopy // await a retry
 	sentBytes int64                   // charged to the account's budget
+	// storedParts has the digests of the parts that a stream has, by the sequence of their unfinished message. Retries
+	// leave them out, since the wait for another part may outlast the duplicate window.
+	storedParts map[uint64][]uint64
 
 	lastSerial     uint64
 	answeredSerial uint64 // of the latest response
@@ -96,6 +100,7 @@ func newCopier(c *Consumer, owner copyOwner, inbox *copyInbox, window int) *copi
 	return &copier{
 		consumer: c, owner: owner, inbox: inbox, window: window,
 		sent: make(map[uint64]*pendingCopy), waiting: make(map[uint64]*pendingCopy),
+		storedParts: make(map[uint64][]uint64),
 	}
 }
 
@@ -108,6 +113,7 @@ func (p *copier) reset() {
 	p.charge(-p.sentBytes)
 	clear(p.sent)
 	clear(p.waiting)
+	clear(p.storedParts)
 	p.progress.reset()
 }
 
@@ -147,7 +153,14 @@ func (p *copier) add(m *pendingCopy, parts []transform.Message, err error) {
 		p.fail(m, err)
 		return
 	}
+	stored := p.storedParts[m.seq]
+	if len(parts) > 1 || len(stored) > 0 {
+		m.digests = partDigests(parts)
+	}
 	for i, part := range parts {
+		if len(stored) > 0 && slices.Contains(stored, m.digests[i]) {
+			continue
+		}
 		reply := append(make([]byte, 0, len(p.replyPrefix)+16), p.replyPrefix...)
 		reply = strconv.AppendUint(reply, m.seq, 10)
 		reply = strconv.AppendInt(append(reply, '.'), int64(i), 10)
@@ -156,6 +169,10 @@ func (p *copier) add(m *pendingCopy, parts []transform.Message, err error) {
 		p.outSeqs = append(p.outSeqs, m.seq)
 		m.unanswered = append(m.unanswered, uint64(i))
 		m.bytes += int64(len(part.Subject) + len(part.Header) + len(part.Payload))
+	}
+	if len(stored) > 0 && len(m.unanswered) == 0 { // a new transform leaves out the part that failed
+		p.complete(m, m.sentAt)
+		return
 	}
 	p.lastSerial++
 	m.serial = p.lastSerial
@@ -206,11 +223,18 @@ func (p *copier) handleResponse(seq, part uint64, err error) {
 	}
 	m.unanswered = slices.DeleteFunc(m.unanswered, func(n uint64) bool { return n == part })
 	if len(m.unanswered) > 0 {
+		p.storedParts[seq] = append(p.storedParts[seq], m.digests[part])
 		return
 	}
-	p.take(seq)
+	p.complete(m, now)
+}
+
+// complete releases a message whose parts are all stored.
+func (p *copier) complete(m *pendingCopy, now int64) {
+	p.take(m.seq)
+	delete(p.storedParts, m.seq)
 	p.owner.stored(m)
-	p.progress.advance(seq, now)
+	p.progress.advance(m.seq, now)
 	if p.target == targetProbed { // the outage has ended, and new messages should not overtake the waiting ones
 		p.roundAt = now
 	}
@@ -255,6 +279,7 @@ func (p *copier) tick(now int64) {
 	}
 	p.expire(now)
 	p.retry(now)
+	maps.DeleteFunc(p.storedParts, func(seq uint64, _ []uint64) bool { return !p.isUnacked(seq) })
 	hasFailures := p.progress.prune(p.isUnacked)
 	p.roundAt = now + int64(retryInterval)
 	if len(p.sent)+len(p.waiting) == 0 && !hasFailures {

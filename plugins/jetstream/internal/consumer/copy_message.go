@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"hash/maphash"
 	"strconv"
 
 	"github.com/trellismq/trellis/internal/base/header"
@@ -81,4 +82,16 @@ func separateIDs(parts []transform.Message) {
 		}
 		seen[id] = true
 	}
+}
+
+var partSeed = maphash.MakeSeed()
+
+// partDigests identifies each part of a split by its number, subject and payload.
+func partDigests(parts []transform.Message) []uint64 {
+	digests := make([]uint64, len(parts))
+	for i, part := range parts {
+		key := [...]uint64{uint64(i), maphash.Bytes(partSeed, part.Subject), maphash.Bytes(partSeed, part.Payload)}
+		digests[i] = maphash.Comparable(partSeed, key)
+	}
+	return digests
 }
