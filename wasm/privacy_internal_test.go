@@ -21,7 +21,7 @@ func (h loggingHost) Log() *slog.Logger { return h.log }
 func TestLogShowsNeitherSecretsNorTheTextOfATransformsPanic(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	i := &instance{program: new(program), hostState: &hostState{
+	i := &instance{program: &program{guest: new(guest)}, hostState: &hostState{
 		host:    loggingHost{log: slog.New(slog.NewTextHandler(&log, nil))},
 		secrets: strings.NewReplacer("sesame", "[REDACTED]"),
 	}}

@@ -50,7 +50,8 @@ func (s *Source) respondIn(a *Account, reply, block, body []byte) {
 
 // refuseCopy answers a forwarded message or a dead letter of which the hooks of a service import have left nothing.
 // Its consumer would take silence for an outage.
-func (s *Source) refuseCopy(m *Message) {
+func (im *importer) refuseCopy(m *Message) {
+	s := im.source
 	if !m.expectsResponse() || !forward.IsCopy(m.Header()) {
 		return
 	}

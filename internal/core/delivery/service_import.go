@@ -128,7 +128,7 @@ func (im *importer) request(r *serviceRoute, m *Message) bool {
 	}
 	im.source.excludeIfRejected(m.transformed, r.hook, r.service.exporter)
 	if outputs.len() == 0 {
-		im.source.refuseCopy(m)
+		im.refuseCopy(m)
 	}
 	accepted := true
 	outputs.each(func(item *pipeline.Item) {
