@@ -52,6 +52,9 @@ func (m *Manager) CatchUp(ctx context.Context, waiting func()) {
 		}
 		if m.askPeers(ctx, replies) {
 			m.awaitJoin(ctx)
+			if !m.returning && m.Cluster.Meta.Current() {
+				_ = m.reconcile(ctx, false) // only a member can judge a restored record; maintain logs what persists
+			}
 			return
 		}
 		if m.Cluster.Meta.Current() && m.barrier(ctx) == nil && m.Load(ctx) == nil {

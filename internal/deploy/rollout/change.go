@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/replication/meta"
 )
 
 // Request names a transform, and who changes it.
@@ -159,7 +160,11 @@ func (m *Manager) rollBackFailing(ctx context.Context, e *entry, reason string) 
 // older backup. A change that was made elsewhere after the cluster was founded does not count.
 func (m *Manager) isFromNewerBackup(e *entry, adopted *Record) bool {
 	group := m.Cluster.Meta
-	if e == nil || e.Cluster == group.ID() || !e.continues(adopted) {
+	if e == nil || !e.continues(adopted) {
+		return false
+	}
+	// The zero ID is that of a single server's record, and also that of a server that has not joined its cluster yet.
+	if e.Cluster == group.ID() && e.Cluster != (meta.ID{}) {
 		return false
 	}
 	return !m.knowsCluster() || group.NeverHad(e.latest().Time, false)

@@ -10,6 +10,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/signature"
 	"github.com/trellismq/trellis/internal/deploy/api"
 	"github.com/trellismq/trellis/internal/observe"
+	"github.com/trellismq/trellis/internal/replication/meta"
 )
 
 // recordOf returns a record as earlier releases wrote it, with a version for each deployment of a driver.
@@ -20,6 +21,22 @@ func recordOf(drivers string) *Record {
 		r = r.after(api.Change{Action: api.Deploy, Time: time.Now().UTC(), Version: version}, nil)
 	}
 	return r
+}
+
+// A restored server may get the cluster's records before it has stored the cluster's ID.
+func TestNewerBackupStaysUntilTheServerHasJoined(t *testing.T) {
+	t.Parallel()
+	m := &Manager{Options: Options{Cluster: &Cluster{Meta: new(meta.Cluster)}}}
+	adopted := recordOf("first")
+	removed := adopted.after(api.Change{Action: api.Remove, Time: time.Now().UTC()}, nil)
+	for _, cluster := range []meta.ID{{}, {1}} {
+		if !m.isFromNewerBackup(&entry{committed: &committed{Record: *removed, Cluster: cluster}}, adopted) {
+			t.Errorf("the newer record of cluster %v gives way", cluster)
+		}
+		if m.isFromNewerBackup(&entry{committed: &committed{Record: *adopted, Cluster: cluster}}, removed) {
+			t.Errorf("the older record of cluster %v stays", cluster)
+		}
+	}
 }
 
 func TestRollbackGoesToAVersionThatDiffers(t *testing.T) {
