@@ -89,7 +89,7 @@ func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {
 		return entry{}, err
 	}
 	if isStored(m) {
-		revision, err := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64)
+		revision, err := strconv.ParseUint(storedSequence(m), 10, 64)
 		if err != nil {
 			return entry{}, errNotJetStream
 		}

@@ -190,7 +190,17 @@ func isHeartbeat(m *nats.Msg) bool {
 }
 
 // isStored reports whether a response is a message of a stream, whose headers are its publisher's.
-func isStored(m *nats.Msg) bool { return m.Header.Get(nats.JSSequence) != "" }
+func isStored(m *nats.Msg) bool { return storedSequence(m) != "" }
+
+// storedSequence returns the sequence that a direct get has appended to a message, or "". Earlier values of the header
+// were stored with the message, as by republish.
+func storedSequence(m *nats.Msg) string {
+	values := m.Header.Values(nats.JSSequence)
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
+}
 
 // isRejection reports whether the text of an error is that of a transform.
 func isRejection(text string) bool { return strings.HasPrefix(text, "rejected by ") }
