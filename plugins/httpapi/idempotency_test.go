@@ -45,3 +45,35 @@ func TestRepeatedWriteOfAKeyIsAppliedOnce(t *testing.T) {
 		s.do("app", put+"/a", "", id, "6", "Nats-Header-Nats-Msg-Id", "7").expect(400, "different values")
 	}
 }
+
+func TestQuotesOfAnIdempotencyKeyAreSyntax(t *testing.T) {
+	t.Parallel()
+	s := startWith(t, app(""), "idempotency_header: ce-id")
+	stream, err := s.withData().Stream(t.Context(), "ORDERS")
+	s.check(err)
+	const id, line = "Idempotency-Key", "POST /v1/store/orders.new"
+	for i, test := range []struct{ quoted, bare string }{
+		{`"k"`, `k`}, {`"a b"`, `a b`}, {`"a\"b"`, `a"b`}, {`"a\\b"`, `a\b`}, {`"é"`, `é`},
+		// These are no quoted strings, or a header could not hold their content.
+		{`"k`, `"k`}, {`"a"b"`, `"a"b"`}, {`"a\b"`, `"a\b"`}, {`" k"`, `" k"`},
+	} {
+		sequence := uint64(i + 1)
+		s.do("app", line, "", id, test.quoted).expect(200, fmt.Sprintf(`"seq":%d}`, sequence))
+		s.do("app", line, "", id, test.bare).expect(200, `"duplicate":true`)
+		s.do("app", line, "", id, test.bare, id, test.quoted).expect(200, `"duplicate":true`)
+		s.do("app", line, "", id, test.quoted, "Nats-Header-Nats-Msg-Id", test.bare).expect(200, `"duplicate":true`)
+		m, err := stream.GetMsg(t.Context(), sequence)
+		s.check(err)
+		if got := m.Header.Get(jetstream.MsgIDHeader); got != test.bare {
+			t.Errorf("%s gives the ID %s", test.quoted, got)
+		}
+		for _, key := range []string{test.quoted, test.bare} {
+			s.do("app", "PUT /v1/kv/b/k", "", id, key).expect(200, fmt.Sprintf(`"revision":%d}`, 2*i+1))
+			s.do("app", "DELETE /v1/kv/b/k", "", id, key).expect(204, "")
+		}
+	}
+	s.do("app", line, "", "ce-id", `"k"`).expect(200, `"seq":10}`) // only Idempotency-Key has this syntax
+	s.do("app", line, "", id, `"own"`, "Nats-Header-Nats-Msg-Id", `"own"`).expect(200, `"seq":11}`)
+	s.do("app", line, "", id, `""`).expect(200, `"seq":12}`)
+	s.do("app", line, "", id, `""`).expect(200, `"seq":13}`)
+}

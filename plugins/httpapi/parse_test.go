@@ -67,6 +67,13 @@ func checkHeaderInput(t rapid.TB, text string) {
 	if coding := contentCoding(r.Header); !strings.Contains(text, coding) || strings.Contains(coding, ",") {
 		t.Errorf("%q has the coding %q", text, coding)
 	}
+	quoted := `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + `"`
+	if key := unquoteKey(quoted); key != text && text == strings.Trim(text, " \t") {
+		t.Errorf("%q is the key %q", quoted, key)
+	}
+	if key := unquoteKey(text); key != text && !strings.HasPrefix(text, `"`) {
+		t.Errorf("%q is the key %q", text, key)
+	}
 	if err := checkPull([]byte(text)); err != nil && !strings.ContainsAny(text, "0123456789") {
 		t.Errorf("the pull request %q: %v", text, err)
 	}
@@ -74,7 +81,7 @@ func checkHeaderInput(t rapid.TB, text string) {
 
 var samples = []string{
 	"https://a.example:443/", "/v1/kv/b/k", `W/"1", "2"`, "text/html", "application/x+json; a=b", "a.*.>", "\xff\r\n", " ",
-	"$JS.ACK.s.c.1.2.3.4.05", "Ce-Id", "identity, gzip", `{"batch":2}`,
+	"$JS.ACK.s.c.1.2.3.4.05", "Ce-Id", "identity, gzip", `{"batch":2}`, `"a\"b\\"`,
 }
 
 func TestAnyInputIsParsedSafely(t *testing.T) {

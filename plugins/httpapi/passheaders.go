@@ -1,11 +1,8 @@
 package httpapi
 
 import (
-	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/nats-io/nats.go"
 
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -73,31 +70,4 @@ func (s *settings) passedName(name string) (passed string) {
 		return spelling
 	}
 	return passed
-}
-
-// applyMessageID gives a message the request's ID, if it has one, with a prefix. An ID that the message already has
-// must be the same, and stays as it is.
-func (c *call) applyMessageID(message nats.Header, prefix string) error {
-	id, err := c.settings.messageID(c.r.Header)
-	if err != nil || id == "" {
-		return err
-	}
-	if own := message[nats.MsgIdHdr]; own != nil {
-		return checkSingle("header", nats.MsgIdHdr, append([]string{id}, own...))
-	}
-	message.Set(nats.MsgIdHdr, prefix+id)
-	return nil
-}
-
-// messageID returns the ID that a request gives its message, or "".
-func (s *settings) messageID(h http.Header) (string, error) {
-	for _, name := range s.idempotencyHeaders {
-		if err := checkSingle("header", name, h.Values(name)); err != nil {
-			return "", err
-		}
-		if id := h.Get(name); id != "" {
-			return id, nil
-		}
-	}
-	return "", nil
 }

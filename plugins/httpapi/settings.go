@@ -17,7 +17,7 @@ type settings struct {
 func settingsOf(block *option.Settings) *settings {
 	s := &settings{
 		cookies: cookieNamesOf(block), passHeaders: passHeaders.Get(block),
-		idempotencyHeaders: slices.Concat(idempotencyHeader.Get(block), []string{"Idempotency-Key"}),
+		idempotencyHeaders: slices.Concat(idempotencyHeader.Get(block), []string{idempotencyKey}),
 	}
 	for _, origin := range allowedOrigins.Get(block) {
 		s.origins = append(s.origins, normalOrigin(origin))
