@@ -20,6 +20,8 @@ const (
 	clientName = "Trellis HTTP API"
 	// serverTimeout bounds the wait for a login or a pong. The server's own timeouts are usually shorter.
 	serverTimeout = time.Minute
+	// numbersRoom is the most that a protocol line needs for its separators, and its sizes or subscription ID.
+	numbersRoom = 21
 )
 
 var errClosed = failure(http.StatusServiceUnavailable, "the server has closed the caller's connection")
@@ -159,8 +161,23 @@ func (c *client) confirm(ctx context.Context, phrase string, send func() error) 
 	}
 }
 
+// checkLine refuses an operation whose protocol line would make the server close the connection. second is the reply
+// subject or the queue group.
+func (c *client) checkLine(name, second string) error {
+	size := len(name) + len(second)
+	if limit := int(c.host.Options().Limits.MaxControlLine) - numbersRoom; size > limit {
+		return failure(http.StatusRequestURITooLong,
+			"the request needs subjects of %d bytes, with its domain and inbox; max_control_line leaves room for %d",
+			size, limit)
+	}
+	return nil
+}
+
 // publish returns when permissions and transforms have accepted a message.
 func (c *client) publish(ctx context.Context, m *nats.Msg) error {
+	if err := c.checkLine(m.Subject, m.Reply); err != nil {
+		return err
+	}
 	err := c.confirm(ctx, "Violation for Publish", func() error { return c.nc.PublishMsg(m) })
 	if errors.Is(err, nats.ErrMaxPayload) {
 		return c.tooLarge()

@@ -30,6 +30,9 @@ type subscription struct {
 func (c *client) subscribe(ctx context.Context, name, queue string, handle func(context.Context, *nats.Msg)) (
 	*subscription, error,
 ) {
+	if err := c.checkLine(name, queue); err != nil {
+		return nil, err
+	}
 	s := &subscription{subject: name}
 	s.alive, s.end = context.WithCancelCause(c.alive)
 	c.subscriptions.Store(s, nil)
