@@ -72,15 +72,30 @@ func (b *bucket) followMirror(mirror *nats.StreamSource) {
 // forget makes the next request look the bucket up again.
 func (b *bucket) forget() { b.client.buckets.Delete(b.name) }
 
+func (b *bucket) directOperation(key string) string {
+	return "DIRECT.GET." + b.stream + "." + b.readPrefix + key
+}
+
+func (b *bucket) leaderOperation() string { return "STREAM.MSG.GET." + b.stream }
+
+// mayRead reports whether the user's permissions allow one of the ways to get a key.
+func (b *bucket) mayRead(key string) bool {
+	return b.direct && b.client.mayCall(b.directOperation(key)) || b.client.mayCall(b.leaderOperation())
+}
+
+// get prefers a direct get, unless the user may only ask the leader.
 func (b *bucket) get(ctx context.Context, key string) (entry, error) {
-	if b.direct {
-		return b.getDirect(ctx, key)
+	if !b.direct {
+		return b.getFromLeader(ctx, key)
 	}
-	return b.getFromLeader(ctx, key)
+	if !b.client.mayCall(b.directOperation(key)) && b.client.mayCall(b.leaderOperation()) {
+		return b.getFromLeader(ctx, key)
+	}
+	return b.getDirect(ctx, key)
 }
 
 func (b *bucket) getDirect(ctx context.Context, key string) (entry, error) {
-	name := api.Subject(b.client.domain, "DIRECT.GET."+b.stream+"."+b.readPrefix+key)
+	name := api.Subject(b.client.domain, b.directOperation(key))
 	m, err := b.client.request(ctx, &nats.Msg{Subject: name})
 	if errors.Is(err, errNoResponders) {
 		return entry{}, failure(http.StatusServiceUnavailable, "the bucket %q is not available", b.name)
@@ -114,7 +129,7 @@ func (b *bucket) getFromLeader(ctx context.Context, key string) (entry, error) {
 		} `json:"message"`
 	}
 	query := map[string]string{"last_by_subj": b.readPrefix + key}
-	err := b.client.callAPI(ctx, "STREAM.MSG.GET."+b.stream, query, &response)
+	err := b.client.callAPI(ctx, b.leaderOperation(), query, &response)
 	if err != nil && problemOf(err).ErrCode == api.ErrNoMessageFound.Code {
 		return entry{}, nil
 	}

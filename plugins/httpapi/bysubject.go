@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/transform"
@@ -33,11 +32,13 @@ type subjectView struct {
 
 // mayConsume reports whether the permissions of the reader's connection allow all that it needs.
 func (r *streamReader) mayConsume() bool {
-	permissions, err := account.Compile(r.client.grant().Permissions)
 	name := r.consumerConfig().Name
-	return err == nil && permissions.CanSubscribe(r.client.newInboxPattern(), "") &&
-		permissions.CanPublish([]byte(api.Subject(r.client.domain, r.createOperation(name)))) &&
-		permissions.CanPublish([]byte(api.Subject(r.client.domain, r.pullOperation(name))))
+	return r.client.mayReceiveResponses() && r.mayCall(r.createOperation(name)) && r.mayCall(r.pullOperation(name))
+}
+
+// mayCall reports whether the reader's connection may use an operation. That of a view has all that a reader needs.
+func (r *streamReader) mayCall(operation string) bool {
+	return r.view != nil || r.client.mayCall(operation)
 }
 
 // readBySubject serves a stream that has opted in to a user who may subscribe to the filter. For any other it returns

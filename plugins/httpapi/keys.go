@@ -145,6 +145,9 @@ func writeIf(ctx context.Context, b *bucket, key string, m *nats.Msg, wanted pre
 		if !hasStatus(err, http.StatusPreconditionFailed) {
 			return revision, err
 		}
+		if !b.mayRead(key) {
+			return 0, changed(key)
+		}
 	}
 	for {
 		e, err := b.get(ctx, key)

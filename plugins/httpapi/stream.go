@@ -148,8 +148,13 @@ func (r *streamReader) consumerConfig() nats.ConsumerConfig {
 // checkStream reads the stream's info, if the user may. It fails if the reader's position is that of another stream of
 // the same name.
 func (r *streamReader) checkStream(ctx context.Context) error {
+	operation := "STREAM.INFO." + r.stream
+	if !r.mayCall(operation) {
+		r.info = nil
+		return nil
+	}
 	info := new(nats.StreamInfo)
-	err := r.client.callAPI(ctx, "STREAM.INFO."+r.stream, nil, info)
+	err := r.client.callAPI(ctx, operation, nil, info)
 	if r.view != nil {
 		err = r.view.admit(r.stream, info, err)
 	} else if hasStatus(err, http.StatusForbidden) {
@@ -194,11 +199,15 @@ func (r *streamReader) close() {
 		r.feed.close()
 		r.feed = nil
 	}
-	if r.consumer != nil {
+	if r.consumer == nil {
+		return
+	}
+	operation := "CONSUMER.DELETE." + r.stream + "." + r.consumer.Name
+	r.consumer = nil
+	if r.mayCall(operation) {
 		ctx, cancel := context.WithTimeout(context.Background(), reopenDelay)
 		defer cancel()
-		_ = r.client.callAPI(ctx, "CONSUMER.DELETE."+r.stream+"."+r.consumer.Name, nil, new(struct{}))
-		r.consumer = nil
+		_ = r.client.callAPI(ctx, operation, nil, new(struct{}))
 	}
 }
 
