@@ -38,12 +38,12 @@ type client struct {
 
 	alive context.Context // ends with the connection; its cause is a problem
 	end   context.CancelCauseFunc
-	turn  chan struct{} // is held while an operation awaits its confirmation
+	turn  turn // is held while an operation awaits its confirmation
 
 	subscriptions sync.Map // the *subscription values that have not ended, as keys
 	buckets       sync.Map // *bucket, by name
 	permissions   permissionCache
-	inbox         inbox
+	inbox         *inbox
 }
 
 func connect(h *module.Host, who identity) (*client, error) {
@@ -57,7 +57,7 @@ func connectWith(h *module.Host, connector module.Connector, who identity) (*cli
 	}
 	c := &client{
 		host: h, pipe: &throttledConn{Conn: repairHeaders(conn)}, inboxPrefix: who.inboxPrefix, domain: who.domain,
-		key: who.loginKey, turn: make(chan struct{}, 1),
+		key: who.loginKey, turn: newTurn(), inbox: newInbox(),
 	}
 	c.alive, c.end = context.WithCancelCause(context.Background())
 	o := nats.GetDefaultOptions()
@@ -134,13 +134,26 @@ func (c *client) ping() error {
 }
 
 // confirm sends one operation, and returns when the server has accepted or refused it. A refusal contains the phrase.
+// If ctx ends first, the operation keeps the turn until then, so that its refusal is not taken for that of the next.
 func (c *client) confirm(ctx context.Context, phrase string, send func() error) error {
+	if err := c.turn.take(ctx); err != nil {
+		return err
+	}
+	outcome := make(chan error, 1)
+	go func() {
+		defer c.turn.release()
+		outcome <- c.exchange(phrase, send)
+	}()
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case err := <-outcome:
+		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// exchange sends an operation and a ping, and returns the outcome. The caller holds the turn.
+func (c *client) exchange(phrase string, send func() error) error {
 	earlier := c.nc.LastError()
 	err := send()
 	if errors.Is(err, nats.ErrConnectionClosed) {

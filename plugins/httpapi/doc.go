@@ -10,7 +10,8 @@
 //   - Requests with the same credentials, address and certificate share a connection. A connection for each would cost
 //     a password hash, and use up one-time credentials.
 //   - NATS does not say which operation an error belongs to. So a connection sends one operation at a time, followed by
-//     a ping. Only the wait for a response is concurrent. The JetStream package of nats.go cannot send that way.
+//     a ping. Only the wait for a response is concurrent. The JetStream package of nats.go cannot send that way. A
+//     request whose time is up leaves its operation behind, and the next one waits for that.
 //   - allow_responses belongs to the connection that has received the request, so a response is sent on that one.
 //   - Modules cannot charge the server's memory budget. Bodies have one of their own, sized by the same option.
 //   - An event stream has a connection of its own, which stops reading while the caller does. The server's limits for

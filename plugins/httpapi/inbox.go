@@ -16,7 +16,9 @@ import (
 // inbox receives the responses to requests. It subscribes at the first one, so that a user who may only publish causes
 // no violation. It is safe for concurrent use.
 type inbox struct {
-	mu           sync.Mutex
+	turn turn // is held by expect, which may wait for the server
+
+	mu           sync.Mutex // guards the fields below
 	subscription *subscription
 	requests     uint64
 	waiting      map[string]chan *nats.Msg // by reply subject
@@ -25,12 +27,15 @@ type inbox struct {
 	expectsStrays bool
 }
 
+func newInbox() *inbox { return &inbox{turn: newTurn()} }
+
 // dispatch finds a response's request by its subject. A consumer's message keeps its own subject, so like nats.go it
 // gives that to the only request, if there is no other that it could belong to.
 func (in *inbox) dispatch(alive context.Context, m *nats.Msg) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if alive.Err() != nil {
+	isCurrent := in.subscription != nil && in.subscription.alive == alive
+	if !isCurrent || alive.Err() != nil {
 		return
 	}
 	reply := m.Subject
@@ -52,10 +57,16 @@ func (in *inbox) dispatch(alive context.Context, m *nats.Msg) {
 
 // expect returns a new request. It replaces a subscription that has ended.
 func (in *inbox) expect(ctx context.Context, c *client) (*pendingRequest, error) {
+	if err := in.turn.take(ctx); err != nil {
+		return nil, err
+	}
+	defer in.turn.release()
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.subscription == nil || in.subscription.alive.Err() != nil {
+		in.mu.Unlock() // other requests may end meanwhile
 		s, err := c.subscribe(ctx, c.newInboxPattern(), "", in.dispatch)
+		in.mu.Lock()
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +170,7 @@ func (c *client) send(ctx context.Context, in *inbox, m *nats.Msg) (*pendingRequ
 
 // request sends a message, and returns its first response.
 func (c *client) request(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
-	p, err := c.send(ctx, &c.inbox, m)
+	p, err := c.send(ctx, c.inbox, m)
 	if err != nil {
 		return nil, err
 	}

@@ -43,12 +43,12 @@ func request(c *call, from *client) error {
 		return err
 	}
 	defer cancel()
-	responses := &from.inbox
+	responses := from.inbox
 	if strings.Contains(m.Subject, pullOperation) {
 		if err := checkPull(m.Data); err != nil {
 			return err
 		}
-		responses = new(inbox) // a consumer's message does not say which request it answers
+		responses = newInbox() // a consumer's message does not say which request it answers
 		defer responses.close()
 	}
 	pending, err := from.send(ctx, responses, m)

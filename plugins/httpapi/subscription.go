@@ -36,17 +36,17 @@ func (c *client) subscribe(ctx context.Context, name, queue string, handle func(
 	s := &subscription{subject: name}
 	s.alive, s.end = context.WithCancelCause(c.alive)
 	c.subscriptions.Store(s, nil)
-	err := c.confirm(ctx, subscriptionTo(name), func() (err error) {
+	context.AfterFunc(s.alive, func() { c.subscriptions.Delete(s) })
+	err := c.confirm(ctx, subscriptionTo(name), func() (err error) { // it may outlast a call whose ctx ends
 		s.sub, err = c.nc.QueueSubscribe(name, queue, func(m *nats.Msg) { handle(s.alive, m) })
+		context.AfterFunc(s.alive, func() {
+			_ = s.sub.Unsubscribe() // fails if the subscription or the connection is gone
+		})
 		return err
 	})
 	if latest := c.nc.LastError(); errors.Is(latest, nats.ErrMaxSubscriptionsExceeded) {
 		err = latest // it is always the same value, so confirm does not see it a second time
 	}
-	context.AfterFunc(s.alive, func() {
-		c.subscriptions.Delete(s)
-		_ = s.sub.Unsubscribe() // fails if the subscription or the connection is gone
-	})
 	if err != nil {
 		s.end(err)
 		return nil, err
