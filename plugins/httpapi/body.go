@@ -68,7 +68,7 @@ func (c *call) receiveBody(to *client) ([]byte, error) {
 // receiveRest reserves the most that a body can take, and reads up to one byte more. Bodies that reserved as they grew
 // could all wait for each other.
 func (c *call) receiveRest(to *client, start []byte, size int64, paced *pacedReader) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(c.r.Context(), roomTimeout, errNoRoom)
+	ctx, cancel := context.WithTimeoutCause(c.context(), roomTimeout, errNoRoom)
 	defer cancel()
 	if err := paced.setDeadline(time.Now().Add(roomTimeout + readTimeout)); err != nil {
 		return nil, err

@@ -12,8 +12,13 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// keepAliveInterval is the time between the comments that keep proxies from closing a quiet event stream.
-const keepAliveInterval = 15 * time.Second
+const (
+	// keepAliveInterval is the time between the comments that keep proxies from closing a quiet event stream.
+	keepAliveInterval = 15 * time.Second
+	// After the end of a connection's input, only a failed write tells a caller who is gone from one who still reads.
+	// The time between comments then doubles within these limits.
+	minProbeInterval, maxProbeInterval = time.Millisecond, 5 * time.Second
+)
 
 var (
 	errDraining = failure(http.StatusServiceUnavailable, "the server is shutting down")
@@ -50,6 +55,9 @@ type eventStream struct {
 	cancel    context.CancelCauseFunc
 	release   func() bool // detaches ctx from the drain
 	keepAlive *time.Ticker
+
+	inputClosed   <-chan struct{} // is closed at the end of the connection's input, and nil once that has been noticed
+	probeInterval time.Duration   // 0 until then
 }
 
 // beginEvents sends the head of the response, and confirms the subscription. The caller must call end.
@@ -60,8 +68,8 @@ func (c *call) beginEvents() *eventStream {
 }
 
 func (c *call) newEventStream() *eventStream {
-	s := &eventStream{call: c, keepAlive: time.NewTicker(keepAliveInterval)}
-	s.ctx, s.cancel = context.WithCancelCause(c.r.Context())
+	s := &eventStream{call: c, keepAlive: time.NewTicker(keepAliveInterval), inputClosed: c.r.Context().Done()}
+	s.ctx, s.cancel = context.WithCancelCause(c.context())
 	s.release = context.AfterFunc(c.draining, func() { s.cancel(errDraining) })
 	c.w.Header().Set("Content-Type", "text/event-stream")
 	c.w.Header().Set("X-Accel-Buffering", "no") // for nginx
@@ -134,6 +142,10 @@ func (s *eventStream) next(f *feed, timeout time.Duration) (*nats.Msg, error) {
 			return m, nil
 		case <-s.keepAlive.C:
 			s.sendKeepAlive()
+		case <-s.inputClosed:
+			s.inputClosed = nil
+			s.probeInterval = minProbeInterval
+			s.sendKeepAlive()
 		case <-silence:
 			return nil, errSilent
 		case <-f.alive.Done():
@@ -147,6 +159,10 @@ func (s *eventStream) next(f *feed, timeout time.Duration) (*nats.Msg, error) {
 func (s *eventStream) sendKeepAlive() {
 	s.write([]byte(":\n\n"))
 	s.flush()
+	if s.probeInterval > 0 {
+		s.keepAlive.Reset(s.probeInterval)
+		s.probeInterval = min(2*s.probeInterval, maxProbeInterval)
+	}
 }
 
 func subscribe(c *call, user *client) error {
@@ -157,7 +173,7 @@ func subscribe(c *call, user *client) error {
 	if queue != "" && !validPattern(queue) {
 		return failure(http.StatusBadRequest, "the queue group %q is invalid", queue)
 	}
-	f, err := user.openFeed(c.r.Context(), c.name, queue)
+	f, err := user.openFeed(c.context(), c.name, queue)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func publish(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	ctx := c.r.Context()
+	ctx := c.context()
 	if c.query.Has("timeout") {
 		limited, cancel, err := c.withTimeout()
 		if err != nil {
@@ -50,6 +50,8 @@ func request(c *call, from *client) error {
 		}
 		responses = newInbox() // a consumer's message does not say which request it answers
 		defer responses.close()
+		ctx, cancel = c.endWithInput(ctx)
+		defer cancel()
 	}
 	pending, err := from.send(ctx, responses, m)
 	if err != nil {

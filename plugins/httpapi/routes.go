@@ -192,7 +192,7 @@ func (c *call) withTimeout() (context.Context, context.CancelFunc, error) {
 				"timeout must be a duration such as 500ms or 2s, and at most %v; got %q", maxTimeout, text)
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(c.r.Context(), timeout, errTimeout)
+	ctx, cancel := context.WithTimeoutCause(c.context(), timeout, errTimeout)
 	return ctx, cancel, nil
 }
 

@@ -40,7 +40,8 @@ type service struct {
 	// draining ends, and with it the event streams, when the API takes no more requests.
 	draining   context.Context
 	beginDrain context.CancelFunc
-	abort      context.CancelCauseFunc // ends the contexts of all requests
+	requests   context.Context         // is the parent of the contexts of all requests
+	abort      context.CancelCauseFunc // ends requests
 	background sync.WaitGroup
 }
 
@@ -49,13 +50,12 @@ func newService(h *module.Host, o *config.Options, setHealth func(error)) *servi
 		host: h, setHealth: setHealth, logins: newLogins(h), bodies: newBodyBudget(), responders: newResponders(),
 	}
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
-	requests, abort := context.WithCancelCause(context.Background())
-	s.abort = abort
+	s.requests, s.abort = context.WithCancelCause(context.Background())
 	s.server = http.Server{
 		Handler: s, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
 		HTTP2:       http2Config(o),
 		ErrorLog:    slog.NewLogLogger(h.Log.Handler(), slog.LevelWarn),
-		BaseContext: func(net.Listener) context.Context { return requests },
+		BaseContext: func(net.Listener) context.Context { return s.requests },
 	}
 	s.apply(o)
 	s.background.Go(func() { s.logins.expireUntil(s.draining) })

@@ -89,7 +89,7 @@ func newStreamReader(c *call, user *client, stream string) (*streamReader, error
 // serve returns an error only before it has begun the response.
 func (r *streamReader) serve(c *call) error {
 	defer r.close()
-	if err := r.open(c.r.Context()); err != nil {
+	if err := r.open(c.context()); err != nil {
 		return err
 	}
 	events := c.beginEvents()
