@@ -16,6 +16,9 @@ const (
 	smallBody = 16 << 10
 	// roomTimeout is how long a larger body waits for that room.
 	roomTimeout = 30 * time.Second
+	// Of a body that is not needed, at most this much more than max_payload is read, for at most this long.
+	discardBytes   = 64 << 20
+	discardTimeout = 30 * time.Second
 )
 
 var errNoRoom = failure(http.StatusServiceUnavailable,
@@ -33,7 +36,7 @@ func (c *call) readBody(to *client) ([]byte, error) {
 		return body, nil
 	}
 	if c.r.ProtoMajor == 1 {
-		c.w.Header().Set("Connection", "close") // rather than read the body to skip it
+		c.w.Header().Set("Connection", "close") // so that net/http sends the response before it skips the body
 	}
 	_, described := errors.AsType[*problem](err)
 	switch {
@@ -54,10 +57,10 @@ func (c *call) receiveBody(to *client) ([]byte, error) {
 	if c.r.ContentLength > 0 {
 		size = c.r.ContentLength
 	}
-	paced := c.pacedBody()
-	body, err := io.ReadAll(io.LimitReader(paced, min(size, smallBody)+1))
+	c.body = c.pacedBody()
+	body, err := io.ReadAll(io.LimitReader(c.body, min(size, smallBody)+1))
 	if err == nil && len(body) > smallBody {
-		body, err = c.receiveRest(to, body, size, paced)
+		body, err = c.receiveRest(to, body, size, c.body)
 	}
 	if int64(len(body)) > size {
 		return nil, to.tooLarge()
@@ -97,6 +100,27 @@ func (c *call) receiveRest(to *client, start []byte, size int64, paced *pacedRea
 	return body, nil
 }
 
+// discardBody sends the response, and reads what is left of a body in HTTP/1. Closing the connection with unread input
+// would reset it, and a caller that reads only after it has sent everything would never see the response.
+func (c *call) discardBody() {
+	limit := c.host.Options().Limits.MaxPayload + discardBytes
+	isPending := c.r.ContentLength != 0 && (c.body == nil || !c.body.ended)
+	if c.r.ProtoMajor != 1 || !isPending || c.r.ContentLength > limit {
+		return
+	}
+	if err := http.NewResponseController(c.w).Flush(); err != nil {
+		return
+	}
+	rest := c.pacedBody()
+	for limit > 0 && time.Since(rest.start) < discardTimeout {
+		n, err := io.CopyN(io.Discard, rest, smallBody)
+		if err != nil {
+			return
+		}
+		limit -= n
+	}
+}
+
 func (c *call) senderOf(user *client) sender {
 	grant := user.grant()
 	who := sender{account: grant.Account, user: grant.User}
@@ -112,7 +136,7 @@ type pacedReader struct {
 	connection *http.ResponseController
 	start      time.Time
 	size       int
-	ended      bool
+	ended      bool // a read has met the end of the body, or has failed
 }
 
 func (c *call) pacedBody() *pacedReader {
@@ -134,6 +158,6 @@ func (r *pacedReader) Read(p []byte) (int, error) {
 	}
 	n, err := r.body.Read(p)
 	r.size += n
-	r.ended = errors.Is(err, io.EOF)
+	r.ended = err != nil
 	return n, err
 }

@@ -38,6 +38,8 @@ type call struct {
 	query    url.Values
 	// name is the part of the path after the route's prefix.
 	name string
+	// body is nil unless the handler has begun to read it.
+	body *pacedReader
 	// releaseBody gives back the room that the body holds in the budget. It may be called more than once.
 	releaseBody func()
 }
@@ -80,6 +82,8 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := c.route(); err != nil {
 		c.writeProblem(err)
 	}
+	c.releaseBody()
+	c.discardBody()
 }
 
 func (c *call) route() error {
