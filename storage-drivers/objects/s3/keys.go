@@ -48,7 +48,7 @@ func runCredentialProcess(command []string, timeout time.Duration) (credentials.
 	}
 	var printed struct {
 		AccessKeyID, SecretAccessKey, SessionToken string
-		Expiration                                 time.Time
+		Expiration                                 *string
 	}
 	if err := json.Unmarshal(output, &printed); err != nil {
 		return nil, fmt.Errorf("the output of %s: %w", processKey, err)
@@ -56,7 +56,14 @@ func runCredentialProcess(command []string, timeout time.Duration) (credentials.
 	if printed.AccessKeyID == "" || printed.SecretAccessKey == "" {
 		return nil, fmt.Errorf("%s has printed no AccessKeyId or no SecretAccessKey", processKey)
 	}
-	return newFixedProvider(printed.AccessKeyID, printed.SecretAccessKey, printed.SessionToken, printed.Expiration), nil
+	var expiration time.Time
+	if printed.Expiration != nil {
+		expiration, err = parseExpiration(*printed.Expiration)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the output of %s: %w", processKey, err)
+	}
+	return newFixedProvider(printed.AccessKeyID, printed.SecretAccessKey, printed.SessionToken, expiration), nil
 }
 
 // fixedProvider has credentials that have been read already. Without an expiration they count as expired, so that each
