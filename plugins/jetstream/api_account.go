@@ -45,6 +45,7 @@ func (r *request) purgeAccount() api.Answer {
 	err := r.unavailable
 	if err == nil {
 		err = r.js.purgeAccount(r, r.arg(0))
+		r.js.env.PublishEvent(r.js.Broker.SystemAccount(), api.PurgedSubject, func() any { return r.arg(0) })
 	}
 	if err != nil {
 		response.Error = wire.ClientError(err, api.ErrStreamDelete)

@@ -46,7 +46,7 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 			return err
 		}
 	}
-	if err := s.checkConsumerMetadata(&body.Config); err != nil {
+	if err := s.resolveConsumerMetadata(&body.Config); err != nil {
 		return err
 	}
 	created, err := s.consumers.Create(r, &body, r.clientInfo)
@@ -65,16 +65,15 @@ func (r *request) createConsumerAt(target api.ConsumerTarget, response *api.Cons
 	return nil
 }
 
-// checkConsumerMetadata checks the entries that a request adds to the metadata of a consumer.
-func (s *stream) checkConsumerMetadata(c *api.ConsumerConfig) error {
-	if len(c.Metadata) == 0 {
-		return nil
-	}
+// resolveConsumerMetadata keeps the declared entries in the metadata of a consumer, and checks those that a request
+// adds.
+func (s *stream) resolveConsumerMetadata(c *api.ConsumerConfig) error {
 	name := cmp.Or(c.Name, c.Durable)
 	var old map[string]string
 	if existing, err := s.consumers.Get(name); err == nil {
 		old = existing.Config().Metadata
 	}
+	c.Metadata = withDeclaredMetadata(c.Metadata, old)
 	if err := metakey.Consumer.Check(s.Log, name, c.Metadata, old); err != nil {
 		return api.ErrConsumerCreate.With(err)
 	}

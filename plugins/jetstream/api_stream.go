@@ -33,7 +33,7 @@ func (r *request) createStream(response *api.StreamResponse) error {
 			return err
 		}
 		s, err = a.createStream(r, c)
-	case err == nil && !s.Config().Same(c):
+	case err == nil && !asksFor(c, s.Config()):
 		err = api.ErrStreamNameExist
 	}
 	if err != nil {
@@ -115,6 +115,7 @@ func (r *request) updateStream(response *api.StreamResponse) error {
 	if err != nil {
 		return err
 	}
+	keepDeclared(c, s.Config())
 	if err := a.checkMetadata(c, s.Config().Metadata); err != nil {
 		return err
 	}

@@ -183,7 +183,8 @@ func (c *cluster) announceSubjects(a *meta.Assignment) {
 		stream.HasLeader = c.leaderCheck(a.Account, a.Name)
 		stream.Alone = len(a.Members) == 1 && a.Change == nil && a.SharedStore == ""
 		stream.Servers = a.Holders()
-		stream.Dormant = bytes.Contains(a.Config, []byte(metakey.Origin)) // saves decoding every configuration
+		mentions := func(key string) bool { return bytes.Contains(a.Config, []byte(key)) } // cheaper than decoding
+		stream.Dormant = mentions(metakey.Origin) || mentions(metakey.Awaits)
 	}
 	c.js.Broker.Sessions().Dispatcher().SetClusterStream(stream)
 }

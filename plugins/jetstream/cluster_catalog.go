@@ -77,7 +77,7 @@ func (c *cluster) create(
 		}
 	}
 	existing, err := c.configOf(a)
-	if err == nil && !existing.Same(config) {
+	if err == nil && !asksFor(config, existing) {
 		err = api.ErrStreamNameExist
 	}
 	return a, false, err
@@ -148,7 +148,7 @@ func (r *request) streamReady(response *api.StreamResponse) error {
 
 // subjectInterest lists the subscriptions on which a stream takes publishes and direct gets.
 func (s *stream) subjectInterest() (interest []subscriptionRef) {
-	if s.migration.closed.Load() {
+	if s.migration.closed.Load() || awaitsConsumers(s.Config()) {
 		return nil
 	}
 	for _, subject := range s.Config().Subjects {
@@ -268,6 +268,7 @@ func (c *cluster) validateUpdate(
 	if err != nil {
 		return nil, nil, err
 	}
+	keepDeclared(config, old)
 	if err := account.checkMetadata(config, old.Metadata); err != nil {
 		return nil, nil, err
 	}

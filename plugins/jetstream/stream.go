@@ -162,10 +162,10 @@ func (s *stream) Capturing(subject string) *api.StreamConfig {
 }
 
 // start brings the subscriptions, the mirror or sources, and the direct get service in line with the configuration. It
-// is called again after each update, and does nothing for a closed copy.
+// is called again after each update, and does nothing for a closed copy, or while the stream awaits its consumers.
 func (s *stream) start() (err error) {
 	config := s.Config()
-	if s.migration.closed.Load() {
+	if s.migration.closed.Load() || awaitsConsumers(config) {
 		return nil
 	}
 	for _, name := range config.Subjects {

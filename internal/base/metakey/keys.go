@@ -37,8 +37,11 @@ const (
 const (
 	// Declared has the digest of the declaration that was applied last.
 	Declared = Prefix + "declared"
-	// Applied has the field names of that declaration, and the cluster that has applied it. Its value is JSON.
+	// Applied describes the fields of that declaration, and names the cluster that has applied it. Its value is JSON.
 	Applied = Prefix + "applied"
+	// Awaits keeps a new stream from taking messages. Its value has the names of the consumers that must exist first,
+	// separated by spaces.
+	Awaits = Prefix + "awaits"
 )
 
 // ReportPrefix starts the keys with which a response describes a state. They are never stored.
@@ -73,6 +76,7 @@ var table = []Key{
 	{Name: Forward, Owner: Consumer},
 	{Name: Declared, Owner: Stream, Internal: true},
 	{Name: Applied, Owner: Stream, Internal: true},
+	{Name: Awaits, Owner: Stream, Internal: true},
 	{Name: Origin, Owner: Stream, Internal: true},
 	{Name: Closed, Owner: Stream, Internal: true},
 	{Name: InactiveThreshold, Owner: Consumer, Internal: true},

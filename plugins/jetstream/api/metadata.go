@@ -14,9 +14,15 @@ const (
 	FilterKey = metakey.Filter
 	// DeclaredKey has the digest of the declaration that the module declare has applied last.
 	DeclaredKey = metakey.Declared
-	// AppliedKey has the field names of that declaration, and the cluster that has applied it.
+	// AppliedKey describes the fields of that declaration, and names the cluster that has applied it.
 	AppliedKey = metakey.Applied
+	// AwaitsKey keeps a new stream from taking messages, until an update gives it an empty value. The module declare
+	// lists in it the consumers that must exist first.
+	AwaitsKey = metakey.Awaits
 )
+
+// PurgedSubject is where the system account gets the name of an account whose streams were purged, as a JSON string.
+const PurgedSubject = "$NRG.declare.purged"
 
 // Migrating reports whether the stream is the closed original or the copy of an online migration.
 func (c *StreamConfig) Migrating() bool {

@@ -1,0 +1,77 @@
+package jetstream
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/trellismq/trellis/internal/base/metakey"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// This file lets a client that knows nothing of the module declare create and update declared streams and consumers.
+// Its requests lack metakey.Applied. One that has the entry has seen the object's metadata, and means its omissions.
+
+// declaredNames has the names of what an object's declaration sets.
+type declaredNames struct {
+	Fields   []string `json:"fields"`
+	Metadata []string `json:"metadata"`
+}
+
+func declaredIn(metadata map[string]string) (names declaredNames, isDeclared bool) {
+	text, found := metadata[metakey.Applied]
+	if !found {
+		return names, false
+	}
+	err := json.Unmarshal([]byte(text), &names)
+	return names, err == nil
+}
+
+// withDeclaredMetadata returns the metadata of a request, with the entries of the object's declaration that it omits.
+// An empty metakey.Applied removes the record of the declaration.
+func withDeclaredMetadata(requested, old map[string]string) map[string]string {
+	record, knowsRecord := requested[metakey.Applied]
+	if knowsRecord && record == "" {
+		delete(requested, metakey.Applied)
+		delete(requested, metakey.Declared)
+	}
+	names, isDeclared := declaredIn(old)
+	if knowsRecord || !isDeclared {
+		return requested
+	}
+	merged := make(map[string]string)
+	for _, key := range append(names.Metadata, metakey.Declared, metakey.Applied) {
+		if value, found := old[key]; found {
+			merged[key] = value
+		}
+	}
+	maps.Copy(merged, requested)
+	return merged
+}
+
+// keepDeclared completes the resolved configuration of a request for a stream that exists.
+func keepDeclared(next, old *api.StreamConfig) {
+	next.Metadata = withDeclaredMetadata(next.Metadata, old.Metadata)
+	// No request closes an open stream, since its sender may have read the configuration just before it opened.
+	awaited, isMentioned := next.Metadata[metakey.Awaits]
+	opens := isMentioned && awaited == ""
+	delete(next.Metadata, metakey.Awaits)
+	if awaitsConsumers(old) && !opens {
+		next.Metadata[metakey.Awaits] = old.Metadata[metakey.Awaits]
+	}
+}
+
+// asksFor reports whether the resolved configuration of a request to create a stream describes the one that exists.
+func asksFor(requested, existing *api.StreamConfig) bool {
+	completed := *requested
+	completed.Metadata = maps.Clone(requested.Metadata)
+	keepDeclared(&completed, existing)
+	// A declaration allows direct gets by default, and client libraries do not. If neither chooses, they agree.
+	names, isDeclared := declaredIn(existing.Metadata)
+	if isDeclared && !slices.Contains(names.Fields, "allow_direct") {
+		completed.AllowDirect = completed.AllowDirect || existing.AllowDirect
+	}
+	return existing.Same(&completed)
+}
+
+func awaitsConsumers(c *api.StreamConfig) bool { return c.Metadata[metakey.Awaits] != "" }
