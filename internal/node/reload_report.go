@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/wiring"
@@ -36,10 +37,29 @@ func (n *Node) reloadAndReport(struct{}) (report wiring.ReloadReport, _ error) {
 		}
 		return nil
 	})
-	if progress, found := module.Find[wiring.MoveProgress](n.host); found && err == nil {
+	if err != nil {
+		return report, err
+	}
+	if progress, found := module.Find[wiring.MoveProgress](n.host); found {
 		report.Notes = slices.Concat(report.Notes, progress())
 	}
-	return report, err
+	n.addOutcomes(&report)
+	return report, nil
+}
+
+// outcomeTimeout is how long the components have to say what has come of a reload.
+const outcomeTimeout = 10 * time.Second
+
+func (n *Node) addOutcomes(report *wiring.ReloadReport) {
+	ctx, cancel := context.WithTimeout(n.ctx, outcomeTimeout)
+	defer cancel()
+	for _, c := range n.components {
+		if c.Reloaded != nil && c.running.Load() {
+			notes, failures := c.Reloaded(ctx)
+			report.Notes = slices.Concat(report.Notes, notes)
+			report.Failures = slices.Concat(report.Failures, failures)
+		}
+	}
 }
 
 // pluginDigests returns the digests of the plugins in use, by name. Of two generations, the newer one counts.

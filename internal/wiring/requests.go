@@ -30,6 +30,8 @@ type ReloadReport struct {
 	Changes []string `json:"changes,omitempty"`
 	// Notes say what the reload means for stored data.
 	Notes []string `json:"notes,omitempty"`
+	// Failures name what the configuration asks for and the server has refused, although the rest applies.
+	Failures []string `json:"failures,omitempty"`
 }
 
 // StoreList is the response to [Storez].

@@ -69,6 +69,10 @@ type Component struct {
 	// Findings returns what `trellis doctor` lists for this server, which makes that command fail but not /healthz.
 	// It is called while the component runs, from any goroutine, and must return when ctx ends, after a few seconds.
 	Findings func(ctx context.Context) []Finding
+	// Reloaded says what has come of a reload, for `trellis config reload`. That command prints the lines, and exits
+	// with 1 if there is a failure. It is called while the component runs, from any goroutine, and must return when
+	// ctx ends, after 10 seconds.
+	Reloaded func(ctx context.Context) (notes, failures []string)
 	// Transfers returns the state of what the component copies out of streams. It is called concurrently while the
 	// component runs, and must not block.
 	Transfers func() []monitor.Transfer

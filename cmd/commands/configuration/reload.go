@@ -28,7 +28,7 @@ func reloadCommand() *cli.Command {
 		Name:  "reload",
 		Usage: "reload the configuration of a running server, and report the result",
 		Description: `The server reads its own file again. The command prints what has changed, or the error with ` +
-			`its position, and then exits with 1. ` + connect.ServerHelp + `
+			`its position, and then exits with 1. It also does so if a declared stream is refused. ` + connect.ServerHelp + `
 
    trellis config reload -c server.conf`,
 		Flags: append(connect.ServerFlags(), &cli.UintFlag{
@@ -74,6 +74,9 @@ func reload(ctx context.Context, cmd *cli.Command) error {
 	lines = append(lines, report.Notes...)
 	lines = append(lines, fmt.Sprintf("Reloaded %s (%s)", cmp.Or(report.File, "the configuration"), report.Digest))
 	_, err = fmt.Fprintln(cmd.Root().Writer, printableLines(lines))
+	if len(report.Failures) > 0 {
+		return errors.New("the configuration is applied, except for this:\n" + printableLines(report.Failures))
+	}
 	return err
 }
 
