@@ -58,9 +58,11 @@ func (u *unit) has(states ...state) bool {
 
 func isDue(_ *account, u *unit) bool { return u.due }
 
+func hasFailed(_ *account, u *unit) bool { return u.has(failed) }
+
 // isUntried reports whether there has been no occasion to create a stream.
 func isUntried(_ *account, u *unit) bool {
-	return u.has(unchecked, vacant) || errors.Is(u.objects[0].err, errNoAccount)
+	return u.has(unchecked, vacant, closed) || errors.Is(u.objects[0].err, errNoAccount)
 }
 
 // needsRetry reports whether a later round may get further without an operator. A tenant's refusal is tried again only
@@ -74,6 +76,8 @@ func (u *unit) needsRetry(isTenant bool) bool {
 		switch o.state {
 		case unchecked, waiting, migrating, moving:
 			return true
+		case closed:
+			return !u.has(failed) // which decides
 		case failed, unknown:
 			return o.err != nil && !(isTenant && isRefusal(o.err))
 		case missing:

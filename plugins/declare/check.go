@@ -10,8 +10,10 @@ import (
 
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/option"
+	"github.com/trellismq/trellis/sdk/storage"
 )
 
 // checkOwner refuses an account or a template that cannot have streams.
@@ -91,6 +93,41 @@ func (p *plan) checkStore(d *declaration, report *option.Report) {
 	case named && !slices.Contains(storeNames(p.options), name):
 		report.Errorf(pos, "there is no store %q, only %s", name, strings.Join(storeNames(p.options), ", "))
 	}
+}
+
+// checkSharedStores refuses replicas in a store that the servers of a cluster share.
+func (p *plan) checkSharedStores(plugins *host.Plugins) error {
+	report := new(option.Report)
+	for _, d := range p.streams {
+		name := d.metadata[api.StoreKey]
+		if d.config.Replicas > 1 && p.isClustered() && isShared(p.options, name, plugins) {
+			report.Errorf(d.settings.PosOf("num_replicas"), "stream %q has %d replicas, but store %q is shared by the "+
+				"cluster, and holds a single copy: set num_replicas to 1, or name a local store",
+				d.stream, d.config.Replicas, name)
+		}
+	}
+	return report.Err()
+}
+
+// isShared reports whether a store has a compiled-in driver whose data other servers can open too.
+func isShared(o *config.Options, store string, plugins *host.Plugins) bool {
+	name := fieldOf(fieldOf(o.Storage, store), "driver")
+	if name == nil || name.Text == "" {
+		return false
+	}
+	driver, _ := plugins.Storage(&config.Place{Driver: name.Text}, store, new(option.Report))
+	return driver != nil && driver.Describe().Capabilities&(storage.Persistent|storage.Local) == storage.Persistent
+}
+
+// fieldOf returns the value of a key in a block, either of which may be nil.
+func fieldOf(block *option.Value, key string) *option.Value {
+	if block == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(block.Fields, func(f option.Field) bool { return f.Key == key }); i >= 0 {
+		return block.Fields[i].Value
+	}
+	return nil
 }
 
 // storeNames returns the stores of the storage block, and the built-in ones that it does not replace.

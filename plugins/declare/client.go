@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -39,7 +40,6 @@ type client struct {
 
 // response has the parts of the API's responses that the module reads.
 type response struct {
-	Error   *api.Error               `json:"error"`
 	Config  document                 `json:"config"`
 	Cluster *struct{ Leader string } `json:"cluster"`
 	Streams int                      `json:"streams"`
@@ -71,8 +71,37 @@ func (c *client) putConsumer(ctx context.Context, d *declaration, action string,
 	return c.request(ctx, "CONSUMER.CREATE."+d.stream+"."+d.consumer, body)
 }
 
+// capturing returns the names of the streams that capture any part of some subjects.
+func (c *client) capturing(ctx context.Context, subjects []string) (names []string, _ error) {
+	for _, name := range subjects {
+		var page struct{ Streams []string }
+		reply, err := c.roundTrip(ctx, "STREAM.NAMES", document{"subject": name})
+		if err == nil {
+			err = decodeResponse(reply, &page)
+		}
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, page.Streams...)
+	}
+	return names, nil
+}
+
 // request returns an *api.Error if the server has refused. After any other error, the outcome is unknown.
 func (c *client) request(ctx context.Context, operation string, body document) (*response, error) {
+	reply, err := c.roundTrip(ctx, operation, body)
+	if err != nil {
+		return nil, err
+	}
+	r := new(response)
+	if err := decodeResponse(reply, r); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// roundTrip sends a request, and returns the body of its response.
+func (c *client) roundTrip(ctx context.Context, operation string, body document) ([]byte, error) {
 	if err := errors.Join(ctx.Err(), c.open()); err != nil {
 		return nil, err
 	}
@@ -90,7 +119,7 @@ func (c *client) request(ctx context.Context, operation string, body document) (
 	defer release()
 	select {
 	case reply := <-c.replies:
-		return decodeResponse(reply)
+		return reply, nil
 	case <-ctx.Done():
 	case <-timeout:
 	}
@@ -98,18 +127,18 @@ func (c *client) request(ctx context.Context, operation string, body document) (
 	return nil, errNoJetStream
 }
 
-func decodeResponse(reply []byte) (*response, error) {
+func decodeResponse(reply []byte, into any) error {
 	if len(reply) == 0 { // a status, such as that of a full queue
-		return nil, errNoJetStream
+		return errNoJetStream
 	}
-	r := new(response)
-	if err := decode(reply, r); err != nil {
-		return nil, fmt.Errorf("invalid response: %w", err)
+	var head api.Response
+	if err := cmp.Or(decode(reply, &head), decode(reply, into)); err != nil {
+		return fmt.Errorf("invalid response: %w", err)
 	}
-	if r.Error != nil {
-		return nil, r.Error
+	if head.Error != nil {
+		return head.Error
 	}
-	return r, nil
+	return nil
 }
 
 func (c *client) open() error {

@@ -5,8 +5,10 @@
 // No server's file is authoritative. Any server creates what is missing, but an existing object changes only when all
 // servers declare the same. Of those that have the account loaded, the first by name then sends the update, so that
 // there is only one. The others' questions wake it. Each object's metadata has the digest of the declaration that was
-// applied last, which tells a changed file from a change by hand. It also has that declaration's field names, so that
-// removing a field resets it, and the cluster that has applied it, to which other clusters leave the updates.
+// applied last, which tells a changed file from a change by hand. It also has the name of each field of that
+// declaration with a digest of its value, so that an edit changes only what it edits, and removing a field resets it.
+// And it names the cluster that has applied it, to which other clusters leave the updates. JetStream keeps these
+// entries, and the declared ones, when a client omits them.
 //
 // Requests go through a service of the broker, because a connection would count against the account's limit.
 //

@@ -2,6 +2,7 @@ package declare
 
 import (
 	"github.com/trellismq/trellis/core/config"
+	"github.com/trellismq/trellis/plugins/host"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/plugins/system"
 	"github.com/trellismq/trellis/sdk/option"
@@ -19,6 +20,14 @@ func Module() module.Module {
 		// The flag -t ignores the flags that enable JetStream or a cluster, so it only warns of their absence.
 		Check: func(o *config.Options, settings *option.Settings, report *option.Report) {
 			report.Warnings = append(report.Warnings, newPlan(o, settings, report).unmetNeeds()...)
+		},
+		CheckDrivers: func(o *config.Options, plugins *host.Plugins) ([]string, error) {
+			checked := new(option.Report) // Check reports its problems
+			settings := Module().ReadSettings(o, checked)
+			if !checked.Clean() {
+				return nil, nil
+			}
+			return nil, newPlan(o, settings, checked).checkSharedStores(plugins)
 		},
 		Validate: func(next, _ *config.Options) error {
 			report := new(option.Report)
@@ -44,6 +53,7 @@ func component(s *service) module.Component {
 		AccountChanged:  s.accountChanged,
 		Health:          s.health,
 		Findings:        s.findings,
+		Reloaded:        s.reloaded,
 		Metrics:         s.metrics,
 		Endpoints: func() []system.Endpoint {
 			return []system.Endpoint{

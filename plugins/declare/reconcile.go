@@ -15,9 +15,10 @@ type state string
 const (
 	matches   state = "matches"
 	missing   state = "missing"
+	closed    state = "closed"    // a new stream takes no messages until its consumers exist
 	waiting   state = "waiting"   // for the other servers
 	drifted   state = "drifted"   // it was changed by hand
-	held      state = "held"      // the change can discard messages
+	held      state = "held"      // the change can discard messages, or cannot be undone
 	blocked   state = "blocked"   // an immutable field differs
 	migrating state = "migrating" // `trellis migrate` owns it
 	moving    state = "moving"    // it is not in its store yet
@@ -29,7 +30,9 @@ const (
 	vacant    state = "vacant" // its account has neither clients nor streams
 )
 
-var reportedStates = []state{matches, missing, waiting, drifted, held, blocked, migrating, moving, failed, unknown}
+var reportedStates = []state{
+	matches, missing, closed, waiting, drifted, held, blocked, migrating, moving, failed, unknown,
+}
 
 // object is what this server last knew of a declared stream or consumer in one account.
 type object struct {
@@ -68,6 +71,7 @@ type mode int
 const (
 	background mode = iota
 	login           // like background, for an account that is about to have a client
+	reload          // like background, and this server sends the updates, so that it can report their outcome
 	inspect         // changes nothing
 	apply
 	applyDiscarding
@@ -80,17 +84,20 @@ type reconciler struct {
 	isTenant bool
 	// streamConfig is the stream's latest configuration, from which its consumers inherit.
 	streamConfig document
+	consumers    []object
 }
 
 // reconcile takes a stream, followed by its consumers.
 func (r *reconciler) reconcile(ctx context.Context, objects []object) {
-	stream, consumers := &objects[0], objects[1:]
+	stream := &objects[0]
+	r.consumers = objects[1:]
 	r.reconcileObject(ctx, stream)
 	isThere := stream.existed && stream.state != missing
 	isReachable := isThere && stream.state != unknown && stream.state != migrating
-	for i := range consumers {
-		c := &consumers[i]
-		if !stream.existed {
+	isClosed := isReachable && len(awaitedBy(r.streamConfig)) > 0
+	for i := range r.consumers {
+		c := &r.consumers[i]
+		if !stream.existed || isClosed { // a closed stream is new, so its consumers were not deleted on purpose
 			c.existed = false
 		}
 		switch {
@@ -101,6 +108,9 @@ func (r *reconciler) reconcile(ctx context.Context, objects []object) {
 		default:
 			c.set(stream.state, "as its stream")
 		}
+	}
+	if isClosed {
+		r.openStream(ctx, stream)
 	}
 }
 
@@ -143,12 +153,31 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 	case mode != inspect:
 		o.existed = false
 		config := o.over(o.defaults)
-		o.markApplied(config, r.round.service.plan.Load().cluster())
+		o.markApplied(config, r.cluster())
+		o.markAwaited(config)
 		created, err := r.create(ctx, o.declaration, config)
-		r.record(o, "Created a declared object", created, err)
+		if !r.adoptIfTaken(ctx, o, err) {
+			r.record(o, "Created a declared object", config, created, err)
+		}
 	case o.state != failed:
 		o.set(missing, "it has not been created yet")
 	}
+}
+
+func (r *reconciler) cluster() string { return r.round.service.plan.Load().cluster() }
+
+// adoptIfTaken compares an object whose creation has failed because an application or another server was faster.
+func (r *reconciler) adoptIfTaken(ctx context.Context, o *object, refusal error) (isTaken bool) {
+	if !errors.Is(refusal, api.ErrStreamNameExist) && !errors.Is(refusal, api.ErrConsumerAlreadyExists) {
+		return false
+	}
+	found, err := r.info(ctx, o.declaration)
+	if err != nil {
+		return false
+	}
+	o.existed = true
+	r.compare(ctx, o, found)
+	return true
 }
 
 // isVacant reports whether a missing stream belongs to a tenant that has been purged, or is not in use.
@@ -202,7 +231,16 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 		o.set(waiting, fmt.Sprintf("it follows the declaration of cluster %q, until `apply` is run here", last.Cluster))
 		return
 	}
-	u, err := o.update(current, last, r.streamConfig)
+	next := o.over(o.reset(current, last))
+	switch {
+	case mode >= apply:
+	case last.hasValues():
+		o.keepUnedited(next, current, last)
+	default: // an edit of the file cannot be told from a change by hand
+		o.set(drifted, "it was changed by hand, and differs in "+strings.Join(o.differences(current), ", "))
+		return
+	}
+	u, err := o.update(current, next, last, r.streamConfig)
 	if err != nil {
 		o.fail(unknown, err)
 		return
@@ -212,25 +250,44 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 		o.set(blocked, fmt.Sprintf("it differs in %s: %v", differences, u.immutable))
 		return
 	}
-	if len(u.discarding) > 0 && mode != applyDiscarding {
-		o.set(held, "the change of "+strings.Join(u.discarding, ", ")+" can discard messages")
+	if risk := u.risk(); risk != "" && mode != applyDiscarding {
+		o.set(held, risk)
 		return
 	}
 	updater, err := r.agree(ctx, r.account, o.declaration)
 	switch {
 	case err != nil:
 		o.set(waiting, err.Error())
-	case mode >= apply, mode != inspect && updater == r.host.Broker().Name():
-		o.markApplied(u.config, p.cluster())
-		updated, err := r.update(ctx, o.declaration, u.config)
-		r.record(o, "Updated a declared object", updated, err)
+	case mode >= apply, mode == reload, mode != inspect && updater == r.host.Broker().Name():
+		r.send(ctx, o, current, u.config)
 	case o.state != failed:
 		o.set(waiting, "server "+updater+" is to update it, and logs any failure")
 	}
 }
 
+// send updates an object.
+func (r *reconciler) send(ctx context.Context, o *object, current, next document) {
+	if o.needsConsumersFirst() { // the update may bring the messages that a new consumer is for
+		for i := range r.consumers {
+			r.createIfNew(ctx, &r.consumers[i])
+		}
+	}
+	o.markApplied(next, r.cluster())
+	updated, err := r.update(ctx, o.declaration, next)
+	r.record(o, "Updated a declared object", next, updated, err)
+	r.noteOverlap(o, current, next)
+}
+
+// createIfNew creates a consumer that has not existed. A failure may be due to the pending update of its stream, so it
+// is tried again afterwards.
+func (r *reconciler) createIfNew(ctx context.Context, consumer *object) {
+	if _, err := r.info(ctx, consumer.declaration); errors.Is(err, api.ErrConsumerNotFound) {
+		r.createMissing(ctx, consumer)
+	}
+}
+
 // record takes the outcome of a creation or an update.
-func (r *reconciler) record(o *object, message string, result *response, err error) {
+func (r *reconciler) record(o *object, message string, sent document, result *response, err error) {
 	if err != nil {
 		o.fail(failed, err)
 		return
@@ -241,9 +298,12 @@ func (r *reconciler) record(o *object, message string, result *response, err err
 	}
 	r.writes.Add(1)
 	r.host.Log.Info(message, "name", r.account+"/"+o.name())
-	if differences := o.differences(result.Config); len(differences) > 0 {
-		o.set(drifted, "the server has chosen other values of "+strings.Join(differences, ", "))
-		return
+	switch differences := strings.Join(o.differences(result.Config), ", "); {
+	case differences == "":
+		o.setApplied(result.Config)
+	case len(o.differences(sent)) > 0:
+		o.set(drifted, "it has other values of "+differences)
+	default:
+		o.set(drifted, "the server has chosen other values of "+differences)
 	}
-	o.setApplied(result.Config)
 }

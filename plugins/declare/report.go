@@ -46,7 +46,7 @@ func (s *service) noteExistenceLocked(account string, objects []object) {
 	stream := objects[0]
 	for _, o := range objects {
 		isHidden := o.state == unknown || o.state == migrating
-		if o.existed || stream.existed && isHidden {
+		if o.state != closed && (o.existed || stream.existed && isHidden) {
 			delete(s.awaited, account+"/"+o.name())
 		}
 	}
@@ -65,6 +65,7 @@ func (s *service) health() error {
 
 var advice = map[state]string{
 	missing: "Restore it, or run `trellis declare apply`.",
+	closed:  "See why its consumers are missing.",
 	waiting: "Start all servers with the same declaration.",
 	drifted: "Declare its values, or undo the change with `trellis declare apply`.",
 	held:    "Declare its values, or run `trellis declare apply --discard`.",

@@ -22,6 +22,7 @@ type round struct {
 	names []string
 
 	objections sync.Map // see object
+	overlaps   sync.Map // of overlapKey and overlap
 	writes     atomic.Int64
 }
 
@@ -44,7 +45,11 @@ func (r *round) run(ctx context.Context, accounts []*account, pick func(*account
 		writes := r.writes.Load()
 		r.runAccount(ctx, a, pick)
 		if r.writes.Load() > writes { // one stream may have given up a subject that another has failed to get
-			r.runAccount(ctx, a, func(_ *account, u *unit) bool { return u.has(failed) })
+			r.takeOverlaps(a.name)
+			r.runAccount(ctx, a, hasFailed)
+		}
+		if r.releaseSubjects(ctx, a.name) {
+			r.runAccount(ctx, a, hasFailed)
 		}
 	})
 }
@@ -105,7 +110,7 @@ func (r *round) runUnit(ctx context.Context, a *account, u *unit) {
 // stillWaits reports whether all that is left to do for a stream needs an agreement which this round has not found.
 func (r *round) stillWaits(u *unit) bool {
 	mayProceed := func(o object) bool { return o.state == waiting && r.objection(o.declaration) == nil }
-	return u.has(waiting) && !u.has(unchecked, missing, migrating, failed, unknown) &&
+	return u.has(waiting) && !u.has(unchecked, missing, closed, migrating, failed, unknown) &&
 		!slices.ContainsFunc(u.objects, mayProceed)
 }
 
@@ -116,7 +121,7 @@ func (r *round) logState(ctx context.Context, account string, o object, isTenant
 		return
 	case o.state == unknown, isTenant && o.state != failed: // a forming cluster or a template would flood the log
 		level = slog.LevelDebug
-	case o.state == waiting, o.state == moving:
+	case o.state == waiting, o.state == moving, o.state == closed:
 		level = slog.LevelInfo
 	}
 	r.service.host.Log.Log(ctx, level, "A declared object does not match",

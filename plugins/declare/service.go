@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/option"
@@ -32,6 +33,7 @@ type service struct {
 	opened  chan struct{}        // closed when a single server no longer holds its clients back
 	woken   chan struct{}
 	running sync.WaitGroup
+	purges  *broker.Service // nil unless a template has had declarations; only the life cycle uses it
 
 	mu       sync.Mutex
 	accounts map[string]*account
@@ -81,6 +83,9 @@ func (s *service) prepare(_ context.Context, _, next *config.Options) (config.Ch
 func (s *service) stop(context.Context) {
 	s.cancel()
 	s.running.Wait()
+	if s.purges != nil {
+		s.purges.Close()
+	}
 }
 
 // install makes a plan the current one.
@@ -97,10 +102,14 @@ func (s *service) install(p *plan) {
 		s.trackLocked(name)
 	}
 	s.mu.Unlock()
-	if len(p.templates) > 0 {
-		for _, a := range s.host.Broker().InspectAccounts() {
-			s.follow(a.Name)
-		}
+	if len(p.templates) == 0 {
+		return
+	}
+	if err := s.watchPurges(); err != nil {
+		s.host.Log.Warn("A tenant who returns right after a purge will need `trellis declare apply`", "error", err)
+	}
+	for _, a := range s.host.Broker().InspectAccounts() {
+		s.follow(a.Name)
 	}
 }
 

@@ -19,11 +19,25 @@ type update struct {
 	immutable error
 	// discarding names the fields whose change can discard messages.
 	discarding []string
+	// endsMirror is set if it turns a mirror into an ordinary stream.
+	endsMirror bool
 }
 
-// update takes the object's configuration, its record, and for a consumer the configuration of its stream.
-func (d *declaration) update(current document, last applied, stream document) (update, error) {
-	config := d.over(d.reset(current, last))
+// risk says why the update needs `apply --discard`, or returns "".
+func (u *update) risk() string {
+	var risks []string
+	if len(u.discarding) > 0 {
+		risks = append(risks, "the change of "+strings.Join(u.discarding, ", ")+" can discard messages")
+	}
+	if u.endsMirror {
+		risks = append(risks, "the removal of mirror cannot be undone")
+	}
+	return strings.Join(risks, ", and ")
+}
+
+// update judges the step between two configurations of the object. It also takes its record, and for a consumer the
+// configuration of its stream.
+func (d *declaration) update(current, config document, last applied, stream document) (update, error) {
 	if d.consumer != "" {
 		return d.consumerUpdate(current, config, stream)
 	}
@@ -39,6 +53,7 @@ func (d *declaration) update(current document, last applied, stream document) (u
 		delete(config, "duplicate_window")
 	}
 	u := update{config: config, discarding: discardingForStream(&old, &next)}
+	u.endsMirror = old.Mirror != nil && next.Mirror == nil
 	u.immutable = next.Succeed(&old)
 	if old.FirstSeq != next.FirstSeq {
 		u.immutable = errors.New("the first sequence can not be updated")

@@ -53,6 +53,26 @@ func TestDeclareCommandsReportAndApply(t *testing.T) {
 	run(t, "-c", withoutJetStream).expect(t, fails, "need JetStream")
 }
 
+func TestReloadAndCheckFailForAStreamThatCannotExist(t *testing.T) {
+	t.Parallel()
+	socket := fmt.Sprintf("admin_socket: %q\n", filepath.Join(shortdir.New(t), "admin"))
+	s := server.Start(t, server.Options{Config: socket + declaring("")})
+	s.WaitFor("Server is ready")
+	conf := s.Path("server.conf")
+	s.Write("server.conf", socket+declaring("streams: [{ name: S, max_bytes: 1000TB }]"))
+	run(t, "config", "reload", "-c", conf).expect(t, fails, "Reloaded", "$G/S failed", "insufficient storage")
+	s.Write("server.conf", socket+declaring("streams: [{ name: S }]"))
+	run(t, "config", "reload", "-c", conf).expect(t, succeeds, "Reloaded")
+
+	inPostgres := func(replicas int) string {
+		return file(t, "a.conf", `server_name: a, cluster { name: c, listen: "127.0.0.1:6222" }
+			storage { default: default, pg { driver: postgres, dsn: "postgres://127.0.0.1/a" } }
+			`+declaring(fmt.Sprintf("streams: [{ name: S, store: pg, num_replicas: %d }]", replicas)))
+	}
+	run(t, "-t", "-c", inPostgres(1)).expect(t, succeeds)
+	run(t, "-t", "-c", inPostgres(3)).expect(t, fails, "a.conf:4:", `store "pg" is shared`)
+}
+
 func TestFirstPossiblePublisherGetsItsAckFromADeclaredStream(t *testing.T) {
 	t.Parallel()
 	for range testsize.PickExtended(t, 10, 50) {

@@ -1,0 +1,75 @@
+package declare
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// A stream whose consumers would miss its first messages is created closed, and opened once they exist. The mark is in
+// its metadata, so any server can complete the work of one that has died.
+
+// needsConsumersFirst reports whether a consumer of the stream never gets the messages that precede its creation.
+func (d *declaration) needsConsumersFirst() bool {
+	return slices.ContainsFunc(d.consumers, func(consumer *declaration) bool {
+		policy, _ := consumer.fields["deliver_policy"].(string)
+		skipsEarlier := slices.Contains([]string{"new", "last", "last_per_subject"}, policy)
+		return skipsEarlier || d.config.Retention == api.InterestRetention
+	})
+}
+
+// markAwaited closes a result of over, if the stream needs that.
+func (d *declaration) markAwaited(config document) {
+	if !d.needsConsumersFirst() {
+		return
+	}
+	var names []string
+	for _, consumer := range d.consumers {
+		names = append(names, consumer.consumer)
+	}
+	config.metadata()[api.AwaitsKey] = strings.Join(names, " ")
+}
+
+// awaitedBy returns the consumers for which a stream is closed.
+func awaitedBy(config document) []string {
+	names, _ := config.metadata()[api.AwaitsKey].(string)
+	return strings.Fields(names)
+}
+
+// openStream opens a closed stream, if its consumers exist.
+func (r *reconciler) openStream(ctx context.Context, stream *object) {
+	var absent []string
+	undeclared := awaitedBy(r.streamConfig)
+	for _, c := range r.consumers {
+		undeclared = slices.DeleteFunc(undeclared, func(name string) bool { return name == c.consumer })
+		if !c.existed {
+			absent = append(absent, c.consumer)
+		}
+	}
+	switch mode := r.modeFor(stream); {
+	case len(absent) > 0:
+		stream.set(closed, "it takes no messages until these consumers exist: "+strings.Join(absent, ", "))
+	case len(undeclared) > 0 && mode != applyDiscarding: // another server's file may have them
+		stream.set(held, "it takes no messages, since it awaits consumers that are not declared here: "+
+			strings.Join(undeclared, ", "))
+	case mode == inspect:
+		stream.set(closed, "it is about to take messages")
+	default:
+		if err := r.removeMark(ctx, stream); err != nil {
+			stream.set(closed, "it takes no messages yet: "+err.Error())
+		}
+	}
+}
+
+// removeMark changes nothing else, so it needs no agreement of the other servers.
+func (r *reconciler) removeMark(ctx context.Context, stream *object) error {
+	found, err := r.info(ctx, stream.declaration) // creating the consumers has taken time
+	if err != nil || len(awaitedBy(found.Config)) == 0 {
+		return err
+	}
+	found.Config.metadata()[api.AwaitsKey] = ""
+	_, err = r.update(ctx, stream.declaration, found.Config)
+	return err
+}

@@ -1,0 +1,68 @@
+package declare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
+)
+
+// maxReported is how many notes, and how many failures, a reload lists.
+const maxReported = 20
+
+// reloaded settles the objects of the named accounts, and reports those that do not match.
+func (s *service) reloaded(ctx context.Context) (notes, failures []string) {
+	isUnsettled := func(a *account, u *unit) bool {
+		return !a.isTenant && slices.ContainsFunc(u.objects, func(o object) bool { return o.state != matches })
+	}
+	r := &round{service: s, mode: reload}
+	accounts := s.accountsWith(isUnsettled)
+	r.run(ctx, accounts, isUnsettled)
+	s.wake()
+	for _, a := range accounts {
+		for _, o := range s.objectsOf(a) {
+			line := fmt.Sprintf("declared object %s/%s %s: %s", a.name, o.name(), o.state, o.detail)
+			switch {
+			case o.state == matches:
+			case o.state == unchecked:
+				notes = append(notes, fmt.Sprintf("declared object %s/%s has not been checked yet", a.name, o.name()))
+			case o.isRefused() && r.isAgreed(ctx, a.name, o.declaration):
+				failures = append(failures, line)
+			default:
+				notes = append(notes, line)
+			}
+		}
+	}
+	return shortened(notes), shortened(failures)
+}
+
+func (s *service) objectsOf(a *account) (objects []object) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range a.units {
+		objects = append(objects, u.objects...)
+	}
+	return objects
+}
+
+// isRefused reports whether the object cannot get its declared form without a further change.
+func (o *object) isRefused() bool {
+	return o.state == blocked || o.state == failed && (isRefusal(o.err) || errors.Is(o.err, api.ErrClusterNoPeers))
+}
+
+// isAgreed reports whether all servers have a declaration. Until then its refusal must not stop a rollout, which may
+// also bring the account or the store that it needs.
+func (r *round) isAgreed(ctx context.Context, account string, d *declaration) bool {
+	_, err := r.agree(ctx, account, d)
+	return err == nil
+}
+
+func shortened(lines []string) []string {
+	slices.Sort(lines)
+	if more := len(lines) - maxReported; more > 0 {
+		return append(lines[:maxReported], fmt.Sprintf("%d more declared objects; see `trellis declare status`", more))
+	}
+	return lines
+}
