@@ -11,8 +11,9 @@ import (
 var (
 	ErrUnterminated = errors.New(`"${" has no closing brace: put the string in quotes, or write "$${" for the text`)
 	ErrMalformed    = errors.New(`a reference must be ${NAME}, ${NAME:-default}, ${url:NAME} or ${file:PATH}, ` +
-		`without braces inside; write "$${" for the text`)
+		`with braces inside only for a variable in PATH; write "$${" for the text`)
 	ErrUnset = errors.New("is not set")
+	ErrEmpty = errors.New("is empty")
 )
 
 // Resolver provides the texts that references stand for.
@@ -26,7 +27,26 @@ func Contains(text string) bool { return strings.Contains(text, "${") }
 
 // IsReference reports whether a text that [Expand] accepts is one reference and nothing else.
 func IsReference(text string) bool {
-	return strings.HasPrefix(text, "${") && strings.IndexByte(text, '}') == len(text)-1
+	inside, begins := strings.CutPrefix(text, "${")
+	_, rest, closed := cutReference(inside)
+	return begins && closed && rest == ""
+}
+
+// cutReference cuts the text that follows a "${" around the brace that closes it.
+func cutReference(text string) (reference, rest string, closed bool) {
+	depth := 1
+	for i := range len(text) {
+		switch {
+		case strings.HasPrefix(text[i:], "${"):
+			depth++
+		case text[i] == '}':
+			depth--
+		}
+		if depth == 0 {
+			return text[:i], text[i+1:], true
+		}
+	}
+	return "", "", false
 }
 
 // Expand returns the text with its references replaced.
@@ -43,7 +63,7 @@ func Expand(text string, resolver Resolver) (string, error) {
 			text = rest
 			continue
 		}
-		reference, rest, closed := strings.Cut(rest, "}")
+		reference, rest, closed := cutReference(rest)
 		if !closed {
 			return "", ErrUnterminated
 		}
@@ -58,9 +78,6 @@ func Expand(text string, resolver Resolver) (string, error) {
 
 // resolve returns the text for what stands between the braces.
 func resolve(reference string, resolver Resolver) (string, error) {
-	if strings.Contains(reference, "{") {
-		return "", ErrMalformed
-	}
 	if inner, ok := cutKind(reference, "url:"); ok {
 		text, err := lookUp(inner, resolver)
 		return strings.ReplaceAll(url.QueryEscape(text), "+", "%20"), err
@@ -69,11 +86,48 @@ func resolve(reference string, resolver Resolver) (string, error) {
 }
 
 func lookUp(reference string, resolver Resolver) (string, error) {
-	if path, ok := cutKind(reference, "file:"); ok {
-		return resolver.File(path)
+	written, isFile := cutKind(reference, "file:")
+	if !isFile {
+		return variable(reference, resolver)
 	}
+	path, err := expandPath(written, resolver)
+	if err != nil {
+		return "", err
+	}
+	return resolver.File(path)
+}
+
+// expandPath replaces the variables in the path of a file. It refuses an empty one, with which the path would name
+// another file.
+func expandPath(written string, resolver Resolver) (string, error) {
+	var path strings.Builder
+	for {
+		before, rest, found := strings.Cut(written, "${")
+		if strings.Contains(before, "{") || found && strings.HasSuffix(before, "$") {
+			return "", ErrMalformed
+		}
+		path.WriteString(before)
+		if !found {
+			return path.String(), nil
+		}
+		reference, rest, _ := cutReference(rest) // it is closed, since the reference around it is
+		text, err := variable(reference, resolver)
+		if err == nil && text == "" {
+			name, _, _ := strings.Cut(reference, ":-")
+			err = fmt.Errorf("variable %s %w", name, ErrEmpty)
+		}
+		if err != nil {
+			return "", fmt.Errorf("in the path of a file: %w", err)
+		}
+		path.WriteString(text)
+		written = rest
+	}
+}
+
+// variable returns the text for NAME or NAME:-default.
+func variable(reference string, resolver Resolver) (string, error) {
 	name, fallback, hasDefault := strings.Cut(reference, ":-")
-	if !isName(name) {
+	if !isName(name) || strings.Contains(fallback, "{") {
 		return "", ErrMalformed
 	}
 	text, found, err := resolver.Variable(name)

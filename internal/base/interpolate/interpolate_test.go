@@ -27,7 +27,9 @@ func (m texts) File(path string) (string, error) {
 	return "", fs.ErrNotExist
 }
 
-var world = texts{"A": "a", "EMPTY": "", "REF": "${A}", "ODD": `a@b/c$d#e"f +`, "/dir/my key": "k:1"}
+var world = texts{
+	"A": "a", "EMPTY": "", "REF": "${A}", "ODD": `a@b/c$d#e"f +`, "DIR": "dir", "/dir/my key": "k:1", "/${A}/a": "r",
+}
 
 func TestReferencesAreReplaced(t *testing.T) {
 	for text, want := range map[string]string{
@@ -69,6 +71,34 @@ func TestBadReferencesAreRefused(t *testing.T) {
 	}
 }
 
+func TestPathOfAFileTakesVariables(t *testing.T) {
+	for text, want := range map[string]string{
+		"${file:${DIR}/my key}":                  "k:1",
+		"${url:file:${DIR}/my ${NONE:-key}}":     "k%3A1",
+		"${file:${EMPTY:-dir}/my key}}${A}$${A}": "k:1}a${A}",
+		"${file:${REF}/${A}}":                    "r",
+	} {
+		if got, err := Expand(text, world); err != nil || got != want {
+			t.Errorf("%s: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+	for text, want := range map[string]error{
+		"${file:${NONE}/my key}":      ErrUnset,
+		"${file:${EMPTY}dir/my key}":  ErrEmpty,
+		"${file:${NONE:-}dir/my key}": ErrEmpty,
+		"${file:${DIR}/my key":        ErrUnterminated,
+		"${file:${file:dir/my key}}":  ErrMalformed,
+		"${file:${url:DIR}/my key}":   ErrMalformed,
+		"${file:${NONE:-${DIR}}/a}":   ErrMalformed,
+		"${file:$${A}/a}":             ErrMalformed,
+		"${file:{A}/a}":               ErrMalformed,
+	} {
+		if got, err := Expand(text, world); !errors.Is(err, want) {
+			t.Errorf("%s: got %q, %v; want %v", text, got, err, want)
+		}
+	}
+}
+
 func escape(text string) string { return strings.ReplaceAll(text, "${", "$${") }
 
 func TestAnyValueArrivesUnchanged(t *testing.T) {
@@ -94,6 +124,7 @@ func FuzzExpand(f *testing.F) {
 	for _, seed := range []string{"${A}", "$$${A}${", "${url:file:dir/my key}x${NONE:-}", "${A:-${A}}"} {
 		f.Add(seed)
 	}
+	f.Add("${file:${DIR}/my ${NONE:-key}}")
 	f.Fuzz(func(t *testing.T, text string) {
 		if got, err := Expand(text, world); !Contains(text) && (err != nil || got != text) {
 			t.Fatalf("a text without references became %q, %v", got, err)

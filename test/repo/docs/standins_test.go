@@ -45,6 +45,7 @@ QNzWfkztl/3+erDJVQ2wP77V6HUUReWcdflIfX2NhgrfFufk1LsyeStFnA==
 var (
 	systemFolder = regexp.MustCompile(`([\s"'])/(etc|var|run|usr|opt|srv|data|mnt)\b`)
 	fileName     = regexp.MustCompile(`[\s"']((?:\./)?\w[\w./-]*(\.\w+))`)
+	credential   = regexp.MustCompile(`\$\{CREDENTIALS_DIRECTORY\}/(\w+)`)
 	programName  = regexp.MustCompile(`\bprocess\s*[:=]\s*"?([\w./-]+)`)
 )
 
@@ -64,6 +65,10 @@ func (s standIns) provide(t *testing.T, text string) string {
 	}
 	for _, match := range programName.FindAllStringSubmatch(text, -1) {
 		write(t, match[1], "") // -t does not start it
+	}
+	for _, match := range credential.FindAllStringSubmatch(text, -1) {
+		folder, _ := variable("CREDENTIALS_DIRECTORY")
+		write(t, filepath.Join(folder, match[1]), "secret")
 	}
 	return text
 }
