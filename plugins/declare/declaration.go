@@ -55,6 +55,9 @@ func newDeclaration(s *option.Settings, stream string, defaults document) *decla
 	for _, own := range []string{"name", "account", "template", "store", "consumers", "metadata"} {
 		delete(d.fields, own)
 	}
+	for _, alwaysZero := range []string{"sealed", "template_owner", "direct", "sourcing"} {
+		delete(d.fields, alwaysZero)
+	}
 	return d
 }
 
@@ -73,6 +76,10 @@ func newConsumer(s *option.Settings, stream string) *declaration {
 	name := s.String("name")
 	d := newDeclaration(s, stream, document{"name": name, "durable_name": name, "ack_policy": "explicit"})
 	d.consumer = name
+	if until, set := d.fields["pause_until"]; set { // no update changes it
+		d.defaults["pause_until"] = until
+		delete(d.fields, "pause_until")
+	}
 	if s.Has("filter_subject") != s.Has("filter_subjects") { // either form replaces the other
 		d.fields["filter_subject"] = s.String("filter_subject")
 		d.fields["filter_subjects"] = s.Strings("filter_subjects")

@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"math"
 	"regexp"
 	"slices"
@@ -14,9 +15,9 @@ import (
 // The names are those of the JetStream API, whose reference describes them.
 
 var table = option.NewTable(
-	option.Blocks("streams", streamTable).Doc("Streams, with their consumers."),
-	option.Blocks("buckets", bucketTable).Doc("Key-value buckets."),
-	option.Blocks("object_stores", objectStoreTable).Doc("Object stores."),
+	definitions("streams", streamTable).Doc("Streams, with their consumers."),
+	definitions("buckets", bucketTable).Doc("Key-value buckets."),
+	definitions("object_stores", objectStoreTable).Doc("Object stores."),
 )
 
 var streamTable = objectTable(
@@ -26,7 +27,7 @@ var streamTable = objectTable(
 	oneOf("retention", "limits", "interest", "workqueue"), oneOf("discard", "old", "new"),
 	limit("max_consumers"), limit("max_msgs"), limit("max_msgs_per_subject"),
 	size("max_msg_size", math.MaxInt32), duration("max_age"), duration("duplicate_window"),
-	oneOf("compression", "none", "s2"), oneOf("persist_mode", "default", "async"), number("first_seq", 0),
+	oneOf("compression", "none", "s2"), persistMode, number("first_seq", 0),
 	option.Block("mirror", sourceTable), option.Blocks("sources", sourceTable),
 	option.Block("subject_transform", transformTable), republish,
 	option.Block("consumer_limits", option.NewTable(duration("inactive_threshold"), limit("max_ack_pending"))),
@@ -35,6 +36,8 @@ var streamTable = objectTable(
 	option.Switch("discard_new_per_subject"), option.Switch("deny_delete"), option.Switch("deny_purge"),
 	option.Switch("allow_rollup_hdrs"), option.Switch("allow_msg_ttl"), option.Switch("allow_msg_counter"),
 	option.Switch("allow_atomic"), option.Switch("allow_batched"), option.Switch("allow_msg_schedules"),
+	onlyFalse("sealed", "a sealed stream cannot be created or changed: remove its declaration, or this field"),
+	option.Text("template_owner").Check(checkTemplateOwner),
 )
 
 var bucketTable = objectTable(
@@ -54,11 +57,12 @@ var consumerTable = option.NewTable(
 	option.Text("filter_subject"), option.TextOrList("filter_subjects"),
 	oneOf("replay_policy", "instant", "original"), number("rate_limit_bps", 0), option.Text("sample_freq"),
 	limit("max_ack_pending"), option.Switch("flow_control"), option.Switch("headers_only"),
-	number("max_waiting", 1), number("max_batch", 1), duration("max_expires"), size("max_bytes", math.MaxInt32),
+	number("max_waiting", 0), number("max_batch", 0), duration("max_expires"), size("max_bytes", math.MaxInt),
 	option.Text("deliver_subject"), option.Text("deliver_group"), duration("idle_heartbeat"),
 	duration("inactive_threshold"), option.Number("num_replicas").Alias("replicas").Check(between(0, maxReplicas)),
 	option.Switch("mem_storage"), option.TextOrList("priority_groups"),
 	oneOf("priority_policy", "none", "overflow", "pinned_client", "prioritized"), duration("priority_timeout"),
+	option.Custom("pause_until", "time", readTime), onlyFalse("direct", ofAnOrigin), onlyFalse("sourcing", ofAnOrigin),
 )
 
 var sourceTable = option.NewTable(
@@ -67,6 +71,8 @@ var sourceTable = option.NewTable(
 	option.Block("external", option.NewTable(option.Text("api").Required(), option.Text("deliver"))),
 	option.Block("consumer", option.NewTable(option.Text("name").Required(), option.Text("deliver_subject"))),
 )
+
+var placementTable = option.NewTable(option.Text("cluster"), option.TextOrList("tags"), option.Text("preferred"))
 
 var transformTable = option.NewTable(option.Text("src"), option.Text("dest"))
 
@@ -81,7 +87,13 @@ var (
 		option.NewTable(option.Text("src"), option.Text("dest").Required(), option.Switch("headers_only")))
 )
 
-const maxReplicas = 5
+var persistMode = oneOf("persist_mode", "default", "async").
+	Normal(func(mode string) string { return cmp.Or(mode, "default") })
+
+const (
+	maxReplicas = 5
+	ofAnOrigin  = "a mirror or a source makes this consumer by itself: remove its declaration"
+)
 
 // objectTable adds the options that streams, buckets and object stores share.
 func objectTable(rows ...option.Row) *option.Table {
@@ -90,8 +102,8 @@ func objectTable(rows ...option.Row) *option.Table {
 		option.Text("template").Doc("Name of the account template in each of whose accounts it exists."),
 		option.Text("store").Doc("Store that holds it; short for the metadata "+api.StoreKey+"."),
 		option.Text("description"), metadata, oneOf("storage", "file", "memory"), size("max_bytes", math.MaxInt64),
-		option.Number("num_replicas").Alias("replicas").Check(between(1, maxReplicas)),
-		option.Block("placement", option.NewTable(option.Text("cluster"), option.TextOrList("tags"))),
+		option.Number("num_replicas").Alias("replicas").Check(between(0, maxReplicas)),
+		option.Block("placement", placementTable),
 	)...)
 }
 
@@ -125,27 +137,19 @@ func between(least, most int64) func(*option.Node, int64) {
 	}
 }
 
-func duration(name string) *option.Of[time.Duration] {
-	return option.Duration(name).Check(func(n *option.Node, d time.Duration) {
-		if d < 0 {
-			n.Errorf("%s must not be negative", n.Key)
+// onlyFalse returns an option that exported definitions have, and that a declaration cannot turn on.
+func onlyFalse(name, remedy string) *option.Of[bool] {
+	return option.Switch(name).Check(func(n *option.Node, isOn bool) {
+		if isOn {
+			n.Errorf("%s must be false, since %s", n.Key, remedy)
 		}
 	})
 }
 
-func readDurations(n *option.Node) (list []time.Duration) {
-	if n.Kind() != option.List {
-		n.Errorf(`%s must be a list of durations, such as ["1s", "1m"]`, n.Key)
-		return nil
+func checkTemplateOwner(n *option.Node, owner string) {
+	if owner != "" {
+		n.Errorf("there are no stream templates: remove %s", n.Key)
 	}
-	for _, item := range n.Items() {
-		d, err := time.ParseDuration(item.Value.Text)
-		if err != nil || d <= 0 {
-			item.Errorf(`%s needs durations such as "10s", got %s`, n.Key, item)
-		}
-		list = append(list, d)
-	}
-	return list
 }
 
 func readTime(n *option.Node) time.Time {
@@ -176,10 +180,13 @@ func checkBucketName(n *option.Node, name string) {
 
 func checkMetadata(n *option.Node, entries map[string]string) {
 	for _, entry := range n.Fields() {
-		isReport := strings.HasPrefix(entry.Key, "_nats.") || strings.HasPrefix(entry.Key, api.ReportPrefix)
 		alone := api.StreamConfig{Metadata: map[string]string{entry.Key: entries[entry.Key]}}
-		if isReport || alone.Migrating() || entry.Key == api.DeclaredKey || entry.Key == api.AppliedKey {
-			entry.Errorf("the server sets the metadata key %q", entry.Key)
+		switch {
+		case alone.Migrating():
+			entry.Errorf("the server sets the metadata key %q during a migration: export the definition again "+
+				"after it, or remove the entry", entry.Key)
+		case api.IsServerKey(entry.Key):
+			entry.Errorf("the server sets the metadata key %q: remove the entry", entry.Key)
 		}
 	}
 }

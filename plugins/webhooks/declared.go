@@ -3,6 +3,7 @@ package webhooks
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -25,7 +26,9 @@ func checkDeclared(modules *option.Value, from source, timeout time.Duration) er
 			continue
 		}
 		for _, consumer := range field(stream, "consumers").List {
-			if field(consumer, "name").Text == from.consumer {
+			name := cmp.Or(field(consumer, "name").Text, field(consumer, "durable_name").Text)
+			isResponse := field(consumer, "config").Kind == option.Map // the endpoint checks it when it starts
+			if name == from.consumer && !isResponse {
 				return checkDeclaredConsumer(consumer, timeout)
 			}
 		}
@@ -38,14 +41,11 @@ func checkDeclaredConsumer(written *option.Value, timeout time.Duration) error {
 		return fmt.Errorf("%w: it is a push consumer", errUnsuitable)
 	}
 	c := jetstream.ConsumerConfig{
-		AckWait: defaultAckWait,
+		AckWait: declaredAckWait(field(written, "ack_wait")),
 		BackOff: make([]time.Duration, len(field(written, "backoff").List)),
 	}
 	if cmp.Or(field(written, "ack_policy").Text, "explicit") != "explicit" {
 		c.AckPolicy = jetstream.AckNonePolicy
-	}
-	if wait, err := time.ParseDuration(field(written, "ack_wait").Text); err == nil && wait > 0 {
-		c.AckWait = wait
 	}
 	if groups := field(written, "priority_groups"); groups.Text != "" || len(groups.List) > 0 {
 		c.PriorityGroups = []string{groups.Text}
@@ -54,11 +54,24 @@ func checkDeclaredConsumer(written *option.Value, timeout time.Duration) error {
 	return checkConsumer(&c, timeout)
 }
 
-// field returns an entry of a block, or an empty value.
+// declaredAckWait returns the longest duration for a form that only the module "declare" reads, such as days.
+func declaredAckWait(written *option.Value) time.Duration {
+	if written.Kind == option.Int || written.Kind == option.Invalid {
+		return cmp.Or(time.Duration(written.Int), defaultAckWait)
+	}
+	wait, err := time.ParseDuration(written.Text)
+	if err != nil {
+		return math.MaxInt64
+	}
+	return cmp.Or(wait, defaultAckWait)
+}
+
+// field returns an entry of a block, or an empty value if it is absent or JSON's null.
 func field(block *option.Value, key string) *option.Value {
 	if block != nil {
 		for _, f := range block.Fields {
-			if strings.EqualFold(f.Key, key) {
+			isNull := f.Value.Kind == option.String && f.Value.Notation == option.JSONNotation
+			if strings.EqualFold(f.Key, key) && !isNull {
 				return f.Value
 			}
 		}

@@ -123,6 +123,10 @@ func TestUnsuitableDeclaredConsumerIsReportedWithTheFile(t *testing.T) {
 		`priority_groups: a`:    "priority groups",
 
 		`metadata { "trellis.forward": "up" }`: "forwards its messages",
+
+		`"ack_wait": 60000000000, "deliver_subject": null, "priority_groups": null`: "",
+		`"ack_wait": 500000000`: "its ack_wait of 500ms",
+		`ack_wait: "1d"`:        "",
 	} {
 		file := filepath.Join(t.TempDir(), "server.conf")
 		check(t, os.WriteFile(file, fmt.Appendf(nil, `modules {

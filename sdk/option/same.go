@@ -4,12 +4,13 @@ import "reflect"
 
 var (
 	positionType  = reflect.TypeFor[Position]()
+	notationType  = reflect.TypeFor[Notation]()
 	settingsType  = reflect.TypeFor[*Settings]()
 	variableType  = reflect.TypeFor[*Variable]()
 	remainderType = reflect.TypeFor[*remainder]()
 )
 
-// Same reports whether two configuration values are equal, ignoring source positions.
+// Same reports whether two configuration values are equal, ignoring source positions and notation.
 func Same[T any](a, b T) bool {
 	return sameValue(reflect.ValueOf(&a).Elem(), reflect.ValueOf(&b).Elem())
 }
@@ -26,7 +27,7 @@ func sameValue(a, b reflect.Value) bool {
 	if a.Type() != b.Type() {
 		return false
 	}
-	if t := a.Type(); t == positionType || t == settingsType || t == remainderType {
+	if t := a.Type(); t == positionType || t == notationType || t == settingsType || t == remainderType {
 		return true
 	}
 	if a.Type() == variableType { // 007 and 7 are one number but two passwords

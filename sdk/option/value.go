@@ -37,11 +37,24 @@ const (
 	Map
 )
 
+// Notation says how a value was written in the NATS language, for an option that reads null or a number without a
+// unit. Most values have the zero Notation.
+type Notation uint8
+
+const (
+	// JSONNotation is that of a value after a key in double quotes and a colon, also within a list. A String has it
+	// only if it is an unquoted null.
+	JSONNotation Notation = iota + 1
+	// AmbiguousNotation is that of an Int with a suffix, such as 5m, and of any other unquoted null.
+	AmbiguousNotation
+)
+
 // Value is one node of a configuration tree. Exactly the member that Kind names
 // is meaningful. A Value is immutable once its parser has returned it, and may
 // be shared: a variable that is referenced twice yields the same Value twice.
 type Value struct {
-	Kind Kind
+	Kind     Kind
+	Notation Notation
 	// Pos is where the value was written: for the value of a field the position
 	// of its key, for a list element the position of the element.
 	Pos Position

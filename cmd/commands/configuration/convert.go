@@ -1,6 +1,7 @@
 package configuration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -210,6 +211,9 @@ func (c *converter) compare() error {
 	if err != nil {
 		return err
 	}
+	if null := declaredNull(before, "modules", "declare"); c.toTOML && null != nil {
+		return fmt.Errorf("%v: TOML has no null, so remove this field", null.Pos)
+	}
 	converted := syntax.Source{Read: c.readResult, ReadValue: original.ReadValue, List: c.listResults}
 	after, err := config.ParseFrom(converted, c.renamed(c.main), environment)
 	if err != nil {
@@ -219,6 +223,24 @@ func (c *converter) compare() error {
 		return ErrOtherMeaning
 	}
 	return nil
+}
+
+// declaredNull returns a null of JSON below a path of keys, or nil. In a declaration it differs from the text "null".
+func declaredNull(v *option.Value, path ...string) (null *option.Value) {
+	if len(path) == 0 && v.Kind == option.String && v.Notation == option.JSONNotation {
+		return v
+	}
+	for _, element := range v.List {
+		null = cmp.Or(null, declaredNull(element, path...))
+	}
+	for _, field := range v.Fields {
+		if len(path) == 0 {
+			null = cmp.Or(null, declaredNull(field.Value))
+		} else if strings.EqualFold(field.Key, path[0]) {
+			null = cmp.Or(null, declaredNull(field.Value, path[1:]...))
+		}
+	}
+	return null
 }
 
 func (c *converter) readResult(name string) ([]byte, error) {

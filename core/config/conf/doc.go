@@ -11,6 +11,11 @@
 // Where that language has accidents, such as [1,2,3] losing its last bracket,
 // this package accepts what was meant.
 //
+// A value after a key in double quotes and a colon may also have the escapes
+// and exponents of JSON. Elsewhere these stay errors, so that "C:\files" does
+// not get a form feed. An unquoted null is the string "null", as in nats-server;
+// its option.Notation lets an option read it as JSON does.
+//
 // The parser is a recursive descent over the runes of one file. An included
 // file is read by a parser of its own, whose fields then join the map that the
 // include stands in.

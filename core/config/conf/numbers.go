@@ -117,6 +117,7 @@ func (p *parser) parseFraction(start int, pos option.Position) (*option.Value, e
 		p.skipWhile(func(r rune) bool { return isDigit(r) || r == '.' || r == ':' || r == '-' })
 		return &option.Value{Kind: option.String, Pos: pos, Text: p.text[start:p.pos]}, nil
 	}
+	p.skipExponent()
 	f, err := strconv.ParseFloat(p.text[start:p.pos], 64)
 	if err != nil {
 		return nil, p.unrepresentable("float '%s' is out of the range", start)

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"strings"
 	"unicode"
 
 	"github.com/trellismq/trellis/core/config/syntax"
@@ -18,6 +19,8 @@ type parser struct {
 	scopes []*syntax.Scope // maps being read, outermost first
 	depth  int             // maps, lists and groups being read
 	key    string          // of the field whose value was begun last
+	// inJSON is set while a value is read whose key is written as in JSON.
+	inJSON bool
 	// leading is the invisible character before the value that was begun last, or 0.
 	leading rune
 	// firstValueEnd is the offset behind the value of the first top-level field, 0 until that is read.
@@ -137,6 +140,7 @@ func (p *parser) parseMap(pos option.Position) (*option.Value, error) {
 func (p *parser) parseEntry(at level) error {
 	pos := p.tokenPosition()
 	quoted := pos != p.position()
+	doubleQuoted := p.peek() == '"'
 	key, err := p.parseKey(at)
 	if err != nil {
 		return err
@@ -144,7 +148,7 @@ func (p *parser) parseEntry(at level) error {
 	if !quoted && isInclude(key) && unicode.IsSpace(p.peek()) {
 		err = p.include(key, pos)
 	} else {
-		err = p.parseField(key, pos, at)
+		err = p.parseField(key, doubleQuoted, pos, at)
 	}
 	if err != nil {
 		return err
@@ -154,8 +158,10 @@ func (p *parser) parseEntry(at level) error {
 
 // parseField reads the separator and the value that follow a key and adds the
 // field to the innermost map.
-func (p *parser) parseField(key string, pos option.Position, at level) error {
+func (p *parser) parseField(key string, doubleQuoted bool, pos option.Position, at level) error {
 	p.skipWhiteSpace()
+	defer func(outer bool) { p.inJSON = outer }(p.inJSON)
+	p.inJSON = doubleQuoted && p.peek() == ':'
 	if p.peek() == end && at != inMap {
 		return &IncompleteError{Pos: p.position()}
 	}
@@ -234,6 +240,19 @@ func (p *parser) endEntry(at level) error {
 // parseValue reads any value. pos becomes its position; element is true for an
 // element of a list.
 func (p *parser) parseValue(pos option.Position, element bool) (*option.Value, error) {
+	start := p.pos
+	value, err := p.parseByKind(pos, element)
+	if err != nil {
+		return nil, err
+	}
+	if written := strings.TrimLeftFunc(p.text[start:p.pos], isBlank); !strings.HasPrefix(written, "$") {
+		value.Notation = p.notationOf(value, written) // a variable keeps its own
+	}
+	return value, nil
+}
+
+// parseByKind reads the kind of value that the next character begins.
+func (p *parser) parseByKind(pos option.Position, element bool) (*option.Value, error) {
 	start := p.pos
 	p.skipBlanks()
 	p.leading = syntax.FirstInvisible(p.text[start:p.pos])

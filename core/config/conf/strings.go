@@ -44,7 +44,7 @@ func (p *parser) verbatim(unterminated string) (string, error) {
 // doubleQuoted reads a string in double quotes.
 func (p *parser) doubleQuoted(unterminated string) (string, error) {
 	p.next()
-	text, _, err := p.escaped(p.pos, func(r rune) bool { return r == '"' || r == end })
+	text, _, err := p.escaped(p.pos, func(r rune) bool { return r == '"' || r == end }, p.quotedEscape)
 	if err != nil {
 		return "", err
 	}
@@ -59,7 +59,7 @@ func (p *parser) doubleQuoted(unterminated string) (string, error) {
 // reference. start is where its token began, up to the current offset it is
 // taken as it is.
 func (p *parser) parseBare(start int, pos option.Position) (*option.Value, error) {
-	text, escaped, err := p.escaped(start, endsBare)
+	text, escaped, err := p.escaped(start, endsBare, p.escape)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,9 @@ func endsBare(r rune) bool {
 // escaped reads a string with escapes up to a rune that ends it, which stays
 // unread. The string begins at start; whatever was read of it already is taken
 // as it is. hadEscapes reports whether the text differs from what is written.
-func (p *parser) escaped(start int, ends func(rune) bool) (text string, hadEscapes bool, err error) {
+func (p *parser) escaped(
+	start int, ends func(rune) bool, escape func() (string, error),
+) (text string, hadEscapes bool, err error) {
 	var done []byte // the text so far, without what follows the last escape
 	for {
 		switch r := p.peek(); {
@@ -124,37 +126,39 @@ func (p *parser) escaped(start int, ends func(rune) bool) (text string, hadEscap
 			return string(append(done, p.text[start:p.pos]...)), true, nil
 		case r == '\\':
 			done = append(done, p.text[start:p.pos]...)
-			c, err := p.escape()
+			meant, err := escape()
 			if err != nil {
 				return "", false, err
 			}
-			done, start, hadEscapes = append(done, c), p.pos, true
+			done, start, hadEscapes = append(done, meant...), p.pos, true
 		default:
 			p.next()
 		}
 	}
 }
 
-// escape reads a backslash and what it escapes, and returns the byte meant.
-func (p *parser) escape() (byte, error) {
+// escape reads a backslash and what it escapes, and returns the text meant.
+func (p *parser) escape() (string, error) {
 	p.next()
 	switch p.peek() {
 	case 't':
 		p.next()
-		return '\t', nil
+		return "\t", nil
 	case 'n':
 		p.next()
-		return '\n', nil
+		return "\n", nil
 	case 'r':
 		p.next()
-		return '\r', nil
+		return "\r", nil
 	case '"', '\\':
-		return byte(p.next()), nil
+		return string(p.next()), nil
 	case 'x':
 		p.next()
-		return p.hexByte()
+		c, err := p.hexByte()
+		return string([]byte{c}), err
 	}
-	return 0, p.unexpected(`Invalid escape character '%s'. Only the following escape characters are allowed: \xXX, \t, \n, \r, \", \\.`)
+	return "", p.unexpected(`Invalid escape character '%s'. Only the following escape characters are allowed: ` +
+		`\xXX, \t, \n, \r, \", \\.`)
 }
 
 // hexByte reads the two hexadecimal digits of a byte.

@@ -2,10 +2,12 @@ package tomlconf
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 
 	"github.com/BurntSushi/toml"
 
+	"github.com/trellismq/trellis/core/config/conf"
 	"github.com/trellismq/trellis/core/config/syntax"
 	"github.com/trellismq/trellis/sdk/option"
 )
@@ -114,9 +116,20 @@ func (w surroundings) include(in syntax.Inclusion) ([]*option.Value, error) {
 	err := w.files.Each(in, func(file syntax.Files, data []byte) error {
 		inner := w
 		inner.files = file
-		root, err := inner.parse(file.Name(), data)
+		root, err := inner.parseIncluded(file.Name(), data)
 		roots = append(roots, root)
 		return err
 	})
 	return roots, err
+}
+
+// parseIncluded is parse, but also reads a JSON object, which no TOML file begins with, from a file named so.
+func (w surroundings) parseIncluded(name string, data []byte) (*option.Value, error) {
+	if strings.EqualFold(filepath.Ext(name), ".json") {
+		text, err := syntax.Decode(name, data)
+		if err == nil && strings.HasPrefix(strings.TrimSpace(text), "{") {
+			return conf.Parse(name, data, nil, nil)
+		}
+	}
+	return w.parse(name, data)
 }

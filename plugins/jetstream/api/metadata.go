@@ -2,6 +2,8 @@ package api
 
 import (
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 )
@@ -37,4 +39,14 @@ func (c *StreamConfig) CheckKeys() error {
 // CheckKeys refuses metadata with a misspelt trellis.* key, as the server does for a new consumer.
 func (c *ConsumerConfig) CheckKeys() error {
 	return metakey.Consumer.Check(slog.New(slog.DiscardHandler), c.Name, c.Metadata, nil)
+}
+
+// IsServerKey reports whether a metadata key is one that the server sets, and not a client or a migration.
+func IsServerKey(key string) bool {
+	switch key {
+	case metakey.Origin, metakey.Closed, metakey.InactiveThreshold:
+		return false
+	}
+	isInternal := slices.ContainsFunc(metakey.All(), func(k metakey.Key) bool { return k.Internal && k.Name == key })
+	return isInternal || strings.HasPrefix(key, "_nats.") || strings.HasPrefix(key, ReportPrefix)
 }

@@ -42,10 +42,20 @@ func (c *StreamConfig) Succeed(old *StreamConfig) error {
 
 // sameSource reports whether two sources, either of which may be nil, are the same.
 func sameSource(a, b *StreamSource) bool {
-	one, err := json.Marshal(a)
+	one, err := json.Marshal(a.withUTC())
 	if err != nil {
 		return false
 	}
-	other, err := json.Marshal(b)
+	other, err := json.Marshal(b.withUTC())
 	return err == nil && bytes.Equal(one, other)
+}
+
+// withUTC returns the source, which may be nil, with its start time in UTC.
+func (s *StreamSource) withUTC() *StreamSource {
+	if s == nil || s.StartTime == nil {
+		return s
+	}
+	converted := *s
+	converted.StartTime = new(s.StartTime.UTC())
+	return &converted
 }
