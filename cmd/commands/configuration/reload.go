@@ -28,7 +28,8 @@ func reloadCommand() *cli.Command {
 		Name:  "reload",
 		Usage: "reload the configuration of a running server, and report the result",
 		Description: `The server reads its own file again. The command prints what has changed, or the error with ` +
-			`its position, and then exits with 1. It also does so if a declared stream is refused. ` + connect.ServerHelp + `
+			`its position, and then exits with 1. It also does so if a declared stream is refused. ` +
+			connect.ServerHelp + `
 
    trellis config reload -c server.conf`,
 		Flags: append(connect.ServerFlags(), &cli.UintFlag{
