@@ -100,12 +100,23 @@ func (c *call) receiveRest(to *client, start []byte, size int64, paced *pacedRea
 	return body, nil
 }
 
+func (c *call) hasUnreadBody() bool {
+	return c.r.ContentLength != 0 && (c.body == nil || !c.body.ended)
+}
+
+// respondBeforeBody keeps net/http from reading a large body before it sends a refusal.
+func (c *call) respondBeforeBody() {
+	mayBeLarge := c.r.ContentLength < 0 || c.r.ContentLength > smallBody
+	if c.http1 != nil && mayBeLarge && c.hasUnreadBody() {
+		c.w.Header().Set("Connection", "close")
+	}
+}
+
 // discardBody sends the response, and reads what is left of a body in HTTP/1. Closing the connection with unread input
 // would reset it, and a caller that reads only after it has sent everything would never see the response.
 func (c *call) discardBody() {
 	limit := c.host.Options().Limits.MaxPayload + discardBytes
-	isPending := c.r.ContentLength != 0 && (c.body == nil || !c.body.ended)
-	if c.r.ProtoMajor != 1 || !isPending || c.r.ContentLength > limit {
+	if !c.hasUnreadBody() || c.r.ContentLength > limit {
 		return
 	}
 	if err := http.NewResponseController(c.w).Flush(); err != nil {

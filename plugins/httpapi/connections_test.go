@@ -112,27 +112,44 @@ func TestEventsOutlastTheSendingSideButNotTheConnection(t *testing.T) {
 	})
 }
 
-func TestPullTakesAReadyJobAfterAHalfCloseButDoesNotWait(t *testing.T) {
+func TestPullWaitsForACallerThatStillReadsButNotForOneThatHasLeft(t *testing.T) {
 	t.Parallel()
-	s := start(t, app(""))
-	js := s.withData()
-	consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
-		Durable: "w", AckWait: time.Hour, MaxAckPending: -1,
-	})
-	s.check(err)
-	const pull = "POST /v1/request/$JS.API.CONSUMER.MSG.NEXT.ORDERS.w?timeout=10m"
-	_, r := s.halfClose(pull, "")
-	s.read(r).expect(504, "closed")
-	poll.Until(t, func() error {
-		info, err := consumer.Info(t.Context())
-		if err == nil && info.NumWaiting > 0 {
-			return fmt.Errorf("%d pulls wait", info.NumWaiting)
+	config := strings.Replace(app(""), "jetstream: enabled",
+		`jetstream: enabled, mappings { next: "$JS.API.CONSUMER.MSG.NEXT.ORDERS.w" }`, 1)
+	overHTTP1(t, config, func(t *testing.T, s *site) {
+		js := s.withData()
+		consumer, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{
+			Durable: "w", AckWait: time.Hour,
+		})
+		s.check(err)
+		awaitPulls := func(want int) {
+			t.Helper()
+			poll.Until(t, func() error {
+				info, err := consumer.Info(t.Context())
+				if err == nil && info.NumWaiting != want {
+					return fmt.Errorf("%d pulls wait, want %d", info.NumWaiting, want)
+				}
+				return err
+			})
 		}
-		return err
-	})
-	poll.Until(t, func() error { // a busy machine may take longer than such a pull waits
-		s.store(js, "orders.new", "job")
-		_, r := s.halfClose(pull, "")
-		return expectStatus(s.read(r).Response, 200)
+		for _, name := range []string{"$JS.API.CONSUMER.MSG.NEXT.ORDERS.w", "next"} {
+			request := s.newRequest("app", "POST /v1/request/"+name+"?timeout=10m", "")
+			leaving := s.dial()
+			s.check(request.Write(leaving))
+			awaitPulls(1)
+			leaving.Close()
+			awaitPulls(0)
+
+			reading := s.dial()
+			s.check(request.Write(reading))
+			s.check(reading.CloseWrite())
+			input := bufio.NewReader(reading)
+			_, err := input.Peek(len("HTT")) // the server is probing the connection
+			s.check(err)
+			s.store(js, "orders.new", name)
+			r, err := http.ReadResponse(input, request)
+			s.check(err)
+			s.read(r).expect(200, name)
+		}
 	})
 }

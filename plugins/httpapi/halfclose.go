@@ -1,39 +1,156 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"io"
+	"net"
 	"net/http"
 	"time"
 )
 
-// pullGrace is how long a pull may take to fetch a job that is ready, even if its caller may be gone.
-const pullGrace = 250 * time.Millisecond
+// In HTTP/1, the end of a connection's input does not say whether the caller has left, or has closed only its sending
+// side. Only a failed write does. So the server sends the first bytes of the status line, which every response has, one
+// at a time.
 
-var errInputClosed = failure(http.StatusGatewayTimeout,
-	"no job was ready, and the caller has closed its side of the connection")
+const (
+	// probeDelay is how long a request may take before that begins, so that a quick response arrives in one piece.
+	probeDelay = 250 * time.Millisecond
+	// pullProbeDelay is shorter, because a pull takes a job for its caller.
+	pullProbeDelay = 10 * time.Millisecond
+	// The pause between two bytes grows by this factor, from minProbeInterval.
+	probeGrowth = 4
+)
 
-// context returns the context of the call's work. In HTTP/1, that of the request ends with the connection's input, even
-// if the caller has closed only its sending side and waits for the response.
+var errCallerGone = failure(http.StatusServiceUnavailable, "the caller has closed the connection")
+
+// context returns the context of the call's work. In HTTP/1 it does not end with the connection's input, as that of the
+// request does.
 func (c *call) context() context.Context {
-	if c.r.ProtoMajor == 1 {
+	if c.http1 != nil {
 		return c.requests
 	}
 	return c.r.Context()
 }
 
-// endWithInput returns the context of a pull, which must not wait for a job on behalf of a caller who may be gone.
-func (c *call) endWithInput(parent context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(parent)
-	grace := time.AfterFunc(pullGrace, func() {
-		select {
-		case <-c.r.Context().Done():
-			cancel(cmp.Or[error](context.Cause(c.context()), errInputClosed))
-		case <-ctx.Done():
-		}
-	})
-	return ctx, func() {
-		grace.Stop()
-		cancel(nil)
+// whileCallerWaits returns a context that also ends when the caller has left. Call it at most once, after the body has
+// been read.
+func (c *call) whileCallerWaits(delay time.Duration) context.Context {
+	if c.http1 == nil {
+		return c.context()
 	}
+	return c.http1.watch(c.context(), delay)
+}
+
+// http1Writer is the ResponseWriter of a call in HTTP/1. Once it has taken the connection over to probe it, it keeps
+// the response until finish.
+type http1Writer struct {
+	http.ResponseWriter
+	r *http.Request
+
+	cancel  context.CancelCauseFunc // ends the result of watch
+	stop    context.CancelFunc      // ends the watcher; nil while there is none
+	stopped chan struct{}
+
+	// The watcher sets these, so they are read only after stopWatching.
+	conn net.Conn // nil unless it has been taken over
+	sent int      // bytes of the status line
+
+	status int
+	body   bytes.Buffer
+}
+
+// Unwrap serves http.ResponseController.
+func (w *http1Writer) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w *http1Writer) WriteHeader(status int) {
+	w.stopWatching()
+	if w.conn == nil {
+		w.ResponseWriter.WriteHeader(status)
+		return
+	}
+	w.status = status
+}
+
+func (w *http1Writer) Write(p []byte) (int, error) {
+	w.stopWatching()
+	if w.conn == nil {
+		return w.ResponseWriter.Write(p)
+	}
+	return w.body.Write(p)
+}
+
+func (w *http1Writer) watch(parent context.Context, delay time.Duration) context.Context {
+	work, cancel := context.WithCancelCause(parent)
+	watching, stop := context.WithCancel(work)
+	w.cancel = cancel
+	w.stop = stop
+	w.stopped = make(chan struct{})
+	go func() {
+		defer close(w.stopped)
+		if !sleep(watching, delay) {
+			return
+		}
+		select {
+		case <-w.r.Context().Done():
+		case <-watching.Done():
+		}
+		if watching.Err() == nil && w.probe(watching) != nil {
+			cancel(errCallerGone)
+		}
+	}()
+	return work
+}
+
+// probe returns an error if the caller has left.
+func (w *http1Writer) probe(ctx context.Context) (err error) {
+	w.conn, _, err = http.NewResponseController(w.ResponseWriter).Hijack()
+	if err != nil {
+		return err
+	}
+	start := []byte(w.r.Proto + " ")
+	for pause := minProbeInterval; w.sent < len(start); pause *= probeGrowth {
+		_ = w.conn.SetWriteDeadline(time.Now().Add(readTimeout)) // the write fails too
+		if _, err := w.conn.Write(start[w.sent : w.sent+1]); err != nil {
+			return err
+		}
+		w.sent++
+		if !sleep(ctx, pause) {
+			break
+		}
+	}
+	return nil
+}
+
+func (w *http1Writer) stopWatching() {
+	if w.stop != nil {
+		w.stop()
+		<-w.stopped
+		w.stop = nil
+	}
+}
+
+// finish ends the watch. If that has taken the connection over, it sends the rest of the response within a time, closes
+// the connection, and returns true.
+func (w *http1Writer) finish(timeout time.Duration) (isClosed bool) {
+	w.stopWatching()
+	if w.cancel != nil {
+		w.cancel(nil)
+	}
+	if w.conn == nil {
+		return false
+	}
+	defer w.conn.Close()
+	w.Header().Set("Date", time.Now().UTC().Format(http.TimeFormat))
+	response := http.Response{
+		StatusCode: cmp.Or(w.status, http.StatusOK), ProtoMajor: 1, ProtoMinor: w.r.ProtoMinor, Request: w.r,
+		Header: w.Header(), Close: true, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body),
+	}
+	var text bytes.Buffer
+	if response.Write(&text) == nil {
+		_ = w.conn.SetWriteDeadline(time.Now().Add(timeout + transferTime(text.Len())))
+		_, _ = w.conn.Write(text.Bytes()[w.sent:]) // the caller is gone, or too slow
+	}
+	return true
 }

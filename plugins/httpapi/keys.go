@@ -32,7 +32,7 @@ func (c *call) onKey(user *client, do func(ctx context.Context, b *bucket, key s
 		return failure(http.StatusBadRequest,
 			"the key %q is invalid: use letters, digits, -, /, _ and =, with single dots between them", key)
 	}
-	ctx, cancel, err := c.withTimeout()
+	ctx, cancel, err := c.withTimeout(probeDelay)
 	if err != nil {
 		return err
 	}

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/account"
+	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/sdk/auth"
 )
@@ -36,8 +38,34 @@ func (c *client) mayCall(operation string) bool {
 	if own := c.host.Options().JetStream; own != nil && own.Domain == domain {
 		domain = "" // the server maps its own domain away before it applies permissions
 	}
-	permissions, err := c.permissions.compile(c.grant().Permissions)
-	return err == nil && permissions.CanPublish([]byte(api.Subject(domain, operation)))
+	grant := c.grant()
+	permissions, err := c.permissions.compile(grant.Permissions)
+	if err != nil {
+		return false
+	}
+	return permissions.CanPublish([]byte(api.Subject(domain, operation))) ||
+		slices.ContainsFunc(c.mappedSubjects(grant.Account, api.Subject(c.domain, operation)), permissions.CanPublish)
+}
+
+// mappedSubjects returns what the mappings of an account can make of a subject, as for default_js_domain. The server
+// applies permissions to that.
+func (c *client) mappedSubjects(accountName, name string) (mapped [][]byte) {
+	state, _ := c.host.Broker().InspectAccount(accountName)
+	cluster := ""
+	if o := c.host.Options().Cluster; o != nil {
+		cluster = o.Name
+	}
+	for _, m := range state.Mappings {
+		if !subject.SubsetOf(name, m.Source()) {
+			continue
+		}
+		for _, choice := range m.Choices(cluster) {
+			if choice.Transform != nil {
+				mapped = append(mapped, choice.Transform.Append(nil, []byte(name)))
+			}
+		}
+	}
+	return mapped
 }
 
 // mayReceiveResponses reports whether the user's permissions allow an inbox.

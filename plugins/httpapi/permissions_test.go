@@ -59,3 +59,12 @@ func TestRightsApplyWhenARequestNamesTheServersOwnDomain(t *testing.T) {
 	s.withData()
 	s.do("reader", "GET "+ordersPath+"?domain=hub&after=9", "").expect(409, "") // which needs the stream's info
 }
+
+func TestRightsApplyToTheSubjectsThatAMappingMakes(t *testing.T) {
+	t.Parallel()
+	config := app(publisher("reader", "$JS.API.CONSUMER.>", "$JS.API.STREAM.INFO.*"))
+	s := start(t, strings.Replace(config, "jetstream: enabled",
+		`jetstream: enabled, mappings { "$JS.alias.API.>": "$JS.API.>" }`, 1))
+	s.withData()
+	s.do("reader", "GET "+ordersPath+"?domain=alias&after=9", "").expect(409, "") // which needs the stream's info
+}

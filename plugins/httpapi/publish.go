@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -17,14 +18,16 @@ func publish(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	ctx := c.context()
+	var ctx context.Context
 	if c.query.Has("timeout") {
-		limited, cancel, err := c.withTimeout()
+		limited, cancel, err := c.withTimeout(probeDelay)
 		if err != nil {
 			return err
 		}
 		defer cancel()
 		ctx = limited
+	} else {
+		ctx = c.whileCallerWaits(probeDelay)
 	}
 	if err := c.responders.publish(ctx, from, m); err != nil {
 		return err
@@ -38,21 +41,20 @@ func request(c *call, from *client) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel, err := c.withTimeout()
-	if err != nil {
-		return err
-	}
-	defer cancel()
-	responses := from.inbox
+	responses, probeAfter := from.inbox, probeDelay
 	if strings.Contains(m.Subject, pullOperation) {
 		if err := checkPull(m.Data); err != nil {
 			return err
 		}
 		responses = newInbox() // a consumer's message does not say which request it answers
 		defer responses.close()
-		ctx, cancel = c.endWithInput(ctx)
-		defer cancel()
+		probeAfter = pullProbeDelay
 	}
+	ctx, cancel, err := c.withTimeout(probeAfter)
+	if err != nil {
+		return err
+	}
+	defer cancel()
 	pending, err := from.send(ctx, responses, m)
 	if err != nil {
 		return err
@@ -93,7 +95,7 @@ func store(c *call, from *client) error {
 	if err := c.applyMessageID(m.Header, ""); err != nil {
 		return err
 	}
-	ctx, cancel, err := c.withTimeout()
+	ctx, cancel, err := c.withTimeout(probeDelay)
 	if err != nil {
 		return err
 	}

@@ -36,6 +36,8 @@ type call struct {
 	settings *settings
 	source   source
 	query    url.Values
+	// http1 is nil in HTTP/2.
+	http1 *http1Writer
 	// name is the part of the path after the route's prefix.
 	name string
 	// body is nil unless the handler has begun to read it.
@@ -69,21 +71,29 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Content-Security-Policy", "sandbox; default-src 'none'")
 	w.Header().Set("Cache-Control", "no-store")
+	var http1 *http1Writer
 	if r.ProtoMajor == 2 {
 		stream := newHTTP2Writer(w)
 		defer stream.arm() // for what is still buffered
 		w = stream
+	} else {
+		http1 = &http1Writer{ResponseWriter: w, r: r}
+		defer http1.stopWatching() // also after a panic
+		w = http1
 	}
 	if r.Method == http.MethodHead {
 		w = headWriter{w}
 	}
-	c := &call{service: s, w: w, r: r, settings: s.current.Load(), releaseBody: func() {}}
+	c := &call{service: s, w: w, r: r, http1: http1, settings: s.current.Load(), releaseBody: func() {}}
 	defer func() { c.releaseBody() }()
 	if err := c.route(); err != nil {
+		c.respondBeforeBody()
 		c.writeProblem(err)
 	}
 	c.releaseBody()
-	c.discardBody()
+	if http1 != nil && !http1.finish(s.host.Options().Limits.WriteDeadline) {
+		c.discardBody()
+	}
 }
 
 func (c *call) route() error {
@@ -185,8 +195,8 @@ func withConnection(serve func(*call, *client) error) handler {
 	}
 }
 
-// withTimeout returns the context of the call's NATS requests.
-func (c *call) withTimeout() (context.Context, context.CancelFunc, error) {
+// withTimeout is whileCallerWaits with the timeout of the call's NATS requests.
+func (c *call) withTimeout(probeAfter time.Duration) (context.Context, context.CancelFunc, error) {
 	timeout := defaultTimeout
 	if text := c.query.Get("timeout"); text != "" {
 		var err error
@@ -196,7 +206,7 @@ func (c *call) withTimeout() (context.Context, context.CancelFunc, error) {
 				"timeout must be a duration such as 500ms or 2s, and at most %v; got %q", maxTimeout, text)
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(c.context(), timeout, errTimeout)
+	ctx, cancel := context.WithTimeoutCause(c.whileCallerWaits(probeAfter), timeout, errTimeout)
 	return ctx, cancel, nil
 }
 
