@@ -29,23 +29,23 @@ type answer struct {
 	Agrees bool `json:"agrees"`
 	// Tracks is false for a tenant that the server has not loaded, and so would not update.
 	Tracks bool `json:"tracks"`
+	// Closes is set by the releases that keep a stream closed while it awaits its consumers.
+	Closes bool `json:"closes,omitempty"`
 }
 
-// agree returns the server that is to update an object, or why it must not change yet.
-func (r *round) agree(ctx context.Context, account string, d *declaration) (updater string, _ error) {
-	if err := r.objection(d); err != nil {
-		return "", err
-	}
-	h := r.service.host
-	self := h.Broker().Name()
+// poll is what the other servers say of a declaration.
+type poll struct {
+	updater string
+	// silent has a reason for each server without an answer. The others have names.
+	silent, differing, older []string
+}
+
+func (s *service) pollPeers(ctx context.Context, account string, d *declaration) (poll, error) {
+	self := s.host.Broker().Name()
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	peers, err := h.AskPeers(ctx, compareEndpoint, question{self, account, d.name(), d.digest})
-	if err != nil {
-		return "", r.object(nil, err)
-	}
-	updater = self
-	var silent, differing []string
+	peers, err := s.host.AskPeers(ctx, compareEndpoint, question{self, account, d.name(), d.digest})
+	p := poll{updater: self}
 	for _, peer := range peers {
 		var a answer
 		err := peer.Err
@@ -54,22 +54,36 @@ func (r *round) agree(ctx context.Context, account string, d *declaration) (upda
 		}
 		switch {
 		case err != nil:
-			silent = append(silent, fmt.Sprintf("server %s %v", peer.Server, err))
+			p.silent = append(p.silent, fmt.Sprintf("server %s %v", peer.Server, err))
 		case !a.Agrees:
-			differing = append(differing, peer.Server)
+			p.differing = append(p.differing, peer.Server)
 		case a.Tracks:
-			updater = min(updater, peer.Server)
+			p.updater = min(p.updater, peer.Server)
+		}
+		if err == nil && !a.Closes {
+			p.older = append(p.older, peer.Server)
 		}
 	}
+	return p, err
+}
+
+// agree returns the server that is to update an object, or why it must not change yet.
+func (r *round) agree(ctx context.Context, account string, d *declaration) (updater string, _ error) {
+	if err := r.objection(d); err != nil {
+		return "", err
+	}
+	p, err := r.service.pollPeers(ctx, account, d)
 	switch {
-	case len(silent) > 0:
-		return "", r.object(nil, errors.New(strings.Join(silent, "; ")))
-	case len(differing) > 0:
-		return "", r.object(d, fmt.Errorf("it is not declared like this on %s", strings.Join(differing, ", ")))
+	case err != nil:
+		return "", r.object(nil, err)
+	case len(p.silent) > 0:
+		return "", r.object(nil, errors.New(strings.Join(p.silent, "; ")))
+	case len(p.differing) > 0:
+		return "", r.object(d, fmt.Errorf("it is not declared like this on %s", strings.Join(p.differing, ", ")))
 	case r.service.plan.Load().digestOf(account, d.name()) != d.digest:
 		return "", errors.New("a reload has changed its declaration")
 	}
-	return updater, nil
+	return p.updater, nil
 }
 
 // object notes for the rest of the round why a declaration cannot be applied, or with nil why none can.
@@ -97,7 +111,8 @@ func (s *service) answerPeer(q question) (any, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	tracked := s.accounts[q.Account]
-	a := answer{Agrees: q.Digest != "" && p.digestOf(q.Account, q.Name) == q.Digest, Tracks: tracked != nil}
+	agrees := q.Digest != "" && p.digestOf(q.Account, q.Name) == q.Digest
+	a := answer{Agrees: agrees, Tracks: tracked != nil, Closes: true}
 	if !a.Agrees || !a.Tracks || q.From < s.host.Broker().Name() {
 		return a, nil
 	}

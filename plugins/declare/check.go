@@ -82,14 +82,14 @@ func mayDefineAccounts(a *config.Authenticator) bool {
 func (p *plan) checkStore(d *declaration, report *option.Report) {
 	s := d.settings
 	name, named := d.metadata[api.StoreKey]
-	_, inMetadata := s.StringMap("metadata")[api.StoreKey]
+	other, inMetadata := s.StringMap("metadata")[api.StoreKey]
 	pos := s.PosOf("store")
 	if inMetadata {
 		pos = s.PosOf("metadata")
 	}
 	switch {
-	case inMetadata && s.Has("store"):
-		report.Errorf(pos, "set either store or the metadata %s", api.StoreKey)
+	case inMetadata && other != name:
+		report.Errorf(pos, "set either store or the metadata %s, or give both the same value", api.StoreKey)
 	case named && !slices.Contains(storeNames(p.options), name):
 		report.Errorf(pos, "there is no store %q, only %s", name, strings.Join(storeNames(p.options), ", "))
 	}

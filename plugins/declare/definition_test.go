@@ -124,6 +124,7 @@ func TestValuesThatMayMisleadAreWarnedOf(t *testing.T) {
 		inStream(`"subjects": [null]`):             `subjects has the text "null"`,
 		inStream(`"metadata": {"a": null}`):        `a has the text "null"`,
 		inStream(`"metadata": {"a\u003e": "b"}`):   "keeps its backslashes",
+		inStream(`"max_age": 604800000`):           "max_age is 604.8ms",
 		inStream(`"mirror_direct": true`):          "no effect without a mirror",
 		inConsumer(`durable_name: d`):              `named "d", which replaces "c"`,
 		inConsumer(`"filter_subject": "null"`):     "",
@@ -143,13 +144,13 @@ func TestIncludedDefinitionIsReadHoweverItWasSaved(t *testing.T) {
   "subjects": [
     "$KV.b.\u003e"
   ],
-  "max_age": 500000000,
+  "max_age": 5000000000,
   "sealed": false,
   "consumer_limits": {},
   "mirror": null
 }
 `
-	want, err := read(plain, `streams: [{ name: KV_b, subjects: "$KV.b.>", max_age: 500ms, consumer_limits {}
+	want, err := read(plain, `streams: [{ name: KV_b, subjects: "$KV.b.>", max_age: 5s, consumer_limits {}
 		store: memory, consumers: [{ name: c }] }]`)
 	if err != nil {
 		t.Fatal(err)

@@ -51,6 +51,8 @@ func readDuration(n *option.Node) time.Duration {
 	case v.Kind != option.String && mayHaveAnotherUnit(d, v.Notation):
 		n.Errorf("%s would be %v, because numbers in durations count nanoseconds: write a duration in quotes, "+
 			"such as %s", n.Key, d, durationExamples)
+	case v.Kind != option.String && (n.Key == "max_age" || n.Key == "ttl") && d%time.Second != 0:
+		n.Warnf("%s is %v, because numbers in durations count nanoseconds", n.Key, d)
 	}
 	return d
 }

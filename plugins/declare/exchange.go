@@ -19,13 +19,18 @@ type overlap struct {
 	current, next document
 }
 
-// overlapKey identifies a stream in round.overlaps.
+// overlapKey identifies a stream in round.overlaps and round.causes.
 type overlapKey struct{ account, stream string }
 
 // noteOverlap takes an object after an attempt to update it.
 func (r *reconciler) noteOverlap(o *object, current, next document) {
-	if errors.Is(o.err, api.ErrStreamSubjectOverlap) {
-		r.overlaps.Store(overlapKey{r.account, o.stream}, overlap{o.declaration, current, next})
+	if !errors.Is(o.err, api.ErrStreamSubjectOverlap) {
+		return
+	}
+	key := overlapKey{r.account, o.stream}
+	r.overlaps.Store(key, overlap{o.declaration, current, next})
+	if cause, found := r.causes.Load(key); found {
+		o.fail(failed, cause.(error))
 	}
 }
 
@@ -42,7 +47,7 @@ func (r *round) takeOverlaps(account string) map[string]overlap {
 }
 
 // releaseSubjects makes way for the updates of an account that block each other, and reports whether there are any.
-func (r *round) releaseSubjects(ctx context.Context, account string) (released bool) {
+func (r *round) releaseSubjects(ctx context.Context, account string) (found bool) {
 	c := client{host: r.service.host, account: account}
 	defer c.close()
 	overlaps := r.takeOverlaps(account)
@@ -54,35 +59,63 @@ func (r *round) releaseSubjects(ctx context.Context, account string) (released b
 			return false // the next round tries again
 		}
 	}
-	stays := func(holder string) bool { return overlaps[holder].stream == nil }
-	for before := -1; before != len(overlaps); {
-		before = len(overlaps)
-		maps.DeleteFunc(overlaps, func(name string, _ overlap) bool { return slices.ContainsFunc(holders[name], stays) })
+	dropBlocked(overlaps, holders)
+	if len(overlaps) == 0 {
+		return false
 	}
-	for name, o := range overlaps {
-		if _, err := c.update(ctx, o.stream, o.interim(r.service.plan.Load().cluster())); err != nil {
-			r.service.host.Log.Warn("A declared stream cannot give up its subjects",
-				"name", account+"/"+name, "error", err)
+	setSubjects := func(o overlap, subjects []string) error {
+		_, err := c.update(ctx, o.stream, o.interim(subjects, r.service.plan.Load().cluster()))
+		if err != nil {
+			r.causes.Store(overlapKey{account, o.stream.stream}, err)
 		}
+		return err
 	}
-	return len(overlaps) > 0
+	// A cluster reports an overlap before other faults. So the rest of each update comes first, under the old subjects.
+	maps.DeleteFunc(overlaps, func(_ string, o overlap) bool { return setSubjects(o, subjectsOf(o.current)) != nil })
+	dropBlocked(overlaps, holders)
+	var tried []overlap
+	for _, o := range overlaps {
+		tried = append(tried, o)
+		if setSubjects(o, o.keptSubjects()) == nil {
+			continue
+		}
+		for _, undone := range tried {
+			_ = setSubjects(undone, subjectsOf(undone.current)) // its state gets the cause
+		}
+		break
+	}
+	return true
 }
 
-// interim returns the update with only the subjects that the stream keeps. It is recorded as a declaration of its own,
-// so that the rest is an ordinary update, also after a crash.
-func (o overlap) interim(cluster string) document {
+// dropBlocked removes the updates that need a subject of a stream without one, until none is left.
+func dropBlocked(overlaps map[string]overlap, holders map[string][]string) {
+	stays := func(holder string) bool { return overlaps[holder].stream == nil }
+	isBlocked := func(name string, _ overlap) bool { return slices.ContainsFunc(holders[name], stays) }
+	for before := -1; before != len(overlaps); {
+		before = len(overlaps)
+		maps.DeleteFunc(overlaps, isBlocked)
+	}
+}
+
+// keptSubjects returns what the stream captures both before and after the update.
+func (o overlap) keptSubjects() []string {
 	current, next := subjectsOf(o.current), subjectsOf(o.next)
 	kept := slices.Concat(coveredBy(current, next), coveredBy(next, current))
-	slices.Sort(kept)
-	kept = slices.Compact(kept)
 	if len(kept) == 0 { // the server would choose the stream's name
-		kept = []string{"_exchange_" + digestOf(o.stream.stream)}
+		return []string{"_exchange_" + digestOf(o.stream.stream)}
 	}
+	slices.Sort(kept)
+	return slices.Compact(kept)
+}
+
+// interim returns the update with other subjects. It is recorded as a declaration of its own, so that the rest is an
+// ordinary update, also after a crash.
+func (o overlap) interim(subjects []string, cluster string) document {
 	d := *o.stream
 	d.fields = maps.Clone(d.fields)
-	d.fields["subjects"] = kept
+	d.fields["subjects"] = subjects
 	config := maps.Clone(o.next)
-	config["subjects"] = kept
+	config["subjects"] = subjects
 	config["metadata"] = maps.Clone(o.next.metadata())
 	config.metadata()[api.DeclaredKey] = digestOf(d.fields, d.metadata)
 	d.markApplied(config, cluster)

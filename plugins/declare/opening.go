@@ -13,11 +13,52 @@ import (
 
 // needsConsumersFirst reports whether a consumer of the stream never gets the messages that precede its creation.
 func (d *declaration) needsConsumersFirst() bool {
-	return slices.ContainsFunc(d.consumers, func(consumer *declaration) bool {
-		policy, _ := consumer.fields["deliver_policy"].(string)
-		skipsEarlier := slices.Contains([]string{"new", "last", "last_per_subject"}, policy)
-		return skipsEarlier || d.config.Retention == api.InterestRetention
-	})
+	return slices.ContainsFunc(d.consumers, d.needsFirst)
+}
+
+func (d *declaration) needsFirst(consumer *declaration) bool {
+	policy, _ := consumer.fields["deliver_policy"].(string)
+	skipsEarlier := slices.Contains([]string{"new", "last", "last_per_subject"}, policy)
+	return skipsEarlier || d.config.Retention == api.InterestRetention
+}
+
+// awaitsUpgrade reports whether a missing stream must be created closed, and might be led by a server that would open
+// it at once. A tenant's login waits for the consumers, so only copying could precede them.
+func (r *reconciler) awaitsUpgrade(ctx context.Context, stream *object) bool {
+	if !stream.needsConsumersFirst() || r.isTenant && len(stream.config.Origins()) == 0 {
+		return false
+	}
+	p, _ := r.round.service.pollPeers(ctx, r.account, stream.declaration) // without members, the creation fails too
+	return len(p.older) > 0
+}
+
+// awaitsConsumers reconciles the consumers before an update that may bring the messages that they are for. If the
+// update has to wait for one, it sets the stream's state and returns true.
+func (r *reconciler) awaitsConsumers(ctx context.Context, stream *object, u update) bool {
+	if !u.changesIntake || len(awaitedBy(r.streamConfig)) > 0 {
+		return false
+	}
+	var unsettled []string
+	state := waiting
+	for i := range r.consumers {
+		c := &r.consumers[i]
+		if !stream.needsFirst(c.declaration) {
+			continue
+		}
+		r.reconcileObject(ctx, c)
+		if c.state != matches && c.state != drifted {
+			unsettled = append(unsettled, c.consumer)
+		}
+		if c.state == held || c.state == blocked || c.state == failed {
+			state = held
+		}
+	}
+	if len(unsettled) == 0 || state == held && r.modeFor(stream) == applyDiscarding {
+		return false
+	}
+	stream.set(state, "its change can bring messages that these consumers would miss until they match: "+
+		strings.Join(unsettled, ", "))
+	return true
 }
 
 // markAwaited closes a result of over, if the stream needs that.

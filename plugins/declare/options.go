@@ -43,6 +43,7 @@ var streamTable = objectTable(
 var bucketTable = objectTable(
 	bucketName, timeToLive, republish, option.Switch("compression"),
 	option.Number("history").Check(between(1, 64)), size("max_value_size", math.MaxInt32), duration("limit_marker_ttl"),
+	option.Switch("allow_msg_ttl"),
 )
 
 var objectStoreTable = objectTable(bucketName, timeToLive, option.Switch("compression"))

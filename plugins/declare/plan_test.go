@@ -57,7 +57,7 @@ func TestBadDeclarationsAreRefusedWithTheirPosition(t *testing.T) {
 		{plain, stream(`subjects: "a.{{account()}}"`), "{{account()}}"},
 		{plain, stream("store: cold"), `no store "cold"`},
 		{plain, stream(`metadata { "trellis.store": cold }`), `no store "cold"`},
-		{plain, stream(`store: memory, metadata { "trellis.store": memory }`), "either store or"},
+		{plain, stream(`store: memory, metadata { "trellis.store": default }`), "either store or"},
 		{plain, stream(`metadata { "trellis.storage": a }`), "did you mean"},
 		{plain, stream(`metadata { "trellis.declared": a }`), "the server sets"},
 		{plain, stream(`metadata { "trellis.applied": a }`), "the server sets"},
@@ -133,7 +133,8 @@ func checkSettles(t rapid.TB, body string) {
 		if err := convert(&created, &stored); err != nil {
 			t.Fatal(err)
 		}
-		u, err := d.update(stored, applied{Fields: slices.Collect(maps.Keys(d.fields))}, nil)
+		last := applied{Fields: slices.Collect(maps.Keys(d.fields))}
+		u, err := d.update(stored, d.over(d.reset(stored, last)), last, nil)
 		if names := d.differences(stored); err != nil || len(names) > 0 || u.immutable != nil || len(u.discarding) > 0 {
 			t.Fatalf("%s differs in %q, and needs %+v, %v", body, names, u, err)
 		}

@@ -150,6 +150,9 @@ func (r *reconciler) createMissing(ctx context.Context, o *object) {
 		o.existed = false
 	case o.existed && mode < apply:
 		o.set(missing, "it was deleted")
+	case r.awaitsUpgrade(ctx, o):
+		o.existed = false
+		o.set(waiting, "a server older than 0.8 would let it drop messages before its consumers exist")
 	case mode != inspect:
 		o.existed = false
 		config := o.over(o.defaults)
@@ -254,6 +257,9 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 		o.set(held, risk)
 		return
 	}
+	if r.awaitsConsumers(ctx, o, u) {
+		return
+	}
 	updater, err := r.agree(ctx, r.account, o.declaration)
 	switch {
 	case err != nil:
@@ -267,23 +273,10 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 
 // send updates an object.
 func (r *reconciler) send(ctx context.Context, o *object, current, next document) {
-	if o.needsConsumersFirst() { // the update may bring the messages that a new consumer is for
-		for i := range r.consumers {
-			r.createIfNew(ctx, &r.consumers[i])
-		}
-	}
 	o.markApplied(next, r.cluster())
 	updated, err := r.update(ctx, o.declaration, next)
 	r.record(o, "Updated a declared object", next, updated, err)
 	r.noteOverlap(o, current, next)
-}
-
-// createIfNew creates a consumer that has not existed. A failure may be due to the pending update of its stream, so it
-// is tried again afterwards.
-func (r *reconciler) createIfNew(ctx context.Context, consumer *object) {
-	if _, err := r.info(ctx, consumer.declaration); errors.Is(err, api.ErrConsumerNotFound) {
-		r.createMissing(ctx, consumer)
-	}
 }
 
 // record takes the outcome of a creation or an update.

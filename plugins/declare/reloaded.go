@@ -28,7 +28,7 @@ func (s *service) reloaded(ctx context.Context) (notes, failures []string) {
 			case o.state == matches:
 			case o.state == unchecked:
 				notes = append(notes, fmt.Sprintf("declared object %s/%s has not been checked yet", a.name, o.name()))
-			case o.isRefused() && r.isAgreed(ctx, a.name, o.declaration):
+			case o.isRefused() && s.isRolledOut(ctx, a.name, o.declaration):
 				failures = append(failures, line)
 			default:
 				notes = append(notes, line)
@@ -52,11 +52,11 @@ func (o *object) isRefused() bool {
 	return o.state == blocked || o.state == failed && (isRefusal(o.err) || errors.Is(o.err, api.ErrClusterNoPeers))
 }
 
-// isAgreed reports whether all servers have a declaration. Until then its refusal must not stop a rollout, which may
-// also bring the account or the store that it needs.
-func (r *round) isAgreed(ctx context.Context, account string, d *declaration) bool {
-	_, err := r.agree(ctx, account, d)
-	return err == nil
+// isRolledOut reports whether all servers that answer have a declaration. Until then its refusal must not stop the
+// rollout, which may also bring the account or the store that it needs.
+func (s *service) isRolledOut(ctx context.Context, account string, d *declaration) bool {
+	p, _ := s.pollPeers(ctx, account, d) // an error leaves no server that differs
+	return len(p.differing) == 0
 }
 
 func shortened(lines []string) []string {

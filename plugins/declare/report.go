@@ -46,7 +46,8 @@ func (s *service) noteExistenceLocked(account string, objects []object) {
 	stream := objects[0]
 	for _, o := range objects {
 		isHidden := o.state == unknown || o.state == migrating
-		if o.state != closed && (o.existed || stream.existed && isHidden) {
+		awaitsUpgrade := o.state == waiting // which failing health checks would stop
+		if o.state != closed && (o.existed || awaitsUpgrade || stream.existed && isHidden) {
 			delete(s.awaited, account+"/"+o.name())
 		}
 	}

@@ -23,6 +23,7 @@ type round struct {
 
 	objections sync.Map // see object
 	overlaps   sync.Map // of overlapKey and overlap
+	causes     sync.Map // of overlapKey, and the error that has stopped its exchange
 	writes     atomic.Int64
 }
 

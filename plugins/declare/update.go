@@ -3,6 +3,7 @@ package declare
 import (
 	"cmp"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -21,6 +22,8 @@ type update struct {
 	discarding []string
 	// endsMirror is set if it turns a mirror into an ordinary stream.
 	endsMirror bool
+	// changesIntake is set if the stream may get other messages, or keep them for other reasons.
+	changesIntake bool
 }
 
 // risk says why the update needs `apply --discard`, or returns "".
@@ -54,6 +57,12 @@ func (d *declaration) update(current, config document, last applied, stream docu
 	}
 	u := update{config: config, discarding: discardingForStream(&old, &next)}
 	u.endsMirror = old.Mirror != nil && next.Mirror == nil
+	isKnown := func(source *api.StreamSource) bool {
+		return slices.ContainsFunc(old.Sources, func(s *api.StreamSource) bool { return reflect.DeepEqual(s, source) })
+	}
+	u.changesIntake = len(coveredBy(next.Subjects, old.Subjects)) < len(next.Subjects) ||
+		len(slices.DeleteFunc(slices.Clone(next.Sources), isKnown)) > 0 ||
+		!reflect.DeepEqual(old.SubjectTransform, next.SubjectTransform) || old.Retention != next.Retention
 	u.immutable = next.Succeed(&old)
 	if old.FirstSeq != next.FirstSeq {
 		u.immutable = errors.New("the first sequence can not be updated")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/trellismq/trellis/internal/base/metakey"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // This file lets a client that knows nothing of the module declare create and update declared streams and consumers.
@@ -65,6 +66,8 @@ func keepDeclared(next, old *api.StreamConfig) {
 func asksFor(requested, existing *api.StreamConfig) bool {
 	completed := *requested
 	completed.Metadata = maps.Clone(requested.Metadata)
+	delete(completed.Metadata, metakey.Declared) // those of an exported configuration may be out of date
+	delete(completed.Metadata, metakey.Applied)
 	keepDeclared(&completed, existing)
 	// A declaration allows direct gets by default, and client libraries do not. If neither chooses, they agree.
 	names, isDeclared := declaredIn(existing.Metadata)
@@ -75,3 +78,20 @@ func asksFor(requested, existing *api.StreamConfig) bool {
 }
 
 func awaitsConsumers(c *api.StreamConfig) bool { return c.Metadata[metakey.Awaits] != "" }
+
+// closedStreams lists the streams that await consumers. Their declarations may be gone, and nothing else reports them.
+func (js *JetStream) closedStreams() (findings []module.Finding) {
+	for _, a := range js.sortedAccounts() {
+		for _, s := range a.sortedStreams() {
+			if config := s.Config(); awaitsConsumers(config) {
+				findings = append(findings, module.Finding{
+					Name:    a.name + "/" + s.Name,
+					Summary: "takes no messages, and awaits the consumers " + config.Metadata[metakey.Awaits],
+					Advice: "If it is declared, see `trellis declare status`. Otherwise open it: " +
+						"`nats stream edit --metadata " + metakey.Awaits + "=`.",
+				})
+			}
+		}
+	}
+	return findings
+}

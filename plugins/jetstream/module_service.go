@@ -42,12 +42,20 @@ func (s *moduleService) component() module.Component {
 		Prepare:         s.prepare,
 		LameDuck:        s.lameDuck,
 		Stop:            s.stop,
+		Findings:        s.findings,
 		Monitor: func(m *monitor.Source) {
 			m.Streams, m.StreamStats, m.Complaints, m.Queues = s.jsz, s.streamStats, s.health, s.queueStats
 			m.RaftGroups = s.raftGroups
 			m.StreamTotals = s.totals
 		},
 	}
+}
+
+func (s *moduleService) findings(context.Context) []module.Finding {
+	if js := s.running.Load(); js != nil {
+		return js.closedStreams()
+	}
+	return nil
 }
 
 func (s *moduleService) start(ctx context.Context, o *config.Options) error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -87,6 +86,7 @@ func TestStreamWithoutItsConsumersStaysClosedUntilAServerCompletesIt(t *testing.
 		stale, err := json.Marshal(app.settled("S").Config)
 		check(t, err)
 		app.expectNoStreamOn("S.0")
+		doctorOf(t, c.Servers[0]).await("jetstream:APP/S takes no messages", "trellis.awaits=")
 
 		last := c.Servers[size-1]
 		redeclare(declaredS("retention: interest, "+filteredConsumers("S", 1)), last)
@@ -149,6 +149,30 @@ func TestNewConsumerPrecedesTheNewSourceOfAnInterestStream(t *testing.T) {
 	})
 }
 
+func TestInterestStreamTakesNoNewSubjectWhileItsConsumerIsHeldOrRefused(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, size int) {
+		stream := func(subjects, consumers string) string {
+			return fmt.Sprintf(`streams: [{ account: APP, name: I, retention: interest, max_consumers: 1
+				subjects: [%s], consumers: [%s] }]`, subjects, consumers)
+		}
+		c := startDeclaring(t, size, stream("a", "{ name: c, filter_subject: a }"))
+		app, d := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0])
+		for _, consumers := range []string{
+			"{ name: c, filter_subject: a }, { name: refused, filter_subject: b }",
+			"{ name: c, filter_subjects: [a, b] }",
+		} {
+			redeclare(stream("a, b", consumers), c.Servers...)
+			d.applyDeclared(false, false)
+			d.awaitDeclared("APP/I held", "these consumers")
+			app.expectNoStreamOn("b")
+		}
+		d.applyDeclared(true, true)
+		_, err := app.tryPublish("b", "1")
+		check(t, err)
+		app.awaitMessages("I", 1)
+	})
+}
+
 func TestRemovalOfADeclaredMirrorIsHeld(t *testing.T) {
 	vnet.Test(t, func(t *testing.T) {
 		s := startDeclaring(t, 1, `streams: [{ account: APP, name: M, mirror { name: S } }]`).Servers[0]
@@ -196,6 +220,53 @@ func TestStreamKeepsItsSubjectsWhileAnExchangeCannotSucceed(t *testing.T) {
 			if got := app.info(stream).Config.Subjects; !slices.Equal(got, []string{subject}) {
 				t.Errorf("%s has the subjects %q", stream, got)
 			}
+		}
+	})
+}
+
+func TestStreamsKeepTheirSubjectsIfAnotherPartOfAnExchangeIsRefused(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, size int) {
+		limited := func(size, streams string) string {
+			return strings.Replace(streams, "name: S0", "name: S0, max_bytes: "+size, 1)
+		}
+		c := startDeclaring(t, size, limited("1MB", streamsOn(`a`, `b`)))
+		app, d := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0])
+		redeclare(limited("1000TB", streamsOn(`b`, `a`)), c.Servers...)
+		d.applyDeclared(true, false)
+		d.awaitDeclared("APP/S0 failed", "insufficient")
+		time.Sleep(time.Minute)
+		for stream, subject := range map[string]string{"S0": "a", "S1": "b"} {
+			if got := app.info(stream).Config.Subjects; !slices.Equal(got, []string{subject}) {
+				t.Errorf("%s has the subjects %q", stream, got)
+			}
+		}
+		redeclare(limited("1MB", streamsOn(`a`, `b`)), c.Servers...)
+		d.awaitDeclared()
+	})
+}
+
+func TestApplicationCreatesWhatIsDeclaredWithItsSettings(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const bucket = "\nbuckets: [{ account: APP, name: B, allow_msg_ttl: true }]"
+		s := startDeclaring(t, 1, declaredS("")+bucket).Servers[0]
+		app := connect(t, s, "app")
+		exported, err := json.Marshal(app.info("S").Config)
+		check(t, err)
+		redeclare(declaredS("max_msgs: -1")+bucket, s)
+		app.must("STREAM.CREATE.S", string(exported), nil)
+		app.must("STREAM.CREATE.KV_B", `{"name":"KV_B","subjects":["$KV.B.>"],"max_msgs_per_subject":1,
+			"discard":"new","deny_delete":true,"allow_rollup_hdrs":true,"allow_msg_ttl":true}`, nil)
+	})
+}
+
+func TestReloadFailsForARefusedStreamWhileAServerIsDown(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		c := startDeclaring(t, 3, declaredS("replicas: 3"))
+		c.Servers[2].Stop()
+		connect(t, c.Servers[0], "app").must("STREAM.CREATE.FOREIGN", streamConfig("FOREIGN", 1, on("n1")), nil)
+		report := reloadWith(t, `streams: [{ account: APP, name: NEW, subjects: "FOREIGN.x" }]`, c.Servers[:2]...)
+		if len(report.Failures) != 1 {
+			t.Errorf("the reload reports %+v", report)
 		}
 	})
 }
@@ -263,10 +334,6 @@ func TestReloadReportsTheDeclarationsThatTheServerRefuses(t *testing.T) {
 	onOneAndThree(t, func(t *testing.T, size int) {
 		c := startDeclaring(t, size, declaredS(""))
 		connect(t, c.Servers[0], "app").create("FOREIGN", 1, "")
-		poll.Until(t, func() error {
-			_, err := connect(t, c.Servers[size-1], "app").tryPublish("S.x", "1")
-			return err
-		})
 		for _, step := range []struct{ body, failure, note string }{
 			{`streams: [{ account: APP, name: NEW, subjects: "FOREIGN.x" }]`, "APP/NEW failed", ""},
 			{`streams: [{ account: APP, name: S, subjects: "FOREIGN.x" }]`, "APP/S failed", ""},
