@@ -153,3 +153,22 @@ func TestPullWaitsForACallerThatStillReadsButNotForOneThatHasLeft(t *testing.T) 
 		}
 	})
 }
+
+func TestProbedRequestGetsItsResponseWhileTheServerStops(t *testing.T) {
+	t.Parallel()
+	s := start(t, app(""))
+	nc := s.nats("app")
+	questions := natsgo.Subscribe(t, nc, "ask")
+	natsgo.Flush(t, nc)
+	conn, request := s.dial(), s.newRequest("app", "POST /v1/request/ask?timeout=10m", "")
+	s.check(request.Write(conn))
+	s.check(conn.CloseWrite())
+	input := bufio.NewReader(conn)
+	_, err := input.Peek(1)
+	s.check(err)
+	natsgo.Expect(t, questions, "ask", "")
+	s.Stop()
+	r, err := http.ReadResponse(input, request)
+	s.check(err)
+	s.read(r).expect(503, "shutting down")
+}

@@ -7,6 +7,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
+	"sync"
 	"time"
 )
 
@@ -17,8 +19,8 @@ import (
 const (
 	// probeDelay is how long a request may take before that begins, so that a quick response arrives in one piece.
 	probeDelay = 250 * time.Millisecond
-	// pullProbeDelay is shorter, because a pull takes a job for its caller.
-	pullProbeDelay = 10 * time.Millisecond
+	// verdictTime is how long a pull waits for those writes to fail, before it takes a job for its caller.
+	verdictTime = 100 * time.Millisecond
 	// The pause between two bytes grows by this factor, from minProbeInterval.
 	probeGrowth = 4
 )
@@ -43,11 +45,21 @@ func (c *call) whileCallerWaits(delay time.Duration) context.Context {
 	return c.http1.watch(c.context(), delay)
 }
 
+// confirmCaller gives the probes time to fail, if the connection's input has ended. ctx is that of whileCallerWaits.
+func (c *call) confirmCaller(ctx context.Context) error {
+	if c.r.Context().Err() != nil && !sleep(ctx, verdictTime) {
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
 // http1Writer is the ResponseWriter of a call in HTTP/1. Once it has taken the connection over to probe it, it keeps
 // the response until finish.
 type http1Writer struct {
 	http.ResponseWriter
 	r *http.Request
+	// probed counts the connections that are taken over, since http.Server.Shutdown does not wait for those.
+	probed *sync.WaitGroup
 
 	cancel  context.CancelCauseFunc // ends the result of watch
 	stop    context.CancelFunc      // ends the watcher; nil while there is none
@@ -105,8 +117,10 @@ func (w *http1Writer) watch(parent context.Context, delay time.Duration) context
 
 // probe returns an error if the caller has left.
 func (w *http1Writer) probe(ctx context.Context) (err error) {
+	w.probed.Add(1)
 	w.conn, _, err = http.NewResponseController(w.ResponseWriter).Hijack()
 	if err != nil {
+		w.probed.Done()
 		return err
 	}
 	start := []byte(w.r.Proto + " ")
@@ -131,21 +145,31 @@ func (w *http1Writer) stopWatching() {
 	}
 }
 
-// finish ends the watch. If that has taken the connection over, it sends the rest of the response within a time, closes
-// the connection, and returns true.
-func (w *http1Writer) finish(timeout time.Duration) (isClosed bool) {
+// close ends the watch, and the connection if that has been taken over.
+func (w *http1Writer) close() {
 	w.stopWatching()
 	if w.cancel != nil {
 		w.cancel(nil)
 	}
+	if w.conn != nil {
+		w.conn.Close()
+		w.probed.Done()
+	}
+}
+
+// finish reports whether the connection has been taken over, and then sends the rest of the response within a time.
+func (w *http1Writer) finish(timeout time.Duration) (isTakenOver bool) {
+	w.stopWatching()
 	if w.conn == nil {
 		return false
 	}
-	defer w.conn.Close()
 	w.Header().Set("Date", time.Now().UTC().Format(http.TimeFormat))
 	response := http.Response{
 		StatusCode: cmp.Or(w.status, http.StatusOK), ProtoMajor: 1, ProtoMinor: w.r.ProtoMinor, Request: w.r,
 		Header: w.Header(), Close: true, ContentLength: int64(w.body.Len()), Body: io.NopCloser(&w.body),
+	}
+	if w.r.Method == http.MethodHead {
+		response.ContentLength, _ = strconv.ParseInt(w.Header().Get("Content-Length"), 10, 64) // 0 without one
 	}
 	var text bytes.Buffer
 	if response.Write(&text) == nil {

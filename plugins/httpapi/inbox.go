@@ -153,25 +153,24 @@ func replySubject(pattern string, n uint64) string {
 	return strings.TrimSuffix(pattern, "*") + strconv.FormatUint(n, 36)
 }
 
-// send publishes a request whose response goes to an inbox. The caller must await it.
-func (c *client) send(ctx context.Context, in *inbox, m *nats.Msg) (*pendingRequest, error) {
-	p, err := in.expect(ctx, c)
-	if err != nil {
-		return nil, err
-	}
+// send publishes the message of a pending request. Unless that fails, the caller must await the response.
+func (c *client) send(ctx context.Context, p *pendingRequest, m *nats.Msg) error {
 	m.Reply = p.reply
-	if err := c.publish(ctx, m); err != nil {
+	err := c.publish(ctx, m)
+	if err != nil {
 		refused := problemOf(err).Status < http.StatusInternalServerError
 		p.end(refused)
-		return nil, err
 	}
-	return p, nil
+	return err
 }
 
 // request sends a message, and returns its first response.
 func (c *client) request(ctx context.Context, m *nats.Msg) (*nats.Msg, error) {
-	p, err := c.send(ctx, c.inbox, m)
+	p, err := c.inbox.expect(ctx, c)
 	if err != nil {
+		return nil, err
+	}
+	if err := c.send(ctx, p, m); err != nil {
 		return nil, err
 	}
 	return p.await(ctx)

@@ -42,20 +42,27 @@ func request(c *call, from *client) error {
 		return err
 	}
 	responses, probeAfter := from.inbox, probeDelay
-	if strings.Contains(m.Subject, pullOperation) {
+	isPull := strings.Contains(m.Subject, pullOperation)
+	if isPull {
 		if err := checkPull(m.Data); err != nil {
 			return err
 		}
 		responses = newInbox() // a consumer's message does not say which request it answers
 		defer responses.close()
-		probeAfter = pullProbeDelay
+		probeAfter = 0
 	}
 	ctx, cancel, err := c.withTimeout(probeAfter)
 	if err != nil {
 		return err
 	}
 	defer cancel()
-	pending, err := from.send(ctx, responses, m)
+	pending, err := responses.expect(ctx, from)
+	if err == nil && isPull {
+		err = c.confirmCaller(ctx) // as late as possible
+	}
+	if err == nil {
+		err = from.send(ctx, pending, m)
+	}
 	if err != nil {
 		return err
 	}

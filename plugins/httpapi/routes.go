@@ -77,8 +77,8 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		defer stream.arm() // for what is still buffered
 		w = stream
 	} else {
-		http1 = &http1Writer{ResponseWriter: w, r: r}
-		defer http1.stopWatching() // also after a panic
+		http1 = &http1Writer{ResponseWriter: w, r: r, probed: &s.background}
+		defer http1.close()
 		w = http1
 	}
 	if r.Method == http.MethodHead {
