@@ -29,15 +29,16 @@ type answer struct {
 	Agrees bool `json:"agrees"`
 	// Tracks is false for a tenant that the server has not loaded, and so would not update.
 	Tracks bool `json:"tracks"`
-	// Closes is set by the releases that keep a stream closed while it awaits its consumers.
-	Closes bool `json:"closes,omitempty"`
+	// Plan is the digest of all its declarations. Release 0.7 omits it, and keeps no stream closed.
+	Plan string `json:"plan,omitempty"`
 }
 
 // poll is what the other servers say of a declaration.
 type poll struct {
-	updater string
-	// silent has a reason for each server without an answer. The others have names.
-	silent, differing, older []string
+	updater   string
+	silent    []string // a reason for each server without an answer
+	differing []string // names of servers
+	plans     []string // of those that have answered
 }
 
 func (s *service) pollPeers(ctx context.Context, account string, d *declaration) (poll, error) {
@@ -60,8 +61,8 @@ func (s *service) pollPeers(ctx context.Context, account string, d *declaration)
 		case a.Tracks:
 			p.updater = min(p.updater, peer.Server)
 		}
-		if err == nil && !a.Closes {
-			p.older = append(p.older, peer.Server)
+		if err == nil {
+			p.plans = append(p.plans, a.Plan)
 		}
 	}
 	return p, err
@@ -112,7 +113,7 @@ func (s *service) answerPeer(q question) (any, error) {
 	defer s.mu.Unlock()
 	tracked := s.accounts[q.Account]
 	agrees := q.Digest != "" && p.digestOf(q.Account, q.Name) == q.Digest
-	a := answer{Agrees: agrees, Tracks: tracked != nil, Closes: true}
+	a := answer{Agrees: agrees, Tracks: tracked != nil, Plan: p.digest}
 	if !a.Agrees || !a.Tracks || q.From < s.host.Broker().Name() {
 		return a, nil
 	}

@@ -13,12 +13,6 @@ import (
 // Streams that exchange subjects block each other's updates. Each therefore gives up its old subjects first, but only
 // if that frees all its new ones.
 
-// overlap is an update that the server has refused because another stream has one of its subjects.
-type overlap struct {
-	stream        *declaration
-	current, next document
-}
-
 // overlapKey identifies a stream in round.overlaps and round.causes.
 type overlapKey struct{ account, stream string }
 
@@ -28,19 +22,19 @@ func (r *reconciler) noteOverlap(o *object, current, next document) {
 		return
 	}
 	key := overlapKey{r.account, o.stream}
-	r.overlaps.Store(key, overlap{o.declaration, current, next})
+	r.overlaps.Store(key, step{o.declaration, current, next})
 	if cause, found := r.causes.Load(key); found {
 		o.fail(failed, cause.(error))
 	}
 }
 
-// takeOverlaps returns and forgets the overlaps of an account, by stream.
-func (r *round) takeOverlaps(account string) map[string]overlap {
-	taken := make(map[string]overlap)
+// takeOverlaps returns and forgets the updates of an account that need subjects of other streams, by stream.
+func (r *round) takeOverlaps(account string) map[string]step {
+	taken := make(map[string]step)
 	for key, value := range r.overlaps.Range {
 		if key.(overlapKey).account == account {
 			r.overlaps.Delete(key)
-			taken[key.(overlapKey).stream] = value.(overlap)
+			taken[key.(overlapKey).stream] = value.(step)
 		}
 	}
 	return taken
@@ -63,17 +57,19 @@ func (r *round) releaseSubjects(ctx context.Context, account string) (found bool
 	if len(overlaps) == 0 {
 		return false
 	}
-	setSubjects := func(o overlap, subjects []string) error {
-		_, err := c.update(ctx, o.stream, o.interim(subjects, r.service.plan.Load().cluster()))
+	setSubjects := func(o step, subjects []string) error {
+		values := o.currentValues(intakeFields)
+		values["subjects"] = subjects
+		_, err := c.update(ctx, o.stream, o.interim(values, r.service.plan.Load().cluster()))
 		if err != nil {
 			r.causes.Store(overlapKey{account, o.stream.stream}, err)
 		}
 		return err
 	}
-	// A cluster reports an overlap before other faults. So the rest of each update comes first, under the old subjects.
-	maps.DeleteFunc(overlaps, func(_ string, o overlap) bool { return setSubjects(o, subjectsOf(o.current)) != nil })
+	// A cluster reports an overlap before other faults. So what does not concern the subjects comes first.
+	maps.DeleteFunc(overlaps, func(_ string, o step) bool { return setSubjects(o, subjectsOf(o.current)) != nil })
 	dropBlocked(overlaps, holders)
-	var tried []overlap
+	var tried []step
 	for _, o := range overlaps {
 		tried = append(tried, o)
 		if setSubjects(o, o.keptSubjects()) == nil {
@@ -88,9 +84,9 @@ func (r *round) releaseSubjects(ctx context.Context, account string) (found bool
 }
 
 // dropBlocked removes the updates that need a subject of a stream without one, until none is left.
-func dropBlocked(overlaps map[string]overlap, holders map[string][]string) {
+func dropBlocked(overlaps map[string]step, holders map[string][]string) {
 	stays := func(holder string) bool { return overlaps[holder].stream == nil }
-	isBlocked := func(name string, _ overlap) bool { return slices.ContainsFunc(holders[name], stays) }
+	isBlocked := func(name string, _ step) bool { return slices.ContainsFunc(holders[name], stays) }
 	for before := -1; before != len(overlaps); {
 		before = len(overlaps)
 		maps.DeleteFunc(overlaps, isBlocked)
@@ -98,7 +94,7 @@ func dropBlocked(overlaps map[string]overlap, holders map[string][]string) {
 }
 
 // keptSubjects returns what the stream captures both before and after the update.
-func (o overlap) keptSubjects() []string {
+func (o step) keptSubjects() []string {
 	current, next := subjectsOf(o.current), subjectsOf(o.next)
 	kept := slices.Concat(coveredBy(current, next), coveredBy(next, current))
 	if len(kept) == 0 { // the server would choose the stream's name
@@ -106,20 +102,6 @@ func (o overlap) keptSubjects() []string {
 	}
 	slices.Sort(kept)
 	return slices.Compact(kept)
-}
-
-// interim returns the update with other subjects. It is recorded as a declaration of its own, so that the rest is an
-// ordinary update, also after a crash.
-func (o overlap) interim(subjects []string, cluster string) document {
-	d := *o.stream
-	d.fields = maps.Clone(d.fields)
-	d.fields["subjects"] = subjects
-	config := maps.Clone(o.next)
-	config["subjects"] = subjects
-	config["metadata"] = maps.Clone(o.next.metadata())
-	config.metadata()[api.DeclaredKey] = digestOf(d.fields, d.metadata)
-	d.markApplied(config, cluster)
-	return config
 }
 
 func subjectsOf(config document) (subjects []string) {

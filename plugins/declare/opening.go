@@ -29,36 +29,65 @@ func (r *reconciler) awaitsUpgrade(ctx context.Context, stream *object) bool {
 		return false
 	}
 	p, _ := r.round.service.pollPeers(ctx, r.account, stream.declaration) // without members, the creation fails too
-	return len(p.older) > 0
+	return slices.Contains(p.plans, "")
 }
 
-// awaitsConsumers reconciles the consumers before an update that may bring the messages that they are for. If the
-// update has to wait for one, it sets the stream's state and returns true.
-func (r *reconciler) awaitsConsumers(ctx context.Context, stream *object, u update) bool {
-	if !u.changesIntake || len(awaitedBy(r.streamConfig)) > 0 {
-		return false
+// intakeFields decide which messages a stream gets and keeps, or refer to their subjects.
+var intakeFields = []string{"subjects", "sources", "mirror", "subject_transform", "republish", "retention"}
+
+// settleConsumers reconciles the consumers before an update that may bring the messages that they are for. If the
+// update has to wait for one, it sets the stream's state and returns false.
+func (r *reconciler) settleConsumers(ctx context.Context, stream *object, s step, maySend bool) bool {
+	if len(awaitedBy(s.current)) > 0 {
+		return true
 	}
-	var unsettled []string
+	unsettled := r.unsettledConsumers(ctx, stream)
+	has := func(states ...state) bool {
+		return slices.ContainsFunc(unsettled, func(c object) bool { return slices.Contains(states, c.state) })
+	}
+	// A refused consumer may need the rest of the update, such as a higher max_consumers.
+	rest := s.interim(s.currentValues(intakeFields), r.cluster())
+	isRestApplied := rest.metadata()[api.DeclaredKey] == s.current.metadata()[api.DeclaredKey]
+	if has(failed) && maySend && !isRestApplied {
+		updated, err := r.update(ctx, s.stream, rest)
+		if err != nil {
+			stream.fail(failed, err)
+			return false
+		}
+		r.streamConfig = updated.Config
+		unsettled = r.unsettledConsumers(ctx, stream)
+	}
+	if len(unsettled) == 0 {
+		return true
+	}
+	var names []string
+	for _, c := range unsettled {
+		names = append(names, c.consumer)
+	}
 	state := waiting
+	if has(held, blocked, failed, drifted) {
+		state = held
+	}
+	stream.set(state, "its change can bring messages that these consumers would miss until they match: "+
+		strings.Join(names, ", "))
+	return false
+}
+
+// unsettledConsumers reconciles the consumers that must precede a stream's messages, and returns those that would still
+// miss some.
+func (r *reconciler) unsettledConsumers(ctx context.Context, stream *object) (unsettled []object) {
+	isFilter := func(name string) bool { return name == "filter_subject" || name == "filter_subjects" }
 	for i := range r.consumers {
 		c := &r.consumers[i]
 		if !stream.needsFirst(c.declaration) {
 			continue
 		}
 		r.reconcileObject(ctx, c)
-		if c.state != matches && c.state != drifted {
-			unsettled = append(unsettled, c.consumer)
-		}
-		if c.state == held || c.state == blocked || c.state == failed {
-			state = held
+		if c.state != matches && (c.state != drifted || slices.ContainsFunc(c.differing, isFilter)) {
+			unsettled = append(unsettled, *c)
 		}
 	}
-	if len(unsettled) == 0 || state == held && r.modeFor(stream) == applyDiscarding {
-		return false
-	}
-	stream.set(state, "its change can bring messages that these consumers would miss until they match: "+
-		strings.Join(unsettled, ", "))
-	return true
+	return unsettled
 }
 
 // markAwaited closes a result of over, if the stream needs that.

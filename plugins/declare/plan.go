@@ -19,6 +19,8 @@ type plan struct {
 	accounts  map[string]*group
 	templates map[string]*group
 	digest    string
+	// followsOtherEdit is set in a cluster if the reload has changed the file, but none of its declarations.
+	followsOtherEdit bool
 }
 
 // group is the streams of an account or a template.

@@ -39,7 +39,9 @@ type object struct {
 	*declaration
 	state  state
 	detail string
-	err    error // the cause of the states failed and unknown
+	// differing has the declared fields that had other values when it was last read.
+	differing []string
+	err       error // the cause of the states failed and unknown
 	// existed is set once it was seen, after the latest start or reload. Only the command apply then creates it again,
 	// so that an operator can delete and restore it.
 	existed bool
@@ -200,7 +202,8 @@ func (r *reconciler) compare(ctx context.Context, o *object, found *response) {
 		r.streamConfig = found.Config
 	}
 	mode := r.modeFor(o)
-	differences := strings.Join(o.differences(found.Config), ", ")
+	o.differing = o.differences(found.Config)
+	differences := strings.Join(o.differing, ", ")
 	isApplied := found.Config.metadata()[api.DeclaredKey] == o.digest
 	isChangedByHand := isApplied || o.wasMovedByHand(found.Config)
 	switch {
@@ -257,14 +260,16 @@ func (r *reconciler) change(ctx context.Context, o *object, current document) {
 		o.set(held, risk)
 		return
 	}
-	if r.awaitsConsumers(ctx, o, u) {
+	updater, err := r.agree(ctx, r.account, o.declaration)
+	if err != nil {
+		o.set(waiting, err.Error())
 		return
 	}
-	updater, err := r.agree(ctx, r.account, o.declaration)
+	isSender := mode >= apply || mode == reload || mode != inspect && updater == r.host.Broker().Name()
+	isSettled := !u.changesIntake || r.settleConsumers(ctx, o, step{o.declaration, current, u.config}, isSender)
 	switch {
-	case err != nil:
-		o.set(waiting, err.Error())
-	case mode >= apply, mode == reload, mode != inspect && updater == r.host.Broker().Name():
+	case !isSettled: // its state says why
+	case isSender:
 		r.send(ctx, o, current, u.config)
 	case o.state != failed:
 		o.set(waiting, "server "+updater+" is to update it, and logs any failure")
@@ -291,7 +296,8 @@ func (r *reconciler) record(o *object, message string, sent document, result *re
 	}
 	r.writes.Add(1)
 	r.host.Log.Info(message, "name", r.account+"/"+o.name())
-	switch differences := strings.Join(o.differences(result.Config), ", "); {
+	o.differing = o.differences(result.Config)
+	switch differences := strings.Join(o.differing, ", "); {
 	case differences == "":
 		o.setApplied(result.Config)
 	case len(o.differences(sent)) > 0:

@@ -52,11 +52,13 @@ func (o *object) isRefused() bool {
 	return o.state == blocked || o.state == failed && (isRefusal(o.err) || errors.Is(o.err, api.ErrClusterNoPeers))
 }
 
-// isRolledOut reports whether all servers that answer have a declaration. Until then its refusal must not stop the
-// rollout, which may also bring the account or the store that it needs.
+// isRolledOut reports whether all servers that answer have these declarations, and the reload was not for something
+// else. Otherwise a refusal must not stop the rollout, which may bring its remedy.
 func (s *service) isRolledOut(ctx context.Context, account string, d *declaration) bool {
+	own := s.plan.Load()
 	p, _ := s.pollPeers(ctx, account, d) // an error leaves no server that differs
-	return len(p.differing) == 0
+	differs := func(digest string) bool { return digest != own.digest }
+	return !own.followsOtherEdit && !slices.ContainsFunc(p.plans, differs)
 }
 
 func shortened(lines []string) []string {

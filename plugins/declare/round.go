@@ -22,7 +22,7 @@ type round struct {
 	names []string
 
 	objections sync.Map // see object
-	overlaps   sync.Map // of overlapKey and overlap
+	overlaps   sync.Map // of overlapKey and step
 	causes     sync.Map // of overlapKey, and the error that has stopped its exchange
 	writes     atomic.Int64
 }

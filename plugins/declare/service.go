@@ -71,8 +71,9 @@ func (s *service) listen(*config.Options) error {
 	return nil
 }
 
-func (s *service) prepare(_ context.Context, _, next *config.Options) (config.Change, error) {
+func (s *service) prepare(_ context.Context, old, next *config.Options) (config.Change, error) {
 	p := s.planOf(next)
+	p.followsOtherEdit = p.isClustered() && old.Digest != next.Digest && p.digest == s.plan.Load().digest
 	return module.OnCommit(func() {
 		s.install(p)
 		s.settleAlone()

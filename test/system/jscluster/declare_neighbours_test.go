@@ -162,7 +162,7 @@ func TestInterestStreamTakesNoNewSubjectWhileItsConsumerIsHeldOrRefused(t *testi
 			"{ name: c, filter_subjects: [a, b] }",
 		} {
 			redeclare(stream("a, b", consumers), c.Servers...)
-			d.applyDeclared(false, false)
+			d.applyDeclared(strings.Contains(consumers, "refused"), false)
 			d.awaitDeclared("APP/I held", "these consumers")
 			app.expectNoStreamOn("b")
 		}
@@ -170,6 +170,56 @@ func TestInterestStreamTakesNoNewSubjectWhileItsConsumerIsHeldOrRefused(t *testi
 		_, err := app.tryPublish("b", "1")
 		check(t, err)
 		app.awaitMessages("I", 1)
+	})
+}
+
+func TestOneEditMakesRoomForConsumersAndBringsTheirMessages(t *testing.T) {
+	onOneAndThree(t, func(t *testing.T, size int) {
+		const consumers, messages = 5, 50
+		stream := func(n int, fields string) string {
+			return fmt.Sprintf(`streams: [{ account: APP, name: I, subjects: i, retention: interest
+				max_consumers: %d, %s, %s }]`, n, filteredConsumers("S", n), fields)
+		}
+		c := startDeclaring(t, size, stream(1, "replicas: 1"))
+		app := connect(t, c.Servers[0], "app")
+		app.create("S", 1, "")
+		app.fillSubjects("S", consumers, messages)
+		redeclare(stream(consumers, fmt.Sprint("sources: [{ name: S }], replicas: ", size)), c.Servers...)
+		doctorOf(t, c.Servers[0]).awaitDeclared()
+		app.awaitMessages("I", messages)
+	})
+}
+
+func TestFilterThatWasChangedByHandHoldsANewSubject(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		stream := func(subjects string) string {
+			return `streams: [{ account: APP, name: I, retention: interest, subjects: ` + subjects +
+				`, consumers: [{ name: c, filter_subjects: [a, b] }] }]`
+		}
+		s := startDeclaring(t, 1, stream("a")).Servers[0]
+		app := connect(t, s, "app")
+		app.must("CONSUMER.CREATE.I.c",
+			`{"stream_name":"I","config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"a"}}`, nil)
+		redeclare(stream("[a, b]"), s)
+		doctorOf(t, s).awaitDeclared("APP/I held", "these consumers")
+		app.expectNoStreamOn("b")
+	})
+}
+
+func TestRolloutOfARemedyFailsNoReload(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		limited := func(n int) string {
+			return declaredS(fmt.Sprintf("max_consumers: %d, %s", n, filteredConsumers("S", 2)))
+		}
+		c := startDeclaring(t, 3, declaredS("max_consumers: 1, "+filteredConsumers("S", 1)))
+		if report := reloadWith(t, limited(1), c.Servers...); len(report.Failures) != 1 {
+			t.Fatalf("the reload reports %+v", report)
+		}
+		for _, s := range c.Servers {
+			if report := reloadWith(t, limited(2), s); len(report.Failures) > 0 {
+				t.Errorf("the reload of %s reports %q", s.Name, report.Failures)
+			}
+		}
 	})
 }
 
@@ -231,10 +281,14 @@ func TestStreamsKeepTheirSubjectsIfAnotherPartOfAnExchangeIsRefused(t *testing.T
 		}
 		c := startDeclaring(t, size, limited("1MB", streamsOn(`a`, `b`)))
 		app, d := connect(t, c.Servers[0], "app"), doctorOf(t, c.Servers[0])
-		redeclare(limited("1000TB", streamsOn(`b`, `a`)), c.Servers...)
+		const renaming = "name: S1, subject_transform { src: a, dest: z }"
+		redeclare(strings.Replace(limited("1000TB", streamsOn(`b`, `a`)), "name: S1", renaming, 1), c.Servers...)
 		d.applyDeclared(true, false)
 		d.awaitDeclared("APP/S0 failed", "insufficient")
 		time.Sleep(time.Minute)
+		if got := app.info("S1").Config.SubjectTransform; got != nil {
+			t.Errorf("S1 has the transform %+v", got)
+		}
 		for stream, subject := range map[string]string{"S0": "a", "S1": "b"} {
 			if got := app.info(stream).Config.Subjects; !slices.Equal(got, []string{subject}) {
 				t.Errorf("%s has the subjects %q", stream, got)
