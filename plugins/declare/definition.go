@@ -118,7 +118,8 @@ func (t translator) metadata(written option.Field) *option.Value {
 		case isExported && hasEscape:
 			entry.Key = t.unescapedKey(entry)
 		case hasEscape:
-			t.report.Warnf(entry.Pos, "the metadata key '%s' keeps its backslashes: write it without escapes", entry.Key)
+			t.report.Warnf(entry.Pos,
+				"the metadata key '%s' keeps its backslashes: write it without escapes", entry.Key)
 		}
 		translated.Fields = append(translated.Fields, entry)
 	}

@@ -335,7 +335,8 @@ func TestEditOfADeclarationThatTheLastReleaseAppliedUndoesNoChangeByHand(t *test
 			digest := sha256.Sum256(fmt.Appendf(nil, `[{"max_msgs":5,"subjects":["%s.\u003e"]},{}]`, name))
 			app.create(name, 1, fmt.Sprintf(`,"max_msgs":%d,"metadata":{"trellis.declared":"%x","trellis.applied":%q}`,
 				limit, digest[:12], `{"fields":["max_msgs","subjects"]}`))
-			streams += fmt.Sprintf(`{ account: APP, name: %s, subjects: "%[1]s.>", max_msgs: 5, description: d },`, name)
+			streams += fmt.Sprintf(`{ account: APP, name: %s, subjects: "%[1]s.>", max_msgs: 5, description: d },`,
+				name)
 		}
 		redeclare("streams: ["+streams+"]", s)
 		d.awaitDeclared("APP/KEPT matches")
