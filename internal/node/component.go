@@ -50,7 +50,6 @@ func (n *Node) newComponents() []*component {
 			clusterComponent(n),
 			gatewayComponent(n),
 			systemComponent(n),
-			peerDrainComponent(n),
 		),
 		stages[module.BeforeStreams],
 		stages[module.Services],
@@ -64,6 +63,8 @@ func ofCore(list ...module.Component) (components []*component) {
 	}
 	return components
 }
+
+func (c *component) isCore() bool { return c.module == "" }
 
 func (c *component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }
 

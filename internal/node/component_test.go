@@ -209,7 +209,7 @@ func TestBuiltInComponentsKeepTheirOrder(t *testing.T) {
 	}
 	const want = "logging, certificates, identity, auth, import check, changeover check, stores, broker, budgets, " +
 		"transforms, plugins, resolver, configuration, missing modules, monitor, changeover, admin, clients, " +
-		"leafnodes, websocket, cluster, gateway, system, peer drain, replication, stored deployments, " +
+		"leafnodes, websocket, cluster, gateway, system, replication, stored deployments, " +
 		"cluster deployments, deployment policy, deployed transforms, deployed transforms, deployment service, " +
 		"cluster changeover, engine, jetstream, shared stores, streaming, streaming standby, mqtt, " +
 		"console listener, console, store move, doctor"

@@ -64,7 +64,7 @@ func (c control) Process() wiring.Process {
 	p := wiring.Process{
 		Log: c.log, PluginLog: host.NewLog(c.pluginLog()),
 		ForceDebugf: c.config.ForceDebugf, ForceTracef: c.config.ForceTracef,
-		Network: c.network, Quit: c.config.Quit, DrainContext: c.config.DrainContext,
+		Network: c.network, Quit: c.config.Quit,
 		DontListen: c.config.DontListen, TemporaryStore: c.config.TemporaryStore,
 	}
 	if p.ForceDebugf == nil {

@@ -282,22 +282,17 @@ func (n *Node) Failure() error {
 func (n *Node) stopComponents(matches func(*component) bool) {
 	for _, c := range slices.Backward(n.components) {
 		if c.started && matches(c) {
-			c.started = false
-			c.running.Store(false)
-			n.provided.Withdraw(c)
+			n.retire(c)
 			c.stop()
 		}
 	}
 }
 
-// Shutdown stops all components and returns when they have stopped. It may be called more than once.
-func (n *Node) Shutdown() {
-	n.shutdown.Do(func() {
-		n.cancel()
-		n.control <- struct{}{} // never released
-		n.stopComponents(func(*component) bool { return true })
-		n.background.Wait()
-	})
+// retire marks a component as stopped, and withdraws its values. Its Stop must follow.
+func (n *Node) retire(c *component) {
+	c.started = false
+	c.running.Store(false)
+	n.provided.Withdraw(c)
 }
 
 // LameDuck closes the client listener and disconnects the clients gradually. It returns when none is left or the node

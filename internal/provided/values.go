@@ -32,13 +32,18 @@ func (v *Values) Add(key reflect.Type, value any) {
 }
 
 // First returns the earliest value of a type, or nil.
-func (v *Values) First(key reflect.Type) any {
+func (v *Values) First(key reflect.Type) any { return v.first(key).value }
+
+// OwnerOf returns the owner of the earliest value of a type, or nil.
+func (v *Values) OwnerOf(key reflect.Type) any { return v.first(key).owner }
+
+func (v *Values) first(key reflect.Type) entry {
 	for _, e := range v.all() {
 		if e.key == key {
-			return e.value
+			return e
 		}
 	}
-	return nil
+	return entry{}
 }
 
 // OwnedBy runs do, and makes the values that it adds the owner's.

@@ -104,8 +104,6 @@ type Process struct {
 	Network                  hostnet.Network
 	// Quit asks for a shutdown without an error.
 	Quit func()
-	// DrainContext ends when a shutdown must no longer wait for backlogs.
-	DrainContext context.Context
 	// DontListen is set if there is no client port.
 	DontListen bool
 	// TemporaryStore is set if streams go to a temporary directory unless store_dir is configured.

@@ -235,7 +235,7 @@ func (s *stream) sendHold(r delivery.HoldRequest) {
 func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.js.handoverCtx, cancel)()
+	defer context.AfterFunc(s.js.shutdown.handoverCtx, cancel)()
 	d, target := s.dispatcher(), s.service.Target()
 	account := d.ActiveAccount(s.Account)
 	if account == nil { // it has been removed

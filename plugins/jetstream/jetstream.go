@@ -56,8 +56,6 @@ type Options struct {
 	unreachable *sync.Map
 	// deletions are the streams that a cluster is known to have deleted. It may be nil.
 	deletions *deletions.Record
-	// drainCtx ends when a shutdown must no longer wait for backlogs. It may be nil.
-	drainCtx context.Context
 	// Cluster is nil on a single server.
 	Cluster *Cluster
 	// Transforms is a *transforms.Transforms, or nil if consumers cannot name transforms.
@@ -102,9 +100,7 @@ type JetStream struct {
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup // background tasks; added to only under mu and before cancel
 
-	needs           atomic.Int32    // of Close, from other servers: needsNothing, needsReplicas or needsServices
-	handoverCtx     context.Context // ends when handovers must no longer wait for backlogs
-	cancelHandovers context.CancelFunc
+	shutdown *shutdown
 
 	dispatcher            dispatch.Dispatcher
 	writeQueue, readQueue dispatch.Queue
@@ -139,8 +135,7 @@ func Start(o Options) (*JetStream, error) {
 	js.env.Time = timebase.Of(o.Clock)
 	js.env.Transforms = o.Transforms
 	js.ctx, js.cancel = context.WithCancel(context.Background())
-	js.drainCtx = cmp.Or(o.drainCtx, context.Background())
-	js.handoverCtx, js.cancelHandovers = context.WithCancel(js.drainCtx)
+	js.shutdown = newShutdown(js)
 	js.settings.Store(&o.Settings)
 	options := broker.ServiceOptions{Name: "jetstream", Handle: js.handle, Trace: traceAPI}
 	if o.Cluster != nil {
@@ -181,12 +176,14 @@ func (js *JetStream) Configure(s Settings) { js.settings.Store(&s) }
 func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
 
 // Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
-func (js *JetStream) Close() { js.close(false) }
+func (js *JetStream) Close() {
+	js.shutdown.runAlone()
+	js.close()
+}
 
-// close is Close. withServer says that the whole server shuts down.
-func (js *JetStream) close(withServer bool) {
-	js.finishWrites(withServer)
-	js.cancelHandovers()
+// close is Close after the phases of a shutdown.
+func (js *JetStream) close() {
+	js.shutdown.cancelHandovers()
 	js.mu.Lock()
 	js.cancel()
 	js.mu.Unlock()

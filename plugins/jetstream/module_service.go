@@ -74,8 +74,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
-		drainCtx: s.Process().DrainContext, driverOf: s.driverOf,
-		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
+		driverOf: s.driverOf, componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)
@@ -90,6 +89,7 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 	module.Provide[streamhost.StoreFollower](s.Contract(), storeFollower{js})
 	module.Provide[wiring.MessageCounter](s.Contract(), js.CountMessages)
 	module.Provide[wiring.StreamTransfers](s.Contract(), js.transfers)
+	module.Provide[wiring.StreamShutdown](s.Contract(), js.shutdown)
 	s.applyAccounts(js, o)
 	s.loadOwners(ctx, js)
 	s.logSettings(o, &settings)
@@ -202,7 +202,11 @@ func (s *moduleService) lameDuck() {
 func (s *moduleService) stop(context.Context) {
 	if js := s.running.Swap(nil); js != nil {
 		s.Logger.Noticef("Initiating JetStream Shutdown...")
-		js.close(s.Context.Err() != nil)
+		if js.shutdown.handedOver.Load() {
+			js.close()
+		} else { // a reload has disabled JetStream
+			js.Close()
+		}
 		s.Logger.Noticef("JetStream Shutdown")
 	}
 }

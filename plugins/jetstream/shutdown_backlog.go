@@ -12,28 +12,18 @@ import (
 // maxShutdownStall is how long a shutdown waits for a store that commits nothing.
 const maxShutdownStall = 5 * time.Second
 
-// backlogs waits for the streams of a server that shuts down. Unconfirmed messages may keep arriving, so it waits for
-// a mark in each inbox rather than for empty ones.
-type backlogs struct {
-	js         *JetStream
-	dispatcher *delivery.Dispatcher
-	byStream   map[*stream]*backlog
-}
-
-func newBacklogs(js *JetStream) *backlogs {
-	return &backlogs{js: js, dispatcher: js.Broker.Sessions().Dispatcher(), byStream: make(map[*stream]*backlog)}
-}
-
-// store waits until the messages that are here or on their way are committed, and those that the streams make of them.
-func (all *backlogs) store(ctx context.Context) {
-	all.withdraw(ctx)
-	all.dispatcher.DrainLeaderQueues(ctx)
-	for range all.longestChain() {
-		all.dispatcher.DrainPeers(ctx)
-		all.mark()
-		for !all.poll() && wait.SleepOn(ctx, all.js.env.Clock, drainPoll) {
+// StoreInboxes waits for a mark in each inbox rather than for empty ones, as unconfirmed messages may keep arriving.
+func (sh *shutdown) StoreInboxes(ctx context.Context) {
+	sh.needs.Store(needsReplicas)
+	dispatcher := sh.js.Broker.Sessions().Dispatcher()
+	sh.withdraw(ctx)
+	dispatcher.DrainLeaderQueues(ctx)
+	for range sh.longestChain() {
+		dispatcher.DrainPeers(ctx)
+		sh.mark()
+		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
-		if ctx.Err() != nil || !all.receivedMore() {
+		if ctx.Err() != nil || !sh.receivedMore() {
 			return
 		}
 	}
@@ -41,14 +31,14 @@ func (all *backlogs) store(ctx context.Context) {
 
 // storeUnlessGrowing waits until the messages in the inboxes are committed. It returns early if the clients that stay
 // connected publish faster than the streams store.
-func (all *backlogs) storeUnlessGrowing(ctx context.Context) {
-	clock := all.js.env.Clock
+func (sh *shutdown) storeUnlessGrowing(ctx context.Context) {
+	clock := sh.js.env.Clock
 	disconnected := clock.Now().Add(2 * wiring.ClientGrace)
-	all.withdraw(ctx)
-	all.mark()
-	initial := all.pendingBytes()
-	for !all.poll() && wait.SleepOn(ctx, clock, drainPoll) {
-		pending := all.pendingBytes()
+	sh.withdraw(ctx)
+	sh.mark()
+	initial := sh.pendingBytes()
+	for !sh.poll() && wait.SleepOn(ctx, clock, drainPoll) {
+		pending := sh.pendingBytes()
 		if clock.Now().Before(disconnected) {
 			initial = max(initial, pending)
 		}
@@ -59,26 +49,27 @@ func (all *backlogs) storeUnlessGrowing(ctx context.Context) {
 }
 
 // withdraw adds the streams that are not known yet, and has routes and gateways send them no further messages.
-func (all *backlogs) withdraw(ctx context.Context) {
-	known := len(all.byStream)
-	for _, s := range all.js.servedStreams() {
-		account := all.dispatcher.ActiveAccount(s.Account)
-		if account != nil && all.byStream[s] == nil {
-			all.byStream[s] = newBacklog(s, maxShutdownStall)
+func (sh *shutdown) withdraw(ctx context.Context) {
+	dispatcher := sh.js.Broker.Sessions().Dispatcher()
+	known := len(sh.inboxes)
+	for _, s := range sh.js.servedStreams() {
+		account := dispatcher.ActiveAccount(s.Account)
+		if account != nil && sh.inboxes[s] == nil {
+			sh.inboxes[s] = newBacklog(s, maxShutdownStall)
 			account.Withdraw((*delivery.Target)(s.service.Target()), s.Config().Subjects)
 		}
 	}
-	if len(all.byStream) > known && all.js.cluster != nil {
-		all.dispatcher.DrainPeers(ctx)
-		wait.SleepOn(ctx, all.js.env.Clock, delivery.HoldSettleTime)
+	if len(sh.inboxes) > known && sh.js.cluster != nil {
+		dispatcher.DrainPeers(ctx)
+		wait.SleepOn(ctx, sh.js.env.Clock, delivery.HoldSettleTime)
 	}
 }
 
 // longestChain returns how many inboxes a message can pass: its own, that of its rejected copy, and one for each
 // stream that republishes.
-func (all *backlogs) longestChain() int {
+func (sh *shutdown) longestChain() int {
 	length := 2
-	for s := range all.byStream {
+	for s := range sh.inboxes {
 		if s.Config().Republish != nil {
 			length++
 		}
@@ -86,23 +77,23 @@ func (all *backlogs) longestChain() int {
 	return length
 }
 
-func (all *backlogs) mark() {
-	for _, b := range all.byStream {
+func (sh *shutdown) mark() {
+	for _, b := range sh.inboxes {
 		b.mark()
 	}
 }
 
 // poll reports whether each stream has reached its mark or is stalled.
-func (all *backlogs) poll() bool {
+func (sh *shutdown) poll() bool {
 	finished := true
-	for _, b := range all.byStream {
+	for _, b := range sh.inboxes {
 		finished = b.poll() != backlogMoving && finished
 	}
 	return finished
 }
 
-func (all *backlogs) receivedMore() bool {
-	for s, b := range all.byStream {
+func (sh *shutdown) receivedMore() bool {
+	for s, b := range sh.inboxes {
 		if received, _ := s.service.Target().Sent(); received > b.lastMessage {
 			return true
 		}
@@ -110,8 +101,8 @@ func (all *backlogs) receivedMore() bool {
 	return false
 }
 
-func (all *backlogs) pendingBytes() (total int64) {
-	for s := range all.byStream {
+func (sh *shutdown) pendingBytes() (total int64) {
+	for s := range sh.inboxes {
 		total += s.service.Target().Pending()
 	}
 	return total

@@ -20,8 +20,8 @@ const (
 const needsPoll, needsTimeout = 20 * time.Millisecond, 500 * time.Millisecond
 
 // awaitOtherServers waits while a server that shuts down too has a need which this one may meet.
-func (js *JetStream) awaitOtherServers(ctx context.Context, need int32) {
-	c := js.cluster
+func (sh *shutdown) awaitOtherServers(ctx context.Context, need int32) {
+	c := sh.js.cluster
 	if c == nil {
 		return
 	}
@@ -37,7 +37,7 @@ func (js *JetStream) awaitOtherServers(ctx context.Context, need int32) {
 		concerned := mayAskHere || sharesStream[server.Name]
 		if concerned && server.Online && server.Name != c.name {
 			waits.Go(func() {
-				for c.needsOf(ctx, server.Name) >= need && wait.SleepOn(ctx, js.Clock, needsPoll) {
+				for c.needsOf(ctx, server.Name) >= need && wait.SleepOn(ctx, sh.js.Clock, needsPoll) {
 				}
 			})
 		}
@@ -56,4 +56,4 @@ func (c *cluster) needsOf(ctx context.Context, server string) int32 {
 	return needs
 }
 
-func (c *cluster) reportNeeds(context.Context, *struct{}) int32 { return c.js.needs.Load() }
+func (c *cluster) reportNeeds(context.Context, *struct{}) int32 { return c.js.shutdown.needs.Load() }
