@@ -67,7 +67,7 @@ func TestASecondSignalDropsAndLogsTheBacklog(t *testing.T) {
 	began := time.Now()
 	p.signals <- os.Interrupt
 	code := p.stop(os.Interrupt)
-	if took := time.Since(began); code != exitOK || took < lastChance || took >= wiring.BacklogTimeout {
+	if took := time.Since(began); code != exitOK || took < lastChance || took >= wiring.StopTimeout {
 		t.Errorf("it has ended with code %d after %v", code, took)
 	}
 	p.waitFor(regexp.MustCompile(`(?s)Dropping messages for stream .*cause stream_closed, 1 on.*Server Exiting`))

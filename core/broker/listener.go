@@ -92,17 +92,5 @@ type LameDuck struct {
 // grace period it closes the remaining ones, without an error, in random order over the rest of the duration. It
 // returns when that is done, there is no client, or ctx ends. The caller then calls Shutdown.
 func (b *Broker) Leave(ctx context.Context, l LameDuck) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(b.ctx, cancel)()
-	b.sessions.StopAccepting()
-	b.options.Logger.Noticef("Entering lame duck mode, stop accepting new clients")
-	if b.sessions.Len() == 0 && len(b.sessions.AcceptedLeafs()) == 0 {
-		return
-	}
-	b.nats.AnnounceLameDuck()
-	if b.clock.Sleep(ctx, l.Grace) {
-		b.options.Logger.Noticef("Closing existing clients")
-		b.sessions.CloseGradually(ctx, l.Duration-l.Grace)
-	}
+	b.sessions.Leave(ctx, session.LameDuck{Grace: l.Grace, Duration: l.Duration, Notify: b.nats.AnnounceLameDuck})
 }

@@ -12,7 +12,7 @@ x-server: &server
   ulimits: {nofile: 65536}
   # Lame duck mode. The limit is lame_duck_duration plus 30 seconds.
   stop_signal: SIGUSR2
-  stop_grace_period: 60s
+  stop_grace_period: 130s # lame_duck_duration plus 100 seconds for the shutdown
   # Healthy means that the cluster has a leader and this server's replicas have caught up. No service may wait for
   # another one's health, because one server alone never gets there.
   healthcheck:

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"github.com/trellismq/trellis/core/config"
-	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/plugins/module"
 )
 
@@ -67,20 +66,6 @@ func ofCore(list ...module.Component) (components []*component) {
 func (c *component) isCore() bool { return c.module == "" }
 
 func (c *component) enabled(o *config.Options) bool { return c.Enabled == nil || c.Enabled(o) }
-
-// stop gives the component its own deadline, so that a slow one takes no time from the stores.
-func (c *component) stop() {
-	if c.Stop == nil {
-		return
-	}
-	timeout := wiring.StopTimeout
-	if c.DrainTime != nil {
-		timeout += max(c.DrainTime(), 0)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	c.Stop(ctx)
-}
 
 // prepareFunc adapts a function to config.Owner.
 type prepareFunc func(ctx context.Context, old, next *config.Options) (config.Change, error)

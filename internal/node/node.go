@@ -65,7 +65,7 @@ type Config struct {
 	// Quit asks the node's owner to call Shutdown, for example after the server's certificate was revoked. It must not
 	// block.
 	Quit func()
-	// DrainContext, if set, ends when a shutdown must no longer wait for backlogs, but drop and count them.
+	// DrainContext, if set, ends when a shutdown must no longer wait for open work, but end it and count its losses.
 	DrainContext context.Context
 	// Starting, if set, is called every few seconds during a long step of the start, with a line that describes it.
 	Starting func(status string)
@@ -282,34 +282,24 @@ func (n *Node) Failure() error {
 func (n *Node) stopComponents(matches func(*component) bool) {
 	for _, c := range slices.Backward(n.components) {
 		if c.started && matches(c) {
-			n.retire(c)
-			c.stop()
+			ctx, cancel := n.retire(c, wiring.StopTimeout)
+			if c.Stop != nil {
+				c.Stop(ctx)
+			}
+			cancel()
 		}
 	}
 }
 
-// retire marks a component as stopped, and withdraws its values. Its Stop must follow.
-func (n *Node) retire(c *component) {
+// retire marks a component as stopped, withdraws its values, and returns the context for its Stop.
+func (n *Node) retire(c *component, timeout time.Duration) (context.Context, context.CancelFunc) {
 	c.started = false
 	c.running.Store(false)
 	n.provided.Withdraw(c)
-}
-
-// LameDuck closes the client listener and disconnects the clients gradually. It returns when none is left or the node
-// shuts down. The caller then calls Shutdown.
-func (n *Node) LameDuck() {
-	err := n.whileServing(context.Background(), func() error {
-		for _, c := range n.components {
-			if c.started && c.LameDuck != nil {
-				c.LameDuck()
-			}
-		}
-		return nil
-	})
-	if err == nil {
-		o := n.Options().LameDuck
-		n.broker.Leave(n.ctx, broker.LameDuck{Grace: o.GracePeriod, Duration: o.Duration})
+	if c.DrainTime == nil { // it may be closing a store, which a second signal must not interrupt
+		return context.WithTimeout(context.Background(), timeout)
 	}
+	return context.WithTimeout(n.config.DrainContext, timeout+max(c.DrainTime(), 0))
 }
 
 // exclusively runs do under the control lock. It stops waiting for the lock when ctx ends or shutdown begins.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -14,25 +15,30 @@ import (
 type phase struct {
 	name string // as in the manual
 	run  func(*shutdown, context.Context)
-	// newTimer gives this phase and those after it their own time limit.
-	newTimer bool
+	// reserve is how long before the deadline its context ends. That time is left for the later phases.
+	reserve time.Duration
 	// clientGrace is how long the phase may take before the clients are disconnected. With 0 they stay.
 	clientGrace time.Duration
 }
 
+const (
+	// inboxReserve is shared by the phases that wait for the inboxes, so that each can use what the others leave.
+	inboxReserve = 30 * time.Second
+	// handOverGrace lets clients stay for a usual handover, so that the new leaders send their last acknowledgements.
+	handOverGrace = time.Second
+	shortGrace    = wiring.ClientGrace
+)
+
 var (
-	finishRequests = phase{name: "finish requests", run: (*shutdown).finishRequests}
-	stopConfirming = phase{name: "stop confirming", run: (*shutdown).stopConfirming}
-	// Clients that stay for a usual handover get their last acknowledgements from the new leaders.
-	handOver         = phase{"hand over", ofStreams(wiring.StreamShutdown.HandOver), true, time.Second}
-	finishTransforms = phase{
-		"finish transforms", ofStreams(wiring.StreamShutdown.FinishTransforms), false, wiring.ClientGrace,
-	}
-	storeInboxes = phase{"store inboxes", ofStreams(wiring.StreamShutdown.StoreInboxes), false, wiring.ClientGrace}
-	awaitPeers   = phase{"await peers", ofStreams(wiring.StreamShutdown.AwaitPeers), false, wiring.ClientGrace}
-	closeStreams = phase{name: "close streams", run: (*shutdown).closeStreams}
-	sendQueued   = phase{"send queued", (*shutdown).sendQueued, true, wiring.ClientGrace}
-	closeStores  = phase{name: "close stores", run: (*shutdown).closeStores}
+	finishRequests   = phase{"finish requests", (*shutdown).finishRequests, 65 * time.Second, 0}
+	stopConfirming   = phase{"stop confirming", (*shutdown).stopConfirming, inboxReserve, 0}
+	handOver         = phase{"hand over", ofStreams(streamShutdown.HandOver), 45 * time.Second, handOverGrace}
+	finishTransforms = phase{"finish transforms", ofStreams(streamShutdown.FinishTransforms), inboxReserve, shortGrace}
+	storeInboxes     = phase{"store inboxes", ofStreams(streamShutdown.StoreInboxes), inboxReserve, shortGrace}
+	awaitPeers       = phase{"await peers", ofStreams(streamShutdown.AwaitPeers), inboxReserve, shortGrace}
+	closeStreams     = phase{"close streams", (*shutdown).closeStreams, 20 * time.Second, 0}
+	sendQueued       = phase{"send queued", (*shutdown).sendQueued, 15 * time.Second, shortGrace}
+	closeStores      = phase{"close stores", (*shutdown).closeStores, overtime, 0}
 )
 
 var (
@@ -48,30 +54,38 @@ var (
 	}
 )
 
-// shutdown is one run of the phases. It holds the control lock.
+const (
+	// overtime is how long a step may take to return after its context has ended.
+	overtime = 5 * time.Second
+	// includedDrainTime is how much of a component's DrainTime the deadline includes. It suits a default webhook.
+	includedDrainTime = 15 * time.Second
+)
+
+// shutdown is one run of the phases.
 type shutdown struct {
-	node    *Node
-	streams wiring.StreamShutdown // nil without JetStream, and once that has stopped
+	node     *Node
+	deadline time.Time
+	reserve  time.Duration  // of the current phase
+	streams  streamShutdown // nil without JetStream, and once that has stopped
 }
 
-// Shutdown stops all components and returns when they have stopped. It may be called more than once.
+type streamShutdown = wiring.StreamShutdown
+
+// Shutdown stops all components and returns when they have stopped, or after [wiring.ShutdownTimeout]. It may be called
+// more than once.
 func (n *Node) Shutdown() {
 	n.shutdown.Do(func() {
 		n.cancel()
-		n.control <- struct{}{} // never released
-		s := &shutdown{node: n}
-		s.streams, _ = module.Find[wiring.StreamShutdown](n.host)
-		began := time.Now()
-		for _, p := range s.phases() {
-			if p.newTimer {
-				began = time.Now()
-			}
-			s.runPhase(began.Add(wiring.BacklogTimeout), p)
-			if p.name == handOver.name {
-				began = time.Now()
-			}
+		s := &shutdown{node: n, deadline: time.Now().Add(wiring.ShutdownTimeout)}
+		lock := func() { n.control <- struct{}{} } // never released
+		if !s.await("a start, a reload or lame duck mode", s.deadline, lock) {
+			return
 		}
-		n.background.Wait()
+		s.streams, _ = module.Find[streamShutdown](n.host)
+		for _, p := range s.phases() {
+			s.runPhase(p)
+		}
+		s.await("a module's goroutine", s.deadline, n.background.Wait)
 	})
 }
 
@@ -85,8 +99,10 @@ func (s *shutdown) phases() []phase {
 	return usualPhases
 }
 
-func (s *shutdown) runPhase(deadline time.Time, p phase) {
-	ctx, cancel := context.WithDeadline(s.node.config.DrainContext, deadline)
+func (s *shutdown) runPhase(p phase) {
+	s.node.log.Debugf("Shutdown phase: %s", p.name)
+	s.reserve = p.reserve
+	ctx, cancel := context.WithDeadline(s.node.config.DrainContext, s.phaseEnd())
 	defer cancel()
 	if p.clientGrace > 0 {
 		defer s.disconnectClientsAfter(p.clientGrace)()
@@ -94,18 +110,39 @@ func (s *shutdown) runPhase(deadline time.Time, p phase) {
 	p.run(s, ctx)
 }
 
+func (s *shutdown) phaseEnd() time.Time { return s.deadline.Add(-s.reserve) }
+
+// await runs a step, and reports whether it has returned by a time. If not, the step is left running and the server
+// fails, so that one stuck driver or module cannot keep the other data from being saved.
+func (s *shutdown) await(name string, limit time.Time, step func()) bool {
+	returned := make(chan struct{})
+	go func() {
+		defer close(returned)
+		step()
+	}()
+	timeout := time.NewTimer(max(time.Until(limit), time.Second)) // an earlier step may have used up the time
+	defer timeout.Stop()
+	select {
+	case <-returned:
+		return true
+	case <-timeout.C:
+		s.node.fail(fmt.Errorf("the shutdown no longer waits for %s, which has not ended in time", name))
+		return false
+	}
+}
+
 // ofStreams makes a phase of a method, which is left out without JetStream.
-func ofStreams(method func(wiring.StreamShutdown, context.Context)) func(*shutdown, context.Context) {
+func ofStreams(method func(streamShutdown, context.Context)) func(*shutdown, context.Context) {
 	return func(s *shutdown, ctx context.Context) {
-		if s.streams != nil {
-			method(s.streams, ctx)
+		if streams := s.streams; streams != nil {
+			s.await("JetStream", s.phaseEnd().Add(overtime), func() { method(streams, ctx) })
 		}
 	}
 }
 
 // finishRequests stops the modules that have started after JetStream, since they may need it for their last writes.
 func (s *shutdown) finishRequests(context.Context) {
-	jetStream := s.node.provided.OwnerOf(reflect.TypeFor[wiring.StreamShutdown]())
+	jetStream := s.node.provided.OwnerOf(reflect.TypeFor[streamShutdown]())
 	s.stopUntil(func(c *component) bool { return c.isCore() || c == jetStream })
 	s.node.broker.Sessions().StopAccepting()
 }
@@ -134,7 +171,23 @@ func (s *shutdown) stopUntil(stays func(*component) bool) {
 		if stays(c) {
 			return
 		}
-		s.node.retire(c)
-		c.stop()
+		s.stop(c)
+	}
+}
+
+func (s *shutdown) stop(c *component) {
+	began := time.Now()
+	ctx, cancel := s.node.retire(c, min(wiring.StopTimeout, time.Until(s.phaseEnd())))
+	defer cancel()
+	if c.Stop == nil {
+		return
+	}
+	limit, _ := ctx.Deadline()
+	if limit.Before(s.phaseEnd()) {
+		limit = s.phaseEnd()
+	}
+	s.await(c.Name, limit.Add(overtime), func() { c.Stop(ctx) })
+	if c.DrainTime != nil { // an operator who sets a long timeout wants those requests to finish
+		s.deadline = s.deadline.Add(max(time.Since(began)-includedDrainTime, 0))
 	}
 }

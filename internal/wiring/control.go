@@ -21,13 +21,14 @@ var (
 )
 
 const (
-	// StopTimeout bounds how long each component may take to stop.
+	// ShutdownTimeout is the deadline of a whole shutdown. The files in the folder deploy allow more than this.
+	ShutdownTimeout = 90 * time.Second
+	// StopTimeout is the timeout of the context that a component's Stop gets. Its DrainTime extends that, and the
+	// deadline of a shutdown may shorten it.
 	StopTimeout = 10 * time.Second
 	// DrainTimeout bounds how long HTTP responses in progress may delay a shutdown.
 	DrainTimeout = time.Second
-	// BacklogTimeout bounds how long a shutdown stores accepted messages, and how long it sends them to other servers.
-	BacklogTimeout = 30 * time.Second
-	// ClientGrace is how long it does either before it disconnects the clients.
+	// ClientGrace is how long a shutdown stores or sends messages before it disconnects the clients.
 	ClientGrace = 100 * time.Millisecond
 	// ProgressInterval is the time between two log lines about the progress of an import.
 	ProgressInterval = 5 * time.Second

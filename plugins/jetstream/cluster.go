@@ -52,8 +52,6 @@ const (
 	clusterWorkers = 4096
 	// tickInterval is how often leaders are checked and waiting pull requests are reported.
 	tickInterval = time.Second
-	// closeTimeout bounds the wait for the stores when the replicas close.
-	closeTimeout = 30 * time.Second
 )
 
 // cluster serves the streams that are assigned to this server, and routes API requests.
@@ -294,7 +292,7 @@ func (c *cluster) onlineOf(servers []string) []string {
 }
 
 // close stops all copies. The background tasks have ended.
-func (c *cluster) close() {
+func (c *cluster) close(ctx context.Context) {
 	c.feed.Close()
 	for _, stop := range c.stopWatching {
 		stop()
@@ -304,8 +302,6 @@ func (c *cluster) close() {
 	c.js.Broker.Sessions().Dispatcher().ClearClusterStreams()
 	c.Meta.ReportUsage(nil, nil)
 	c.stopCalls()
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
 	c.controller.Close(ctx)
 }
 

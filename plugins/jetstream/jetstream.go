@@ -178,11 +178,13 @@ func (js *JetStream) CurrentSettings() Settings { return *js.settings.Load() }
 // Close stops the API and all streams. Every acknowledged message is durable. The engine stays open.
 func (js *JetStream) Close() {
 	js.shutdown.runAlone()
-	js.close()
+	ctx, cancel := context.WithTimeout(context.Background(), reloadTimeout)
+	defer cancel()
+	js.close(ctx)
 }
 
-// close is Close after the phases of a shutdown.
-func (js *JetStream) close() {
+// close is Close after the phases of a shutdown. ctx bounds the wait for the stores of replicas.
+func (js *JetStream) close(ctx context.Context) {
 	js.shutdown.cancelHandovers()
 	js.mu.Lock()
 	js.cancel()
@@ -192,7 +194,7 @@ func (js *JetStream) close() {
 	js.writeQueue.Close()
 	js.readQueue.Close()
 	if js.cluster != nil {
-		js.cluster.close()
+		js.cluster.close(ctx)
 	} else {
 		js.declineBacklogs()
 	}

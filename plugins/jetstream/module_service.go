@@ -193,17 +193,25 @@ func (s *moduleService) prepare(ctx context.Context, _, next *config.Options) (c
 	}), nil
 }
 
+// lameDuck waits for the handovers. When the shutdown begins, that takes the wait over and bounds it.
 func (s *moduleService) lameDuck() {
-	if js := s.running.Load(); js != nil {
-		js.LameDuck()
+	js := s.running.Load()
+	if js == nil {
+		return
 	}
+	ctx, handedOver := context.WithCancel(s.Context)
+	js.background(func(context.Context) {
+		defer handedOver()
+		js.LameDuck()
+	})
+	<-ctx.Done()
 }
 
-func (s *moduleService) stop(context.Context) {
+func (s *moduleService) stop(ctx context.Context) {
 	if js := s.running.Swap(nil); js != nil {
 		s.Logger.Noticef("Initiating JetStream Shutdown...")
-		if js.shutdown.handedOver.Load() {
-			js.close()
+		if js.shutdown.begun() {
+			js.close(ctx)
 		} else { // a reload has disabled JetStream
 			js.Close()
 		}

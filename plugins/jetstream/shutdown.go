@@ -42,6 +42,9 @@ func (sh *shutdown) runAlone() {
 	}
 }
 
+// begun reports whether the server has run the phases. It may have given up on the handover.
+func (sh *shutdown) begun() bool { return sh.handedOver.Load() || sh.handoverCtx.Err() != nil }
+
 func (sh *shutdown) AsksServices() bool {
 	asks := func(t *config.Transform) bool { return t.Grants != nil && len(t.Grants.Ask) > 0 }
 	return slices.ContainsFunc(sh.js.enabledAccounts(), func(a *account) bool {

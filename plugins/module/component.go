@@ -45,12 +45,15 @@ type Component struct {
 	// Prepare gets ready for a reload, in a way that it can undo. An error refuses the whole reload. The server
 	// then commits the change, which may be nil, or aborts it. It is called if the component runs and stays enabled.
 	Prepare func(ctx context.Context, old, next *config.Options) (config.Change, error)
-	// LameDuck announces lame duck mode, before the client listener closes.
+	// LameDuck announces lame duck mode, before the client listener closes. The listener waits 250 ms for all
+	// components together. One that waits longer for its open work keeps the clients connected, for lame_duck_duration
+	// at most, and should return when Host.Context ends.
 	LameDuck func()
-	// Stop releases what Start and Listen acquired. The context bounds how long it may wait.
+	// Stop releases what Start and Listen acquired. The context bounds how long it may wait. If it overruns the
+	// deadline of a shutdown's phase, the server fails and stops the other components beside it.
 	Stop func(ctx context.Context)
 	// DrainTime returns how long the component's open work may still take. It is called just before Stop, whose context
-	// lasts that much longer than the usual 10 seconds.
+	// lasts that much longer than the usual 10 seconds, but ends when a second signal shortens the shutdown.
 	DrainTime func() time.Duration
 
 	// BeforeLogin may delay an accepted login to an account until ctx ends, after 10 seconds. Stock clients give up

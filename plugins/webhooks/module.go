@@ -101,12 +101,20 @@ func (s *service) apply(targets map[source]*target) {
 }
 
 // drain waits for the open requests, each of which has a timeout. Lame duck mode would otherwise close the connections
-// that their acknowledgements need.
+// that their acknowledgements need. When the shutdown begins, stop takes the wait over.
 func (s *service) drain() {
 	for _, e := range *s.endpoints.Load() {
 		e.drain()
 	}
-	s.running.Wait()
+	finished := make(chan struct{})
+	go func() {
+		defer close(finished)
+		s.running.Wait()
+	}()
+	select {
+	case <-finished:
+	case <-s.host.Context.Done():
+	}
 }
 
 func (s *service) stop(ctx context.Context) {

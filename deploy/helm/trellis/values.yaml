@@ -133,7 +133,7 @@ podMonitor:
 #   - {name: door, image: registry.example.com/door:1, path: /plugin}       # the image needs cp
 plugins: []
 
-# A stopping server closes its clients gradually. The pod's termination grace period is the duration plus 30 seconds.
+# A stopping server closes its clients gradually. The pod's termination grace period is the duration plus 100 seconds.
 lameDuck:
   gracePeriodSeconds: 10
   durationSeconds: 30

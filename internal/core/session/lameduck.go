@@ -12,6 +12,50 @@ const (
 	minClosePause = time.Millisecond // with more connections than fit, several are closed at a time
 )
 
+// LameDuck describes how a server sends its clients away.
+type LameDuck struct {
+	Grace    time.Duration // before the first client is closed
+	Duration time.Duration // until the last one is closed, including Grace
+	// Notify asks the clients to move to other servers.
+	Notify func()
+	// Prepared, if set, is closed when the server's own work no longer needs any connection.
+	Prepared <-chan struct{}
+}
+
+// Leave closes the listeners, notifies the clients, and closes those that stay. It returns when that is done, the
+// duration is over, or ctx ends.
+func (m *Manager) Leave(ctx context.Context, l LameDuck) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(m.ctx, cancel)()
+	began := m.clock.Now()
+	elapsed := func() time.Duration { return m.clock.Now().Sub(began) }
+	m.StopAccepting()
+	m.config.Log.Noticef("Entering lame duck mode, stop accepting new clients")
+	l.Notify()
+	m.awaitPrepared(ctx, l)
+	if m.Len() == 0 && len(m.AcceptedLeafs()) == 0 {
+		return
+	}
+	if m.clock.Sleep(ctx, l.Grace-elapsed()) {
+		m.config.Log.Noticef("Closing existing clients")
+		m.CloseGradually(ctx, max(l.Duration-elapsed(), 0))
+	}
+}
+
+func (m *Manager) awaitPrepared(ctx context.Context, l LameDuck) {
+	if l.Prepared == nil {
+		return
+	}
+	over, stop := m.clock.After(l.Duration)
+	defer stop()
+	select {
+	case <-l.Prepared:
+	case <-over:
+	case <-ctx.Done():
+	}
+}
+
 // CloseGradually closes all clients and accepted leaf nodes in random order within the given time, so that they do not
 // all reconnect elsewhere at once. It returns early when ctx ends.
 func (m *Manager) CloseGradually(ctx context.Context, within time.Duration) {

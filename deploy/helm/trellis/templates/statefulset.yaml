@@ -34,7 +34,7 @@ spec:
         checksum/config: {{ include $restartsOn . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      terminationGracePeriodSeconds: {{ add .Values.lameDuck.durationSeconds 30 }}
+      terminationGracePeriodSeconds: {{ add .Values.lameDuck.durationSeconds 100 }}
       automountServiceAccountToken: {{ .Values.automountServiceAccountToken }}
       # For a Service named trellis, service links would define variables such as TRELLIS_PORT.
       enableServiceLinks: false
