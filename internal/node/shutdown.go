@@ -152,6 +152,7 @@ func (s *shutdown) stopConfirming(context.Context) { s.node.broker.Sessions().St
 // closeStreams stops JetStream, which declines and counts what it has not stored, and the modules that it needs.
 func (s *shutdown) closeStreams(context.Context) {
 	s.streams = nil
+	s.node.broker.Sessions().Dispatcher().CancelIngest() // first, because a source waits for its call before it closes
 	s.stopUntil((*component).isCore)
 }
 

@@ -1,10 +1,12 @@
 package jetstream
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/trellismq/trellis/core/broker"
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/pipeline"
 	"github.com/trellismq/trellis/internal/marker"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -94,7 +96,11 @@ func (p *publisher) runIngest() {
 		earlier = nil
 		publishes = publishes[1:]
 	})
-	if err != nil {
+	if errors.Is(err, delivery.ErrIngestCancelled) {
+		p.window.Close()
+		q.publishes = publishes
+		p.skipIngest()
+	} else if err != nil {
 		s.Log.Error("Ingest transforms failed; messages were not stored", "messages", len(q.publishes), "error", err)
 	}
 	q.reset()
@@ -189,6 +195,9 @@ func (s *stream) ingestBatch(in *engine.Batch, route intake.Route, selected func
 			out, unsubmitted = new(engine.Batch), 0
 		}
 	})
+	if errors.Is(err, delivery.ErrIngestCancelled) { // the messages are declined, and so copied or scheduled again
+		s.publisher.window.Close()
+	}
 	for _, m := range in.Messages[next:] {
 		m.Refusals[engine.OnArrival] = err
 		out.Messages = append(out.Messages, m)

@@ -51,6 +51,9 @@ type Dispatcher struct {
 	generations *sublist.Generations
 	replySuffix string // ends the reply subjects of measured requests
 
+	ingestCtx    context.Context // ends with ctx, or at CancelIngest
+	cancelIngest context.CancelFunc
+
 	limits       atomic.Pointer[Limits]
 	pipeline     atomic.Pointer[pipeline.Pipeline] // nil without transforms
 	traceHandler atomic.Pointer[func(*msgtrace.Trace)]
@@ -85,6 +88,7 @@ type Dispatcher struct {
 // NewDispatcher returns a dispatcher whose transform calls are cancelled when ctx ends.
 func NewDispatcher(ctx context.Context, config Config, limits Limits) *Dispatcher {
 	d := &Dispatcher{config: config, ctx: ctx, generations: sublist.NewGenerations()}
+	d.ingestCtx, d.cancelIngest = context.WithCancel(ctx)
 	d.replySuffix = ShortHash(config.ServerName) + measuredSuffix
 	d.cacheBudget.limit = config.CacheMemory
 	if config.CacheMemory == DefaultCacheMemory {

@@ -121,6 +121,12 @@ func (d *Dispatcher) Ingest(
 	return d.ingest(accountName, batch, connections, nil, result)
 }
 
+// ErrIngestCancelled is the error of Ingest for the messages that had no result before CancelIngest.
+var ErrIngestCancelled = errors.New("the server shuts down")
+
+// CancelIngest ends all present and later calls of ingest transforms, so that the streams can close.
+func (d *Dispatcher) CancelIngest() { d.cancelIngest() }
+
 // ingest is Ingest. repeated has the indexes of the messages that have been rejected before.
 func (d *Dispatcher) ingest(
 	accountName string, batch []transform.Message, connections []uint64, repeated []int, result IngestResult,
@@ -150,7 +156,7 @@ func (d *Dispatcher) ingest(
 	for _, n := range repeated {
 		run.MarkRepeated(n)
 	}
-	ctx := d.ctx
+	ctx := d.ingestCtx
 	if p.TenantHooks(a.name)&transform.OnIngest != 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, maxTenantIngest)
@@ -158,6 +164,9 @@ func (d *Dispatcher) ingest(
 	}
 	run.Execute(ctx)
 	for n, r := range run.Results(batch, nil) { // the stream's window bounds the copies
+		if d.ingestCtx.Err() != nil { // a cancelled call looks like a failed one, but must not reject the message
+			return ErrIngestCancelled
+		}
 		if r.Stage != "" {
 			d.logRejection(batch[n].Subject, r.Stage, r.Reason)
 		}
@@ -219,5 +228,5 @@ func (o *ingestOwner) Wait(bytes int64) (ctx context.Context, done func(), err e
 	if !o.dispatcher.reserveBlocked(o.account, bytes) {
 		return nil, nil, errBlockedBytes
 	}
-	return o.dispatcher.ctx, func() { o.dispatcher.releaseBlocked(o.account, bytes) }, nil
+	return o.dispatcher.ingestCtx, func() { o.dispatcher.releaseBlocked(o.account, bytes) }, nil
 }
