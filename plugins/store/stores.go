@@ -31,6 +31,8 @@ type Stores struct {
 	plan      *Plan // the committed plan
 	open      map[string]*managedStore
 	catalogue *Catalogue // nil while the plan has no stores
+	// closed is the catalogue after Close. A stream whose store has stalled can outlast that, and still consult it.
+	closed *Catalogue
 }
 
 // managedStore is an open store with its plan and its scrubber.
@@ -415,7 +417,7 @@ func (s *Stores) Of(r Role) *Store {
 func (s *Stores) Catalogue() *Catalogue {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.catalogue
+	return cmp.Or(s.catalogue, s.closed)
 }
 
 // Statuses returns the status of every open store, sorted by name.
@@ -470,10 +472,13 @@ func (s *Stores) Close(ctx context.Context) {
 	s.open = make(map[string]*managedStore)
 	catalogue := s.catalogue
 	s.catalogue = nil
+	s.closed = catalogue
 	s.mu.Unlock()
+	var closing sync.WaitGroup // so that a stalled store keeps no other open
 	for _, managed := range all {
-		s.closeAndRecord(ctx, managed)
+		closing.Go(func() { s.closeAndRecord(ctx, managed) })
 	}
+	closing.Wait()
 	if catalogue != nil {
 		s.closeCatalogue(catalogue)
 	}
