@@ -145,6 +145,8 @@ func (s *replicationService) open(ctx context.Context, o *config.Options) error 
 		return err
 	}
 	s.closers = append(s.closers, func(context.Context) { unfollow() })
+	unwatchShutdown := context.AfterFunc(s.Context, func() { announceLeaving(r) })
+	s.closers = append(s.closers, func(context.Context) { unwatchShutdown() })
 	s.running = r
 	module.Provide(s.Contract(), r)
 	return nil
@@ -274,9 +276,15 @@ func (s *replicationService) routeChanged(r *streamhost.Replication, server rout
 
 func (s *replicationService) lameDuck() {
 	if r := s.Replication(); r != nil {
-		r.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.LameDuck = true })
+		announceLeaving(r)
 		s.handOver(s.Context, r)
 	}
+}
+
+// announceLeaving keeps new leaderships and replicas away from a server that is about to stop.
+func announceLeaving(r *streamhost.Replication) {
+	r.Node.Leave()
+	r.Meta.UpdateSelf(func(info *meta.ServerInfo) { info.LameDuck = true })
 }
 
 func (s *replicationService) handOver(ctx context.Context, r *streamhost.Replication) {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
@@ -46,6 +47,8 @@ type Node struct {
 	mistakes      invariant.Mistakes
 	// dropProposal imitates the library refusing an entry. Only builds that check invariants ask it.
 	dropProposal func() bool
+
+	leaving atomic.Bool // see Leave
 
 	ticked  signal
 	stop    context.CancelFunc
@@ -156,6 +159,9 @@ func (n *Node) Up(server string) bool {
 	}
 	return up
 }
+
+// Leave says that the server is about to stop. Its replicas then campaign only after all other voters.
+func (n *Node) Leave() { n.leaving.Store(true) }
 
 // lastHeard returns when the last frame of a server arrived, or the zero time.
 func (n *Node) lastHeard(server string) time.Time {

@@ -291,7 +291,7 @@ func (s *supervisor) rank(in *instance, members membership) int {
 	}
 	own := slices.Index(candidates, in.self)
 	switch {
-	case own < 0:
+	case own < 0, s.node.leaving.Load():
 		return len(candidates)
 	case in.raft().CurrentTerm() == 1: // the first founding member is preferred, even if it has not been heard yet
 		return slices.Index(members.list, membershipEntry{in.self, true})

@@ -207,15 +207,6 @@ func (c *Cluster) Close(ctx context.Context) {
 	}
 }
 
-// HandOver transfers the leadership of the meta group, if this server has it. It is called before the server stops.
-func (c *Cluster) HandOver(ctx context.Context) {
-	if c.IsLeader() {
-		if err := c.transfer(ctx, "", Placement{}); err != nil {
-			c.log.Debug("The leadership of the meta group was not handed over", "error", err)
-		}
-	}
-}
-
 // UpdateSelf changes what this server says of itself. change must replace slices, not modify them.
 func (c *Cluster) UpdateSelf(change func(*ServerInfo)) {
 	c.mu.Lock()
