@@ -35,7 +35,7 @@ func (sh *shutdown) awaitOtherServers(ctx context.Context, need int32) {
 	for _, server := range c.Meta.Servers() {
 		mayAskHere := need == needsServices && server.Cluster == c.clusterName()
 		concerned := mayAskHere || sharesStream[server.Name]
-		if concerned && server.Online && server.Name != c.name {
+		if concerned && server.Online && server.Name != c.name && !c.Node.Down(server.Name) {
 			waits.Go(func() {
 				for c.needsOf(ctx, server.Name) >= need && wait.SleepOn(ctx, sh.js.Clock, needsPoll) {
 				}

@@ -38,9 +38,12 @@ type Peer struct {
 	Log func(account string, line, payload []byte)
 	// Dropped reports messages that were sent to the connection after it closed.
 	Dropped func(messages int64)
+	// IsSystem reports whether an account is the system account.
+	IsSystem func(account string) bool
 
 	limits       atomic.Pointer[peerproto.Limits]
-	excessLogged atomic.Int64 // Unix nanoseconds
+	excessLogged atomic.Int64  // Unix nanoseconds
+	noted        atomic.Uint32 // a MessageKinds; see NoteMessage
 }
 
 // maySend reports whether both servers let a message go to the peer. A subscription with wildcards matches subjects
@@ -336,6 +339,7 @@ func (s *Source) stageFrame(d *destination, m *Message) {
 // appendPeerFrame appends m for a peer.
 func (d *destination) appendPeerFrame(dst []byte, m *Message) []byte {
 	t, hasHeader := d.staged.target, m.HeaderSize > 0
+	t.peer.NoteMessage(d.sub.account.name, m)
 	if m.Tail != nil && d.frame == nil && m.StoredSubject == nil && (!hasHeader || t.headers.Load()) && tailReuse &&
 		!peerproto.HasOrigin(d.prefix) && (len(m.Reply) == 0 || t.peer.Gateway == nil) {
 		switch queue := d.sub.queue; {

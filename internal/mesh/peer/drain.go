@@ -2,7 +2,10 @@ package peer
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
+
+	"github.com/trellismq/trellis/internal/core/delivery"
 )
 
 // maxDrain bounds the wait of a shutdown for one round trip, and maxDrainStall that for a server which shows no
@@ -17,6 +20,8 @@ type drainProgress struct {
 	pending  int64         // bytes in the output queue at the last sample
 	shrankAt time.Time     // when that was found to be smaller
 	waited   time.Duration // in vain, by earlier drains
+	// partialInput is set by the goroutine that reads, while it has the start of an operation.
+	partialInput atomic.Bool
 }
 
 // Drain implements delivery.Drainer.
@@ -33,7 +38,7 @@ func (c *Conn) Drain() (await func(context.Context)) {
 		case <-answered:
 		case <-c.released:
 		default:
-			if c.drain.waited == 0 && c.mayLeadToStreams() && ctx.Err() == nil {
+			if c.drain.waited == 0 && c.mayHoldStreamMessages() && ctx.Err() == nil {
 				c.Noticef("Shutting down although the other server has not confirmed the last messages")
 			}
 			c.drain.waited += c.clock.Now().Sub(began)
@@ -52,7 +57,7 @@ func (c *Conn) drainLimit() time.Duration {
 
 // stallTimeLeft samples the output queue, and returns how much longer a drain waits without progress.
 func (c *Conn) stallTimeLeft(oldestPing int64) time.Duration {
-	if !c.mayLeadToStreams() {
+	if !c.mayHoldStreamMessages() {
 		return c.flushTimeLeft(oldestPing)
 	}
 	now := c.clock.Now()
@@ -62,6 +67,16 @@ func (c *Conn) stallTimeLeft(oldestPing int64) time.Duration {
 	}
 	c.drain.pending = pending
 	return maxDrainStall - min(c.silence(oldestPing), now.Sub(c.drain.shrankAt))
+}
+
+// mayHoldStreamMessages reports whether messages for streams may be on their way, in either direction. Otherwise there
+// is nothing to save, and a silent server is not worth a long wait.
+func (c *Conn) mayHoldStreamMessages() bool {
+	unconfirmed := c.pinger.unanswered.unconfirmed()
+	published := unconfirmed&delivery.PlainPublishes != 0
+	awaitsResponse := unconfirmed&delivery.Requests != 0 && c.target.LastDelivery() > c.lastIn.Load()
+	transferring := c.drain.pending > minBacklog || c.drain.partialInput.Load()
+	return c.mayLeadToStreams() && (published || awaitsResponse || transferring)
 }
 
 // mayLeadToStreams reports whether the output is worth more of a shutdown's time than that for a slow subscriber.

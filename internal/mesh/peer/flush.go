@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
 
@@ -20,6 +21,8 @@ type pingQueue struct {
 type sentPing struct {
 	at       int64  // Unix nanoseconds
 	answered func() // called at the PONG by the goroutine that reads; nil for a PING that measures the round trip
+	// follows is what has crossed the connection since the previous PING.
+	follows delivery.MessageKinds
 }
 
 // push adds a PING, and returns when the oldest was sent.
@@ -41,9 +44,23 @@ func (q *pingQueue) pop() (p sentPing) {
 	return p
 }
 
+// unconfirmed returns what has crossed the connection between the last answered PING and the last one sent.
+func (q *pingQueue) unconfirmed() (kinds delivery.MessageKinds) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for _, p := range q.pings {
+		kinds |= p.follows
+	}
+	return kinds
+}
+
 // pingThen sends a PING whose PONG calls answered. It returns when the oldest unanswered PING was sent.
 func (c *Conn) pingThen(answered func()) (oldest int64) {
-	oldest = c.pinger.unanswered.push(sentPing{at: c.clock.Now().UnixNano(), answered: answered})
+	ping := sentPing{at: c.clock.Now().UnixNano(), answered: answered}
+	if c.remote.Load() != nil { // the handshake is over
+		ping.follows = c.target.Peer().TakeNoted()
+	}
+	oldest = c.pinger.unanswered.push(ping)
 	c.Send([]byte(peerproto.PingLine))
 	return oldest
 }

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -66,11 +67,14 @@ func (in *input) establish(r *Remote) {
 }
 
 // Ingest implements [netio.Handler].
-func (in *input) Ingest(p []byte) (int, netio.Status) {
+func (in *input) Ingest(p []byte) (used int, status netio.Status) {
 	if in.inflater != nil {
-		return in.inflater.ingest(p)
+		used, status = in.inflater.ingest(p)
+	} else {
+		used, status = in.parse(p)
 	}
-	return in.parse(p)
+	in.conn.drain.partialInput.Store(used < len(p))
+	return used, status
 }
 
 // parse handles plain operations.
@@ -213,6 +217,9 @@ func (in *input) messageOf(op *peerproto.Op, account string) *delivery.Message {
 	if peerproto.IsAck(m.Reply) {
 		m.Reply, m.StoredSubject = peerproto.SplitAck(m.Reply)
 		m.Tail = nil
+	}
+	if len(m.Reply) == 0 { // more may follow; the sender of a request notices its loss
+		in.conn.target.Peer().NoteMessage(cmp.Or(account, in.implied), m)
 	}
 	return m
 }

@@ -53,10 +53,8 @@ func (c *Conn) pingDue(time.Time) {
 
 // Ping sends a PING. Role.Pong reports the answer.
 func (c *Conn) Ping() {
-	now := c.clock.Now().UnixNano()
-	c.pinger.sent.Store(now)
-	c.pinger.unanswered.push(sentPing{at: now})
-	c.Send([]byte(peerproto.PingLine))
+	c.pinger.sent.Store(c.clock.Now().UnixNano())
+	c.pingThen(nil)
 }
 
 func (c *Conn) pong() {
