@@ -4,12 +4,15 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/trellismq/trellis/internal/base/wait"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/testsize"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -48,6 +51,61 @@ func TestOpenRequestsAreFinishedAndAcknowledged(t *testing.T) {
 			})
 		})
 	}
+}
+
+// startWithHungRequest returns a site that has posted a message, for which the receiver takes five minutes.
+func startWithHungRequest(t *testing.T) *site {
+	r := newReceiver(t).start(func(_ http.ResponseWriter, got request) {
+		wait.Sleep(got.Context(), 5*time.Minute)
+	})
+	s := startSite(t, 1, endpoints(r.endpoint("billing", `timeout: "10m"`)))
+	s.createConsumer("billing", 1)
+	s.publish("a")
+	r.await(1)
+	return s
+}
+
+func TestHungRequestDelaysNeitherTheLameDuckNoticeNorItsEnd(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithHungRequest(t)
+		notified := make(chan struct{}, 1)
+		onNotice := nats.LameDuckModeHandler(func(*nats.Conn) { notified <- struct{}{} })
+		s.last().Connect(nats.UserInfo("app", "app"), onNotice)
+		var lameDuck sync.WaitGroup
+		lameDuck.Go(s.last().Node().LameDuck)
+		vnet.ExpectDuration(t, 0, time.Second, func() { <-notified })
+		vnet.ExpectDuration(t, 0, 2*time.Minute+time.Second, lameDuck.Wait)
+		s.last().StopShortened(time.Second)
+	})
+}
+
+func TestSecondSignalEndsOpenRequests(t *testing.T) {
+	for _, isLameDuck := range []bool{false, true} {
+		t.Run(fmt.Sprint("lame duck ", isLameDuck), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				s := startWithHungRequest(t)
+				var lameDuck sync.WaitGroup
+				defer lameDuck.Wait()
+				if isLameDuck {
+					lameDuck.Go(s.last().Node().LameDuck)
+					s.last().Log.Await("Entering lame duck mode")
+				}
+				vnet.ExpectDuration(t, time.Second, 2*time.Second, func() { s.last().StopShortened(time.Second) })
+			})
+		})
+	}
+}
+
+func TestLongTimeoutPostponesTheDeadlineOfAShutdown(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startWithHungRequest(t)
+		stopping := s.last().Node()
+		vnet.ExpectDuration(t, 4*time.Minute, 6*time.Minute, s.last().Stop)
+		check(t, stopping.Failure())
+		s.last().Start()
+		s.connect()
+		s.expectDeliveries("billing", 1)
+	})
 }
 
 func TestShutdownDuringAnOutageIsQuickAndLosesNothing(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -42,7 +43,8 @@ type Server struct {
 	Log   *Log
 
 	cluster *Cluster
-	node    *node.Node // nil while stopped
+	node    *node.Node         // nil while stopped
+	shorten context.CancelFunc // ends the DrainContext of node
 }
 
 // Start starts a stopped server, with a new ID.
@@ -83,9 +85,11 @@ func (s *Server) TryStart() error {
 	if s.cluster.network != nil {
 		hooks.Network = s.cluster.network.Host(s.Name + s.cluster.hostSuffix)
 	}
+	var drainCtx context.Context
+	drainCtx, s.shorten = context.WithCancel(context.Background())
 	s.node = node.New(context.Background(), node.Config{
 		Options: o, Load: s.load, Registry: registry, Log: s.Log, Quit: func() {}, TemporaryStore: true,
-		Modules: modules, Hooks: hooks,
+		Modules: modules, Hooks: hooks, DrainContext: drainCtx,
 	})
 	if err = s.node.Start(); err != nil {
 		s.Stop()
@@ -125,6 +129,12 @@ func (s *Server) Stop() {
 		s.node.Shutdown()
 		s.node = nil
 	}
+}
+
+// StopShortened is Stop with a second signal, which takes effect after a time.
+func (s *Server) StopShortened(after time.Duration) {
+	defer time.AfterFunc(after, s.shorten).Stop()
+	s.Stop()
 }
 
 // Kill cuts the server off from the in-memory network, as the end of its process would, and then stops it.

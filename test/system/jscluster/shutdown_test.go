@@ -55,6 +55,8 @@ const (
 		grants {ask: lookup}}]`
 	// slowIngest is how long either transform takes for a message.
 	slowIngest = 5 * time.Millisecond
+	// inboxLimit is for how long a shutdown stores inboxes.
+	inboxLimit = time.Minute
 )
 
 // stoppingSite is a single server or a cluster whose first server is going to shut down.
@@ -320,12 +322,12 @@ func TestAGracefulStopIsQuickAndAcknowledgesPublishesInFlight(t *testing.T) {
 func TestAGracefulStopCountsWhatExceedsItsTimeLimit(t *testing.T) {
 	testsize.ExtendedOnly(t)
 	onOneAndThreeServers(t, askOnSlow, func(t *testing.T, s stoppingSite) {
-		const messages = int(time.Minute / slowIngest)
+		const messages = int(2 * inboxLimit / slowIngest)
 		s.createHere("S", "")
 		s.serveLookups("")
 		publishNumbered(s.app, "S.slow", 1, messages)
 		counts := s.stopping.Node().Broker().Sessions().Dispatcher().Drops()
-		promptly(t, 32*time.Second, "the shutdown", s.stopping.Stop)
+		promptly(t, inboxLimit+2*time.Second, "the shutdown", s.stopping.Stop)
 		s.stopping.Log.Await(`Dropping messages for stream`)
 		time.Sleep(time.Second) // of virtual time, in which the canceled transform returns its messages
 		total, log := counts.Total(drops.StreamClosed), s.stopping.Log
