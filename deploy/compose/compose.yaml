@@ -10,9 +10,9 @@ x-server: &server
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   ulimits: {nofile: 65536}
-  # Lame duck mode. The limit is lame_duck_duration plus 30 seconds.
+  # Lame duck mode. The limit is lame_duck_duration plus 100 seconds.
   stop_signal: SIGUSR2
-  stop_grace_period: 130s # lame_duck_duration plus 100 seconds for the shutdown
+  stop_grace_period: 130s
   # Healthy means that the cluster has a leader and this server's replicas have caught up. No service may wait for
   # another one's health, because one server alone never gets there.
   healthcheck:

@@ -16,6 +16,7 @@
 //     them would hide the file's other errors.
 //   - In a reload, every component first prepares its change, which may fail and has no visible effect. Then all commit
 //     or all abort.
+//   - A shutdown is a list of phases under one deadline (shutdown.go). They stop the components in reverse order too.
 //   - While a cluster imports the data of nats-server, the components that need streams start later than the rest.
 //   - One injected clock per server drives pings, deadlines, ack waits and expiry. The core, the engine, JetStream,
 //     MQTT, account JWTs and NATS Streaming each run a timer wheel on it. Replication uses real time, as do the cluster

@@ -31,7 +31,7 @@ const (
 
 var (
 	finishRequests   = phase{"finish requests", (*shutdown).finishRequests, 65 * time.Second, 0}
-	stopConfirming   = phase{"stop confirming", (*shutdown).stopConfirming, inboxReserve, 0}
+	stopConfirming   = phase{"stop confirming", (*shutdown).stopConfirming, 65 * time.Second, 0}
 	handOver         = phase{"hand over", ofStreams(streamShutdown.HandOver), 45 * time.Second, handOverGrace}
 	finishTransforms = phase{"finish transforms", ofStreams(streamShutdown.FinishTransforms), inboxReserve, shortGrace}
 	storeInboxes     = phase{"store inboxes", ofStreams(streamShutdown.StoreInboxes), inboxReserve, shortGrace}
