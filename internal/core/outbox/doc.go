@@ -5,6 +5,20 @@
 // in order; a writer goroutine exists only until that queue is empty. The package also applies back-pressure to
 // producers and reports slow consumers to the outbox's [Owner].
 //
+// # Levels of an inbox
+//
+// The fractions are those of the server's memory; package budget has the other parts.
+//
+//   - A client waits when the inbox has three quarters of its own limit. It also waits when all inboxes together have
+//     3/16, and this one has more than an equal share.
+//   - Input of more than 16 MiB a second is a flood. While all inboxes together hold over 96 MiB, a flood waits as soon
+//     as its inbox has 4 MiB, unless that inbox is stalled.
+//   - Once a wait has failed, the inbox may grow to its share of 1/4. It drops further messages.
+//   - Other servers may exceed the inbox's own limit by 32 MiB, which gives them time to pause their clients.
+//   - A leaf node that has been asked to pause is read until the inboxes have 3/8, and then only as fast as the inbox
+//     drains.
+//   - On a leaf node, a flood waits when the queues to hubs have 1/8, or one has three quarters of its own limit.
+//
 // # Design
 //
 //   - A producer waits briefly for a lagging receiver (up to 8 ms, a few times) instead of queueing. Queued output
