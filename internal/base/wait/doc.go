@@ -1,3 +1,3 @@
-// Package wait has the cancellable sleep and the exponential back-off that every retry loop uses, the locks for
-// operations that wait, and a group of goroutines that can be waited for at any time.
+// Package wait has a cancellable sleep and an exponential back-off for retry loops, the locks for operations that wait,
+// and a group of goroutines that can be waited for at any time.
 package wait
