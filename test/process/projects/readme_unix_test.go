@@ -80,6 +80,7 @@ func (r *reader) follow(section string) {
 	for _, block := range fencedBlock.FindAllStringSubmatch(section, -1) {
 		language, text := block[1], block[2]
 		switch file := fileComment.FindStringSubmatch(text); {
+		case language == "mermaid": // a diagram, which the reader does not type
 		case language == "sh":
 			for command := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
 				r.enter(strings.TrimSpace(command))
