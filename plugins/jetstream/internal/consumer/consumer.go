@@ -43,6 +43,8 @@ type Consumer struct {
 	activeAt   atomic.Int64                       // last request, ack or update by a client
 	ackedAt    atomic.Int64                       // last effective ack; 0 if none
 	keptUntil  atomic.Int64                       // a migrated consumer waits until then for its first client
+	// awaitsAcks is set while ack waits may be all that keeps the consumer from being deleted as inactive.
+	awaitsAcks atomic.Bool
 
 	ctx      context.Context // canceled when the consumer stops
 	cancel   context.CancelFunc
@@ -154,11 +156,15 @@ func (c *Consumer) touch() (now int64) {
 	return now
 }
 
-// noteClient ends a migrated consumer's wait for its first client.
+// noteClient ends the waits that hold off deletion for inactivity until a client acts: for an acknowledgement, and for
+// a migrated consumer's first client. The timer is set for their end, so a step has to set it anew.
 func (c *Consumer) noteClient() {
-	if c.keptUntil.Load() != 0 {
-		c.keptUntil.Store(0)
+	if c.keptUntil.Load() == 0 && !c.awaitsAcks.Load() {
+		return
 	}
+	c.keptUntil.Store(0)
+	c.awaitsAcks.Store(false)
+	c.wake(time.Time{})
 }
 
 func (c *Consumer) paused(now int64) bool { return now < c.env.FromWall(c.pausedUntil) }

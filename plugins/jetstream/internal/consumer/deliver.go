@@ -264,6 +264,7 @@ func (c *Consumer) inactiveAt(now int64) int64 {
 	if c.pull.Prune(); c.pull.Waiting() > 0 {
 		return nanotime.Add(now, threshold)
 	}
+	c.awaitsAcks.Store(true) // before the state is read, so that no later acknowledgement goes unnoticed
 	state := c.engine.State()
 	if !state.Patience.IsZero() {
 		deadline = max(deadline, nanotime.Add(c.env.FromWall(nanotime.From(state.Patience)), threshold))
