@@ -282,7 +282,8 @@ func (c *Consumer) refilterLocked() {
 }
 
 // Reset forgets all deliveries, makes seq the next message to deliver, and returns when that is durable. seq may lie
-// beyond the stream's end; 0 means the sequence above the ack floor.
+// beyond the stream's end; 0 means the sequence above the ack floor. With StartWithLastPerSubject, the consumer skips
+// the messages that are not the last of their subject at this moment.
 func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	s := c.stream
 	s.mu.Lock()
@@ -290,19 +291,27 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 	if err == nil && seq != layout.MaxSequence+1 { // that is the position after the highest sequence
 		err = checkSequence(seq)
 	}
+	var selected []uint64
+	if err == nil {
+		seq = cmp.Or(seq, c.floorLocked().Stream+1)
+		selected, err = c.selectionFromLocked(seq)
+	}
 	if err != nil {
 		s.mu.Unlock()
 		return err
 	}
 	lowest := c.lowestHeldLocked()
-	c.acks.Reset(cmp.Or(seq, c.floorLocked().Stream+1))
+	c.acks.Reset(seq)
+	if len(selected) > 0 {
+		c.acks.Restrict(selected, selected[len(selected)-1])
+	}
 	c.uncounted = nil
 	if !c.inOrder {
 		c.missed.remove(storage.Range{First: 1, Last: storage.MaxSequence})
 	}
-	c.missUnindexedLocked(c.acks.Next())
+	c.missUnindexedLocked(max(c.acks.Next(), c.acks.SelectedTo()+1))
 	c.selection.counted = 0
-	if c.stored.selectedTo != 0 { // the document must not bring the selection back
+	if c.stored.selectedTo != c.impliedSelectionLocked() { // the document has the old selection
 		s.consumers.log.saveLocked(s.writer.batchLocked(), c)
 	}
 	c.invalidateLocked()
@@ -313,6 +322,22 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) error {
 		return fmt.Errorf("resetting consumer %q: %w", c.name, err)
 	}
 	return nil
+}
+
+// selectionFromLocked returns the only stored messages that the consumer delivers after a reset to seq, or nothing if
+// its start position selects none. It fails if an unindexed message may have replaced one of them.
+func (c *Consumer) selectionFromLocked(seq uint64) ([]uint64, error) {
+	s := c.stream
+	if c.settings.Start != StartWithLastPerSubject || s.settings.MaxPerSubject == 1 {
+		return nil, nil
+	}
+	seqs := c.lastPerSubjectLocked(s.state.Last)
+	first, _ := slices.BinarySearch(seqs, seq)
+	seqs = seqs[first:]
+	if err := s.indexErrLocked(); err != nil || len(seqs) == 0 {
+		return nil, err
+	}
+	return seqs, s.checkKnownLocked(storage.Range{First: seqs[0], Last: storage.MaxSequence})
 }
 
 // Delete removes the consumer, and returns when that is durable. Frontend.Ready is not called for it again.

@@ -57,7 +57,7 @@ func TestProgressOfAnOrderedConsumerIsWrittenLate(t *testing.T) {
 				h.Fatal(err)
 			}
 			h.crash()
-		}, []uint64{4, 5, 6, 7, 8, 9}},
+		}, []uint64{7, 8, 9}}, // the last of each subject at the reset
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -235,10 +235,12 @@ func (r *request) resetConsumer(response *api.ConsumerResetResponse) error {
 	if err != nil {
 		return err
 	}
-	if response.Sequence, err = c.Reset(r, body.Sequence); err != nil {
+	info, err := c.Reset(r, body.Sequence)
+	if err != nil {
 		return err
 	}
 	r.reportMissedBySource(c)
-	response.ConsumerInfo = r.describeConsumer(c.Info())
+	response.Sequence = info.Delivered.Stream + 1
+	response.ConsumerInfo = r.describeConsumer(info)
 	return nil
 }

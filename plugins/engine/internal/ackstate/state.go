@@ -116,6 +116,11 @@ func (s *State) Select(seqs []uint64, last uint64) {
 		return
 	}
 	s.do(opAdvance, seqs[0]-s.next)
+	s.Restrict(seqs, last)
+}
+
+// Restrict is Select for a state that was just reset. It keeps the position, and seqs must not be empty.
+func (s *State) Restrict(seqs []uint64, last uint64) {
 	previous := s.next - 1
 	for _, seq := range seqs {
 		s.do(opSelect, seq-previous)

@@ -72,11 +72,8 @@ func (s *Set) createForSource(ctx context.Context, r *createRequest) (Created, e
 	if err != nil {
 		return result, err
 	}
-	if _, err := existing.Reset(ctx, 0); err != nil {
-		return result, err
-	}
-	result.Info = existing.Info()
-	return result, nil
+	result.Info, err = existing.Reset(ctx, 0)
+	return result, err
 }
 
 // makeDurable turns the consumer that a mirror or source requests into one that acknowledges by flow control.

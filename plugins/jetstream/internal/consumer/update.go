@@ -117,16 +117,17 @@ func (c *Consumer) Unpin(group string) (err error) {
 }
 
 // Reset forgets all deliveries and restarts at a stream sequence, or after the ack floor if seq is 0. It returns the
-// sequence of the next delivery.
-func (c *Consumer) Reset(ctx context.Context, seq uint64) (uint64, error) {
+// consumer's info with the position of the restart, even if a waiting client has had messages since.
+func (c *Consumer) Reset(ctx context.Context, seq uint64) (*api.ConsumerInfo, error) {
 	defer c.set.lockName(c.name)()
 	if seq == 0 {
 		seq = c.engine.State().Floor.Stream + 1
 	} else if err := c.checkReset(ctx, seq); err != nil {
-		return 0, err
+		return nil, err
 	}
+	c.activeAt.Store(c.env.Now()) // the reset ends the ack waits that may have kept the consumer
 	if err := c.engine.Reset(ctx, seq); err != nil {
-		return 0, api.ErrConsumerInvalidReset.With(err)
+		return nil, api.ErrConsumerInvalidReset.With(err)
 	}
 	c.ackedAt.Store(0)
 	c.call(func() {
@@ -138,7 +139,11 @@ func (c *Consumer) Reset(ctx context.Context, seq uint64) (uint64, error) {
 			c.push.ResetFlow()
 		}
 	})
-	return seq, nil
+	info := c.Info()
+	restart := api.SequencePair{Stream: seq - 1}
+	info.Delivered = restart
+	info.AckFloor = restart
+	return info, nil
 }
 
 // checkReset rejects a reset that could deliver messages which the deliver policy excludes.
