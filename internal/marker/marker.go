@@ -2,6 +2,7 @@ package marker
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/sdk/auth"
@@ -72,6 +73,23 @@ func EndsBatch(reply, block []byte) bool {
 		return hasSuffix(reply, ".3.$FI") || hasSuffix(reply, ".4.$FI")
 	}
 	return string(header.Get(block, "Nats-Batch-Commit")) == "eob" && len(header.Get(block, "Nats-Batch-Id")) > 0
+}
+
+// FastBatchTokens returns the end of a reply subject that makes its message part of a fast batch, with the dot before
+// it, or "". A subject that replaces the reply subject must end likewise.
+func FastBatchTokens(reply string) string {
+	if !strings.HasSuffix(reply, ".$FI") {
+		return ""
+	}
+	tokens := 6 // ID, ack interval, gap mode, sequence, operation and suffix
+	if dots := strings.Count(reply, "."); dots < tokens {
+		tokens = min(dots, 2) // malformed, also after another prefix, and the same to EndsBatch
+	}
+	start := len(reply)
+	for range tokens {
+		start = strings.LastIndexByte(reply[:start], '.')
+	}
+	return reply[start:]
 }
 
 // CancelsSchedule reports whether an empty message asks a stream to end a schedule. The last message that a schedule

@@ -61,3 +61,22 @@ func TestOnlyTheApplicationsFieldsAreReplaced(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestReplacedReplySubjectKeepsItsRoleInAFastBatch(t *testing.T) {
+	t.Parallel()
+	for reply, want := range map[string]string{
+		"_INBOX.a.b.id.10.ok.7.3.$FI": ".id.10.ok.7.3.$FI",
+		"i.id.10.ok.7.1.$FI":          ".id.10.ok.7.1.$FI",
+		"id.10.ok.7.1.$FI":            ".1.$FI",
+		"x.4.$FI":                     ".4.$FI",
+		"3.$FI":                       ".$FI",
+		"$FI":                         "",
+		"_INBOX.a":                    "",
+		"":                            "",
+	} {
+		got := FastBatchTokens(reply)
+		if got != want || EndsBatch([]byte("_R_.a.b"+got), nil) != EndsBatch([]byte(reply), nil) {
+			t.Errorf("%q: got %q, want %q", reply, got, want)
+		}
+	}
+}

@@ -89,9 +89,10 @@ func (p *publisher) handle(m *broker.Message) {
 func (p *publisher) add(m *broker.Message, rejection error) {
 	p.traffic.notePublish(m.Connection)
 	config := p.stream.config.Load()
-	fast := batch.IsFast(m.Reply)
-	p.prepareBatch(fast && p.fast.Restarts(m.Reply) || config.AllowSchedules && schedule.MayCancel(m.Header()))
-	added := p.batch.Add(m.Subject, m.Header(), m.Body(), m.Reply)
+	reply := batch.JoinImportedReply(m.Reply, m.Header())
+	fast := batch.IsFast(reply)
+	p.prepareBatch(fast && p.fast.Restarts(reply) || config.AllowSchedules && schedule.MayCancel(m.Header()))
+	added := p.batch.Add(m.Subject, m.Header(), m.Body(), reply)
 	var h wire.PublishHeaders
 	p.stream.normalize(config, added, &h)
 	if len(m.Reply) == 0 {
@@ -204,12 +205,20 @@ func (p *publisher) decline(b *engine.Batch) {
 			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
-	p.stream.Send(p.stream.service, out)
+	p.send(out)
 	for i := range out {
 		if !out[i].Reached && !p.ingestAbandoned.Load() {
 			p.reportDrop(drops.StreamClosed, errStreamEnded)
 		}
 	}
+}
+
+// send sends responses and republished messages.
+func (p *publisher) send(out []broker.Outgoing) {
+	for i := range out {
+		out[i].Subject = batch.ResponseSubject(out[i].Subject)
+	}
+	p.stream.Send(p.stream.service, out)
 }
 
 // abandonIngest counts the messages that a transform still has and that the stream would decline. The process may end
@@ -255,7 +264,7 @@ func (p *publisher) committed(batches []*engine.Batch) {
 		}
 	}
 	if len(p.out) > 0 {
-		s.Send(s.service, p.out)
+		p.send(p.out)
 	}
 	for _, r := range p.refusals {
 		if !p.out[r.index].Reached { // as behind a stream import, which carries no response back

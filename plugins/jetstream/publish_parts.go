@@ -65,6 +65,7 @@ func (p *publisher) addIngested(q *queuedPublish, original *transform.Message, p
 func (p *publisher) addParts(parts []transform.Message, reply []byte) {
 	p.traffic.notePublish(0)
 	config := p.stream.config.Load()
+	reply = batch.JoinImportedReply(reply, parts[0].Header)
 	fast := batch.IsFast(reply)
 	mayCancel := func(m transform.Message) bool { return schedule.MayCancel(m.Header) }
 	p.prepareBatch(fast && p.fast.Restarts(reply) || config.AllowSchedules && slices.ContainsFunc(parts, mayCancel))

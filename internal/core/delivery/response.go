@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/account/exchange"
 	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/accounthash"
+	"github.com/trellismq/trellis/internal/marker"
 )
 
 // responseMapping leads from the reply subject that a service was given back to the requester's own.
@@ -80,7 +81,7 @@ func (im *importer) mapResponse(route *serviceRoute, m *Message, latency *measur
 func (r *responseMapping) register() {
 	r.exporter.announceResponses()
 	for added := false; !added; added = r.exporter.responses.add(r) {
-		r.subject = r.dispatcher.newReplySubject(r.exporter, r.latency != nil)
+		r.subject = r.dispatcher.newReplySubject(r.exporter, r.latency != nil) + marker.FastBatchTokens(r.reply)
 	}
 	if r.latency != nil {
 		r.requester.measured.add(r)

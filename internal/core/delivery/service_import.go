@@ -115,9 +115,6 @@ type importer struct {
 
 // request forwards m to a service, and reports whether any receiver accepted it.
 func (im *importer) request(r *serviceRoute, m *Message) bool {
-	if im.source.split != nil && len(m.Body()) == 0 && marker.EndsBatch(m.Reply, nil) {
-		return false // with another reply subject it would be an ordinary message that no transform has judged
-	}
 	v := im.source.decideRequest(r, m)
 	if v == verdict.Refuse {
 		return false

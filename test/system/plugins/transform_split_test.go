@@ -253,7 +253,7 @@ func TestAckCoversAllPartsOnEveryHook(t *testing.T) {
 		t.Run(hook+" in another account", func(t *testing.T) {
 			t.Parallel()
 			s := startInProcess(t, exported+splitOn(hook, "import"))
-			runSplitCases(t, s.Connect(), s.Connect(nats.UserInfo("guest", "p")), severalStreams)
+			runSplitCases(t, s.Connect(), s.Connect(nats.UserInfo("guest", "p")), severalStreams, fastBatch)
 		})
 	}
 }
