@@ -1,6 +1,9 @@
 package streams
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func TestOriginAtItsConsumerLimitIsCopied(t *testing.T) {
 	t.Parallel()
@@ -52,4 +55,35 @@ func TestChangedSourceKeepsItsInterest(t *testing.T) {
 	c.holds(t, "D", "1")
 	c.done("STREAM.UPDATE.D", `{"name":"D","sources":[{"name":"A","opt_start_seq":1}]}`)
 	c.holds(t, "D", "2")
+}
+
+func TestCopyNeedsAConsumerThatIsAcknowledgedByFlowControl(t *testing.T) {
+	t.Parallel()
+	c := serve(t)
+	c.create("A", "")
+	c.stored("A", "")
+	for _, policy := range []string{"explicit", "all", "none"} {
+		for kind, code := range map[string]string{"mirror": "10214", "sources": "10217"} {
+			name := kind + "_" + policy
+			createConsumer := func(policy string) {
+				c.done("CONSUMER.CREATE.A."+name, fmt.Sprintf(
+					`{"stream_name":"A","config":{"durable_name":%q,"deliver_subject":"to.%[1]s","ack_policy":%q}}`,
+					name, policy))
+			}
+			createConsumer(policy)
+			upstream := fmt.Sprintf(`{"name":"A","consumer":{"name":%q,"deliver_subject":"to.%[1]s"}}`, name)
+			if kind == "sources" {
+				upstream = "[" + upstream + "]"
+			}
+			c.create(name, fmt.Sprintf("%q:%s", kind, upstream))
+			until(t, name+" has the error "+code, func() bool { return c.copying(name).get("error/err_code") == code })
+			c.holds(t, name, "0")
+			if policy == "explicit" {
+				c.done("CONSUMER.DELETE.A."+name, "")
+				createConsumer("flow_control")
+				c.holds(t, name, "1")
+				c.copying(name).has("error", "")
+			}
+		}
+	}
 }

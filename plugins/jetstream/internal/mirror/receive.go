@@ -54,15 +54,15 @@ func (w *worker) handleControl(s *session, m *broker.Message) {
 			w.interrupt(s, lag, errGap)
 			return
 		}
+		reply = header.Get(m.Header(), wire.HeaderStalled)
 		reason := header.Get(m.Header(), wire.HeaderUnavailable)
 		if len(reason) > 0 {
 			err := w.setupError("in the upstream, " + string(reason))
 			w.blocked.Store(err)
 			w.activity.failed(err, w.env.Now())
 		} else {
-			w.unblock()
+			w.noteFlowRequest(s, reply)
 		}
-		reply = header.Get(m.Header(), wire.HeaderStalled)
 		if len(reply) == 0 && len(reason) == 0 { // the upstream has nothing more to deliver
 			w.clearConflict()
 			w.progress.afterCommit(func() { w.caughtUp(s) })

@@ -58,6 +58,8 @@ type session struct {
 	// The last delivery. Owned by the service goroutine.
 	consumerSeq, streamSeq uint64
 	reached                position // from, advanced by the accepted deliveries
+
+	stall flowStall // owned by the service goroutine
 }
 
 // response is a response of the upstream's API.
@@ -176,6 +178,9 @@ func (w *worker) requestConsumer(ctx context.Context, s *session) (*api.Consumer
 		return nil, result.Error
 	case result.ConsumerInfo == nil, result.ConsumerInfo.Config == nil:
 		return nil, errors.New("the upstream's response describes no consumer")
+	}
+	if err := w.checkAckPolicy(result.ConsumerInfo.Config); err != nil {
+		return nil, err
 	}
 	w.missed.update(s, r.header)
 	s.consumer = result.ConsumerInfo.Name
