@@ -151,3 +151,44 @@ func TestSchedulesAddNothingToASealedStream(t *testing.T) {
 	c.last(t, "out.a", is("x"))
 	c.done("STREAM.INFO.S", "").has("state/last_seq", sealed.get("state/last_seq"))
 }
+
+func TestScheduleSurvivesTheMessagesOfAnother(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s, c := startIn(t, dir)
+	c.create("T", scheduling)
+	const every, fromSource = "Nats-Schedule: @every 1s", "Nats-Schedule-Source: in.source"
+	for _, name := range []string{"kept", "ended"} {
+		c.stored("in."+name, "", every, fromSource, "Nats-Schedule-Target: out."+name)
+	}
+	c.stored("in.ended", "plain")
+	for _, name := range []string{"kept", "ended"} {
+		c.stored("in.once", "other", past, "Nats-Schedule-Target: in."+name)
+		c.last(t, "in."+name, is("other"))
+	}
+	for _, text := range []string{"before the restart", "after the restart", "a second later"} {
+		if text == "after the restart" {
+			s.Kill()
+			_, c = startIn(t, dir)
+		}
+		c.stored("in.source", text)
+		c.last(t, "out.kept", is(text))
+		if got := c.exchange("$JS.API.DIRECT.GET.T.out.ended", ""); len(got.Data) > 0 {
+			t.Fatalf("the schedule that had ended has published %q", got.Data)
+		}
+	}
+}
+
+func TestSchedulesThatDeliverToEachOtherBothGoOn(t *testing.T) {
+	t.Parallel()
+	c := serve(t)
+	c.create("T", scheduling)
+	const everySecond = "Nats-Schedule: * * * * * *" // so that they are due together
+	c.stored("in.a", "", everySecond, "Nats-Schedule-Target: in.b", "Nats-Schedule-Source: out.source")
+	c.stored("in.b", "", everySecond, "Nats-Schedule-Target: in.a", "Nats-Schedule-Source: out.source")
+	for _, text := range []string{"first", "second"} {
+		c.stored("out.source", text)
+		c.last(t, "in.a", is(text))
+		c.last(t, "in.b", is(text))
+	}
+}

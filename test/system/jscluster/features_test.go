@@ -205,6 +205,52 @@ func testFeaturesSurviveAChangeOfLeader(t *testing.T) {
 		app.must("STREAM.DELETE.LATER", "", nil)
 	})
 
+	c.run("schedules that deliver to each other", func(t *testing.T, app *client) {
+		app.create("PAIR", 3, `,"allow_msg_schedules":true`)
+		app.request("PAIR.a", "", "Nats-Schedule", "@every 1s", "Nats-Schedule-Target", "PAIR.b")
+		app.request("PAIR.b", "", "Nats-Schedule", "@every 1s", "Nats-Schedule-Target", "PAIR.a")
+		for range 2 {
+			before := app.info("PAIR").State.LastSeq
+			for _, subject := range []string{"PAIR.a", "PAIR.b"} {
+				poll.Until(t, func() error {
+					var r api.MsgGetResponse
+					app.must("STREAM.MSG.GET.PAIR", `{"last_by_subj":"`+subject+`"}`, &r)
+					if r.Message.Seq <= before {
+						return fmt.Errorf("nothing new on %s", subject)
+					}
+					return nil
+				})
+			}
+			app.stepDown("PAIR")
+		}
+		app.must("STREAM.DELETE.PAIR", "", nil)
+	})
+
+	c.run("reset of a consumer of last values", func(t *testing.T, app *client) {
+		app.create("LAST", 3, "")
+		app.storeWords("LAST.a", "a1")
+		for name, config := range map[string]string{
+			"durable": `"durable_name":"durable","ack_policy":"explicit"`,
+			"ordered": `"name":"ordered","mem_storage":true,"num_replicas":1,"inactive_threshold":3600000000000`,
+		} {
+			app.must("CONSUMER.CREATE.LAST."+name, `{"stream_name":"LAST","config":{`+config+
+				`,"deliver_policy":"last_per_subject","filter_subject":"LAST.>"}}`, nil)
+		}
+		app.storeWords("LAST.b", "b1 b2")
+		app.storeWords("LAST.a", "a2")
+		app.must("CONSUMER.RESET.LAST.durable", "", nil)
+		app.must("CONSUMER.RESET.LAST.ordered", "", nil)
+		app.storeWords("LAST.b", "b3")
+		app.stepDown("LAST")
+		for _, name := range []string{"durable", "ordered"} {
+			for _, want := range []string{"b2", "a2", "b3"} {
+				if got := app.request("$JS.API.CONSUMER.MSG.NEXT.LAST."+name, ""); got != want {
+					t.Errorf("%s: got %s, want %s", name, got, want)
+				}
+			}
+		}
+	})
+
 	c.run("counter and atomic batch", func(t *testing.T, app *client) {
 		app.create("SUM", 3, `,"allow_msg_counter":true,"allow_atomic":true`)
 		app.request("SUM.a", "", "Nats-Incr", "+2")

@@ -39,23 +39,37 @@ type recovered struct {
 	pattern *pattern
 }
 
+// findings is what a scan has learnt, by the subjects of the schedules.
+type findings struct {
+	schedules map[string]*recovered
+	announced map[string]announcement
+}
+
+// announcement is the next due time that a produced message states.
+type announcement struct {
+	seq uint64
+	due time.Time
+}
+
 // scan reads the last message of every subject, in stream order, and returns the schedules by subject. It waits for
 // messages that are unavailable: any of them may be a schedule, or say that one has fired.
 func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
-	found := make(map[string]*recovered)
+	found := findings{make(map[string]*recovered), make(map[string]announcement)}
 	var page storage.Frame
 	q := engine.Lookup{Select: engine.LatestOfEach, Seq: 1, Messages: recoverPage}
 	for warned := false; ctx.Err() == nil && !s.closed.Load(); {
 		_, err := s.stream.Engine().Get(ctx, &q, &page)
+		for i := 0; err == nil && i < len(page.Records); i++ {
+			err = s.scanSubject(ctx, &page.Records[i], found)
+			if err == nil {
+				q.Seq = page.Records[i].Seq + 1
+			}
+		}
 		lost, isLost := engine.LostRange(err)
 		switch {
 		case err == nil:
-			for i := range page.Records {
-				recoverFrom(&page.Records[i], found)
-				q.Seq = page.Records[i].Seq + 1
-			}
 		case errors.Is(err, engine.ErrNotFound):
-			return found
+			return found.withAnnouncedTimes()
 		case isLost:
 			s.env.Log.Warn("Schedules in lost messages do not fire", "first", lost.First, "last", lost.Last)
 			q.Seq = lost.Last + 1
@@ -70,17 +84,51 @@ func (s *Scheduler) scan(ctx context.Context) map[string]*recovered {
 	return nil
 }
 
-// recoverFrom records a schedule, or the next due time that a produced message states. Messages produced by a replaced
-// schedule precede its successor in the stream, and so are ignored.
-func recoverFrom(m *storage.Record, found map[string]*recovered) {
-	if header.Has(m.Header, wire.HeaderSchedule) {
-		if d, err := parseDefinition(m.Header); err == nil {
-			found[string(m.Subject)] = &recovered{m.Seq, d.pattern.after(time.Unix(0, m.Time)), d.pattern}
+// scanSubject examines the last message of a subject, and also the first if that may be an active schedule. Whether a
+// message in between has ended it shows when it is due.
+func (s *Scheduler) scanSubject(ctx context.Context, last *storage.Record, found findings) error {
+	if endsSchedule(last.Header) {
+		found.addSchedule(last)
+		return nil
+	}
+	found.addAnnouncement(last)
+	var page storage.Frame
+	first := engine.Lookup{Select: engine.From, Seq: 1, Filters: []string{string(last.Subject)}}
+	_, err := s.stream.Engine().Get(ctx, &first, &page)
+	_, isLost := engine.LostRange(err)
+	switch {
+	case err == nil:
+		found.addSchedule(&page.Records[0])
+	case isLost, errors.Is(err, engine.ErrNotFound):
+		return nil
+	}
+	return err
+}
+
+// addSchedule records a message if it is a schedule.
+func (f findings) addSchedule(m *storage.Record) {
+	if !header.Has(m.Header, wire.HeaderSchedule) {
+		return
+	}
+	if d, err := parseDefinition(m.Header); err == nil {
+		f.schedules[string(m.Subject)] = &recovered{m.Seq, d.pattern.after(time.Unix(0, m.Time)), d.pattern}
+	}
+}
+
+// addAnnouncement records the next due time that a produced message states, if it does.
+func (f findings) addAnnouncement(m *storage.Record) {
+	if due, err := time.Parse(time.RFC3339Nano, string(header.Get(m.Header, wire.HeaderScheduleNext))); err == nil {
+		f.announced[string(header.Get(m.Header, wire.HeaderScheduler))] = announcement{m.Seq, due}
+	}
+}
+
+// withAnnouncedTimes returns the schedules. Messages produced by a replaced schedule precede its successor in the
+// stream, and so are ignored.
+func (f findings) withAnnouncedTimes() map[string]*recovered {
+	for name, a := range f.announced {
+		if r := f.schedules[name]; r != nil && a.seq > r.seq {
+			r.due = a.due
 		}
 	}
-	if r := found[string(header.Get(m.Header, wire.HeaderScheduler))]; r != nil {
-		if due, err := time.Parse(time.RFC3339Nano, string(header.Get(m.Header, wire.HeaderScheduleNext))); err == nil {
-			r.due = due
-		}
-	}
+	return f.schedules
 }

@@ -57,6 +57,7 @@ type Scheduler struct {
 type Entry struct {
 	subject string
 	seq     uint64 // of the message that defines it
+	checked uint64 // no message on its subject up to here ends it; used only while it is firing
 	due     time.Time
 	next    time.Time // while it is firing: the following due time, or zero if this is the last
 	firing  firing
@@ -90,6 +91,9 @@ func (s *Scheduler) Stored(m *engine.Message) {
 	if len(m.Replaces) > 0 {
 		s.remove(m.Replaces)
 	}
+	if !endsSchedule(m.Header) {
+		return
+	}
 	if !header.Has(m.Header, wire.HeaderSchedule) {
 		s.remove(m.Subject)
 	} else if d, err := parseDefinition(m.Header); err == nil {
@@ -99,9 +103,11 @@ func (s *Scheduler) Stored(m *engine.Message) {
 
 // Committed requeues or ends a schedule after the outcome of a message that it produced.
 func (s *Scheduler) Committed(e *Entry, err error) {
-	var replaced *engine.LastSequenceError
+	var changed *engine.LastSequenceError
 	switch stored := err == nil || errors.Is(err, intake.ErrDropped); {
-	case errors.As(err, &replaced), stored && e.next.IsZero():
+	case errors.As(err, &changed): // the next attempt finds out whether that has ended the schedule
+		s.requeue(e, e.due)
+	case stored && e.next.IsZero():
 		s.end(e)
 	case stored:
 		e.firing = firing{}
@@ -130,7 +136,7 @@ func (s *Scheduler) add(name string, seq uint64, due time.Time) {
 		}
 		s.queue.Delete(old)
 	}
-	e := &Entry{subject: name, seq: seq, due: due}
+	e := &Entry{subject: name, seq: seq, checked: seq, due: due}
 	s.bySubject[name] = e
 	s.queue.Set(e)
 	s.armLocked()
@@ -214,12 +220,13 @@ func (s *Scheduler) fire(ctx context.Context) {
 	submit()
 }
 
-// produce adds the message of one schedule to a batch. It is stored only if the schedule is still the last message on
-// its subject.
+// produce adds the message of one schedule to a batch. It is stored only if the schedule's subject has not changed
+// meanwhile.
 func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *engine.Batch) error {
 	var own, source storage.Frame
 	stream := s.stream.Engine()
-	if _, err := stream.Get(ctx, &engine.Lookup{Select: engine.Exactly, Seq: e.seq}, &own); err != nil {
+	last, err := s.load(ctx, e, &own)
+	if err != nil {
 		return err
 	}
 	content := &own.Records[0]
@@ -260,7 +267,7 @@ func (s *Scheduler) produce(ctx context.Context, e *Entry, now time.Time, b *eng
 		m = b.Add(part.Subject, part.Header, part.Payload, nil)
 		m.Continued = i < len(parts)-1
 		m.Expect = engine.Expect{
-			Which: engine.ExpectLastOfSubject, LastOfSubject: e.seq, Filter: b.Keep([]byte(e.subject)),
+			Which: engine.ExpectLastOfSubject, LastOfSubject: last, Filter: b.Keep([]byte(e.subject)),
 		}
 	}
 	m.Tag = e

@@ -1,0 +1,50 @@
+package schedule
+
+import (
+	"context"
+	"errors"
+
+	"github.com/trellismq/trellis/internal/base/header"
+	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// A schedule rolls up its subject, so it is the first message there. It is active until a message follows that ends it.
+
+// endsSchedule reports whether a message with this header block ends the schedule on its own subject. One that another
+// schedule has produced, or that cancels another, does not.
+func endsSchedule(block []byte) bool {
+	return header.Has(block, wire.HeaderSchedule) || len(header.Get(block, wire.HeaderScheduler)) == 0
+}
+
+// load reads the message of a schedule into page, and returns the last sequence of its subject. It fails with
+// [engine.ErrNotFound] if the schedule was removed or has ended.
+func (s *Scheduler) load(ctx context.Context, e *Entry, page *storage.Frame) (last uint64, err error) {
+	stream, filters := s.stream.Engine(), []string{e.subject}
+	if _, err := stream.Get(ctx, &engine.Lookup{Select: engine.Latest, Filters: filters}, page); err != nil {
+		return 0, err
+	}
+	last = page.Records[0].Seq
+	if last == e.seq {
+		return last, nil
+	}
+	for e.checked < last {
+		later := engine.Lookup{Select: engine.From, Seq: e.checked + 1, Filters: filters, Messages: recoverPage}
+		_, err := stream.Get(ctx, &later, page)
+		if errors.Is(err, engine.ErrNotFound) { // they have just been removed
+			break
+		}
+		if err != nil {
+			return 0, err
+		}
+		for i := range page.Records {
+			if endsSchedule(page.Records[i].Header) {
+				return 0, engine.ErrNotFound
+			}
+			e.checked = page.Records[i].Seq
+		}
+	}
+	_, err = stream.Get(ctx, &engine.Lookup{Select: engine.Exactly, Seq: e.seq}, page)
+	return last, err
+}
