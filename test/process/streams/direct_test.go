@@ -137,8 +137,10 @@ func TestDirectGet(t *testing.T) {
 		if all := c.direct("D", `{"multi_last":["d.>"],"up_to_seq":3}`); sequences(all) != "2 3" || all[2].Header.Get("Nats-UpTo-Sequence") != "3" {
 			t.Error(sequences(all), all[len(all)-1])
 		}
-		if all := c.direct("D", `{"multi_last":["d.>"],"up_to_time":"`+before+`"}`); status(all[0]) != "404 No Results" {
-			t.Error(all[0])
+		for _, at := range []string{before, "0001-01-01T00:00:00Z", "1600-01-01T00:00:00Z"} {
+			if all := c.direct("D", `{"multi_last":["d.>"],"up_to_time":"`+at+`"}`); status(all[0]) != "404 No Results" {
+				t.Error(at, all[0])
+			}
 		}
 		if all := c.direct("D", `{"multi_last":["d.>"],"up_to_time":"2999-01-01T00:00:00Z"}`); sequences(all) != "5 6" {
 			t.Error(sequences(all))

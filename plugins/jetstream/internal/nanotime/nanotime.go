@@ -22,8 +22,11 @@ func ToTime(t int64) time.Time {
 	return time.Unix(0, t).UTC()
 }
 
-// Clamp limits a time to the latest one that fits in Unix nanoseconds.
+// Clamp limits a time to those that fit in Unix nanoseconds. The result is never the zero time, which would mean none.
 func Clamp(t time.Time) time.Time {
+	if earliest := time.Unix(0, math.MinInt64); t.Before(earliest) {
+		return earliest
+	}
 	if latest := time.Unix(0, Never); t.After(latest) {
 		return latest
 	}
