@@ -1,11 +1,16 @@
 package differential
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// throughImport returns the user who sends API requests or acknowledgements, and the requests as that user writes
-// them. In some calls that is an account which imports the API.
+// throughImport returns the user who sends messages, API requests or acknowledgements, and the requests as that user
+// writes them. In some calls that is an account which imports the API and the subjects of the streams.
 func (g *generator) throughImport(requests []request) (string, []request) {
-	if g.account != "OPEN" || !g.chance(25) {
+	isMessage := func(r request) bool { return !strings.HasPrefix(r.subject, "$JS.") }
+	importable := g.account == "OPEN" && (g.importsSubjects || !slices.ContainsFunc(requests, isMessage))
+	if !importable || !g.alwaysImports && !g.chance(25) {
 		return g.account, requests
 	}
 	for i, r := range requests {
@@ -20,6 +25,12 @@ func (g *generator) throughImport(requests []request) (string, []request) {
 func (g *generator) call(requests ...request) []any {
 	user, requests := g.throughImport(requests)
 	return g.change(user, requests...)
+}
+
+// ask is send for one request that may pass an import.
+func (g *generator) ask(r request) any {
+	user, requests := g.throughImport([]request{r})
+	return g.send(user, requests...)[0]
 }
 
 // query is read for requests that may pass an import.

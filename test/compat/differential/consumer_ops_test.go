@@ -238,6 +238,10 @@ func watch(g *generator) {
 	}
 	create := api("consumer create", "CONSUMER.CREATE."+stream+".watcher", object{"stream_name": stream, "config": c})
 	if field(g.send(g.account, create)[0], "body", "error") == missing {
+		if g.chance(50) {
+			g.ask(pull(stream+".watcher", object{"batch": 1, "no_wait": true}))
+			g.ask(api("consumer reset", "CONSUMER.RESET."+stream+".watcher", nil))
+		}
 		g.send(g.account, pull(stream+".watcher", object{"batch": 50, "no_wait": true}))
 		g.call(api("consumer delete", "CONSUMER.DELETE."+stream+".watcher", nil))
 	}

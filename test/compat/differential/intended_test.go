@@ -65,6 +65,11 @@ var intended = newDifferenceTable(
 			"single messages. Trellis has one rule for both.",
 	},
 	knownDifference{
+		avoidedBy: "sendBatch",
+		reason: "In a batch that has passed an import, nats-server counts the header Nats-Request-Info towards " +
+			"max_msg_size, although it is not stored. Trellis does not.",
+	},
+	knownDifference{
 		avoidedBy: "publishFastBatch",
 		reason: "nats-server refuses a wrong Nats-Expected-Last-Msg-Id in a fast batch with a plain publish error. " +
 			"Trellis sends the batch error that clients get for every other refusal.",
@@ -234,7 +239,47 @@ var intended = newDifferenceTable(
 			"pending. Trellis does notice, and on an interest stream releases the message at once.",
 	},
 
+	// Zero and extreme times.
+	knownDifference{
+		avoidedBy: "withTimesInRange",
+		reason: "In nats-server a time before 1677 or after 2262 overflows, so that a search from the year 9999 finds " +
+			"all messages. Trellis must answer as nats-server does for an equivalent time.",
+	},
+	knownDifference{
+		operation: "opt_start_time = .*|stream create", path: `.*\.opt_start_time`, when: wasOutOfRange,
+		reason: "Each server shows the time that it was given; see the previous entry.",
+	},
+	knownDifference{
+		avoidedBy: "inOverdueSchedule",
+		reason: "nats-server takes a schedule at the zero time for none, and other times before 1677 overflow. " +
+			"Trellis fires at once, as for any time that has passed.",
+	},
+	knownDifference{
+		operation: `Nats-(Schedule-)?TTL = (9223372037|9223372036854775807)`, path: `body\.(error|seq)`,
+		reason: "nats-server accepts a TTL of more than 292 years if it is given in seconds, and lets it overflow. " +
+			"Trellis refuses it, as both do if it has a unit.",
+	},
+	knownDifference{
+		avoidedBy: "timeFields",
+		reason:    "nats-server does not redeliver after a nak with the most negative delay. Trellis does at once.",
+	},
+	knownDifference{
+		operation: `consumer_limits.inactive_threshold = -\d+`, path: `body.config.inactive_threshold`,
+		when: onlyReferenceHasIt,
+		reason: "A negative limit is none in both servers. nats-server copies it into each consumer's configuration, " +
+			"where a pedantic update would refuse it.",
+	},
+	knownDifference{
+		operation: "pause_until = 0001-.*", path: `body.config.pause_until`, when: onlyReferenceHasIt,
+		reason: "The zero time is no pause in both servers. Trellis leaves it out of the configuration.",
+	},
+
 	// MQTT.
+	knownDifference{
+		avoidedBy: "TestSourceOfRetainedMQTTMessagesGetsTheClearingRecord",
+		reason: "nats-server deletes the record that clears a retained message at once, so a source may miss it. " +
+			"Trellis keeps it for a minute.",
+	},
 	knownDifference{
 		operation: "mqtt NATS message with retain true", path: `header\.Nmqtt-Pub\.0`, when: addsRetainFlags,
 		reason: "Trellis appends the flags of a retained PUBLISH to its QoS, as both servers do in held QoS 2 " +
@@ -269,6 +314,10 @@ func trellisIsLower(d difference) bool { return number(d.trellis) < number(d.ref
 func trellisIsHigher(d difference) bool { return number(d.trellis) > number(d.reference) }
 
 func onlyReferenceHasIt(d difference) bool { return d.trellis == missing }
+
+func wasOutOfRange(d difference) bool {
+	return outOfRange.MatchString(fmt.Sprint(`start_time":"`, d.trellis))
+}
 
 func bothNameGoTypes(d difference) bool {
 	const text = "invalid JSON: json: cannot unmarshal "
@@ -325,15 +374,22 @@ func noFewerButForDeliveries(d difference) bool {
 	return totals.trellis >= totals.reference
 }
 
-// wanted counts the stored messages above one sequence and up to another that match the filters of a consumer.
+// wanted counts the stored messages above one sequence and up to another that match the filters of a consumer. For one
+// of last values it leaves out those that are superseded.
 func (d difference) wanted(info any, above, upTo uint64) (count uint64) {
 	filters := filtersOf(field(info, "config"))
 	s := d.state.streams[fmt.Sprint(field(info, "stream_name"))]
 	if s == nil {
 		return 0
 	}
+	lastValues := field(info, "config", "deliver_policy") == "last_per_subject"
+	last := make(map[string]uint64)
 	for seq, m := range s.messages {
-		if m.matches(filters) && seq > above && seq <= upTo {
+		last[m.Subject] = max(last[m.Subject], seq)
+	}
+	for seq, m := range s.messages {
+		superseded := lastValues && seq < last[m.Subject]
+		if m.matches(filters) && seq > above && seq <= upTo && !superseded {
 			count++
 		}
 	}

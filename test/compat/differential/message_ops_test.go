@@ -99,7 +99,7 @@ func publish(g *generator) {
 	for i := range requests {
 		requests[i] = g.message(stream)
 	}
-	g.change(g.account, requests...)
+	g.call(requests...)
 }
 
 func publishAtomicBatch(g *generator) {
@@ -126,7 +126,16 @@ func publishAtomicBatch(g *generator) {
 			r.headers = append(r.headers, "Nats-Batch-Commit: "+commit)
 		}
 	}
-	g.change(g.account, requests...)
+	g.sendBatch(stream, requests)
+}
+
+// sendBatch is call, but passes no import if the stream limits the size of messages.
+func (g *generator) sendBatch(stream string, requests []request) {
+	if s := g.state.streams[stream]; s != nil && number(s.config, "max_msg_size") > 0 {
+		g.change(g.account, requests...)
+	} else {
+		g.call(requests...)
+	}
 }
 
 // batchMessage returns a message that has at most one fault in its headers, and not the header named, if any.
@@ -183,7 +192,7 @@ func publishFastBatch(g *generator) {
 		}
 		requests[i].replySuffix = fmt.Sprintf(".batch%d.1.%s.%d.%d.$FI", id, gaps, i+1, kind)
 	}
-	g.change(g.account, requests...)
+	g.sendBatch(stream, requests)
 }
 
 // useBucket sends what the key-value clients send for put, create, update, delete and purge.
@@ -212,7 +221,7 @@ func useBucket(g *generator) {
 	if len(write.headers) == 0 || !strings.HasPrefix(write.headers[0], "KV-") {
 		write.body = fmt.Sprint("v", g.next())
 	}
-	g.change(g.account, write)
+	g.call(write)
 	g.read(g.account, get)
 }
 
@@ -223,7 +232,7 @@ func (g *generator) selection(stream string) object {
 		object{"last_by_subj": g.filter(stream)},
 		object{"next_by_subj": g.filter(stream)},
 		object{"next_by_subj": g.filter(stream), "seq": g.sequence(stream)},
-		object{"start_time": pick(g, "2001-01-01T00:00:00Z", distantFuture)},
+		object{"start_time": pick(g, "2001-01-01T00:00:00Z", distantFuture, pick(g, extremeTimes...))},
 	)
 	g.maybe(o, 5, "seq", g.sequence(stream))
 	g.maybe(o, 10, "no_hdr", true)
@@ -283,7 +292,7 @@ func expireMessage(g *generator) {
 	if s == nil {
 		return
 	}
-	ack := g.send(g.account, publishing(g.subject(s.Config.Name), "expires", "Nats-TTL: 1s"))[0]
+	ack := g.ask(publishing(g.subject(s.Config.Name), "expires", "Nats-TTL: 1s"))
 	if seq := number(ack, "body", "seq"); seq > 0 {
 		g.awaitRemoval(s.Config.Name, seq)
 	}

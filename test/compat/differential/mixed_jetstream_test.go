@@ -125,3 +125,37 @@ func checkSeparateStreams(t *testing.T, slots []*clusterSlot) {
 		}
 	}
 }
+
+// The requester's server applies the import, so the two programs must understand each other's reply subjects.
+func TestFastBatchPassesAnImportOnAnotherProgram(t *testing.T) {
+	t.Parallel()
+	const accounts = `accounts {
+  SHOP { %s users: [{user: shop, password: p}], exports: [{service: F, response_type: stream}] }
+  DESK { users: [{user: desk, password: p}], imports: [{service: {account: SHOP, subject: F}}] }
+}
+`
+	inBothRoles(t, func(t *testing.T, first, second string) {
+		withStreams := "jetstream { store_dir: js }\n" + fmt.Sprintf(accounts, "jetstream: enabled,")
+		hub, address := startHub(t, first, withStreams, "")
+		spoke := startSpoke(t, second, fmt.Sprintf(accounts, ""), "nats://shop:p@"+address, "account: SHOP")
+		shop, desk := natsgo.Connect(t, hub.URL("shop:p")), natsgo.Connect(t, spoke.URL("desk:p"))
+		awaitResponse(t, shop, apiPrefix+"STREAM.CREATE.F", `{"name":"F","allow_batched":true}`, `"did_create":true`)
+		awaitResponse(t, desk, "F", "plain", `"stream":"F"`)
+		responses := natsgo.Subscribe(t, desk, "inbox.>")
+		for i, operation := range []int{0, 1, 3} { // start, append, and an end that is not stored
+			reply := fmt.Sprintf("inbox.b.10.fail.%d.%d.$FI", i+1, operation)
+			if err := desk.PublishRequest("F", reply, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, want := range []string{`{"type":"ack","seq":0,`, `"batch":"b","count":2}`} {
+			m, err := responses.NextMsg(server.Patience)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !strings.Contains(string(m.Data), want) {
+				t.Fatalf("got %s, want %s", m.Data, want)
+			}
+		}
+	})
+}

@@ -55,6 +55,10 @@ var operations = []operation{
 	{2, watch},
 	{8, acknowledge},
 
+	{2, resetAnyKindOfConsumer},
+	{3, tryExtremeTime},
+	{1, awaitTimer},
+
 	{1, askWithoutJetStream},
 	{1, purgeAccount},
 	{2, restartServers},
@@ -85,6 +89,7 @@ func TestRandomSequences(t *testing.T) {
 				account = "LIMITED"
 			}
 			g := &generator{run: newRun(t, account), Rand: rand.New(rand.NewPCG(seed, 0))}
+			g.alwaysImports = seed%4 == 3
 			g.repeat = fmt.Sprintf("-run TestRandomSequences -first %d -seeds 1", seed)
 			for range 3 {
 				createStream(g)
@@ -101,8 +106,9 @@ func TestRandomSequences(t *testing.T) {
 type generator struct {
 	*run
 	*rand.Rand
-	serial     int      // makes payloads and batch ids unique
-	deliveries []string // the subjects on which received messages can be acknowledged
+	serial        int      // makes payloads and batch ids unique
+	deliveries    []string // the subjects on which received messages can be acknowledged
+	alwaysImports bool     // every request that may pass an import does
 }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }

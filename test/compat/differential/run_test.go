@@ -45,6 +45,17 @@ accounts {
 }
 `
 
+// configImportingSubjects returns config with imports for the subjects of all streams too.
+func configImportingSubjects() string {
+	var exports, imports strings.Builder
+	for _, stream := range append([]string{scratch}, streamNames...) {
+		fmt.Fprintf(&exports, `{service: "%s.>", response_type: stream}, `, prefix(stream))
+		fmt.Fprintf(&imports, `{service: {account: OPEN, subject: "%s.>"}}, `, prefix(stream))
+	}
+	text := strings.Replace(config, "exports: [", "exports: ["+exports.String(), 1)
+	return strings.Replace(text, "imports: [", "imports: ["+imports.String(), 1)
+}
+
 // A target is one server process with its connections.
 type target struct {
 	name      string
@@ -64,12 +75,14 @@ type run struct {
 	history []string  // the steps so far
 	state   state
 	repeat  string // the flags that repeat the run, if not its test's name
+	// importsSubjects says that messages can pass the import too. A migration would ask who else publishes there.
+	importsSubjects bool
 	// tolerates accepts further differences besides the intended ones. It may be nil.
 	tolerates func(difference) bool
 }
 
 func newRun(t *testing.T, account string) *run {
-	r := &run{t: t, account: account, targets: []*target{
+	r := &run{t: t, account: account, importsSubjects: true, targets: []*target{
 		{name: "nats-server", program: referenceBinary},
 		{name: "Trellis", program: server.Binary(t)},
 		{name: "Trellis, pipelined", program: server.Binary(t), pipelined: true},
@@ -86,7 +99,11 @@ func (r *run) startAll() {
 }
 
 func (r *run) start(target *target, dir string) {
-	target.server = server.Start(r.t, server.Options{Program: target.program, Config: config, Dir: dir})
+	options := server.Options{Program: target.program, Config: config, Dir: dir}
+	if r.importsSubjects {
+		options.Config = configImportingSubjects()
+	}
+	target.server = server.Start(r.t, options)
 	r.connectTo(target)
 }
 
@@ -237,6 +254,9 @@ func (r *run) unlisted(operation string, responses pair[any]) []difference {
 
 // exchange returns the normalized responses of one server.
 func (r *run) exchange(target *target, user string, requests ...request) []any {
+	if target.program == referenceBinary {
+		requests = withTimesInRange(requests)
+	}
 	messages, err := r.client(target, user).exchange(requests, target.pipelined)
 	r.check(target, err)
 	responses := make([]any, len(requests))
