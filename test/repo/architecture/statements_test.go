@@ -27,7 +27,7 @@ type habit struct {
 }
 
 var habits = []habit{
-	{"changes of state inside an if or switch", countHiddenChanges, 280},
+	{"changes of state inside an if or switch", countHiddenChanges, 279},
 	{"assignments of three or more values", countWideAssignments, 164},
 	{"lines over 120 columns", countLongLines, 153},
 }
