@@ -196,7 +196,7 @@ func copyThroughAConsumer(g *generator) {
 	}
 	g.withScratch(nil, func() {
 		g.fillScratch(2)
-		policy := pick(g, "flow_control", "explicit", "all", "none")
+		policy := pick(g, "flow_control", "explicit", "all") // only nats-server refuses "none"
 		g.ask(scratchConsumerRequest("consumer create",
 			object{"ack_policy": policy, "ack_wait": 0, "deliver_subject": "deliver.X"}))
 		g.withScratchCopy(object{"consumer": object{"name": "c", "deliver_subject": "deliver.X"}}, func() {

@@ -76,6 +76,10 @@ func TestCopyNeedsAConsumerThatIsAcknowledgedByFlowControl(t *testing.T) {
 				upstream = "[" + upstream + "]"
 			}
 			c.create(name, fmt.Sprintf("%q:%s", kind, upstream))
+			if policy == "none" { // it waits for no acknowledgement
+				c.holds(t, name, "1")
+				continue
+			}
 			until(t, name+" has the error "+code, func() bool { return c.copying(name).get("error/err_code") == code })
 			c.holds(t, name, "0")
 			if policy == "explicit" {

@@ -34,11 +34,11 @@ func (w *worker) noteFlowRequest(s *session, request []byte) {
 	w.activity.failed(api.ErrSourceConsumerFlowControlStalled, w.env.Now())
 }
 
-// checkAckPolicy refuses an existing consumer unless the responses to flow control acknowledge its messages. The worker
-// sends no other acknowledgements.
+// checkAckPolicy refuses an existing consumer that waits for other acknowledgements than the responses to flow control,
+// because the worker sends none.
 func (w *worker) checkAckPolicy(config *api.ConsumerConfig) error {
 	switch {
-	case w.ownsConsumer() || config.AckPolicy == api.AckFlowControl:
+	case w.ownsConsumer(), config.AckPolicy == api.AckFlowControl, config.AckPolicy == api.AckNone:
 		return nil
 	case w.isMirror:
 		return api.ErrMirrorConsumerRequiresAckFC
