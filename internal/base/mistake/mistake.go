@@ -12,4 +12,5 @@ const (
 	IgnoresPartialCopy Mistake = "a rescue ignores an unfinished copy"
 	TrustsUpload       Mistake = "an upload is not read back"
 	RaftLogIsForeign   Mistake = "an unlisted Raft log makes a store look like another"
+	QueueLosesMessage  Mistake = "a leader queue that finds no leader loses a message"
 )

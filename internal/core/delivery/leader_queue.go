@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/budget"
+	"github.com/trellismq/trellis/internal/base/mistake"
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 )
@@ -241,6 +242,9 @@ func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
 	switch {
 	case e.stream == nil || e.stream.queue != q:
 		q.dropFirst(drops.StreamClosed, "it was deleted, or lost the subject, before it had a leader")
+	case e.leaderless && mistake.QueueLosesMessage.Planted():
+		q.removeFirst()
+		return false
 	case e.leaderless:
 		q.noteOutage()
 		return false

@@ -20,7 +20,7 @@ server_name: NAME
 listen: "NAME:4222"
 http: "NAME:8222"
 logtime: false
-jetstream { store_dir: "DIR/state", max_mem: 1GB, max_file: 1GB, lost_volume: LOST }
+jetstream { store_dir: "DIR/state", max_mem: 1GB, max_file: 1GB, lost_volume: LOST SITE }
 accounts {
   APP { jetstream: enabled, users: [{user: app, password: app}] }
   SYS { users: [{user: admin, password: admin}] }
@@ -41,12 +41,19 @@ func (s *server) writeConfig(lines ...string) string {
 	}
 	lines = append(lines, baseConfig, fmt.Sprintf("storage { default: main, main %s, other %s }",
 		fileStore(mainStore), other))
+	cluster, siteOptions := "c", ""
+	if w.site != nil {
+		cluster = w.site.name
+		siteOptions = w.jetStreamOptions()
+		lines = append(lines, w.site.config())
+	}
 	if w.clustered() {
 		var routes []string
 		for _, peer := range w.servers {
 			routes = append(routes, fmt.Sprintf(`"nats://%s:6222"`, peer))
 		}
-		lines = append(lines, `cluster { name: c, listen: "NAME:6222", routes: [`+strings.Join(routes, ", ")+`] }`)
+		lines = append(lines,
+			fmt.Sprintf(`cluster { name: %s, listen: "NAME:6222", routes: [%s] }`, cluster, strings.Join(routes, ", ")))
 	}
 	for _, f := range features {
 		if f.config != nil && w.uses(f.name) {
@@ -57,7 +64,8 @@ func (s *server) writeConfig(lines ...string) string {
 	if w.disposable.Load() {
 		lostVolume = "resume"
 	}
-	text := strings.NewReplacer("NAME", s.name, "DIR", s.dir, "LOST", lostVolume).Replace(strings.Join(lines, "\n"))
+	values := strings.NewReplacer("NAME", s.name, "DIR", s.dir, "LOST", lostVolume, " SITE", siteOptions)
+	text := values.Replace(strings.Join(lines, "\n"))
 	must(fsync.WriteFile(s.dir+".conf", []byte(text), 0o600))
 	return s.dir + ".conf"
 }

@@ -1,5 +1,5 @@
-// Package simulation runs whole servers on virtual time, under overlapping faults. It has no code but its tests, which
-// need the build tag "simulation":
+// Package simulation runs whole servers on virtual time, under overlapping faults or planned changes. It has no code
+// but its tests, which need the build tag "simulation":
 //
 //	go test -tags simulation ./test/system/simulation -v
 //
@@ -7,7 +7,7 @@
 // commands, signals and /healthz. Only the network, the disks of file stores, the object service and time are
 // simulated.
 //
-// # A run
+// # A run with faults
 //
 // A seed picks one, three or five servers, and a subset of the features, operations and faults. For 30 seconds the
 // features' clients work and an operator changes streams, while up to four faults are in effect. Faults prefer the
@@ -33,6 +33,22 @@
 // restored from backups on empty directories, only the streams in memory are lost.
 // When all restart on empty volumes, everything is forfeited, but the cluster must serve again.
 //
+// # A run of planned changes
+//
+// A publish without a reply subject may be lost in a fault, so TestPlannedChanges has none. A seed picks a cluster, or
+// a hub with a leaf cluster that has its own JetStream domain. For 12 seconds an operator in each cluster steps leaders
+// down, scales and moves streams, reloads, and restarts servers by SIGTERM or lame duck mode. Meanwhile clients on both
+// sides publish and flush. Some also subscribe, and a few of their messages are requests. In some seeds the leader
+// queues are small enough to fill up.
+//
+//   - A message that a flush has confirmed is stored, or counted as dropped. The counts name no messages, so the check
+//     compares their sum with the number of missing ones.
+//   - No message is stored twice, or before an earlier one of its connection. No subscriber gets one twice.
+//   - An acknowledged request is stored, and one that had no responders is not.
+//
+// The operator avoids the manual's exceptions. It restarts no hub that has a leaf cluster, and no server while a stream
+// has two replicas, or while one that the hub publishes to has a single replica.
+//
 // # Seeds
 //
 // Each seed runs in a child process, so a search goes on after a panic or a hang. A failure prints the seed and its
@@ -41,6 +57,8 @@
 //
 //	TRELLIS_SIMULATION_FIRST_SEED=5000 TRELLIS_SIMULATION_SEEDS=1000 TRELLIS_SIMULATION_HISTORIES=/tmp/histories \
 //	  go test -tags simulation ./test/system/simulation -run 'TestSimulation$' -parallel 1 -timeout 0 -v
+//
+// For planned changes, use -run 'TestPlannedChanges$'.
 //
 // A seed fixes the features and the kinds of operations and faults, but neither Go's scheduling nor the servers' own
 // random numbers. So repeat a failure with -count, and give its fix a small test of its own.
@@ -54,6 +72,8 @@
 //   - operation_reload_test.go: an operation calls world.operation.
 //   - fault_partition_test.go: a fault calls world.fault, and undoes itself. One that destroys data asks copies first.
 //
+// An operation that must lose no plain publish also goes into plannedChanges.
+//
 // To prove that a kind of fault is found, plant it with internal/base/mistake, and list it in mistakes_test.go.
 // That search takes minutes, and depends on chance.
 //
@@ -61,6 +81,7 @@
 //
 // The catalogue is a real file, so it survives a power loss whole and never finds its disk full.
 // The object service replaces the S3 driver. Runs are too short for index pages, or to outgrow a Raft log. There are no
-// gateways, leaf nodes, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions. Streams do not
-// move between slow disks, and no server reaches max_file.
+// gateways, SQL stores, plugin runtimes, NATS Streaming or servers of earlier versions. Streams do not move between
+// slow disks, and no server reaches max_file. Leaf nodes meet no faults, and extend no domain. In planned changes, no
+// service publishes, and no message is split.
 package simulation

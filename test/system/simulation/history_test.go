@@ -26,6 +26,7 @@ const (
 	lost            violation = "lost"
 	changed         violation = "changed"
 	duplicated      violation = "duplicated"
+	reordered       violation = "reordered"
 	sequenceReused  violation = "sequence reused"
 	misdelivered    violation = "misdelivered"
 	notLinearizable violation = "not linearizable"

@@ -34,21 +34,30 @@ func TestFindsPlantedMistakes(t *testing.T) {
 	for _, test := range plantedMistakes {
 		t.Run(string(test.mistake), func(t *testing.T) {
 			t.Parallel()
-			finding := regexp.MustCompile(test.finding)
-			for seed := range uint64(maxSeeds) {
-				if !newWorld(seed).has(test.needs) {
-					continue
-				}
-				failure := runSeed(t, seed, test.mistake).failure
-				if finding.MatchString(failure) && runSeed(t, seed).failure == "" {
-					t.Logf("found with seed %d: %.200s", seed, failure)
-					return
-				}
-				t.Logf("seed %d: %.200s", seed, cmp.Or(failure, "passed"))
-			}
-			t.Errorf("not found with %d seeds", maxSeeds)
+			underFaults.search(t, test.mistake, test.finding, test.needs)
 		})
 	}
+}
+
+func TestPlannedChangesFindALossInALeaderQueue(t *testing.T) {
+	underPlannedChanges.search(t, mistake.QueueLosesMessage, "^lost", nil)
+}
+
+// search looks for a seed that fails with the mistake, and passes without it.
+func (s scenario) search(t *testing.T, planted mistake.Mistake, pattern string, needs []string) {
+	finding := regexp.MustCompile(pattern)
+	for seed := range uint64(maxSeeds) {
+		if !newWorld(seed).has(needs) {
+			continue
+		}
+		failure := s.runSeed(t, seed, planted).failure
+		if finding.MatchString(failure) && s.runSeed(t, seed).failure == "" {
+			t.Logf("found with seed %d: %.200s", seed, failure)
+			return
+		}
+		t.Logf("seed %d: %.200s", seed, cmp.Or(failure, "passed"))
+	}
+	t.Errorf("not found with %d seeds", maxSeeds)
 }
 
 // has reports whether the seed has all of some operations and faults.

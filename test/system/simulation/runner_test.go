@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -36,8 +37,23 @@ const (
 
 func TestMain(m *testing.M) { os.Exit(testrun.InMemory(m.Run)) }
 
-// runChild runs the seed that the parent has asked for, and ends the process.
-func runChild(t *testing.T, seed uint64) {
+// scenario is a kind of run.
+type scenario struct {
+	test     string // that runs it
+	simulate func(t *testing.T, network *vnet.Network, seed uint64)
+}
+
+var (
+	underFaults         = scenario{"TestSimulation", simulate}
+	underPlannedChanges = scenario{"TestPlannedChanges", simulatePlannedChanges}
+)
+
+// runIfChild runs the seed that a parent has asked for, if any, and then ends the process.
+func (s scenario) runIfChild(t *testing.T) {
+	seed, err := strconv.ParseUint(os.Getenv(seedVariable), 10, 64)
+	if err != nil {
+		return
+	}
 	for m := range strings.Lines(os.Getenv(mistakesVariable)) {
 		mistake.Plant(mistake.Mistake(strings.TrimSpace(m)))
 	}
@@ -49,7 +65,7 @@ func runChild(t *testing.T, seed uint64) {
 				advanced.Store(true)
 			}
 		}()
-		simulate(t, vnet.Current(), seed)
+		s.simulate(t, vnet.Current(), seed)
 		if t.Failed() {
 			os.Exit(1)
 		}
@@ -85,7 +101,7 @@ type result struct {
 	meetings []meeting
 }
 
-func runSeed(t *testing.T, seed uint64, mistakes ...mistake.Mistake) result {
+func (s scenario) runSeed(t *testing.T, seed uint64, mistakes ...mistake.Mistake) result {
 	dir, err := os.MkdirTemp("", "seed")
 	must(err)
 	defer os.RemoveAll(dir)
@@ -93,7 +109,7 @@ func runSeed(t *testing.T, seed uint64, mistakes ...mistake.Mistake) result {
 	for _, m := range mistakes {
 		fmt.Fprintln(&planted, m)
 	}
-	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSimulation$")
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+s.test+"$")
 	child.Env = append(os.Environ(), fmt.Sprint(seedVariable, "=", seed), mistakesVariable+"="+planted.String(),
 		"TMPDIR="+dir, "GOMAXPROCS=1", "GOGC=400")
 	output, err := child.CombinedOutput()

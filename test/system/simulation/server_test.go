@@ -43,6 +43,7 @@ type server struct {
 
 	lastProblem atomic.Value // the latest warning or error in its log
 	wrongBucket atomic.Bool  // for the next start
+	restarting  atomic.Bool  // from a planned stop until it has all its connections again
 	diskState   atomic.Int32
 	powerLosses atomic.Int32
 }
@@ -142,6 +143,7 @@ func (p *process) Write(text []byte) (int, error) {
 		}
 		if !bytes.Contains(text, []byte("[INF]")) {
 			s.lastProblem.Store(string(text))
+			s.w.drops.readLog(p, text)
 		}
 	}
 	return len(text), nil
@@ -239,17 +241,23 @@ func (s *server) excuse() (end func()) {
 
 // healthy asks /healthz.
 func (s *server) healthy() error {
+	_, err := s.get("/healthz")
+	return err
+}
+
+// get reads a page of the monitoring port.
+func (s *server) get(path string) ([]byte, error) {
 	client := s.w.network.Host(clientHost).HTTPClient()
 	defer client.CloseIdleConnections()
 	client.Timeout = requestTimeout
-	response, err := client.Get("http://" + s.name + ":8222/healthz")
+	response, err := client.Get("http://" + s.name + ":8222" + path)
 	if err != nil {
-		return fmt.Errorf("%w, after %v", err, s.lastProblem.Load())
+		return nil, fmt.Errorf("%w, after %v", err, s.lastProblem.Load())
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", s, body)
+		return nil, fmt.Errorf("%s: %s", s, body)
 	}
-	return err
+	return body, err
 }

@@ -4,8 +4,6 @@ package simulation
 
 import (
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 
@@ -14,16 +12,14 @@ import (
 )
 
 func TestSimulation(t *testing.T) {
-	if seed, err := strconv.ParseUint(os.Getenv(seedVariable), 10, 64); err == nil {
-		runChild(t, seed)
-	}
+	underFaults.runIfChild(t)
 	var mu sync.Mutex
 	counts := make(map[meeting]int)
 	t.Cleanup(func() { fmt.Printf("Seeds in which an operation has met a fault:\n%s", meetingTable(counts)) })
 	for _, seed := range simkit.Seeds(testsize.Pick(20, 2000)) {
 		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
 			t.Parallel()
-			r := runSeed(t, seed)
+			r := underFaults.runSeed(t, seed)
 			if r.failure != "" {
 				r.report(t, seed)
 			}
@@ -32,6 +28,21 @@ func TestSimulation(t *testing.T) {
 			for _, m := range r.meetings {
 				counts[m]++
 			}
+		})
+	}
+}
+
+func TestPlannedChanges(t *testing.T) {
+	underPlannedChanges.runIfChild(t)
+	for _, seed := range simkit.Seeds(testsize.Pick(5, 500)) {
+		t.Run(fmt.Sprint("seed_", seed), func(t *testing.T) {
+			t.Parallel()
+			r := underPlannedChanges.runSeed(t, seed)
+			if r.failure != "" {
+				r.report(t, seed)
+				return
+			}
+			t.Log(r.events[len(r.events)-1])
 		})
 	}
 }

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,9 +44,10 @@ func (w *world) anyStore(d dice) map[string]string {
 	return map[string]string{storeKey: pick(d, mainStore, otherStore)}
 }
 
-// addStream creates a stream with random replicas in a random store. Unless it copies another, it listens on NAME.*.
+// addStream creates a stream in a random store, by default with random replicas. Unless it copies another, it listens
+// on NAME.*.
 func (w *world) addStream(d dice, config jetstream.StreamConfig) *stream {
-	config.Replicas = w.replicas(d)
+	config.Replicas = cmp.Or(config.Replicas, w.replicas(d))
 	if config.Mirror == nil && config.Sources == nil {
 		config.Subjects = []string{config.Name + ".*"}
 		config.Duplicates = 100 * time.Hour

@@ -29,11 +29,13 @@ type world struct {
 	history
 	t       *testing.T
 	seed    uint64
+	site    *site // nil unless the run is one of planned changes
 	network *vnet.Network
 	objects *objectService
 	servers []*server
 	moments moments
 	copies  copies
+	drops   dropCounts
 	ledgers sync.Map // by name
 	admin   jetstream.JetStream
 
@@ -67,21 +69,21 @@ func (w *world) clustered() bool { return len(w.servers) > 1 }
 
 func newWorld(seed uint64) *world {
 	w := &world{seed: seed}
-	for i := range pick(w.dice("servers"), 1, 3, 3, 3, 3, 3, 5) {
-		w.servers = append(w.servers, &server{w: w, name: fmt.Sprint("n", i+1)})
-	}
+	w.addServers("n", pick(w.dice("servers"), 1, 3, 3, 3, 3, 3, 5))
 	return w
+}
+
+func (w *world) addServers(prefix string, count int) {
+	for i := range count {
+		w.servers = append(w.servers, &server{w: w, name: fmt.Sprint(prefix, i+1)})
+	}
 }
 
 // simulate runs a seed. The first violation ends the process.
 func simulate(t *testing.T, network *vnet.Network, seed uint64) {
 	w := newWorld(seed)
-	w.t = t
-	w.network = network
 	w.began = time.Now()
-	w.objects = newObjectService(w.dice("objects"))
-	w.startServers()
-	w.admin = w.connect(w.dice("admin"))
+	w.start(t, network)
 	for _, f := range features {
 		if !w.uses(f.name) {
 			continue
@@ -93,6 +95,15 @@ func simulate(t *testing.T, network *vnet.Network, seed uint64) {
 	}
 	w.disturb()
 	w.judge()
+}
+
+// start starts the servers, and connects the operator.
+func (w *world) start(t *testing.T, network *vnet.Network) {
+	w.t = t
+	w.network = network
+	w.objects = newObjectService(w.dice("objects"))
+	w.startServers()
+	w.admin = w.connect(w.dice("admin"))
 }
 
 func (w *world) startServers() {
