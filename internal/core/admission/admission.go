@@ -1,0 +1,111 @@
+package admission
+
+// Facts describe one message, and the stream that captures its subject.
+type Facts struct {
+	Sender  Sender
+	Request bool // the message has a reply subject
+	Split   bool // it is one part of a split message
+	Hold    Hold
+	Queue   Queue
+
+	Leaderless bool // no interest leads to the stream
+	Flushed    bool // the sender has just tried to empty the queue, and has checked for a leader again
+	NoRoom     bool // the message cannot be kept for later
+	TimedOut   bool // the sender may wait no longer for a leader
+}
+
+// Sender says how the source of a message can be slowed down.
+type Sender uint8
+
+// The senders.
+const (
+	Unstoppable Sender = iota // such as a route or gateway, whose messages the old leader is waiting for
+	Client                    // waits, and has its messages queued
+	LeafNode                  // waits only for a hold
+	Service                   // never waits, since the change of leader may need it, but has its messages deferred
+)
+
+// Hold is the state of a planned change of leader.
+type Hold uint8
+
+// The holds.
+const (
+	NoHold    Hold = iota
+	ShortHold      // of this JetStream cluster, and still expected to end soon
+	LongHold       // of this JetStream cluster, and taking longer
+	LeafHold       // for a stream across a leaf node connection
+)
+
+// Queue is the state of the messages that wait on this server for the stream's leader.
+type Queue uint8
+
+// The states of a queue.
+const (
+	Empty      Queue = iota
+	Waiting          // it has messages
+	Confirming       // it has messages, and a leader may be about to answer
+)
+
+// Action is the next step for a message.
+type Action uint8
+
+// The actions. Those from Enqueue on may lead to another decision.
+const (
+	Send              Action = iota // to all receivers; a request may find no responders
+	SkipStream                      // send it to all receivers but the stream
+	Drop                            // count the stream's copy as dropped, and Send
+	DropBehindQueue                 // count it likewise, and SkipStream
+	Refuse                          // send it to nobody
+	Enqueue                         // keep the stream's copy in the queue, and SkipStream
+	Defer                           // keep the whole message until the hold ends
+	Flush                           // send the queue's messages if there is a leader
+	AwaitShortHold                  // until the hold ends or becomes a long one
+	AwaitRelease                    // until the subject is no longer held
+	AwaitConfirmation               // for one polling interval
+	AwaitLeader                     // likewise, but counted against the sender's timeout
+)
+
+// Decide returns the action for a message. The first case that applies wins.
+func Decide(f Facts) Action {
+	held := f.Hold != NoHold
+	queueable := f.Sender == Client && !f.Request && !f.Split && !f.NoRoom
+	wouldBeLost := f.Leaderless && !f.Request // a requester learns of it by "no responders"
+	switch {
+	// A hold comes first: the old leader still has its subscription, but must get no new message.
+	case held && f.Sender == Service && !f.NoRoom:
+		return Defer
+	case held && f.Sender == Service && f.Request: // it would overtake the deferred ones
+		return Refuse
+	case f.Hold == ShortHold && queueable:
+		return AwaitShortHold
+	case f.Hold == LongHold && queueable: // so that the client's other traffic goes on
+		return Enqueue
+	case held && (f.Sender == Client || f.Sender == LeafNode):
+		return AwaitRelease
+
+	// Only clients have messages in the queue, so other senders cannot overtake their own.
+	case f.Sender != Client && wouldBeLost:
+		return Drop
+	case f.Sender != Client, f.Queue == Empty && !wouldBeLost:
+		return Send
+
+	// A client's message has no leader to go to, or must stay behind the queue.
+	case !f.Flushed:
+		return Flush
+	case queueable:
+		return Enqueue
+	case f.Queue == Confirming: // a short wait may spare it a refusal or a drop
+		return AwaitConfirmation
+	case f.Split && f.Request: // the parts of a message must share their receivers
+		return Send
+	case f.Split:
+		return Drop
+	case f.Request:
+		return SkipStream
+	case !f.TimedOut:
+		return AwaitLeader
+	case f.Queue != Empty:
+		return DropBehindQueue
+	}
+	return Drop
+}

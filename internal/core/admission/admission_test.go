@@ -1,0 +1,137 @@
+package admission
+
+import (
+	"iter"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// The columns of the table, and their values in the order of the constants.
+var columns = [][]string{
+	{"other", "client", "leaf", "service"},
+	{"none", "short", "long", "leaf"},
+	{"plain", "request", "part", "part-request"},
+	{"room", "full"},
+	{"leader", "absent"},
+	{"empty", "waiting", "confirming"},
+	{"new", "flushed"},
+	{"patient", "timed-out"},
+}
+
+// Each combination of facts must match exactly one row, so their order means nothing. A dot matches any value.
+var table = []struct {
+	facts  string
+	action Action
+}{
+	// sender hold            message              room leader queue              flush   timeout
+	{"other   .               request,part-request .    .      .                  .       .", Send},
+	{"other   .               plain,part           .    leader .                  .       .", Send},
+	{"other   .               plain,part           .    absent .                  .       .", Drop},
+
+	{"leaf    short,long,leaf .                    .    .      .                  .       .", AwaitRelease},
+	{"leaf    none            request,part-request .    .      .                  .       .", Send},
+	{"leaf    none            plain,part           .    leader .                  .       .", Send},
+	{"leaf    none            plain,part           .    absent .                  .       .", Drop},
+
+	{"service short,long,leaf .                    room .      .                  .       .", Defer},
+	{"service short,long,leaf request,part-request full .      .                  .       .", Refuse},
+	{"service short,long,leaf plain,part           full leader .                  .       .", Send},
+	{"service short,long,leaf plain,part           full absent .                  .       .", Drop},
+	{"service none            request,part-request .    .      .                  .       .", Send},
+	{"service none            plain,part           .    leader .                  .       .", Send},
+	{"service none            plain,part           .    absent .                  .       .", Drop},
+
+	{"client  short           plain                room .      .                  .       .", AwaitShortHold},
+	{"client  long            plain                room .      .                  .       .", Enqueue},
+	{"client  short,long      plain                full .      .                  .       .", AwaitRelease},
+	{"client  short,long      request,part-request .    .      .                  .       .", AwaitRelease},
+	{"client  short,long      part                 .    .      .                  .       .", AwaitRelease},
+	{"client  leaf            .                    .    .      .                  .       .", AwaitRelease},
+
+	{"client  none            .                    .    leader empty              .       .", Send},
+	{"client  none            request,part-request .    absent empty              .       .", Send},
+	{"client  none            plain,part           .    absent empty              new     .", Flush},
+	{"client  none            .                    .    .      waiting,confirming new     .", Flush},
+
+	{"client  none            plain                room absent empty              flushed .", Enqueue},
+	{"client  none            plain                room .      waiting,confirming flushed .", Enqueue},
+	{"client  none            plain                full .      confirming         flushed .", AwaitConfirmation},
+	{"client  none            plain                full absent empty              flushed patient", AwaitLeader},
+	{"client  none            plain                full .      waiting            flushed patient", AwaitLeader},
+	{"client  none            plain                full absent empty              flushed timed-out", Drop},
+	{"client  none            plain                full .      waiting            flushed timed-out", DropBehindQueue},
+
+	{"client  none            request,part-request .    .      confirming         flushed .", AwaitConfirmation},
+	{"client  none            request              .    .      waiting            flushed .", SkipStream},
+	{"client  none            part-request         .    .      waiting            flushed .", Send},
+	{"client  none            part                 .    .      confirming         flushed .", AwaitConfirmation},
+	{"client  none            part                 .    .      waiting            flushed .", Drop},
+	{"client  none            part                 .    absent empty              flushed .", Drop},
+}
+
+// combinations yields all facts, each with its value for each column.
+func combinations() iter.Seq2[Facts, []string] {
+	return func(yield func(Facts, []string) bool) {
+		for n := 0; ; n++ {
+			var v []int
+			var names []string
+			rest := n
+			for _, values := range columns {
+				v = append(v, rest%len(values))
+				names = append(names, values[rest%len(values)])
+				rest /= len(values)
+			}
+			f := Facts{
+				Sender: Sender(v[0]), Hold: Hold(v[1]), Request: v[2]%2 == 1, Split: v[2] >= 2, NoRoom: v[3] == 1,
+				Leaderless: v[4] == 1, Queue: Queue(v[5]), Flushed: v[6] == 1, TimedOut: v[7] == 1,
+			}
+			if rest > 0 || !yield(f, names) {
+				return
+			}
+		}
+	}
+}
+
+func matches(row string, values []string) bool {
+	return slices.EqualFunc(strings.Fields(row), values, func(cell, value string) bool {
+		return cell == "." || slices.Contains(strings.Split(cell, ","), value)
+	})
+}
+
+func TestEveryCombinationOfFactsHasItsAction(t *testing.T) {
+	t.Parallel()
+	for f, values := range combinations() {
+		var listed []Action
+		for _, row := range table {
+			if matches(row.facts, values) {
+				listed = append(listed, row.action)
+			}
+		}
+		if got := Decide(f); len(listed) != 1 || listed[0] != got {
+			t.Errorf("%s: action %d, and the table has %v", values, got, listed)
+		}
+	}
+}
+
+// Package delivery asks for no decision on such a message.
+func TestAMessageWithALeaderAndNeitherHoldNorQueueIsSent(t *testing.T) {
+	t.Parallel()
+	for f, values := range combinations() {
+		usual := !f.Leaderless && f.Hold == NoHold && f.Queue == Empty
+		if usual && Decide(f) != Send {
+			t.Errorf("%s: action %d", values, Decide(f))
+		}
+	}
+}
+
+// Package delivery records a failure in the facts and asks again, which must not loop.
+func TestAnAttemptThatHasFailedIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	for f, values := range combinations() {
+		failed := map[Action]bool{Enqueue: f.NoRoom, Defer: f.NoRoom, Flush: f.Flushed, AwaitLeader: f.TimedOut}
+		if failed[Decide(f)] {
+			t.Errorf("%s: action %d", values, Decide(f))
+		}
+	}
+}
