@@ -90,8 +90,8 @@ func (p *streamSubject) isOtherHold(sub *Subscription) bool {
 }
 
 // deliverToStream is deliver for a message that another server has queued for a leader. No egress hook applies to it.
-func (a *admission) deliverToStream(e *matchEntry, m *Message) bool {
-	s := a.source
+func (g *gate) deliverToStream(e *matchEntry, m *Message) bool {
+	s := g.source
 	s.output.endRun()
 	accepted := s.deliverEach(e, m).accepted
 	if !accepted {

@@ -11,24 +11,14 @@ import (
 // deliver sends m to the destinations of e, and reports whether any accepted it.
 func (s *Source) deliver(e *matchEntry, m *Message) bool {
 	if m.audience == peerproto.StreamOnly {
-		return s.admission.deliverToStream(e, m)
+		return s.gate.deliverToStream(e, m)
 	}
-	if e.hold != nil && m.audience == peerproto.Everyone {
-		if s.admission.queueDuringHold(e, m) {
-			return s.admission.deliverWithoutStream(e, m)
+	if e.needsAdmission() && m.audience == peerproto.Everyone {
+		next, accepted := s.gate.admit(e, m)
+		if next == nil {
+			return accepted
 		}
-		var deferred bool
-		e, deferred = s.obeyHold(e, m)
-		if e == nil {
-			return deferred
-		}
-	}
-	if e.stream != nil && e.needsAdmission(m) {
-		var admitted bool
-		e, admitted = s.admission.admit(e, m)
-		if !admitted {
-			return s.admission.deliverWithoutStream(e, m)
-		}
+		e = next
 	}
 	if m.kind == verdict.GetResponse {
 		return s.deliverGet(e, m)
@@ -85,9 +75,9 @@ func (s *Source) deliverTraceable(e *matchEntry, m *Message) bool {
 	if s.trace == nil {
 		return s.deliverStored(e, m).accepted
 	}
-	e = s.awaitRelease(e.forShare(s, m))
+	e = s.gate.awaitRelease(e.forShare(s, m))
 	if e.stream != nil {
-		s.admission.flush(e.stream.queue)
+		s.gate.flush(e.stream.queue)
 	}
 	s.output.endRun()
 	if m.kind == verdict.GetResponse {

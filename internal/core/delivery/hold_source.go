@@ -3,18 +3,21 @@ package delivery
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/internal/base/reserved"
+	"github.com/trellismq/trellis/internal/core/admission"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/internal/core/verdict"
 )
 
-// Clients and leaf nodes wait for the end of a hold. A service must not, because the handover may need it, so its
-// messages are deferred. Those from routes and gateways pass: the old leader is waiting for them.
-
-// maxDeferredBytes bounds the messages of services in one hold.
-const maxDeferredBytes = 8 << 20
+const (
+	// shortHold is how long a planned change of leader may stop a client whose messages could be queued.
+	shortHold = 250 * time.Millisecond
+	// maxDeferredBytes bounds the messages of services in one hold.
+	maxDeferredBytes = 8 << 20
+)
 
 // addHold records the hold of a matching subscription, if it stops the source. The oldest hold takes precedence, so
 // that a later one does not divide the deferred messages between two queues.
@@ -35,46 +38,44 @@ func (h *hold) stops(s *Source, sub *Subscription, name []byte) bool {
 	return h.kind == holdInCluster
 }
 
-// obeyHold returns the entry with which to deliver a message on a held subject, or nil if that is deferred or refused.
-// A request that finds the queue full is refused, because it would overtake the deferred ones.
-func (s *Source) obeyHold(e *matchEntry, m *Message) (next *matchEntry, deferred bool) {
-	if !s.mayDefer(e, m) {
-		return s.awaitRelease(e), false
+// holdOf returns the state of the hold on e. The rest of a split message passes, since its parts share one leader.
+func (g *gate) holdOf(e *matchEntry) admission.Hold {
+	switch h, split := e.hold, g.source.split; {
+	case h == nil, split != nil && split.subject != nil && h.covers(split.subject):
+		return admission.NoHold
+	case h.kind != holdInCluster:
+		return admission.LeafHold
+	case g.shortHoldLeft(h) > 0:
+		return admission.ShortHold
 	}
-	if e.hold.deferred.add(s.account, m) {
-		return nil, true
-	}
-	if len(m.Reply) > 0 && !e.hold.deferred.isClosed() {
-		return nil, false
-	}
-	return e.rebuiltCopy(s), false
+	return admission.LongHold
+}
+
+func (g *gate) shortHoldLeft(h *hold) time.Duration {
+	return max(shortHold-g.source.dispatcher.config.Clock.Now().Sub(h.start), 0)
 }
 
 // awaitRelease waits while the subject of e is held, if the source can. It returns the entry with which to deliver.
-func (s *Source) awaitRelease(e *matchEntry) *matchEntry {
-	for e.hold != nil && s.mayAwait(e.hold) {
-		s.output.endRun()
-		s.output.writeStaged()
+func (g *gate) awaitRelease(e *matchEntry) *matchEntry {
+	s := g.source
+	for e.hold != nil {
+		facts := admission.Facts{Sender: g.sender(), Hold: g.holdOf(e), NoRoom: true}
+		if admission.Decide(facts) != admission.AwaitRelease {
+			break
+		}
+		done := g.beginWait()
 		start := s.dispatcher.config.Clock.Now()
 		select {
 		case <-e.hold.ended:
-		case <-(*inboxWaiter)(&s.output).Done():
+		case <-done:
 			return e
 		}
 		if e.hold.kind == holdForLeaf {
 			s.holdBudget.spend(start, s.dispatcher.config.Clock.Now())
 		}
-		e = e.rebuiltCopy(s)
+		e = e.rebuiltCopy(s) // it may find another hold
 	}
 	return e
-}
-
-func (s *Source) mayAwait(h *hold) bool {
-	if s.sender == nil && !s.replays || s.dispatcher.limits.Load().NoStall {
-		return false
-	}
-	partlySent := s.split != nil && s.split.subject != nil && h.covers(s.split.subject) // its parts share one leader
-	return !partlySent
 }
 
 func (h *hold) covers(name []byte) bool {
@@ -82,7 +83,8 @@ func (h *hold) covers(name []byte) bool {
 }
 
 // mayDefer reports whether m is a service's message or request for the stream that any service may send.
-func (s *Source) mayDefer(e *matchEntry, m *Message) bool {
+func (g *gate) mayDefer(e *matchEntry, m *Message) bool {
+	s := g.source
 	if s.kind != KindService || s.own == nil || s.reachesServices != nil {
 		return false
 	}
@@ -107,24 +109,18 @@ type deferredMessage struct {
 }
 
 // add keeps a copy of m, unless the queue is full or closed.
-func (q *deferredMessages) add(a *Account, m *Message) bool {
+func (q *deferredMessages) add(a *Account, m *Message) (added, closed bool) {
 	const overhead = 256 // bytes of a deferredMessage
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || q.bytes >= maxDeferredBytes {
-		return false
+		return false, q.closed
 	}
 	kept := BuildMessage(nil, a.name, m.Subject, m.Reply, m.Header(), m.Body())
 	kept.delegated = m.delegated
 	q.messages = append(q.messages, deferredMessage{a, kept})
 	q.bytes += len(m.Subject) + len(m.Reply) + len(m.Payload) + overhead
-	return true
-}
-
-func (q *deferredMessages) isClosed() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.closed
+	return true, false
 }
 
 func (q *deferredMessages) wasUsed() bool {

@@ -238,7 +238,7 @@ func (q *leaderQueue) sendBatch() (more bool) {
 
 // sendFirst reports false if m has to stay.
 func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
-	e := s.awaitRelease(s.matcher.lookup(m.Subject))
+	e := s.gate.awaitRelease(s.matcher.lookup(m.Subject))
 	switch {
 	case e.stream == nil || e.stream.queue != q:
 		q.dropFirst(drops.StreamClosed, "it was deleted, or lost the subject, before it had a leader")

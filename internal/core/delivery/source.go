@@ -52,11 +52,11 @@ type Source struct {
 	pruneDue atomic.Bool // the caches are to be pruned as soon as inUse is free; a sweep sets it too
 
 	// These five parts point back to the source, which must therefore not be copied after Init.
-	matcher   matcher
-	output    output
-	egress    egress
-	importer  importer
-	admission admission
+	matcher  matcher
+	output   output
+	egress   egress
+	importer importer
+	gate     gate
 
 	returned *matchEntry     // scratch for responses with a reply prefix; nil until needed
 	random   rand.PCG        // seeded by Init
@@ -114,7 +114,7 @@ func (s *Source) Init(d *Dispatcher, c SourceConfig) {
 		s.cluster = []byte(s.leaf.Cluster)
 	}
 	s.matcher.source, s.output.source, s.egress.source, s.importer.source = s, s, s, s
-	s.admission.source = s
+	s.gate.source = s
 	s.matcher.cache.budget = &d.cacheBudget
 	s.output.own.target = c.Own
 	s.random.Seed(rand.Uint64(), rand.Uint64())

@@ -13,7 +13,7 @@ var largeTypes = []struct {
 	folder, name string
 	maxMethods   int
 }{
-	{"internal/core/delivery", "Source", 155},
+	{"internal/core/delivery", "Source", 151},
 	{"internal/replication/consensus", "Group", 111},
 	{"internal/replication/meta", "Cluster", 134},
 	{"plugins/engine", "Stream", 127},

@@ -1,0 +1,167 @@
+package delivery
+
+import (
+	"slices"
+
+	"github.com/trellismq/trellis/internal/core/admission"
+	"github.com/trellismq/trellis/internal/core/peerproto"
+)
+
+// gate finds the facts for package admission, and carries out its decisions for one source.
+type gate struct {
+	source *Source
+	waited leaderWait
+}
+
+// needsAdmission reports whether the subject is held, or its stream has no leader or a queue. Every publish asks.
+func (e *matchEntry) needsAdmission() bool {
+	return e.hold != nil || e.stream != nil && (e.leaderless || e.stream.queue.busy.Load())
+}
+
+// admit returns the entry with which to deliver m to all receivers. If that is nil, m has been dealt with, and accepted
+// says whether anyone has taken it.
+func (g *gate) admit(e *matchEntry, m *Message) (next *matchEntry, accepted bool) {
+	f := g.facts(e, m, g.holdOf(e))
+	for {
+		switch admission.Decide(f) {
+		case admission.Send:
+			return e, false
+		case admission.SkipStream:
+			return nil, g.deliverWithoutStream(e, m)
+		case admission.Drop:
+			g.reportDropped(e)
+			return e, false
+		case admission.DropBehindQueue:
+			g.reportDropped(e)
+			return nil, g.deliverWithoutStream(e, m)
+		case admission.Refuse:
+			return nil, false
+		case admission.Enqueue:
+			inOutage := e.leaderless && e.hold == nil // a planned change needs no confirmation of its leader
+			f.NoRoom = !e.stream.queue.add(m, inOutage)
+			if !f.NoRoom {
+				return nil, g.deliverWithoutStream(e, m)
+			}
+		case admission.Defer:
+			added, closed := e.hold.deferred.add(g.source.account, m)
+			if added {
+				return nil, true
+			}
+			if closed { // all deferred messages are out, so m overtakes none
+				f.Hold = admission.NoHold
+			}
+			e = e.rebuiltCopy(g.source)
+			f.Leaderless = e.leaderless
+			f.NoRoom = true
+		case admission.Flush:
+			e = g.catchUp(e, &f)
+		case admission.AwaitShortHold:
+			ended := awaitFor(g.source.dispatcher.config.Clock, g.shortHoldLeft(e.hold), e.hold.ended, g.beginWait())
+			f.Hold = admission.LongHold
+			f.NoRoom = ended // then m needs no queue, and AwaitRelease finds the new leader at once
+		case admission.AwaitRelease:
+			e = g.awaitRelease(e)
+			f = g.facts(e, m, admission.NoHold) // a client that has closed leaves e held, and must not wait again
+		case admission.AwaitConfirmation:
+			e = g.poll(e, &f)
+		case admission.AwaitLeader:
+			f.TimedOut = !g.spendLeaderWait(e.stream)
+			if !f.TimedOut {
+				e = g.poll(e, &f)
+			}
+		}
+	}
+}
+
+func (g *gate) facts(e *matchEntry, m *Message, hold admission.Hold) admission.Facts {
+	f := admission.Facts{
+		Sender: g.sender(), Request: len(m.Reply) > 0, Split: g.source.split != nil, Hold: hold,
+		Leaderless: e.leaderless, NoRoom: !e.separable,
+	}
+	if hold != admission.NoHold && g.mayDefer(e, m) {
+		f.Sender = admission.Service
+		f.NoRoom = false // the whole message is kept, so it need not be separable
+	}
+	if e.stream != nil && e.stream.queue.busy.Load() {
+		f.Queue = admission.Waiting
+	}
+	return f
+}
+
+// sender never returns admission.Service, which also depends on the message.
+func (g *gate) sender() admission.Sender {
+	switch s := g.source; {
+	case s.canWait():
+		return admission.Client
+	case s.sender != nil && !s.dispatcher.limits.Load().NoStall:
+		return admission.LeafNode
+	}
+	return admission.Unstoppable
+}
+
+// catchUp sends the queue of a client's stream if that has a leader. It returns a current entry, and updates f for it.
+func (g *gate) catchUp(e *matchEntry, f *admission.Facts) *matchEntry {
+	s := g.source
+	f.Queue = admission.Empty
+	for e.stream != nil {
+		q := e.stream.queue
+		empty := !q.busy.Load()
+		if !e.leaderless {
+			empty = g.flush(q)
+		}
+		// The flush may have waited, so the entry is checked after it. The parts of a message must keep theirs.
+		if !e.stamp.Fresh() && s.split == nil {
+			e = g.awaitRelease(e.rebuiltCopy(s))
+			continue
+		}
+		if !empty {
+			f.Queue = admission.Waiting
+		}
+		if !empty && !e.leaderless && !s.sender.IsClosed() && q.expectsLeader() {
+			f.Queue = admission.Confirming
+		}
+		break
+	}
+	f.Leaderless = e.leaderless
+	f.NoRoom = !e.separable
+	f.Flushed = true
+	return e
+}
+
+// poll holds a client for one polling interval, and then catches up.
+func (g *gate) poll(e *matchEntry, f *admission.Facts) *matchEntry {
+	awaitFor(g.source.dispatcher.config.Clock, leaderPoll, nil, g.beginWait())
+	return g.catchUp(e, f)
+}
+
+// flush sends the messages of a queue if the source can wait for that, and reports whether the queue is then empty.
+func (g *gate) flush(q *leaderQueue) bool {
+	if !q.busy.Load() || !g.source.canWait() {
+		return !q.busy.Load()
+	}
+	return q.flush(g.beginWait())
+}
+
+// beginWait writes the source's earlier messages, since the old leader may be waiting for them, and they must precede
+// what a queue sends. It returns a channel that is closed when the source has to give up.
+func (g *gate) beginWait() <-chan struct{} {
+	out := &g.source.output
+	out.endRun()
+	out.writeStaged()
+	return (*inboxWaiter)(out).Done()
+}
+
+// deliverWithoutStream is deliver for all receivers but e.stream.
+func (g *gate) deliverWithoutStream(e *matchEntry, m *Message) bool {
+	m.audience = peerproto.WithoutStream
+	accepted := g.source.deliver(e, m)
+	m.audience = peerproto.Everyone
+	return accepted
+}
+
+// rebuiltCopy returns a current entry for the subject of e. Callers up the stack may still use e itself.
+func (e *matchEntry) rebuiltCopy(s *Source) *matchEntry {
+	next := &matchEntry{subject: slices.Clone(e.subject), scope: e.scope, firstStage: e.firstStage, share: e.share}
+	next.rebuild(s)
+	return next
+}
