@@ -15,6 +15,20 @@
 // verdict decides by that kind which receivers may get it. What is sent on someone's behalf is marked with
 // [Message.MarkDelegated], and reaches no receiver as a command.
 //
+// # Holds and leader queues
+//
+// A hold stops a stream's publishers during a planned change of its leader. A leaderQueue keeps the stream's copy of
+// clients' messages while there is no leader, and deferredMessages keeps the whole messages of services during a hold.
+// Package admission decides which applies to a message, and the source's gate carries that out. The limits are:
+//
+//   - A hold stops a client for 250 ms before its messages are queued, and defers 8 MiB. It ends 3 s after its last
+//     renewal. One for a leaf cluster ends after 5 s; each wait for it adds four times its length to the publisher's
+//     debt, which time pays off, and a publisher that owes 15 s is not held.
+//   - The queues share a quarter of the server's memory budget. A stream may take half of what the others leave free,
+//     and an account two thirds. A message costs 256 bytes besides its content. A queue seeks a leader every 100 ms.
+//   - A client whose message cannot be queued polls every 10 ms: for 1 s while new interest may be a leader's, and for
+//     5 s in all while there is none. It may wait that long again after 30 s without a wait.
+//
 // # Locks
 //
 // A source belongs to one goroutine at a time and has no lock. The order is: a connection's or service's lock,

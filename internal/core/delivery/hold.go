@@ -183,9 +183,9 @@ func (h *hold) awaitRenewal(d *Dispatcher) bool {
 }
 
 func (h *hold) end(d *Dispatcher) {
-	h.deferred.publishAll(d)
+	h.deferred.publishAll(d) // while the subscriptions still make later messages line up behind these
 	for _, sub := range h.subs {
 		sub.Remove()
 	}
-	close(h.ended)
+	close(h.ended) // last, because its waiters match again, and must not find this hold
 }

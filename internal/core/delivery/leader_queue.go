@@ -168,13 +168,13 @@ func (q *leaderQueue) confirmLeader() bool {
 	asked := q.outage
 	hasInterest := asked != nil && !asked.interestAt.IsZero()
 	q.mu.Unlock()
-	if !hasInterest || !q.hasLeader() {
+	if !hasInterest || !q.hasLeader() { // it may wait for an election, so the lock is not held
 		return false
 	}
 	q.dispatcher.FlushPeers(q.dispatcher.ctx) // its subscriptions come on another connection than its answer
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.outage == asked {
+	if q.outage == asked { // the answer says nothing about an outage that has begun since
 		q.outage = nil
 	}
 	return true
@@ -211,7 +211,7 @@ func (q *leaderQueue) flush(done <-chan struct{}) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.busy.Store(q.head != nil)
+	q.busy.Store(q.head != nil) // only now are the batches written, so that no later message can overtake them
 	return q.head == nil
 }
 
@@ -252,7 +252,7 @@ func (q *leaderQueue) sendFirst(s *Source, m *Message) bool {
 		return false
 	default:
 		accepted := s.deliverEach(e, m).accepted
-		if !accepted && slices.ContainsFunc(e.plain, isClosedWayToStream) {
+		if !accepted && slices.ContainsFunc(e.plain, isClosedWayToStream) { // the leader has just left
 			return false
 		}
 		s.count(m)
