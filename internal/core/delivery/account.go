@@ -26,7 +26,7 @@ type Account struct {
 	replyToken []byte           // the second token of its services' reply subjects
 
 	blockedBytes  atomic.Int64 // of messages in blocking transform calls
-	backlog       backlog
+	backlog       transformBacklog
 	paused        atomic.Pointer[[]*pausedSubject] // nil unless other servers have asked for a pause
 	streams       atomic.Pointer[streamIndex]      // nil unless the account has streams in a cluster
 	cachedMatches atomic.Int64

@@ -38,8 +38,8 @@ var (
 	errBacklogServer  = errors.New("the backlog has used up its part of budgets.server_memory")
 )
 
-// backlog is the queue of messages that wait for the deliver transforms of one tenant.
-type backlog struct {
+// transformBacklog is the queue of messages that wait for the deliver transforms of one tenant.
+type transformBacklog struct {
 	mu         sync.Mutex // guards all below
 	head, tail *backlogEntry
 	bytes      int64 // of the entries, including those being delivered
@@ -203,7 +203,7 @@ func (d *Dispatcher) BacklogCongested(account string) bool {
 }
 
 // add charges and queues an entry, and starts the worker if it rests.
-func (b *backlog) add(s *Source, e *backlogEntry) error {
+func (b *transformBacklog) add(s *Source, e *backlogEntry) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.worker == nil {
@@ -232,7 +232,7 @@ func (b *backlog) add(s *Source, e *backlogEntry) error {
 	return nil
 }
 
-func (b *backlog) chargeLocked(server *budget.Server, size int64) error {
+func (b *transformBacklog) chargeLocked(server *budget.Server, size int64) error {
 	account, serverLimit := b.worker.budget, server.Limit()/backlogPart
 	large := b.bytes+size > largeBacklog
 	switch {
@@ -253,7 +253,7 @@ func (b *backlog) chargeLocked(server *budget.Server, size int64) error {
 }
 
 // take appends up to n entries to batch. If there is none, the worker must end.
-func (b *backlog) take(batch []*backlogEntry, n int) []*backlogEntry {
+func (b *transformBacklog) take(batch []*backlogEntry, n int) []*backlogEntry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.working = b.head != nil
@@ -266,7 +266,7 @@ func (b *backlog) take(batch []*backlogEntry, n int) []*backlogEntry {
 }
 
 // popLocked removes the first message.
-func (b *backlog) popLocked() *backlogEntry {
+func (b *transformBacklog) popLocked() *backlogEntry {
 	e := b.head
 	b.head = e.next
 	if len(e.run) > 0 {
@@ -280,7 +280,7 @@ func (b *backlog) popLocked() *backlogEntry {
 }
 
 // release ends the charge for entries that have been delivered.
-func (b *backlog) release(account *budget.Account, batch []*backlogEntry) {
+func (b *transformBacklog) release(account *budget.Account, batch []*backlogEntry) {
 	var size int64
 	for _, e := range batch {
 		size += e.size()

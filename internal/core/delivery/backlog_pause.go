@@ -20,13 +20,13 @@ const (
 // backlogPause is a subject on which a server has been asked to pause.
 type backlogPause struct{ server, subject string }
 
-func (b *backlog) needsPauseLocked() bool {
+func (b *transformBacklog) needsPauseLocked() bool {
 	limit := budget.Payer{Account: b.worker.budget}.MaxMemory()
 	return b.bytes > min(cmp.Or(limit/pauseDivisor, largeBacklog), largeBacklog)
 }
 
 // pausePublishersLocked asks the server behind s to pause the publishers of an entry, if they are the tenant's own.
-func (b *backlog) pausePublishersLocked(s *Source, e *backlogEntry) {
+func (b *transformBacklog) pausePublishersLocked(s *Source, e *backlogEntry) {
 	fromCluster := s.peer != nil && s.leaf == nil
 	if !fromCluster || e.origin != e.account() || !b.needsPauseLocked() {
 		return
@@ -48,7 +48,7 @@ func (b *backlog) pausePublishersLocked(s *Source, e *backlogEntry) {
 	go b.holdPause(s.dispatcher, key, Pause{Account: e.origin.name, Subject: key.subject, Backlog: b.worker.id}, b.room)
 }
 
-func (b *backlog) holdPause(d *Dispatcher, key backlogPause, p Pause, room <-chan struct{}) {
+func (b *transformBacklog) holdPause(d *Dispatcher, key backlogPause, p Pause, room <-chan struct{}) {
 	d.pauseUntil(key.server, p, room)
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -56,7 +56,7 @@ func (b *backlog) holdPause(d *Dispatcher, key backlogPause, p Pause, room <-cha
 }
 
 // resumePublishersLocked ends the pauses if the backlog is short again.
-func (b *backlog) resumePublishersLocked() {
+func (b *transformBacklog) resumePublishersLocked() {
 	if b.room != nil && !b.needsPauseLocked() {
 		close(b.room)
 		b.room = nil

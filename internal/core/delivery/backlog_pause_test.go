@@ -12,7 +12,7 @@ func TestBacklogPausesPublishersLaterWithMoreMemory(t *testing.T) {
 		var budgets budget.Table
 		budgets.SetLimits(func(string) budget.Limits { return budget.Limits{Memory: memory} })
 		for _, bytes := range []int64{mark, mark + 1} {
-			b := backlog{worker: &backlogWorker{budget: budgets.Of("A")}, bytes: bytes}
+			b := transformBacklog{worker: &backlogWorker{budget: budgets.Of("A")}, bytes: bytes}
 			if got := b.needsPauseLocked(); got != (bytes > mark) {
 				t.Errorf("with %d of %d bytes, the pause is %v", bytes, memory, got)
 			}

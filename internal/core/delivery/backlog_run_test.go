@@ -26,7 +26,7 @@ func checkRun(t *testing.T, data []byte, connection uint64) {
 		first.pack(e)
 		packed = append(packed, e)
 	}
-	b := &backlog{head: first, tail: first}
+	b := &transformBacklog{head: first, tail: first}
 	b.popLocked()
 	for _, want := range packed {
 		got := b.popLocked()

@@ -19,7 +19,7 @@ const backlogBatchTime = 10 * time.Millisecond
 type backlogWorker struct {
 	id      uint64 // identifies the backlog to other servers; never 0
 	source  Source
-	backlog *backlog
+	backlog *transformBacklog
 	budget  *budget.Account
 
 	batch     []*backlogEntry
