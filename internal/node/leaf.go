@@ -133,6 +133,8 @@ func (l leafNodes) options(o *config.Options) leaf.Options {
 	for name, domain := range o.DefaultJSDomain {
 		if domain == "" {
 			options.JetStream.Shared = append(options.JetStream.Shared, name)
+		} else if domain == options.JetStream.Domain {
+			options.JetStream.Forwarded = append(options.JetStream.Forwarded, name)
 		}
 	}
 	if c.Port != 0 {

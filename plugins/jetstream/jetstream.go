@@ -45,6 +45,8 @@ type Options struct {
 	componentTransfers wiring.ComponentTransfers
 	// Domain is the server's JetStream domain, or empty.
 	Domain string
+	// sharing names the accounts that share the API with their leaf node connections.
+	sharing []string
 	// LongReplies puts the domain and the account hash into the reply subjects of deliveries and flow control.
 	LongReplies bool
 	// StaticAccounts says that an unknown account does not exist. Its streams are then leftovers, which health checks
@@ -154,6 +156,9 @@ func Start(o Options) (*JetStream, error) {
 		js.env.Wheel.Close()
 		return nil, fmt.Errorf("starting JetStream: %w", err)
 	}
+	for _, name := range js.sharing {
+		js.followSharing(name)
+	}
 	if js.cluster != nil {
 		js.cluster.start()
 	}
@@ -236,6 +241,7 @@ func (js *JetStream) Enable(name string, l AccountLimits) {
 		return
 	}
 	js.disableLocked(name)
+	defer js.followSharing(name)
 	if js.cluster != nil {
 		defer js.cluster.accountEnabled(name)
 	}
@@ -282,6 +288,7 @@ func (js *JetStream) Disable(name string) {
 	js.enableMu.Lock()
 	defer js.enableMu.Unlock()
 	js.disableLocked(name)
+	js.followSharing(name)
 }
 
 // disableLocked is Disable for a caller that holds js.enableMu.

@@ -74,7 +74,8 @@ func (s *moduleService) start(ctx context.Context, o *config.Options) error {
 		Store: s.storeFor, StaticAccounts: !configured.OperatorMode(o), Cluster: s.cluster(),
 		withdrawn: &s.withdrawn, unreachable: &s.unreachable, deletions: s.openDeletions(ctx, dir),
 		Transforms: s.Transforms(), Remote: s.Stores().Remote, Tiered: s.Stores().Tiered,
-		driverOf: s.driverOf, componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
+		driverOf: s.driverOf, sharing: sharingAccounts(o),
+		componentTransfers: wiring.Get[wiring.ComponentTransfers](s.Contract()),
 	})
 	if err != nil {
 		return fmt.Errorf("Can't start JetStream: %w", err)

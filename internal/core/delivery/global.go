@@ -15,6 +15,8 @@ type globalSubscription struct {
 	config SubscriptionConfig
 	except []string
 	subs   map[*Account]*Subscription // guarded by Dispatcher.mu
+	// suspended names the accounts that are left out. It is guarded by Dispatcher.mu.
+	suspended map[string]bool
 }
 
 // SubscribeGlobal subscribes t in every account, except to subjects that match one of the exceptions. Other servers
@@ -25,7 +27,10 @@ func (d *Dispatcher) SubscribeGlobal(t *Target, config SubscriptionConfig, excep
 			return fmt.Errorf("subject %q cannot be subscribed to", pattern)
 		}
 	}
-	g := &globalSubscription{target: t, config: config, except: except, subs: make(map[*Account]*Subscription)}
+	g := &globalSubscription{
+		target: t, config: config, except: except,
+		subs: make(map[*Account]*Subscription), suspended: make(map[string]bool),
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mu.globals = append(d.mu.globals, g)
@@ -52,8 +57,36 @@ func (d *Dispatcher) UnsubscribeGlobal(t *Target) {
 	})
 }
 
-// subscribeLocked subscribes in one account. It adds no shadows, as the exporters have their own subscriptions.
+// SuspendGlobal suspends or resumes the global subscriptions of t in one account, which need not exist yet.
+func (d *Dispatcher) SuspendGlobal(t *Target, account string, suspend bool) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, g := range d.mu.globals {
+		if g.target != t || g.suspended[account] == suspend {
+			continue
+		}
+		g.suspended[account] = suspend
+		a := d.mu.accounts[account]
+		if a == nil {
+			continue
+		}
+		if sub := g.subs[a]; sub != nil {
+			sub.Remove()
+			delete(g.subs, a)
+		}
+		if err := g.subscribeLocked(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// subscribeLocked subscribes in one account, unless it is suspended there. It adds no shadows, as the exporters have
+// their own subscriptions.
 func (g *globalSubscription) subscribeLocked(a *Account) error {
+	if g.suspended[a.name] {
+		return nil
+	}
 	sub := NewSubscription(g.target, a, g.config)
 	sub.except, sub.localOnly, sub.localFirst = &g.except, sub.queue == "", sub.queue != ""
 	if err := a.interest.Insert(sub); err != nil {

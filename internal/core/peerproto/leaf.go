@@ -15,6 +15,8 @@ type LeafInfo struct {
 	TrueDomain *string `json:"trellis_domain,omitempty"`
 	// Extended grants LeafConnect.Extend.
 	Extended bool `json:"trellis_extended,omitempty"`
+	// SharesAPI is as in LeafConnect, for BoundAccount.
+	SharesAPI bool `json:"trellis_shares_api,omitempty"`
 	// Hold is the only content of an INFO that has it.
 	Hold *LeafHold `json:"trellis_hold,omitempty"`
 	// Pause is the only content of an INFO that has it.
@@ -70,6 +72,8 @@ type LeafConnect struct {
 	// Extend asks to join the receiver's JetStream cluster. System then says that Account is the system account.
 	Extend bool `json:"trellis_extend,omitempty"`
 	System bool `json:"trellis_system,omitempty"`
+	// SharesAPI says that the account's default domain is empty, so that its JetStream requests leave unchanged.
+	SharesAPI bool `json:"trellis_shares_api,omitempty"`
 
 	Gateway string `json:"gateway,omitempty"` // sent only by gateways
 	Lang    string `json:"lang,omitempty"`    // sent only by clients

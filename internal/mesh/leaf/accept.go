@@ -140,6 +140,7 @@ func (l *link) Connect(document []byte) {
 		info.BoundAccount = b.Account.Name()
 		info.BoundToSystem = m.sessions.Dispatcher().IsSystem(b.Account.Account)
 		info.Extended = b.extended
+		info.SharesAPI = m.options.Load().JetStream.shares(b.Account.Name())
 		info.Import = announcedLists(user.Subscribe)
 		info.Export = announcedLists(user.Publish)
 		if user.Responses != nil { // the lists would keep the other side from responding
@@ -268,7 +269,10 @@ func (l *link) bind(c *peerproto.LeafConnect, g *login) *binding {
 		return nil
 	}
 	extended := m.grantsExtension(c, a.Account)
-	gate, err := l.newGate(a.Account, gateRules{user: g.rules, denyOutbound: unwanted, extended: extended})
+	gate, err := l.newGate(a.Account, gateRules{
+		user: g.rules, denyOutbound: unwanted, extended: extended,
+		offersAPI: !c.Hub && mayAskForAPI(c.JetStream, c.Trellis, c.SharesAPI),
+	})
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, err.Error())
 		return nil

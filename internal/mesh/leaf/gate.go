@@ -1,18 +1,21 @@
 package leaf
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/trellismq/trellis/core/account"
 	"github.com/trellismq/trellis/core/subject"
+	"github.com/trellismq/trellis/internal/base/accounthash"
 	"github.com/trellismq/trellis/internal/core/peerproto"
 	"github.com/trellismq/trellis/sdk/auth"
 )
 
 const (
-	jetStreamAPI = "$JS.API.>"
+	apiPrefix    = "$JS.API."
+	jetStreamAPI = apiPrefix + ">"
 	ackPrefix    = "$JS.ACK."
 )
 
@@ -20,6 +23,12 @@ const (
 var jetStreamSubjects = []string{jetStreamAPI, "$KV.>", "$OBJ.>"}
 
 func (j *JetStream) shares(account string) bool { return slices.Contains(j.Shared, account) }
+
+// mayAskForAPI reports whether a spoke may send its JetStream requests to the hub unchanged. It does if it has no
+// JetStream and its default domain is empty. A nats-server does not say whether it is, and otherwise sends none.
+func mayAskForAPI(hasJetStream, isTrellis, sharesAPI bool) bool {
+	return !hasJetStream && (sharesAPI || !isTrellis)
+}
 
 // denied returns the subjects of an account that must not cross in each direction.
 func (j *JetStream) denied(account string, system bool) (outbound, inbound []string) {
@@ -30,7 +39,7 @@ func (j *JetStream) denied(account string, system bool) (outbound, inbound []str
 		inbound = slices.Concat(inbound, jetStreamSubjects)
 	}
 	outbound = inbound
-	if j.Enabled && j.Domain != "" {
+	if j.Enabled && j.Domain != "" && !slices.Contains(j.Forwarded, account) {
 		outbound = append(slices.Clip(outbound), "$JS."+j.Domain+".API.>")
 	}
 	return outbound, inbound
@@ -116,6 +125,8 @@ type gate struct {
 	// outbound and inbound are the deny lists of the remote and of JetStream.
 	outbound, inbound filter
 	copies            copyRules
+	// offersAPI is set if API requests may come in although the account does not share the API on this side.
+	offersAPI bool
 }
 
 // gateRules are the lists from which a gate is made.
@@ -124,6 +135,17 @@ type gateRules struct {
 	imports, exports          *peerproto.Subjects
 	denyOutbound, denyInbound []string
 	extended                  bool // the connection extends the JetStream domain
+	// offersAPI is set if the other side is a spoke that may use this side's JetStream API.
+	offersAPI bool
+}
+
+// denyAsIn sets the deny lists to those of a remote, which the other side has bound to remoteAccount.
+func (r *gateRules) denyAsIn(remote *Remote, remoteAccount string) error {
+	names := accounthash.Names{Own: remote.Account, LeafRemote: remoteAccount}
+	var exportsErr, importsErr error
+	r.denyOutbound, exportsErr = names.ReplaceAll(remote.DenyExports)
+	r.denyInbound, importsErr = names.ReplaceAll(remote.DenyImports)
+	return errors.Join(exportsErr, importsErr)
 }
 
 func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
@@ -133,7 +155,9 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 	if user.Responses != nil {
 		g.responses = newResponses(l.conn, m.clock, *user.Responses)
 	}
-	outbound, inbound := m.options.Load().JetStream.denied(a.Name(), m.sessions.Dispatcher().IsSystem(a))
+	jetStream := &m.options.Load().JetStream
+	outbound, inbound := jetStream.denied(a.Name(), m.isSystem(a))
+	g.offersAPI = r.offersAPI && !r.extended && !m.isSystem(a) && !jetStream.shares(a.Name())
 	if m.config.LocalSubjects != nil && !r.extended {
 		outbound = slices.Concat(outbound, m.config.LocalSubjects(a.Name()))
 	}
@@ -153,6 +177,12 @@ func (l *link) newGate(a *account.Account, r gateRules) (*gate, error) {
 		g.inbound.except = new(filter)
 		filters[g.outbound.except] = auth.Subjects{Allow: crossing, Deny: r.denyOutbound}
 		filters[g.inbound.except] = auth.Subjects{Allow: crossing, Deny: slices.Concat(reserved, r.denyInbound)}
+	}
+	if g.offersAPI {
+		g.inbound.except = new(filter)
+		filters[g.inbound.except] = auth.Subjects{
+			Allow: []string{jetStreamAPI}, Deny: slices.Concat(reserved, r.denyInbound),
+		}
 	}
 	for f, lists := range filters {
 		compiled, err := newFilter(lists)
@@ -236,6 +266,9 @@ func (g *gate) maySendSome(name, queue string) bool {
 
 // mayReceiveSome reports whether this side's interest can ever be served.
 func (g *gate) mayReceiveSome(name, queue string) bool {
+	if g.offersAPI && name != jetStreamAPI && strings.HasPrefix(name, apiPrefix) {
+		return false // the whole API is announced, so a spoke need not learn of each stream and consumer
+	}
 	return g.inbound.allowsSome(name, "") && g.grantedReceive.allowsSome(name, queue) &&
 		(g.userSends.allowsSome(name, "") || isServerReply(name)) && offerPasses(name, &g.copies.receiving)
 }

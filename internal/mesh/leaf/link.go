@@ -167,7 +167,7 @@ func (l *link) establish(b *binding, accepted func()) {
 	if o.Gateways {
 		subjects = append(subjects, gatewayReplies)
 	}
-	if o.JetStream.shares(name) && m.config.HasJetStream(name) {
+	if (o.JetStream.shares(name) || b.gate.offersAPI) && m.config.HasJetStream(name) {
 		subjects = append(subjects, jetStreamAPI)
 	}
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)

@@ -61,6 +61,8 @@ type JetStream struct {
 	Domain    string
 	// Shared lists the accounts whose JetStream API crosses their connections without a domain.
 	Shared []string
+	// Forwarded lists the accounts whose default domain is Domain, and which use it on the other side.
+	Forwarded []string
 	// Private lists the subjects of replication in the system account, which cross only in an extended domain.
 	Private []string
 }

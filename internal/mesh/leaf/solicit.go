@@ -156,7 +156,7 @@ func (l *link) sendConnect() {
 		Cluster: l.ownCluster, Domain: o.JetStream.Domain, Account: name, Hub: r.Hub, Headers: o.Headers,
 		JetStream: m.config.HasJetStream(name), Isolate: r.RequestIsolation, Unwanted: r.DenyImports,
 		Compression: l.compression, Trellis: true, Extend: m.asksToExtend(n.greeting),
-		Extensions: extensions,
+		Extensions: extensions, SharesAPI: o.JetStream.shares(name),
 	}
 	connect.System = connect.Extend && m.isSystem(n.account.Account)
 	n.extend = connect.Extend
@@ -181,10 +181,15 @@ func (l *link) finishConnect(info *peerproto.LeafInfo) {
 	n.imports = info.Import
 	n.exports = info.Export
 	extended := n.extend && info.Extended
-	gate, err := l.newGate(n.account.Account, gateRules{
-		imports: info.Import, exports: info.Export, denyOutbound: r.DenyExports, denyInbound: r.DenyImports,
-		extended: extended,
-	})
+	rules := gateRules{
+		imports: info.Import, exports: info.Export, extended: extended,
+		offersAPI: r.Hub && mayAskForAPI(hub.JetStream, hub.Trellis, info.SharesAPI),
+	}
+	if err := rules.denyAsIn(r, info.BoundAccount); err != nil {
+		l.conn.Fail(peer.ProtocolViolation, err.Error())
+		return
+	}
+	gate, err := l.newGate(n.account.Account, rules)
 	if err != nil {
 		l.conn.Fail(peer.ProtocolViolation, fmt.Sprint(err))
 		return
