@@ -78,7 +78,7 @@ func readAccountTemplate(n *option.Node) *AccountTemplate {
 	}
 	checkPlaceholders(n)
 	example := *n
-	example.Value = withAccountName(n.Value, name)
+	example.Value = bodyFor(n.Value, name)
 	t := accountTemplateSchema.Read(&example)
 	t.Name = n.Key
 	t.Pos = n.Pos
@@ -96,7 +96,7 @@ func (t *AccountTemplate) Account(name string) (*Account, error) {
 	a := t.Example
 	if t.body != nil {
 		var report option.Report
-		a = accountTemplateSchema.Read(option.NewNode(t.Name, t.Pos, withAccountName(t.body, name), &report)).Example
+		a = accountTemplateSchema.Read(option.NewNode(t.Name, t.Pos, bodyFor(t.body, name), &report)).Example
 		if err := report.Err(); err != nil {
 			return nil, fmt.Errorf("template %q: %w", t.Name, err)
 		}
@@ -115,14 +115,23 @@ func (t *AccountTemplate) label(a *Account, name string) {
 // accountPlaceholder allows the spellings that the functions of a mapping do.
 var accountPlaceholder = regexp.MustCompile(`\{\{\s*[aA]ccount\s*\(\s*\)\s*\}\}`)
 
+// bodyFor returns the body of a template with the name of an account and its hashes in place.
+func bodyFor(body *option.Value, name string) *option.Value {
+	return hashAccount(withAccountName(body, name), name)
+}
+
 // withAccountName returns a copy of v in which name replaces {{account()}}, in strings and keys.
 func withAccountName(v *option.Value, name string) *option.Value {
-	fill := func(text string) string {
+	return withTexts(v, func(text string) string {
 		if !strings.Contains(text, "{{") {
 			return text
 		}
 		return accountPlaceholder.ReplaceAllLiteralString(text, name)
-	}
+	})
+}
+
+// withTexts returns a copy of v whose strings and keys have passed through fill.
+func withTexts(v *option.Value, fill func(string) string) *option.Value {
 	filled := *v
 	filled.Text = fill(v.Text)
 	filled.List = slices.Clone(v.List)
@@ -131,10 +140,10 @@ func withAccountName(v *option.Value, name string) *option.Value {
 		filled.Variable = nil // it has the text from before
 	}
 	for i, item := range v.List {
-		filled.List[i] = withAccountName(item, name)
+		filled.List[i] = withTexts(item, fill)
 	}
 	for i, field := range v.Fields {
-		filled.Fields[i].Key, filled.Fields[i].Value = fill(field.Key), withAccountName(field.Value, name)
+		filled.Fields[i].Key, filled.Fields[i].Value = fill(field.Key), withTexts(field.Value, fill)
 	}
 	return &filled
 }
@@ -146,6 +155,7 @@ var mappingFunction = regexp.MustCompile(`\{\{\s*\w+\s*\([^{}]+\)\s*\}\}`)
 func checkPlaceholders(n *option.Node) {
 	check := func(text string, isDestination bool) {
 		rest := accountPlaceholder.ReplaceAllLiteralString(text, "")
+		rest = accountHash.ReplaceAllLiteralString(rest, "") // replaceAccountHashes checks those
 		if isDestination {
 			rest = mappingFunction.ReplaceAllLiteralString(rest, "")
 		}

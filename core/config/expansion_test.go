@@ -242,8 +242,3 @@ func FuzzExpansion(f *testing.F) {
 		}
 	})
 }
-
-func TestAccountHashFunctionsAreRefused(t *testing.T) {
-	checkLines(t, `leafnodes { remotes: [{ url: "nats://h:1", deny_exports: "a.{{account-hash()}}" }] }`,
-		`c.conf:1:43: the function "{{account-hash()}}" is not supported: write the hash itself`)
-}

@@ -81,9 +81,9 @@ func Read(name string, tree *option.Value) (*Options, *option.Report) {
 	tree = mergeBlocks(tree) // for a tree that Parse has not made
 	conf.WarnTruncated(tree, report)
 	syntax.WarnInvisible(tree, report)
-	refuseAccountHashes(tree, report)
+	hashed := replaceAccountHashes(tree, report)
 	empty := emptyvalue.Check(tree)
-	options := root().Read(option.NewNode("", option.Position{File: name}, tree, report))
+	options := root().Read(option.NewNode("", option.Position{File: name}, hashed, report))
 	if len(report.Errors) == 0 {
 		checkEmptyLogins(options, tree, empty)
 	}
