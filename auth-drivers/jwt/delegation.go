@@ -65,7 +65,7 @@ func (a *authenticator) delegate(
 			return a.place(ctx, in, user)
 		})
 	if id := verdict.Identity; id != nil {
-		id.Name, id.Expires = presented.Name, grants.Earlier(id.Expires, presented.Expires)
+		id.Expires = grants.Earlier(id.Expires, presented.Expires)
 	}
 	return verdict, err
 }

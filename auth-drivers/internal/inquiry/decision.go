@@ -118,6 +118,7 @@ const ProxyRequired = "Proxy connection required"
 func identity(user *jwt.UserClaims, attempt *auth.Attempt) auth.Identity {
 	id := auth.Identity{
 		User: user.Name, Renamed: user.Name != "", Key: user.Subject, Issuer: user.Issuer, Delegated: true,
+		Name: user.Name, Tags: user.Tags,
 	}
 	if id.User == "" {
 		id.User = cmp.Or(attempt.NKey, attempt.User)

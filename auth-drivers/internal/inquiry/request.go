@@ -38,7 +38,8 @@ func (s *Service) claims(
 	c.UserNkey = user
 	c.ClientInformation = clientInfo(a)
 	c.ConnectOptions = jwt.ConnectOptions{
-		JWT: a.JWT, Nkey: a.NKey, SignedNonce: a.Signature, Token: a.Token, Username: a.User, Password: a.Password,
+		JWT: presentedJWT(a), Nkey: a.NKey, SignedNonce: a.Signature,
+		Token: a.Token, Username: a.User, Password: a.Password,
 		Name: a.Name, Lang: a.Lang, Version: a.Version, Protocol: a.Protocol,
 	}
 	if a.TLS != nil {
@@ -46,6 +47,17 @@ func (s *Service) claims(
 	}
 	c.AuthorizationRequest.Version = requestVersion
 	return c
+}
+
+// presentedJWT returns the client's JWT. MQTT has no field for one, so its clients send it as their password.
+func presentedJWT(a *auth.Attempt) string {
+	if a.JWT != "" || a.Type != auth.MQTT && a.Type != auth.MQTTWS {
+		return a.JWT
+	}
+	if _, err := jwt.DecodeUserClaims(a.Password); err != nil {
+		return ""
+	}
+	return a.Password
 }
 
 // clientInfo describes the connection.

@@ -339,7 +339,7 @@ func delegatedIdentity(t *testing.T) {
 			} `json:"data"`
 		}
 		ask(t, nc, "$SYS.REQ.USER.INFO", "", &info)
-		if got := info.Data; got.User != want || got.UserName != "sentinel" || got.Account != "APP" {
+		if got := info.Data; got.User != want || got.UserName != name || got.Account != "APP" {
 			t.Errorf("info says %+v", got)
 		}
 		var connections struct {
