@@ -209,13 +209,13 @@ type outcome struct {
 }
 
 type success struct {
-	Account string `json:"account"`
+	Account string `json:"account,omitempty"`
 	Code    int    `json:"code"`
 	Message string `json:"message"`
 }
 
 type failure struct {
-	Account     string `json:"account"`
+	Account     string `json:"account,omitempty"`
 	Code        int    `json:"code"`
 	Description string `json:"description"`
 }
@@ -257,7 +257,11 @@ func (c *claims) update(ctx context.Context, reply, account string, document []b
 		c.failed(reply, account, "jwt update error", errEmpty)
 		return
 	}
-	saved, err := c.keeper.save(ctx, account, document, auth.Pushed)
+	var saved auth.Saved
+	err := c.checkPushed(document)
+	if err == nil {
+		saved, err = c.keeper.save(ctx, account, document, auth.Pushed)
+	}
 	var fault *auth.DocumentError
 	switch {
 	case errors.As(err, &fault) && fault.Invalid:

@@ -10,7 +10,7 @@
 // document. Its accounts are forgotten while they are unused; those of documents stay, since their resolver may be down
 // when they are next needed. Loading a new account visits no other account but its exporters.
 //
-// Only the authenticator knows the format of documents.
+// Only the authenticator knows the format of documents, except that the mappings of a pushed JWT are checked here.
 //
 // Drivers describe accounts as values, not JWTs, so accounts can come from any directory. They are compared by content,
 // because an external driver returns a new value each time. A deleted account stays as an empty object, so logins in
