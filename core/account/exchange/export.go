@@ -102,6 +102,9 @@ func (e *Export) tokenOf(name string) string {
 
 // allows reports whether the export authorizes an account's import.
 func (e *Export) allows(importer string, i *Import) bool {
+	if i.Automatic {
+		return true
+	}
 	if e.Accounts != nil && !accountname.Patterns(e.Patterns).Selects(e.Accounts, importer) {
 		return false
 	}

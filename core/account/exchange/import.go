@@ -21,7 +21,8 @@ type Import struct {
 	Share bool
 	// AllowTrace applies only to streams.
 	AllowTrace bool
-	// Automatic marks an import that the server adds. If it is refused, it is left out without an error.
+	// Automatic marks an import that the server adds. Any export of its subject admits it, even a restricted one. If
+	// it is refused, it is left out without an error.
 	Automatic bool
 	// Token is the exporter's activation token, or nil if there is none or it has expired.
 	Token *Token
@@ -41,12 +42,17 @@ func (i *Import) local() string {
 // Rewriting translates between the exporter's and the importer's subjects.
 type Rewriting struct {
 	Remote, Local string             // patterns
-	toLocal       *mapping.Transform // nil for a service with one fixed subject
+	toLocal       *mapping.Transform // nil if the exporter's subject is literal
 	toRemote      *mapping.Transform // likewise
 }
 
 // AppendLocal appends the importer's subject for name, a subject of the exporter's stream.
-func (r *Rewriting) AppendLocal(dst, name []byte) []byte { return r.toLocal.Append(dst, name) }
+func (r *Rewriting) AppendLocal(dst, name []byte) []byte {
+	if r.toLocal == nil {
+		return append(dst, r.Local...)
+	}
+	return r.toLocal.Append(dst, name)
+}
 
 // AppendRemote appends the exporter's subject for name, which may be a pattern within Local.
 func (r *Rewriting) AppendRemote(dst, name []byte) []byte {
@@ -65,7 +71,10 @@ func (i *Import) rewriting() (*Rewriting, error) {
 	}
 	destination := numbered(written)
 	r := &Rewriting{Remote: i.Subject, Local: starred(destination)}
-	if i.Kind == Services && !subject.HasWildcard(i.Subject) {
+	if !subject.HasWildcard(i.Subject) {
+		if i.Kind == Streams {
+			r.Local = written // there is no wildcard for it to refer to
+		}
 		if !subject.ValidSubscription(r.Local) || !subject.ValidPublish(r.Remote) {
 			return nil, &TransformError{Kind: i.Kind, From: from, To: to, Err: mapping.ErrInvalidSubject}
 		}

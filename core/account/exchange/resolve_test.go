@@ -126,7 +126,7 @@ func TestWhatIsAuthorizedIsTaken(t *testing.T) {
 	}
 }
 
-// An automatic import gives way where it would be refused.
+// An automatic import gives way to a duplicate, and needs an export, which may be restricted.
 func TestAutomaticImports(t *testing.T) {
 	automatic := func(subject, to string) *Import {
 		i := fromService("S", subject, to)
@@ -135,12 +135,15 @@ func TestAutomaticImports(t *testing.T) {
 	}
 	taken, errs := Resolve([]*Party{
 		{Name: "S", Exports: []*Export{service("a"), service("b", "C")}},
-		{Name: "A", Imports: []*Import{fromService("S", "a", "x"), automatic("a", "x"), automatic("a", "y"), automatic("b", "z")}},
+		{Name: "A", Imports: []*Import{
+			fromService("S", "a", "x"), automatic("a", "x"), automatic("a", "y"), automatic("b", "z"),
+			automatic("unexported", "w"),
+		}},
 	})
 	if len(errs) != 0 {
 		t.Fatalf("errors %v", errs)
 	}
-	if a := taken["A"].Services; len(a) != 2 || a[0].Local != "x" || a[1].Local != "y" {
+	if a := taken["A"].Services; len(a) != 3 || a[0].Local != "x" || a[1].Local != "y" || a[2].Local != "z" {
 		t.Errorf("A takes %+v", a)
 	}
 }
@@ -203,4 +206,21 @@ func TestRewritingThereAndBack(t *testing.T) {
 			t.Fatalf("%s became %s and came back as %s", name, local, back)
 		}
 	})
+}
+
+func TestLiteralStreamKeepsItsLocalSubjectAsWritten(t *testing.T) {
+	t.Parallel()
+	for _, local := range []string{"in.a", "in.*", "in.>", "in.$1"} {
+		taken, errs := Resolve([]*Party{
+			{Name: "A", Exports: []*Export{stream("a")}}, {Name: "B", Imports: []*Import{fromStream("A", "a", local)}},
+		})
+		if len(errs) > 0 {
+			t.Fatal(errs)
+		}
+		s := taken["B"].Streams[0]
+		name, remote := s.AppendLocal(nil, []byte("a")), s.AppendRemote(nil, []byte(local))
+		if s.Local != local || string(name) != local || string(remote) != "a" {
+			t.Errorf("%s: the pattern is %q, and %q comes from %q", local, s.Local, name, remote)
+		}
+	}
 }
