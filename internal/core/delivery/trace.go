@@ -69,7 +69,7 @@ func (p *Publisher) startTrace(m *Message, published []byte) (t *msgtrace.Trace,
 	case origin != "":
 		s.sender.Errorf("Message tracing disabled because of header %q with value=%q", msgtrace.OriginHeader, origin)
 		*m = m.withTraceDisabled()
-		return nil, true
+		return nil, dest == "" || !h.TraceOnly()
 	case dest == "":
 		rule := s.account.Trace()
 		if rule == nil {
