@@ -16,6 +16,7 @@ import (
 type Operator struct {
 	Key         string // public key
 	Name        string
+	JWT         string // without decoration
 	SigningKeys []string
 	// Strict operators sign with signing keys only, and so do their accounts.
 	Strict bool
@@ -59,6 +60,7 @@ func ReadOperator(source string) (*Operator, error) {
 	return &Operator{
 		Key:           claims.Subject,
 		Name:          claims.Name,
+		JWT:           strings.TrimSpace(text),
 		SigningKeys:   claims.SigningKeys,
 		Strict:        claims.StrictSigningKeyUsage,
 		SystemAccount: claims.SystemAccount,

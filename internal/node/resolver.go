@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/configured"
 	"github.com/trellismq/trellis/plugins/accounts"
 	"github.com/trellismq/trellis/plugins/module"
+	"github.com/trellismq/trellis/plugins/system"
 )
 
 // resolverComponent applies account JWT updates to connections and, in operator mode, serves the $SYS requests that
@@ -28,10 +28,8 @@ func resolverComponent(n *Node) module.Component {
 				Role: resolverRole(r), System: system.Name(), Interval: resolverInterval(r), Timeout: r.Timeout,
 				Others: n.otherServers,
 				Server: func() any {
-					return resolverServerInfo{
-						Name: n.broker.Name(), Host: o.Client.Host, ID: n.broker.ID(), Version: broker.NATSVersion,
-						Cluster: n.broker.Sessions().ClusterName(), Time: n.clock.Now().UTC(),
-					}
+					identity := newIdentity(n.broker, n.Options(), n.broker.Sessions().ClusterName())
+					return resolverServerInfo{identity, identity.JetStream, n.clock.Now().UTC()}
 				},
 			})
 		},
@@ -51,11 +49,7 @@ func (n *Node) otherServers() (count int) {
 
 // resolverServerInfo identifies the server in the resolver's responses.
 type resolverServerInfo struct {
-	Name      string    `json:"name"`
-	Host      string    `json:"host"`
-	ID        string    `json:"id"`
-	Cluster   string    `json:"cluster,omitempty"`
-	Version   string    `json:"ver"`
+	*system.Identity
 	JetStream bool      `json:"jetstream"`
 	Time      time.Time `json:"time"`
 }

@@ -67,14 +67,19 @@ func (s *systemService) identity() *system.Identity {
 	if cached := s.cached.Load(); cached != nil && cached.options == o && cached.identity.Cluster == cluster {
 		return cached.identity
 	}
+	identity := newIdentity(s.broker, o, cluster)
+	s.cached.Store(&cachedIdentity{o, identity})
+	return identity
+}
+
+func newIdentity(b *broker.Broker, o *config.Options, cluster string) *system.Identity {
 	identity := &system.Identity{
-		Name: s.broker.Name(), Host: o.Client.Host, ID: s.broker.ID(), Version: broker.NATSVersion,
+		Name: b.Name(), Host: o.Client.Host, ID: b.ID(), Version: broker.NATSVersion,
 		Cluster: cluster, Tags: o.Identity.Tags, Metadata: o.Identity.Metadata, FeatureFlags: featureFlags(o),
 	}
 	if configured.JetStream(o) {
 		identity.JetStream, identity.Domain = true, o.JetStream.Domain
 	}
-	s.cached.Store(&cachedIdentity{o, identity})
 	return identity
 }
 

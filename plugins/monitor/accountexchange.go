@@ -24,6 +24,9 @@ type ExportInfo struct {
 	TokenPosition    int           `json:"account_token_position,omitempty"`
 	AllowTrace       bool          `json:"allow_trace,omitempty"`
 	ApprovedAccounts []string      `json:"approved_accounts,omitempty"`
+	TokenRequired    bool          `json:"token_req,omitempty"`
+	// Revoked maps importers to the time up to which their activation tokens are revoked.
+	Revoked map[string]time.Time `json:"revoked_activations,omitempty"`
 }
 
 // LatencyInfo describes the latency tracking of a service. Sampling is a percentage, or the word headers.
@@ -72,6 +75,13 @@ func exportInfos(exports []*exchange.Export) []ExportInfo {
 		}
 		if e.Kind == exchange.Services {
 			info.ResponseType, info.Threshold = responseTypes[e.Response], e.Threshold
+		}
+		if e.Guard != nil {
+			info.TokenRequired = true
+			info.Revoked = make(map[string]time.Time, len(e.Guard.Revoked))
+			for importer, at := range e.Guard.Revoked {
+				info.Revoked[importer] = encodableTime(at.Unix())
+			}
 		}
 		infos = append(infos, info)
 	}

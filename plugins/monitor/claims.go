@@ -25,6 +25,11 @@ type ClaimsIssue struct {
 // lastEncodableSecond is the end of the year 9999, in Unix time. JSON has no form for later times.
 const lastEncodableSecond = 253402300799
 
+// encodableTime returns the time that JSON can express which is nearest to a Unix time.
+func encodableTime(seconds int64) time.Time {
+	return time.Unix(min(max(seconds, 0), lastEncodableSecond), 0).UTC()
+}
+
 // describe adds the fields from the account's document. Its claims include the JetStream limits and the account for
 // cluster traffic.
 func (i *AccountInfo) describe(d *Described) {
@@ -46,7 +51,7 @@ func (i *AccountInfo) describe(d *Described) {
 	if len(claims.Revocations) > 0 {
 		i.RevokedUsers = make(map[string]time.Time, len(claims.Revocations))
 		for user, at := range claims.Revocations {
-			i.RevokedUsers[user] = time.Unix(min(max(at, 0), lastEncodableSecond), 0).UTC()
+			i.RevokedUsers[user] = encodableTime(at)
 		}
 	}
 }

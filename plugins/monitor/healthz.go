@@ -12,6 +12,8 @@ type HealthzOptions struct {
 	JSEnabledOnly bool `json:"js-enabled-only"`
 	JSServerOnly  bool `json:"js-server-only"`
 	JSMetaOnly    bool `json:"js-meta-only"`
+	// LeafRemotesConnected requires a connection to each enabled remote.
+	LeafRemotesConnected bool `json:"leaf-remotes-connected"`
 	// Account, Stream and Consumer restrict the check of what JetStream stores.
 	Account  string `json:"account"`
 	Stream   string `json:"stream"`
@@ -78,6 +80,7 @@ func answerHealthz(m *Monitor, q *query) (any, error) {
 		JSEnabled: q.flag("js-enabled"), JSEnabledOnly: q.flag("js-enabled-only"),
 		JSServerOnly: q.flag("js-server-only"), JSMetaOnly: q.flag("js-meta-only"), Details: q.flag("details"),
 		Account: q.text("account"), Stream: q.text("stream"), Consumer: q.text("consumer"),
+		LeafRemotesConnected: q.flag("leaf-remotes-connected"),
 	}
 	if q.err != nil {
 		return nil, q.err
@@ -113,6 +116,11 @@ func (m *Monitor) Healthz(o HealthzOptions) *Healthz {
 	if down := m.source.Down(); len(down) > 0 {
 		text := "failed to be ready for connections after 1ms: " + strings.Join(down, ", ")
 		return o.unhealthy(http.StatusInternalServerError, HealthConnection, text)
+	}
+	if o.LeafRemotesConnected {
+		if failures := m.disconnectedRemotes(); len(failures) > 0 {
+			return o.unavailable(failures)
+		}
 	}
 	healthy := &Healthz{Status: "ok", StatusCode: http.StatusOK}
 	if o.JSServerOnly {
@@ -179,7 +187,7 @@ func (m *Monitor) jetStreamEnabled() bool {
 	return m.source.Complaints != nil && o.JetStream != nil && o.JetStream.Enabled
 }
 
-// unavailable reports the failures of JetStream in the requested form.
+// unavailable reports failures in the requested form.
 func (o *HealthzOptions) unavailable(errs []HealthError) *Healthz {
 	code := http.StatusServiceUnavailable
 	if errs[0].Missing {

@@ -84,6 +84,7 @@ type Monitor struct {
 	checks   []func() []HealthError
 
 	transfers func() []Transfer // nil until SetTransfers
+	operators []string          // see SetOperators
 }
 
 // New makes a monitor.

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
+
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/core/config"
 	"github.com/trellismq/trellis/internal/base/memlimit"
@@ -96,6 +98,9 @@ type Varz struct {
 	StaleKind        KindCounts        `json:"stale_connection_stats"`
 	DiskWaits        DiskWaits         `json:"disk_io_wait_stats"`
 	Proxies          *ProxiesVarz      `json:"proxies,omitempty"`
+
+	Operators      []string              `json:"trusted_operators_jwt,omitempty"`
+	OperatorClaims []*jwt.OperatorClaims `json:"trusted_operators_claim,omitempty"`
 }
 
 // MQTTVarz holds the settings of the MQTT listener. It is empty without one.
@@ -191,6 +196,7 @@ func (m *Monitor) Varz() *Varz {
 		JetStream: m.jetStreamVarz(),
 	}
 	v.count(b.Overview())
+	v.addOperators(m.operators)
 	if g := m.source.gateways(GatewayzOptions{}); g != nil {
 		v.addGateways(g)
 	}
