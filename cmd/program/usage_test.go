@@ -54,7 +54,7 @@ func TestFlags(t *testing.T) {
 		}
 	})
 	t.Run("spec 02 #46 version flags print the version", func(t *testing.T) {
-		want := "trellis: v" + buildinfo.Current().Version + ", NATS v2.15.2\n"
+		want := "trellis: v" + buildinfo.Current().Version + ", NATS v2.15.3\n"
 		for _, arg := range []string{"-v", "--version", "version", "VERSION"} {
 			if code, stdout, stderr := execute(t, arg); code != exitOK || stdout != want || stderr != "" {
 				t.Errorf("%s: exit %d, stdout %q, stderr %q", arg, code, stdout, stderr)

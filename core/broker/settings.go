@@ -10,7 +10,7 @@ import (
 )
 
 // NATSVersion is the version of nats-server whose behaviour the broker has. Clients enable features by it.
-const NATSVersion = "2.15.2"
+const NATSVersion = "2.15.3"
 
 // apiLevel is the JetStream API level of that version.
 const apiLevel = 5

@@ -6,7 +6,7 @@ import (
 )
 
 func TestPublishAndRequest(t *testing.T) {
-	const want = `connected to a broker that speaks NATS 2.15.2
+	const want = `connected to a broker that speaks NATS 2.15.3
 received "hello" on greetings.world
 asked "hello" on shout, got "hello!"
 `

@@ -22,7 +22,7 @@ type speaker struct {
 // AnswerWith grants drivers the host.Speaker methods, with new server keys, and routes their requests to answer. It
 // panics if the keys cannot be generated.
 func (h *Host) AnswerWith(answer Answer) {
-	s := &speaker{answer: answer, server: host.Server{Name: "server", Version: "2.15.2", Host: "127.0.0.1"}}
+	s := &speaker{answer: answer, server: host.Server{Name: "server", Version: "2.15.3", Host: "127.0.0.1"}}
 	var err error
 	s.key, err = nkeys.CreateServer()
 	if err == nil {

@@ -8,6 +8,8 @@
 //   - a name that was not released mentions an internal type;
 //   - exports.txt does not list exactly the exported names. So every new one shows in a diff.
 //
+// The constant broker.NATSVersion may get a new value.
+//
 // From the top of the repository:
 //
 //	go run -C test/compat/apidiff .           compare the working tree with the release

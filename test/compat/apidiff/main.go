@@ -66,7 +66,7 @@ func check(w io.Writer, current api, p paths) error {
 	breaks := brokenAliases(before, after)
 	for _, target := range targets {
 		for _, change := range apidiff.ModuleChanges(released[target.goos], current[target.goos]).Changes {
-			if !change.Compatible && !movesInternalType(change.Message) {
+			if !change.Compatible && !movesInternalType(change.Message) && !changesNATSVersion(change.Message) {
 				breaks = append(breaks, target.goos+": "+change.Message)
 			}
 		}
@@ -87,6 +87,11 @@ func report(w io.Writer, findings []string, err error) error {
 	slices.Sort(findings)
 	fmt.Fprintln(w, strings.Join(findings, "\n"))
 	return err
+}
+
+// changesNATSVersion reports whether a change gives a new value to the constant that names the version of nats-server.
+func changesNATSVersion(change string) bool {
+	return strings.Contains(change, "/core/broker.NATSVersion: value changed from ")
 }
 
 // internalFolders matches the folders from "internal" down to a package, without the package's own.

@@ -135,3 +135,19 @@ func TestInternalTypesMayMove(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheNATSVersionMayGetANewValue(t *testing.T) {
+	t.Parallel()
+	const file = "core/broker/version.go"
+	constants := func(text string) api { return module(t, map[string]string{file: "package broker\nconst " + text}) }
+	p := paths{snapshot: filepath.Join(t.TempDir(), "released.zip"), exports: filepath.Join(t.TempDir(), "exports.txt")}
+	if err := record(constants(`NATSVersion, Other = "1", "1"`), p); err != nil {
+		t.Fatal(err)
+	}
+	for values, want := range map[string]error{`"2", "1"`: nil, `"1", "2"`: errIncompatible} {
+		var report strings.Builder
+		if err := check(&report, constants("NATSVersion, Other = "+values), p); !errors.Is(err, want) {
+			t.Errorf("%s: got %v:\n%s", values, err, &report)
+		}
+	}
+}

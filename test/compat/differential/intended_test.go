@@ -13,10 +13,6 @@ import (
 var intended = newDifferenceTable(
 	// Requests and accounts.
 	knownDifference{
-		operation: "connect", path: "version",
-		reason: "Trellis announces the last version of nats-server whose features it has all of.",
-	},
-	knownDifference{
 		operation: "invalid request", path: "body.error.description", when: bothNameGoTypes,
 		reason: "The text of a JSON error names the server's own Go types. The error codes are the same.",
 	},

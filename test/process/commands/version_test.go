@@ -13,7 +13,7 @@ func TestCalledAsNATSServerTheVersionBeginsAsItsDoes(t *testing.T) {
 	}
 	for _, flag := range []string{"-v", "--version", "version"} {
 		got := command{name: "nats-server", args: []string{flag}}.run(t).expect(t, succeeds).stdout
-		if want := "nats-server: v2.15.2 - " + own; got != want {
+		if want := "nats-server: v2.15.3 - " + own; got != want {
 			t.Errorf("%s prints %q, want %q", flag, got, want)
 		}
 	}

@@ -23,7 +23,7 @@ func TestVarz(t *testing.T) {
 				t.Errorf("%s is %v", name, v[name])
 			}
 		}
-		if v["version"] != "2.15.2" || v["http_base_path"] != "" || v["system_account"] != "$SYS" {
+		if v["version"] != "2.15.3" || v["http_base_path"] != "" || v["system_account"] != "$SYS" {
 			t.Errorf("version %v, base path %q, system account %v", v["version"], v["http_base_path"], v["system_account"])
 		}
 		if flags := v["feature_flags"].(web.Object); len(flags) != 4 || flags["js_raft_delete_range"] != true {

@@ -85,7 +85,7 @@ func versionAndHelp(t *testing.T, d *howto.Dir) {
 		return s.Stdout()
 	}
 	version := output(d.Args(" -v")...)
-	if !regexp.MustCompile(`^` + name + `\b.*\d+\.\d+\.\d+.* v?2\.15\.2\b.*\n$`).MatchString(version) {
+	if !regexp.MustCompile(`^` + name + `\b.*\d+\.\d+\.\d+.* v?2\.15\.3\b.*\n$`).MatchString(version) {
 		t.Errorf("-v prints %q", version)
 	}
 	for _, form := range []string{"version", "--version", "-version"} {
@@ -115,7 +115,7 @@ func versionAndHelp(t *testing.T, d *howto.Dir) {
 func protocolByHand(t *testing.T, d *howto.Dir) {
 	s := bare(d)
 	c := wire.Open(t, local(t, s))
-	if info := c.Info(); info["version"] != "2.15.2" || info["headers"] != true || info["max_payload"] != 1048576.0 {
+	if info := c.Info(); info["version"] != "2.15.3" || info["headers"] != true || info["max_payload"] != 1048576.0 {
 		t.Errorf("INFO is %v", info)
 	}
 	// The server's lines are expected together, because one operation may take two.

@@ -17,7 +17,7 @@ func TestStreamConfiguration(t *testing.T) {
 		d := c.in(t).create("S1", "")
 		want := `{"allow_direct":false,"allow_msg_ttl":false,"allow_rollup_hdrs":false,"compression":"none","consumer_limits":{},"deny_delete":false,` +
 			`"deny_purge":false,"discard":"old","duplicate_window":120000000000,"max_age":0,"max_bytes":-1,"max_consumers":-1,"max_msg_size":-1,` +
-			`"max_msgs":-1,"max_msgs_per_subject":-1,"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.2"},"mirror_direct":false,` +
+			`"max_msgs":-1,"max_msgs_per_subject":-1,"metadata":{"_nats.level":"5","_nats.req.level":"0","_nats.ver":"2.15.3"},"mirror_direct":false,` +
 			`"name":"S1","num_replicas":1,"retention":"limits","sealed":false,"storage":"file","subjects":["S1"]}`
 		d.has("config", want, "did_create", "true", "cluster", "", "domain", "",
 			"state", `{"bytes":0,"consumer_count":0,"first_seq":0,"first_ts":"0001-01-01T00:00:00Z","last_seq":0,"last_ts":"0001-01-01T00:00:00Z","messages":0}`)
@@ -129,7 +129,7 @@ func TestStreamConfiguration(t *testing.T) {
 	})
 	t.Run("spec 05 #44 reserved metadata from clients is ignored", func(t *testing.T) {
 		d := c.in(t).create("META", `"metadata":{"_nats.ver":"x","_nats.level":"x","_nats.req.level":"x","_nats.other":"o","mine":"m"}`)
-		d.has("config/metadata", `{"_nats.level":"5","_nats.other":"o","_nats.req.level":"0","_nats.ver":"2.15.2","mine":"m"}`)
+		d.has("config/metadata", `{"_nats.level":"5","_nats.other":"o","_nats.req.level":"0","_nats.ver":"2.15.3","mine":"m"}`)
 	})
 	t.Run("spec 05 #45 metadata reports the required API level", func(t *testing.T) {
 		c := c.in(t)

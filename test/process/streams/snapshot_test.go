@@ -134,7 +134,7 @@ func TestSnapshots(t *testing.T) {
 	c.done("STREAM.DELETE.S", "")
 	t.Run("spec 05 #72 restore acknowledges each chunk", func(t *testing.T) {
 		d := c.in(t).restore("S", request, b.content())
-		d.has("type", typePrefix+"stream_create_response", "error", "", "did_create", "", "state/messages", "57", "config/metadata/_nats.ver", "2.15.2")
+		d.has("type", typePrefix+"stream_create_response", "error", "", "did_create", "", "state/messages", "57", "config/metadata/_nats.ver", "2.15.3")
 	})
 	t.Run("spec 05 #73 snapshot and restore keep all state", func(t *testing.T) {
 		c := c.in(t)
