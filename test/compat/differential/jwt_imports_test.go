@@ -142,6 +142,31 @@ func TestJWTSystemImports(t *testing.T) {
 	}
 }
 
+// The imports that every account has need no activation token.
+func TestJWTPrivateSystemExports(t *testing.T) {
+	t.Parallel()
+	for _, export := range []jwt.Subject{"$SYS.REQ.>", "$SYS.REQ.USER.*.INFO", "$SYS.REQ.ACCOUNT.*.*"} {
+		t.Run(string(export), func(t *testing.T) {
+			t.Parallel()
+			p := newAccessPlan(t, realm.New(t))
+			system, importer := p.realm.System, p.account()
+			system.Claims.Exports.Add(&jwt.Export{Subject: export, Type: jwt.Service, TokenReq: true})
+			u := p.account().User()
+			for _, name := range []string{
+				"ACCOUNT.PING.CONNZ", "SERVER.PING.CONNZ", "ACCOUNT.PING.STATZ", "USER.INFO",
+			} {
+				p.allowed("automatic import", requests(u, "$SYS.REQ."+name, "", ""))
+			}
+			subsz := "$SYS.REQ.ACCOUNT." + importer.Public + ".SUBSZ"
+			importer.Claims.Imports.Add(&jwt.Import{
+				Account: system.Public, Subject: jwt.Subject(subsz), Type: jwt.Service,
+			})
+			p.refused("import without a token", requests(importer.User(), subsz, "", ""))
+			p.run("")
+		})
+	}
+}
+
 func planSystemImports(p *accessPlan, exported bool) {
 	system, other := p.realm.System, p.account()
 	u := other.User()

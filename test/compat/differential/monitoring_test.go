@@ -202,8 +202,8 @@ func seriesNames(url string) (names []string, err error) {
 	return slices.Compact(names), err
 }
 
-// startWithEveryListener returns the monitoring URL of a server that has a leaf node and a gateway connection.
-func startWithEveryListener(t *testing.T, program, options string) string {
+// startWithEveryListener returns a cluster whose first server has a leaf node and a gateway connection.
+func startWithEveryListener(t *testing.T, program, options string) *monitored {
 	t.Helper()
 	leaf, gateway := freeport.Addr(t), freeport.Addr(t)
 	c := startMonitored(t, program, func(i int) string {
@@ -232,13 +232,13 @@ func startWithEveryListener(t *testing.T, program, options string) string {
 			return leads
 		})
 	}
-	return c.sites[0]
+	return c
 }
 
 func TestMetricsHaveEveryNameAndLabelOfTheExporter(t *testing.T) {
 	t.Parallel()
-	exporter := startExporter(t, startWithEveryListener(t, referenceBinary, ""))
-	trellis := startWithEveryListener(t, server.Binary(t), "metrics_prefix: nats, metrics_connections: 10")
+	exporter := startExporter(t, startWithEveryListener(t, referenceBinary, "").sites[0])
+	trellis := startWithEveryListener(t, server.Binary(t), "metrics_prefix: nats, metrics_connections: 10").sites[0]
 	eventually(t, func() error {
 		want, exporterErr := seriesNames(exporter)
 		got, err := seriesNames(trellis + "/metrics")
