@@ -114,7 +114,7 @@ var remoteSchema = option.NewSchema([]option.Binding[*Remote]{
 		Doc("Ask the remote not to send other leaf nodes' interest."),
 		func(r *Remote) *bool { return &r.RequestIsolation }),
 	option.Into(option.DurationOrSeconds("first_info_timeout").Fallback(time.Second).
-		Doc("Timeout for the remote's first INFO."),
+		Doc("Timeout for the remote's first INFO, and if above 2s, for each later step of the handshake."),
 		func(r *Remote) *time.Duration { return &r.FirstInfoTimeout }),
 	option.Into(option.DurationOrSeconds("dial_timeout").
 		Doc("Connection timeout; default: that of the leafnodes block."),

@@ -10,8 +10,8 @@ import (
 	"github.com/trellismq/trellis/internal/base/hostnet"
 )
 
-// addressTimeout is how long [First] waits for one address.
-const addressTimeout = time.Second
+// A [Connector] waits between these times for one address.
+const minAddressTimeout, maxAddressTimeout = time.Second, 4 * time.Second
 
 // Func opens a TCP connection to a host and port.
 type Func func(ctx context.Context, address string) (net.Conn, error)
@@ -37,12 +37,25 @@ func Resolve(ctx context.Context, network hostnet.Network, host, port string) ([
 	return addresses, nil
 }
 
+// Connector opens the connections to one remote. It soon gives up on a silent address, and waits longer after each one,
+// because the remote may just be far away. The zero value is ready. It is not safe for concurrent use.
+type Connector struct {
+	timeout time.Duration // for the next address
+}
+
+// Patient returns a Connector that begins with the longest wait, for a remote that may get only one attempt.
+func Patient() Connector { return Connector{timeout: maxAddressTimeout} }
+
 // First connects to the first address that answers, or returns the error of the last one. There must be at least one.
-func First(ctx context.Context, addresses []string, connect Func) (conn net.Conn, address string, err error) {
+func (c *Connector) First(
+	ctx context.Context, addresses []string, connect Func,
+) (conn net.Conn, address string, err error) {
 	for _, address = range addresses {
-		attempt, cancel := context.WithTimeout(ctx, addressTimeout)
+		timeout, began := min(max(c.timeout, minAddressTimeout), maxAddressTimeout), time.Now()
+		attempt, cancel := context.WithTimeout(ctx, timeout)
 		conn, err = connect(attempt, address)
 		cancel()
+		c.timeout = 2 * time.Since(began)
 		if err == nil {
 			break
 		}

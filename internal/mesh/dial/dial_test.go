@@ -112,9 +112,32 @@ func TestFirstSkipsASilentAddress(t *testing.T) {
 			}
 			return nil, ctx.Err()
 		}
-		_, address, err := dial.First(t.Context(), []string{"silent", "second", "third"}, connect)
+		_, address, err := new(dial.Connector).First(t.Context(), []string{"silent", "second", "third"}, connect)
 		if err != nil || address != "second" || time.Since(start) != time.Second {
 			t.Errorf("reached %q after %v: %v", address, time.Since(start), err)
+		}
+	})
+}
+
+func TestTimeoutGrowsUntilADistantAddressAnswersAndShrinksForANearOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var connector dial.Connector
+		var took []time.Duration
+		for _, seconds := range []time.Duration{3, 3, 3, 3, 60, 60, 0, 60} {
+			start := time.Now()
+			connect := func(ctx context.Context, _ string) (net.Conn, error) {
+				select {
+				case <-time.After(seconds * time.Second):
+				case <-ctx.Done():
+				}
+				return nil, ctx.Err()
+			}
+			_, _, _ = connector.First(t.Context(), []string{"a"}, connect)
+			took = append(took, time.Since(start)/time.Second)
+		}
+		if want := []time.Duration{1, 2, 3, 3, 4, 4, 0, 1}; !slices.Equal(took, want) {
+			t.Errorf("the attempts took %d seconds, want %d", took, want)
 		}
 	})
 }

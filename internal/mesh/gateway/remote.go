@@ -35,10 +35,15 @@ type remote struct {
 
 	// verifyIP makes a certificate be checked against the dialled IP address. It belongs to run.
 	verifyIP bool
+	// connector belongs to run too.
+	connector dial.Connector
 }
 
 func (m *Manager) startRemoteLocked(name string, addresses []string) {
 	r := &remote{manager: m, name: name, configured: m.options.Load().configured(name), wake: make(chan struct{}, 1)}
+	if r.configured == nil {
+		r.connector = dial.Patient()
+	}
 	r.addAddressesLocked(addresses)
 	m.remotes[name] = r
 	m.active.Go(r.run)
@@ -153,7 +158,7 @@ func (r *remote) connect(address string) error {
 	if err != nil {
 		return err
 	}
-	conn, _, err := dial.First(m.ctx, resolved, dial.On(m.config.Network.Host()))
+	conn, _, err := r.connector.First(m.ctx, resolved, dial.On(m.config.Network.Host()))
 	if err != nil {
 		return err
 	}

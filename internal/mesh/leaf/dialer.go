@@ -224,7 +224,7 @@ func (d *dialer) learn(info *peerproto.LeafInfo, from *url.URL) {
 // connectTLS runs the client side of a TLS handshake. For an IP address, each name mismatch switches between a
 // configured host name and the address.
 func (d *dialer) connectTLS(socket *netio.Conn, r *Remote, u *url.URL) (*tls.Conn, error) {
-	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, tlsTimeout
+	config, timeout := &tls.Config{MinVersion: tls.VersionTLS12}, r.answerTimeout()
 	if t := r.TLS; t != nil {
 		config = t.Config.Clone()
 		timeout = t.Timeout

@@ -13,11 +13,11 @@ import (
 	"github.com/trellismq/trellis/internal/mesh/peer"
 )
 
-const (
-	// answerTimeout is how long the other side may take to accept CONNECT.
-	answerTimeout = 2 * time.Second
-	tlsTimeout    = 2 * time.Second
-)
+// minAnswerTimeout is the least time that the other side has for a step of the handshake.
+const minAnswerTimeout = 2 * time.Second
+
+// answerTimeout limits each step of the handshake that has no option of its own.
+func (r *Remote) answerTimeout() time.Duration { return max(r.InfoTimeout, minAnswerTimeout) }
 
 // negotiation is the state of a solicited connection's handshake.
 type negotiation struct {
@@ -39,13 +39,18 @@ func (l *link) solicit(socket *netio.Conn) {
 		l.conn.Abort(peer.ReadError)
 		return
 	}
-	l.manager.clock.Arm(&l.expiry, answerTimeout, func(time.Time) {
+	l.expectAnswer()
+	l.requestCompression()
+	l.conn.Serve()
+}
+
+// expectAnswer starts the timeout for the next step of the handshake, in place of that for the last one.
+func (l *link) expectAnswer() {
+	l.manager.clock.Arm(&l.expiry, l.negotiation.remote.answerTimeout(), func(time.Time) {
 		if l.state.Load() == nil {
 			l.conn.Fail(peer.Stale, "Stale Leaf Node Connection - Closing")
 		}
 	})
-	l.requestCompression()
-	l.conn.Serve()
 }
 
 // readGreeting reads the first INFO and runs the TLS handshake, in the configured order.
@@ -119,6 +124,7 @@ func (l *link) requestCompression() {
 		l.sendConnect()
 		return
 	}
+	l.expectAnswer()
 	l.conn.Send((&peerproto.LeafInfo{Info: peerproto.Info{Compression: mode}, ConnectionID: l.ID()}).Line())
 	l.conn.StartCompression(setting)
 }
@@ -167,6 +173,7 @@ func (l *link) sendConnect() {
 	}
 	n.connected = true
 	n.credentials = credentials{}
+	l.expectAnswer()
 	l.conn.Send(connect.Line())
 	if !n.greeting.AnswersConnect {
 		l.finishConnect(n.greeting)

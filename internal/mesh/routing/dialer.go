@@ -45,9 +45,10 @@ type dialer struct {
 	poolLost bool // the server's whole pool was lost, so other servers may have joined without hearing of it
 
 	// Owned by run.
-	address  string   // last dialled with success
-	self     []string // addresses at which this server answered
-	refusals int      // consecutive attempts in which a handshake failed
+	address   string   // last dialled with success
+	self      []string // addresses at which this server answered
+	refusals  int      // consecutive attempts in which a handshake failed
+	connector dial.Connector
 }
 
 func (r *Router) startDialerLocked(d *dialer) {
@@ -205,7 +206,7 @@ func (d *dialer) open(account string, connected bool) (*route, error) {
 			return nil, err
 		}
 	}
-	conn, address, err := dial.First(d.ctx, addresses, d.connect)
+	conn, address, err := d.connector.First(d.ctx, addresses, d.connect)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/trellismq/trellis/internal/core/peerproto"
+	"github.com/trellismq/trellis/internal/mesh/dial"
 )
 
 // gossipLocked tells the other servers about a new route, so that they dial its server too.
@@ -81,7 +82,9 @@ func (r *Router) dialRemoteLocked(info *peerproto.Info, gossip peerproto.GossipM
 			return
 		}
 	}
-	r.startDialerLocked(&dialer{url: u, remoteID: info.ID, gossip: gossip, sendCredentials: info.AuthRequired})
+	r.startDialerLocked(&dialer{
+		url: u, remoteID: info.ID, gossip: gossip, sendCredentials: info.AuthRequired, connector: dial.Patient(),
+	})
 }
 
 // dialledLocked reports whether a dialer keeps the routes to a server up, and whether it is a configured one.

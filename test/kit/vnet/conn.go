@@ -174,7 +174,7 @@ func (c *conn) send(data []byte) (int, error) {
 func (c *conn) enqueue(data []byte) {
 	due := time.Now()
 	c.writes++
-	if c.writes > handshakeWrites || due.After(c.opened) {
+	if c.writes > handshakeWrites || due.After(c.opened) || c.link.slowHandshakes {
 		due = due.Add(c.link.latency)
 	}
 	to := c.peer

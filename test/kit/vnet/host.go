@@ -6,6 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"syscall"
+	"time"
+
+	"github.com/trellismq/trellis/internal/base/wait"
 )
 
 // The local ports of outbound connections.
@@ -99,8 +102,11 @@ func (h *Host) Listen(_ context.Context, network, address string) (net.Listener,
 	return l, nil
 }
 
-// DialContext opens a connection for "tcp" or "unix". It does not block.
+// DialContext opens a connection for "tcp" or "unix". It blocks only after [Link.DelayHandshakes].
 func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+	if delay := h.dialTime(network, address); delay > 0 {
+		wait.Sleep(ctx, delay)
+	}
 	n := h.network
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -123,6 +129,22 @@ func (h *Host) DialContext(ctx context.Context, network, address string) (net.Co
 		return h.connect(n.listeners[i], to), nil
 	}
 	return nil, &net.OpError{Op: "dial", Net: network, Addr: to.addr(), Err: err}
+}
+
+// dialTime returns how long a dial waits for the listener's answer.
+func (h *Host) dialTime(network, address string) time.Duration {
+	n := h.network
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to, err := n.resolve(network, address)
+	i := slices.IndexFunc(n.listeners, func(l *listener) bool { return l.serves(to) })
+	if err != nil || i < 0 {
+		return 0
+	}
+	if link := n.link(h.name, n.listeners[i].host.name); link.slowHandshakes {
+		return 2 * link.latency
+	}
+	return 0
 }
 
 func (h *Host) connect(l *listener, to endpoint) *conn {

@@ -11,6 +11,8 @@ type Link struct {
 	state   linkState
 	latency time.Duration
 	rate    int // bytes per second of each direction of each connection; 0: no limit
+
+	slowHandshakes bool // see DelayHandshakes
 }
 
 type linkState uint8
@@ -59,6 +61,10 @@ func (l *Link) Narrow(bytesPerSecond int) { l.change(func() { l.rate = bytesPerS
 
 // SetLatency sets the one-way delay of later writes.
 func (l *Link) SetLatency(d time.Duration) { l.change(func() { l.latency = d }) }
+
+// DelayHandshakes applies the latency to the first writes of a connection too, and makes a dial take a round trip. It
+// is for links between servers; see the package comment.
+func (l *Link) DelayHandshakes() { l.change(func() { l.slowHandshakes = true }) }
 
 func (l *Link) change(apply func()) {
 	l.network.mu.Lock()

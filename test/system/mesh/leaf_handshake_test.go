@@ -125,7 +125,8 @@ func TestSpokeHandshake(t *testing.T) { vnet.Test(t, testSpokeHandshake) }
 
 func testSpokeHandshake(t *testing.T) {
 	t.Run("spec 07 #85 no interest before the hub accepts", func(t *testing.T) {
-		_, c, _ := dialled(t, network(t, nil), "deny_imports: no.thanks, request_isolation: true")
+		_, c, _ := dialled(t, network(t, nil),
+			`deny_imports: no.thanks, request_isolation: true, first_info_timeout: "2s"`)
 		has(t, greet(t, c, ""), "name", "n1", "cluster", "n1", "remote_account", "$G", "deny_pub",
 			[]string{"no.thanks"},
 			"isolate", true, "compress_mode", "not supported", "protocol", 3)
