@@ -282,6 +282,13 @@ func (c *cluster) account(ctx context.Context, name string) *account {
 // online reports whether a server can be reached.
 func (c *cluster) online(server string) bool { return server == c.name || c.Node.Up(server) }
 
+// withTimeoutFor limits a wait for some servers. It adds two round trips, so that the limit is for their own work.
+func (c *cluster) withTimeoutFor(
+	ctx context.Context, servers []string, limit time.Duration,
+) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, limit+2*c.Node.RoundTrip(servers...))
+}
+
 // allDown reports whether all the servers are known to be down, which is more than not having heard from them yet.
 func (c *cluster) allDown(servers []string) bool {
 	return !slices.ContainsFunc(servers, func(s string) bool { return !c.Node.Down(s) || c.Transport.Up(s) })

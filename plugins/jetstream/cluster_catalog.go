@@ -284,7 +284,7 @@ func (c *cluster) validateUpdate(
 // refuseWhileAwaitingStores fails for a stream that waits for its data, since no leader would carry out a change. A
 // server that does not answer is no reason to refuse: the change may be what takes the stream off it.
 func (c *cluster) refuseWhileAwaitingStores(ctx context.Context, a *meta.Assignment) error {
-	ctx, cancel := context.WithTimeout(ctx, offlineCheckTimeout)
+	ctx, cancel := c.withTimeoutFor(ctx, a.Holders(), offlineCheckTimeout)
 	defer cancel()
 	if found := c.gatherStreams(ctx, []*meta.Assignment{a})[a.ID]; found.AwaitsStores {
 		return api.ErrStreamOfflineReason.With(found.Offline)

@@ -119,7 +119,7 @@ func (l *localCopy) preferAnswering(r *replica.Replica, candidates []string) []s
 	if len(candidates) == 1 {
 		return candidates
 	}
-	ctx, cancel := context.WithTimeout(l.cluster.js.ctx, candidateTimeout)
+	ctx, cancel := l.cluster.withTimeoutFor(l.cluster.js.ctx, candidates, candidateTimeout)
 	defer cancel()
 	answering := r.Group().Answering(ctx, candidates)
 	return prefer(candidates, func(server string) bool { return slices.Contains(answering, server) })

@@ -152,7 +152,7 @@ func (l *localCopy) transferGroup(ctx context.Context, r *replica.Replica, succe
 	if !l.cluster.leaving.Load() {
 		return r.Transfer(ctx, successor)
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	ctx, cancel := l.cluster.withTimeoutFor(ctx, []string{successor}, handOverTimeout)
 	defer cancel()
 	return r.Transfer(ctx, successor)
 }
@@ -182,7 +182,7 @@ func (l *localCopy) resume(s *stream, restoreInterest func()) {
 
 // awaitLeader waits until the leader has the subscriptions of the stream and its consumers.
 func (l *localCopy) awaitLeader(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+	ctx, cancel := l.cluster.withTimeoutFor(ctx, l.Assignment().Holders(), handOverTimeout)
 	defer cancel()
 	if _, _, err := l.cluster.awaitStream(ctx, l.Assignment()); err != nil {
 		l.env.Log.Debug("A stream has no leader after a step-down", "error", err)

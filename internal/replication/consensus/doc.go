@@ -39,6 +39,12 @@
 // instance, and one voter campaigns at once. Time that frames spend in the queue of a narrow link counts towards no
 // limit.
 //
+// # Distance
+//
+// No limit counts entries that are merely on their way, and waits for another server grow with [Node.RoundTrip]. A
+// follower is current while it accepts appends that reach the end of the leader's log (progress.go). A voter does
+// not campaign before the candidate that it has chosen can have announced its victory.
+//
 // # Fair turns
 //
 // All groups share the link to a server. Their appends take turns for a window of unanswered bytes, which a group with
@@ -81,7 +87,8 @@
 //     commit, so followers that serve reads get one beside the pipeline (commitnotice.go).
 //  10. It backs off for up to ten seconds, so the transport repeats failed calls itself.
 //  11. Its heartbeat fast path races with its main loop, so SetHeartbeatHandler ignores it.
-//  12. It limits an append only by its number of entries, so appendFrame shortens the request in place.
+//  12. It limits an append only by its number of entries, and allocates that number for each. So the number is small,
+//     and appendFrame shortens or lengthens the request in place.
 //  13. Its snapshots are off, since the store is the snapshot. InstallSnapshot starts a catch-up, and changes the
 //     metadata to say where the library continues (transport.go).
 //  14. A congested link would end its lease, so heartbeats are answered and repeated locally meanwhile (congestion.go).

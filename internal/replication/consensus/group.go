@@ -50,6 +50,9 @@ type Group struct {
 	deferred, synced atomic.Uint64
 	readingUntil     atomic.Uint64 // up to this entry, a follower says that it serves reads
 
+	// awaitedCandidates outlives an instance; see instance.awaitCandidate.
+	awaitedCandidates atomic.Int32
+
 	plan        atomic.Pointer[recovery.Plan] // of the last survey; nil while there is a leader
 	scrubResult atomic.Pointer[scrubResult]   // nil until a scrub has ended
 

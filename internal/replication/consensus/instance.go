@@ -21,7 +21,7 @@ const (
 	backstopTimeout = 20 * time.Second
 	// commitTimeout is how soon followers hear of a commit when no further entry follows.
 	commitTimeout = 5 * time.Millisecond
-	// currentLag is by how many entries a current replica may be behind.
+	// currentLag is by how many entries a current replica may be behind, besides those that are on their way to it.
 	currentLag = 64
 )
 
@@ -94,6 +94,7 @@ func libraryConfig(self Member) *raft.Config {
 	c.LocalID = raft.ServerID(self.id())
 	c.Logger = hclog.NewNullLogger()
 	c.NoLegacyTelemetry = true
+	c.MaxAppendEntries = offeredEntries
 	c.BatchApplyCh = true
 	c.ShutdownOnRemove = false
 	c.CommitTimeout = commitTimeout

@@ -322,6 +322,51 @@ func TestLibraryContinuesAfterAShortenedAppend(t *testing.T) {
 	}
 }
 
+func TestLibraryContinuesAfterALengthenedAppend(t *testing.T) {
+	for _, piped := range []bool{false, true} {
+		t.Run(map[bool]string{true: "pipelined", false: "one at a time"}[piped], func(t *testing.T) {
+			withLibrary(t, func(t *testing.T, r *rig) {
+				const proposed = 3 * offeredEntries
+				var sent []uint64
+				release, longest := make(chan struct{}), 0
+				lengthen := func(req *raft.AppendEntriesRequest) {
+					if n := len(req.Entries); n == offeredEntries && longest < n {
+						req.Entries = append(req.Entries, &raft.Log{Index: req.Entries[n-1].Index + 1, Term: req.Term})
+					}
+					longest = max(longest, len(req.Entries))
+					for _, e := range req.Entries {
+						sent = append(sent, e.Index)
+					}
+				}
+				r.with(func() {
+					r.onAppend = func(req *raft.AppendEntriesRequest, _ *raft.AppendEntriesResponse) { lengthen(req) }
+					if piped {
+						r.piped = func(req *raft.AppendEntriesRequest) {
+							<-release
+							r.with(func() { lengthen(req) })
+						}
+					}
+				})
+				r.lead()
+				r.with(func() { // holds up the append of the first, if there is no pipeline
+					for range proposed {
+						r.raft.Apply([]byte("x"), 0)
+					}
+				})
+				time.Sleep(time.Second)
+				close(release)
+				time.Sleep(time.Second)
+				r.with(func() {
+					once := slices.IsSorted(sent) && len(slices.Compact(slices.Clone(sent))) == len(sent)
+					if !once || len(sent) != proposed+1 || longest != offeredEntries+1 {
+						t.Errorf("sent %v, at most %d at once", sent, longest)
+					}
+				})
+			})
+		})
+	}
+}
+
 func TestLibraryKeepsLeadingAndSendingHeartbeatsWhileAnAppendIsParked(t *testing.T) {
 	withLibrary(t, func(t *testing.T, r *rig) {
 		release, offered, heartbeats := make(chan struct{}), 0, 0

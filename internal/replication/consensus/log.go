@@ -326,6 +326,26 @@ func (l *raftLog) fill(ctx context.Context, entries []*raft.Log, maxBytes int64)
 
 func lacksData(e *raft.Log) bool { return e.Type == raft.LogCommand && e.Data == nil }
 
+// lengthen adds the next entries to those of an append in a leader's term. Without that, a follower would get at most
+// pipelineWindow times offeredEntries in a round trip, and a distant one would fall behind a busy group for good.
+func (l *raftLog) lengthen(entries []*raft.Log, term uint64) []*raft.Log {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first, last := entries[0], entries[len(entries)-1]
+	if first.Index < l.first || last.Index > l.lastLocked() || l.slots[last.Index-l.first].term != last.Term {
+		return entries
+	}
+	if l.slots[len(l.slots)-1].term != term { // the log is no longer this leader's
+		return entries
+	}
+	end, maxOffset := min(l.lastLocked(), first.Index+appendEntries-1), l.offsetLocked(first.Index)+appendBytes
+	for index := last.Index + 1; index <= end && l.offsetLocked(index) < maxOffset; index++ {
+		s := &l.slots[index-l.first]
+		entries = append(entries, &raft.Log{Index: index, Term: s.term, Type: s.kind, Data: s.data})
+	}
+	return entries
+}
+
 // prefixSize returns about how many bytes an append takes of some entries.
 func (l *raftLog) prefixSize(entries []*raft.Log) int {
 	entries, _ = l.prefix(entries, appendBytes)

@@ -75,6 +75,7 @@ type peer struct {
 	pinged       uint64    // the tick of the last regular ping
 	turns        turns.Scheduler[GroupID, *turn]
 	flow         flow
+	roundTrip    time.Duration
 	warned       bool // about an unreadable frame
 }
 
@@ -82,8 +83,9 @@ type peer struct {
 type call struct {
 	to      string
 	peer    *peer
-	ticks   uint64       // that the server has to answer
-	sent    uint64       // the tick
+	ticks   uint64 // that the server has to answer
+	sent    uint64 // the tick
+	sentAt  time.Time
 	arrived uint64       // a tick at which the server had the request; 0 if that is not known
 	done    func(*frame) // gets nil if there is no answer
 }
@@ -252,7 +254,7 @@ func (n *Node) call(to string, f *frame, ticks uint64, done func(*frame)) {
 	}
 	n.lastCall++
 	f.call = n.lastCall
-	n.calls[f.call] = call{to: to, peer: p, ticks: ticks, sent: n.ticks, done: done}
+	n.calls[f.call] = call{to: to, peer: p, ticks: ticks, sent: n.ticks, sentAt: time.Now(), done: done}
 	n.mu.Unlock()
 	n.send(to, f)
 }
@@ -284,6 +286,9 @@ func (n *Node) receive(from string, data []byte) {
 	answered = answered && f.kind == kindAnswer && c.to == from
 	if answered {
 		delete(n.calls, f.call)
+	}
+	if answered && c.ticks == callTicks { // a machine may take long
+		p.noteAnswer(p.heardAt.Sub(c.sentAt))
 	}
 	n.mu.Unlock()
 

@@ -67,12 +67,16 @@ func (p *pipeline) AppendEntries(
 	future, end := &appendFuture{time.Now(), req, resp}, f.end()
 	p.paceCommit(f, future.start)
 	p.told = f.commit
+	leavesNothingOut := end+currentLag >= f.applied
 	in.group.call(in.disk, p.to, f, callTicks, func(answer *frame) {
 		defer func() { <-p.window }()
 		in.record(p.to, req.Term, end, answer)
 		if answer == nil || answer.outcome != delivered {
 			p.cancel()
 			return
+		}
+		if answer.success && leavesNothingOut {
+			in.noteInStep(p.to, req.Term, future.start)
 		}
 		*resp = appendResponse(answer)
 		select {

@@ -16,6 +16,7 @@ type progress struct {
 	match        uint64 // it has the log up to here
 	contact      time.Time
 	failingSince time.Time // zero if the last call was answered
+	inStepUntil  time.Time // see noteInStep
 	complete     bool      // its state is whole
 	gone         bool      // its server has a replica with another incarnation
 	full         bool      // see Quota
@@ -24,7 +25,21 @@ type progress struct {
 }
 
 func (p *progress) current(applied uint64) bool {
-	return p.complete && p.failingSince.IsZero() && p.match > 0 && p.match+currentLag >= applied
+	working := p.complete && p.failingSince.IsZero() && p.match > 0
+	return working && (p.match+currentLag >= applied || time.Now().Before(p.inStepUntil))
+}
+
+// noteInStep records that a follower has accepted an append which left nothing out when it was sent. What the follower
+// lacks now is the traffic of one round trip, however many entries that is. So it is current until the next such answer
+// is overdue.
+func (in *instance) noteInStep(m Member, term uint64, sent time.Time) {
+	now := time.Now()
+	took := now.Sub(sent)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if p := in.progressLocked(m); p.term == term && took <= maxRoundTrip {
+		p.inStepUntil = now.Add(2 * took)
+	}
 }
 
 // progressLocked returns the record of a member in the current term.

@@ -100,6 +100,10 @@ func (in *instance) handle(from Member, r request, f *frame) {
 		g.node.refuse(g.id, r)
 		return
 	}
+	if f.kind == kindPreVote && g.awaitedCandidates.Load() > 0 { // the sender asks again
+		g.node.refuse(g.id, r)
+		return
+	}
 	switch f.kind {
 	case kindAppend:
 		in.handleAppend(from, r, header, f)
@@ -329,4 +333,20 @@ func (in *instance) sendResponse(r request, response raft.RPCResponse) {
 	default:
 		in.answer(r, f)
 	}
+	if vote, ok := response.Response.(*raft.RequestVoteResponse); ok && vote.Granted {
+		in.awaitCandidate(r.server)
+	}
+}
+
+// awaitCandidate keeps this replica from starting or supporting another election for a round trip to the server that
+// got its vote. No news of the result can arrive sooner, and near voters would otherwise depose every distant winner.
+func (in *instance) awaitCandidate(server string) {
+	g := in.group
+	g.awaitedCandidates.Add(1)
+	g.node.call(server, &frame{kind: kindProbe}, callTicks, func(echo *frame) {
+		if current := g.instance.Load(); current != nil && echo != nil {
+			current.noteElection()
+		}
+		g.awaitedCandidates.Add(-1)
+	})
 }

@@ -257,7 +257,8 @@ func (s *supervisor) seekLeader(in *instance) (needsTick bool) {
 		s.campaignAt = now.Add(time.Duration(s.rank(in, members)) * campaignStagger)
 	}
 	pause := wait.Delay(minElectionPause, maxElectionPause, s.campaigns)
-	if now.Sub(election) < pause || !election.IsZero() && (in.votesAsked.Load() > 0 || !in.disk.writer.idle()) {
+	votesPending := !election.IsZero() && (in.votesAsked.Load() > 0 || !in.disk.writer.idle())
+	if now.Sub(election) < pause || votesPending || s.awaitedCandidates.Load() > 0 {
 		s.campaignAt = now.Add(s.jitter(pause)) // an election is under way
 		return true
 	}

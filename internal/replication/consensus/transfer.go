@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// transferTimeout limits each phase of a leadership transfer.
-	transferTimeout = 3 * time.Second
-	transferPoll    = time.Millisecond
+	// transferTimeout and transferRoundTrips together limit each phase of a leadership transfer.
+	transferTimeout    = 3 * time.Second
+	transferRoundTrips = 6
+	transferPoll       = time.Millisecond
 )
 
 // Transfer hands leadership to the voter on a server, or to the best one if server is "". It returns when another
@@ -40,7 +41,8 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 	}
 	defer g.resume(p)
 
-	err = g.await(ctx, func() bool {
+	limit := transferTimeout + transferRoundTrips*g.node.RoundTrip(to.Server)
+	err = g.await(ctx, limit, func() bool {
 		g.mu.Lock()
 		drained := len(p.proposed) == 0
 		g.mu.Unlock()
@@ -56,7 +58,7 @@ func (g *Group) Transfer(ctx context.Context, server string) error {
 			return fmt.Errorf("%s did not accept leadership: %w", to.Server, errors.Join(ErrNoPeer, ctx.Err()))
 		}
 	}
-	err = g.await(ctx, func() bool {
+	err = g.await(ctx, limit, func() bool {
 		now := g.instance.Load()
 		if now == nil || g.currentProposer() != nil {
 			return false
@@ -159,9 +161,9 @@ func (g *Group) resume(p *proposer) {
 	}
 }
 
-// await polls a condition for at most transferTimeout.
-func (g *Group) await(ctx context.Context, condition func() bool) error {
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+// await polls a condition for a limited time.
+func (g *Group) await(ctx context.Context, limit time.Duration, condition func() bool) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for attempt := 0; !condition(); attempt++ {
 		if g.ctx.Err() != nil {

@@ -14,6 +14,9 @@ import (
 const (
 	// appendBytes is the size at which an append takes no further entry.
 	appendBytes = 1 << 20
+	// The library offers at most offeredEntries for an append, which can take appendEntries; see raftLog.lengthen.
+	offeredEntries = 64
+	appendEntries  = 1024
 	// A call that failed is repeated when its receiver announces itself, and otherwise after a pause that grows.
 	minRetryPause = 50 * time.Millisecond
 	maxRetryPause = 2 * time.Second
@@ -118,13 +121,16 @@ func (in *instance) pause(retry <-chan struct{}, attempt int) {
 	}
 }
 
-// appendFrame prepares an append. It may shorten req.Entries, which the library reads again after the call. One with
-// entries waits for its turn, and must be passed to Group.call.
+// appendFrame prepares an append. It may shorten or lengthen req.Entries, which the library reads again after the call.
+// One with entries waits for its turn, and must be passed to Group.call.
 func (in *instance) appendFrame(to Member, req *raft.AppendEntriesRequest) (*frame, error) {
 	var share *turn
 	if len(req.Entries) > 0 {
 		if req.PrevLogEntry == 0 {
 			return nil, errEntryGone
+		}
+		if len(req.Entries) == offeredEntries {
+			req.Entries = in.disk.log.lengthen(req.Entries, req.Term)
 		}
 		var err error
 		share, err = in.group.node.awaitTurn(in.ctx, to.Server, in.group.id, in.disk.log.prefixSize(req.Entries))
