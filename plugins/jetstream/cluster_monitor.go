@@ -249,6 +249,7 @@ func (c *cluster) health(account, stream, consumer string) (issues []HealthIssue
 }
 
 func (l *localCopy) health() []HealthIssue {
+	starting := l.Starting() // read first: it ends only after the copy works
 	if s := l.leader(); s != nil {
 		issues := s.health()
 		if refused := l.refused.Load(); refused != nil && refused.version > s.version.Load() {
@@ -262,7 +263,7 @@ func (l *localCopy) health() []HealthIssue {
 	if err == nil && l.Replica() == nil {
 		err = errors.New("it has not started")
 	}
-	if err == nil {
+	if err == nil || starting || l.Assignment().Deleted {
 		return nil
 	}
 	return []HealthIssue{{

@@ -193,6 +193,10 @@ func (c *Controller) assignLocked(a *meta.Assignment, fresh bool) *Copy {
 	}
 	if local == nil {
 		local = newCopy(c, a, c.strays[a.ID])
+		isNewStream := fresh && c.strays[a.ID] == nil && a.Change == nil && !a.Restarting
+		if isNewStream {
+			local.graceEnd.Store(new(time.Now().Add(startGrace)))
+		}
 		c.addLocked(a, local)
 		delete(c.strays, a.ID)
 	}

@@ -39,7 +39,9 @@ type Copy struct {
 	// storeChanged is set from when its store has closed or returned until the next round.
 	storeChanged atomic.Bool
 	// oldGroup is one more than the last lineage whose group may have been founded; 0 if there is none.
-	oldGroup  atomic.Uint64
+	oldGroup atomic.Uint64
+	// graceEnd is set while the copy of a new stream has not worked yet; see Starting.
+	graceEnd  atomic.Pointer[time.Time]
 	freshness freshness
 	move      storeMove
 
@@ -161,6 +163,9 @@ func (c *Copy) run() {
 		err := c.reconcile(ctx)
 		if observer, ok := c.service.(Observer); ok {
 			observer.Reconciled()
+		}
+		if err == nil && c.graceEnd.Load() != nil && c.dataHealth() == nil {
+			c.graceEnd.Store(nil)
 		}
 		c.mu.Lock()
 		c.err = err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/internal/base/diagnosis"
 	"github.com/trellismq/trellis/internal/replication/consensus"
@@ -13,6 +14,9 @@ import (
 )
 
 // A healthy server adds to the fault tolerance of every group that it belongs to, so an operator may stop the next one.
+
+// startGrace is how long the copies of a new stream may take to start and to elect a leader.
+const startGrace = 10 * time.Second
 
 // Health returns why the server is no working member of its cluster, or nil. It does not look at the copies.
 func (f *Feed) Health() error {
@@ -39,6 +43,23 @@ func (c *Copy) Health() error {
 	if err := c.Err(); err != nil {
 		return err
 	}
+	return c.dataHealth()
+}
+
+// Starting reports whether the copy belongs to a stream that has just been created, and has neither worked nor failed
+// yet. It has nothing to lose or to catch up on, so its [Copy.Health] says nothing about the server.
+func (c *Copy) Starting() bool {
+	if end := c.graceEnd.Load(); end == nil || time.Now().After(*end) {
+		return false
+	}
+	if r := c.Replica(); r != nil && r.Group().Status().Err != nil {
+		return false
+	}
+	err := c.Err()
+	return err == nil || errors.Is(err, ErrWaiting)
+}
+
+func (c *Copy) dataHealth() error {
 	r := c.Replica()
 	if r == nil && c.Leads() {
 		return nil
