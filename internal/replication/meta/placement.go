@@ -227,7 +227,8 @@ func rank(first bool) int {
 }
 
 // Successors returns the servers among candidates that may take over from a leader, as a step-down request asks: the
-// preferred one first, if it is online. The error is a [StepDownError].
+// preferred one first, if it is online. The others follow the leader in a ring, so that repeated step-downs visit all
+// of them. The error is a [StepDownError].
 func (c *Cluster) Successors(leader string, candidates []string, preferred string, p Placement) ([]string, error) {
 	switch {
 	case preferred != "" && !slices.Contains(candidates, preferred) && preferred != leader:
@@ -235,8 +236,10 @@ func (c *Cluster) Successors(leader string, candidates []string, preferred strin
 	case preferred == leader:
 		return nil, StepDownError(`preferred server "` + preferred + `" is already leader`)
 	}
+	servers := c.Servers()
+	next := slices.IndexFunc(servers, func(s Server) bool { return s.Name == leader }) + 1
 	var suitable []string
-	for _, s := range c.Servers() {
+	for _, s := range slices.Concat(servers[next:], servers[:next]) {
 		matches := (p.Cluster == "" || p.Cluster == s.Cluster) && !slices.ContainsFunc(p.Tags, func(tag string) bool {
 			name, excluded := strings.CutPrefix(tag, "!")
 			return s.hasTag(name) == excluded
