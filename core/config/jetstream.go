@@ -297,7 +297,7 @@ var jetStreamLimitsSchema = option.NewSchema([]option.Binding[*JetStreamLimits]{
 		Doc("Maximum unacknowledged messages per consumer."),
 		func(l *JetStreamLimits) *int64 { return &l.MaxAckPending }),
 	option.Into(option.Number("max_ha_assets").
-		Doc("Maximum replicated streams and consumers per server."),
+		Doc("Maximum replicated streams per server; consumers do not count."),
 		func(l *JetStreamLimits) *int64 { return &l.MaxHAAssets }),
 	option.Into(option.Number("max_request_batch").
 		Doc("Maximum batch size of a pull request."),

@@ -61,14 +61,18 @@ func (s *moduleService) totals() *monitor.Streams {
 
 // describeSettings returns a report that has only the configuration and the limits.
 func (s *moduleService) describeSettings(js *JetStream) *monitor.Streams {
-	settings := js.CurrentSettings()
-	return &monitor.Streams{
-		Config: jetStreamConfig(s.Options(), &settings),
+	o, settings := s.Options(), js.CurrentSettings()
+	report := &monitor.Streams{
+		Config: jetStreamConfig(o, &settings),
 		Limits: monitor.JetStreamLimits{
 			MaxRequestBatch: settings.MaxRequestBatch, MaxAckPending: settings.MaxAckPending,
 			MaxDuplicates: settings.MaxWindow, DefaultMaxConsumers: settings.MaxConsumers,
 		},
 	}
+	if j := o.JetStream; j != nil && j.Limits != nil {
+		report.Limits.MaxHAAssets = int(j.Limits.MaxHAAssets)
+	}
+	return report
 }
 
 // raftGroups returns the data for /raftz, or nil unless JetStream is clustered.

@@ -70,6 +70,7 @@ type JetStreamConfig struct {
 type JetStreamLimits struct {
 	MaxRequestBatch     int           `json:"max_request_batch,omitempty"`
 	MaxAckPending       int           `json:"max_ack_pending,omitempty"`
+	MaxHAAssets         int           `json:"max_ha_assets,omitempty"`
 	MaxDuplicates       time.Duration `json:"max_duplicate_window,omitempty"`
 	DefaultMaxConsumers int           `json:"default_max_consumers,omitempty"`
 }

@@ -37,7 +37,7 @@ var jetStreamVarzMetrics = []metric[*Streams]{
 	gaugeOf("stats_reserved_storage", "File storage reserved by streams, in bytes.",
 		func(s *Streams) uint64 { return s.Stats.ReservedStorage }),
 	gaugeOf("stats_accounts", "Accounts with JetStream.", func(s *Streams) int { return s.Stats.Accounts }),
-	gaugeOf("stats_ha_assets", "Replicated streams and consumers.", func(s *Streams) int { return s.Stats.HAAssets }),
+	gaugeOf("stats_ha_assets", "Raft groups of JetStream.", func(s *Streams) int { return s.Stats.HAAssets }),
 	gaugeOf("stats_api_total", "API requests answered.", func(s *Streams) uint64 { return s.Stats.API.Total }),
 	gaugeOf("stats_api_errors", "API requests that failed.", func(s *Streams) uint64 { return s.Stats.API.Errors }),
 }
