@@ -45,6 +45,8 @@ func (r *request) listAssigned(response *api.StreamListResponse) error {
 		response.Missing = append(response.Missing, a.Name)
 		if described.Offline != "" {
 			response.Offline[a.Name] = described.Offline
+		} else {
+			response.Streams = append(response.Streams, c.recordedStream(a))
 		}
 	}
 	return nil

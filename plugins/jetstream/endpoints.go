@@ -152,8 +152,14 @@ var endpoints = []endpoint{
 		pattern: "CONSUMER.DURABLE.CREATE.*.*", access: writesConsumer, idempotent: true, needsClient: true,
 		handle: typed("consumer_create", (*request).createDurable),
 	},
-	{pattern: "CONSUMER.NAMES.*", access: readsStream, handle: typed("consumer_names", (*request).consumerNames)},
-	{pattern: "CONSUMER.LIST.*", access: readsStream, handle: typed("consumer_list", (*request).listConsumers)},
+	{
+		pattern: "CONSUMER.NAMES.*", access: readsStream,
+		handle: orRecorded("consumer_names", (*request).consumerNames, (*request).recordedConsumerNames),
+	},
+	{
+		pattern: "CONSUMER.LIST.*", access: readsStream,
+		handle: orRecorded("consumer_list", (*request).listConsumers, (*request).listRecordedConsumers),
+	},
 	{pattern: "CONSUMER.INFO.*.*", access: readsConsumer, handle: typed("consumer_info", (*request).consumerInfo)},
 	{
 		pattern: "CONSUMER.UNACKED.*.*", access: readsConsumer, quiet: true,

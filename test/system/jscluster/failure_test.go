@@ -99,7 +99,9 @@ func testPartitionedLeader(t *testing.T) {
 		outside.publish("S", 4, 6)
 		var list api.StreamListResponse
 		outside.must("STREAM.LIST", "", &list)
-		if len(list.Streams) != 2 || !slices.Equal(list.Missing, []string{"LONE"}) {
+		isLone := func(s *api.StreamInfo) bool { return s.Config.Name == "LONE" && s.Cluster.Leader == "" }
+		listed := len(list.Streams) == 3 && slices.ContainsFunc(list.Streams, isLone)
+		if !listed || !slices.Equal(list.Missing, []string{"LONE"}) {
 			t.Errorf("%+v", list)
 		}
 		outside.refused("STREAM.INFO.LONE", "", 10118, "")

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/trellismq/trellis/plugins/engine"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 // Definition returns what [Define] needs to create a consumer again. It returns nil if e is nil, and for ordered
@@ -18,6 +20,16 @@ func Definition(e *engine.Consumer) []byte {
 		return nil
 	}
 	return e.Config()
+}
+
+// DecodeDefinition returns the configuration and creation time in a definition. The configuration is empty if a later
+// version has written it.
+func DecodeDefinition(definition []byte) (*api.ConsumerConfig, time.Time) {
+	stored, err := decodeStoredConfig(definition)
+	if err != nil {
+		stored = new(storedConfig)
+	}
+	return &stored.Config, stored.Created
 }
 
 // IsDurable reports whether a definition, which may be nil, is that of a durable consumer.
