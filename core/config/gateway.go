@@ -2,6 +2,7 @@ package config
 
 import (
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/trellismq/trellis/sdk/option"
@@ -60,7 +61,7 @@ var gatewaySchema = option.NewSchema([]option.Binding[*Gateway]{
 	option.Into(peerAuthorization("Gateway", nil).
 		Doc("Credentials required of gateways."),
 		func(g *Gateway) **PeerAuthorization { return &g.Authorization }),
-	option.Into(option.Struct("tls", peerTLS).
+	option.Into(option.Struct("tls", peerTLS).AlwaysReloads().Permanent("Gateway").
 		Doc("TLS for gateways; client certificates are always required."),
 		func(g *Gateway) **TLS { return &g.TLS }),
 	option.Into(option.Text("advertise").
@@ -107,10 +108,28 @@ var remoteGatewaySchema = option.NewSchema([]option.Binding[*RemoteGateway]{
 	option.Through(option.Custom("urls", option.TypeTexts, readGatewayURLs).
 		Doc("URLs of servers of the other cluster."),
 		func(r *RemoteGateway, urls []*url.URL) { r.URLs = append(r.URLs, urls...) }),
-	option.Into(option.Struct("tls", peerTLS).
+	option.Into(option.Struct("tls", peerTLS).AlwaysReloads().
+		Reloaded("Reloaded: tls = enabled").
 		Doc("TLS for this remote; default: that of the gateway block."),
 		func(r *RemoteGateway) **TLS { return &r.TLS }),
 })
+
+// diffRemoteGateways compares the lists of remotes entry by entry. It reports false unless they have the same names and
+// URLs, so that only their tls blocks can differ.
+func diffRemoteGateways(old, new *Gateway) (diffs []option.Difference, sameRemotes bool) {
+	sameURL := func(a, b *url.URL) bool { return a.String() == b.String() }
+	same := func(a, b *RemoteGateway) bool { return a.Name == b.Name && slices.EqualFunc(a.URLs, b.URLs, sameURL) }
+	if old == nil || new == nil || !slices.EqualFunc(old.Remotes, new.Remotes, same) {
+		return nil, false
+	}
+	for i := range old.Remotes {
+		for _, d := range remoteGatewaySchema.Diff(old.Remotes[i], new.Remotes[i]) {
+			d.Path = "gateway.gateways." + d.Path
+			diffs = append(diffs, d)
+		}
+	}
+	return diffs, true
+}
 
 func readGatewayURLs(n *option.Node) []*url.URL { return readURLs(n, "gateway") }
 

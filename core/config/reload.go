@@ -70,7 +70,14 @@ func Reload(ctx context.Context, owners []Owner, old, new *Options) error {
 
 // Diff returns the options that differ, in the order of the option table.
 func Diff(old, new *Options) []option.Difference {
-	return root().Diff(old, new)
+	remoteDiffs, sameRemotes := diffRemoteGateways(old.Gateway, new.Gateway)
+	if !sameRemotes || len(remoteDiffs) == 0 {
+		return root().Diff(old, new)
+	}
+	rest, gateway := *new, *new.Gateway // the schema would compare the list as a whole
+	gateway.Remotes = old.Gateway.Remotes
+	rest.Gateway = &gateway
+	return append(root().Diff(old, &rest), remoteDiffs...)
 }
 
 // RefusedError names an option that cannot change while the server runs.
@@ -108,7 +115,7 @@ func excused(d option.Difference, old, new *Options) bool {
 			}
 		}
 		return true
-	case "websocket.tls", "mqtt.tls", "console.tls":
+	case "websocket.tls", "mqtt.tls", "console.tls", "gateway.tls":
 		// If the block is on both sides, only the content of its files differs.
 		return d.Old.(*TLS) != nil && d.New.(*TLS) != nil
 	case "system_account":

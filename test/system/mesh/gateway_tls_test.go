@@ -1,7 +1,9 @@
 package mesh
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/trellismq/trellis/core/certs/certstest"
@@ -46,5 +48,60 @@ func testCertificatesNameTheUserAndRemotesHaveTheirOwn(t *testing.T) {
 				a.Log.Await(test.refusal)
 			}
 		})
+	}
+}
+
+func TestReloadAppliesTheTLSBlocksOfGateways(t *testing.T) {
+	vnet.Test(t, testReloadAppliesTheTLSBlocksOfGateways)
+}
+
+func testReloadAppliesTheTLSBlocksOfGateways(t *testing.T) {
+	block := func(more string) string {
+		ca := certstest.NewAuthority(t, "ca")
+		pair := ca.Issue(t, certstest.Localhost())
+		return fmt.Sprintf("tls {%s, ca_file: %q\n%s}\n", pair.Fields(), ca.Pair().CertFile, more)
+	}
+	c, own := network(t, nil), block("")
+	a := c.ReserveCluster("A", 1, settings{Config: plain, Gateway: own})[0]
+	b := c.ReserveCluster("B", 1, settings{Config: plain, Gateway: own})[0]
+	toB := func(name, address, tls string) []string {
+		return []string{fmt.Sprintf("{name: %s, url: \"nats://%s\"\n%s}", name, address, tls)}
+	}
+	a.Settings.Gateways = toB("B", b.GatewayAddr, own)
+	b.Settings.Gateways = []string{fmt.Sprintf("{name: A, url: \"nats://%s\"\n%s}", a.GatewayAddr, own)}
+	a.Start()
+	b.Start()
+	c.AwaitSuperCluster()
+
+	// The steps change the paths, change other options, remove the remote's block, and add it.
+	for _, remote := range []string{block(""), block("timeout: 5, curve_preferences: [CurveP384]"), "", block("")} {
+		a.Settings.Gateways = toB("B", b.GatewayAddr, remote)
+		b.Settings.Gateway = cmp.Or(remote, own)
+		a.Reload()
+		b.Reload()
+		c.Link(a, b).Cut()
+		eventually(t, "A has no connections", func() bool { return len(a.Gateways().Connections(false)) == 0 })
+		c.Link(a, b).Heal()
+		c.AwaitSuperCluster()
+	}
+	a.Log.Await("Reloaded: tls = enabled")
+
+	for name, edit := range map[string]func(*settings){
+		"another name":    func(s *settings) { s.Gateways = toB("C", b.GatewayAddr, own) },
+		"another address": func(s *settings) { s.Gateways = toB("B", a.GatewayAddr, own) },
+		"no remote":       func(s *settings) { s.Gateways = nil },
+		"no TLS":          func(s *settings) { s.Gateway = "" },
+		"another option": func(s *settings) {
+			s.Gateways = toB("B", b.GatewayAddr, own)
+			s.Gateway += "reject_unknown_cluster: true"
+		},
+	} {
+		before := a.Settings
+		edit(&a.Settings)
+		err := a.Node().Reload(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "not supported for Gateway") {
+			t.Errorf("%s: got %v", name, err)
+		}
+		a.Settings = before
 	}
 }
