@@ -62,6 +62,9 @@ func (l *localCopy) startLeadingLocked(account *account) error {
 	s.recorder = roster.NewRecorder(l.cluster.js.ctx, l.cluster.Meta, e)
 	s.replicated = l.Replica() != nil
 	s.version.Store(document.Version(e.Config()))
+	if parked := l.transfers.batches.Load(); parked != nil {
+		parked.Return(s.publisher.atomic, s.publisher.fast)
+	}
 	l.served.Store(s)
 	l.countAsFollower()
 	if err := account.serve(s); err != nil {
@@ -86,6 +89,9 @@ func (l *localCopy) stopLeadingLocked() {
 	}
 	if !a.Replicated() && l.cluster.js.ctx.Err() != nil {
 		s.consumers.Close() // there is no next leader to answer the pull requests
+	}
+	if parked := l.transfers.batches.Load(); parked != nil {
+		parked.Take(s.publisher.atomic, s.publisher.fast)
 	}
 	pulls := s.resign()
 	unrecorded := s.recorder.Close()

@@ -13,6 +13,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/delivery"
 	"github.com/trellismq/trellis/internal/replication/consensus"
 	"github.com/trellismq/trellis/internal/replication/replica"
+	"github.com/trellismq/trellis/plugins/jetstream/internal/batch"
 	"github.com/trellismq/trellis/plugins/jetstream/internal/wire"
 )
 
@@ -40,6 +41,8 @@ type transferState struct {
 	running atomic.Bool // a transfer holds mu
 	// requests counts the running API requests that would fail if the leadership ended.
 	requests atomic.Int64
+	// batches is set while the stream is reopened on this server. localCopy.serviceMu guards what it points to.
+	batches atomic.Pointer[batch.Parked]
 }
 
 func (t *transferState) begin(ctx context.Context) error {
@@ -108,10 +111,12 @@ func (l *localCopy) Quiesce(ctx context.Context) (reopened func()) {
 		return func() {}
 	}
 	finish := l.interrupt(ctx, s, l.cluster.name, "")
+	l.transfers.batches.Store(new(batch.Parked))
 	return func() {
 		go func() { // LameDuck, and so Close, waits for it
 			defer l.transfers.end()
 			finish()
+			l.transfers.batches.Store(nil)
 		}()
 	}
 }
