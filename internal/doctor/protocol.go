@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -129,9 +130,26 @@ type Result struct {
 	Findings []Finding `json:"findings"`
 }
 
-// NewResult returns the result that has some findings.
+// causes has the kinds of findings, each before those that it can cause. A stream's name has no kind.
+var causes = []string{"server", "node", "volume", "store", Metadata, "cluster", Replicas, Streaming, ""}
+
+// depth returns the place of a finding in causes. Other kinds, such as transfers, depend on streams and come last.
+func depth(name string) int {
+	kind, _, hasKind := strings.Cut(name, ":")
+	if !hasKind && strings.Contains(name, "/") {
+		kind = ""
+	}
+	if i := slices.Index(causes, kind); i >= 0 {
+		return i
+	}
+	return len(causes)
+}
+
+// NewResult returns the result that has some findings, with causes before their effects.
 func NewResult(findings []Finding) Result {
-	slices.SortStableFunc(findings, func(a, b Finding) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(findings, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(depth(a.Name), depth(b.Name)), strings.Compare(a.Name, b.Name))
+	})
 	unwell := func(f Finding) bool { return f.State != diagnosis.Serving }
 	return Result{OK: !slices.ContainsFunc(findings, unwell), Findings: append([]Finding{}, findings...)}
 }

@@ -24,6 +24,16 @@ func (e *Evidence) removedServers() (findings []Finding) {
 	return findings
 }
 
+// removable returns the names of the findings that offer to remove some absent servers. It requires hasMetaLeader.
+func (e *Evidence) removable(absent []string) (names []string) {
+	for _, server := range absent {
+		if slices.Contains(e.Reports[0].Cluster.Members, server) || slices.Contains(e.RemovedWithStreams, server) {
+			names = append(names, ServerName(server))
+		}
+	}
+	return names
+}
+
 // removalLoss says what the removal of a server gives up.
 func (e *Evidence) removalLoss(server string) string {
 	onlyCopies, replicas := e.copiesOn(server)

@@ -75,6 +75,10 @@ func (e *Evidence) withoutServers(name string, a *meta.Assignment) Finding {
 		advice = e.adviceAfterRemoval(a)
 	}
 	c := diagnosis.Wait(on, "waits for "+on+"; no other has a copy", advice)
+	if removable := e.removable(a.Holders()); len(removable) > 0 { // that keeps the stream and its consumers
+		c.Advice += " If that is impossible, see " + list(removable) + "."
+		return Finding{Name: name, Condition: c}
+	}
 	c.Loss = "the whole stream with its consumers, which is deleted"
 	return Finding{Name: name, Condition: c, Remedy: Remedy{Action: DeleteStream, ID: a.ID}}
 }

@@ -122,8 +122,9 @@ func TestDoctorLeadsFromALostMajorityToAWellCluster(t *testing.T) {
 
 		c.Servers[1].Start()
 		d.until(func(r doctor.Result) bool { return r.Serving == 4 })
-		d.accept(d.await("APP/ONE waits for server n3", "the whole stream").Name)
+		d.await("APP/ONE waits for server n3", "see server:n3")
 		d.accept("server:n3")
+		d.accept(d.await("APP/ONE waits for the removed server n3", "the whole stream").Name)
 		d.awaitWell()
 	})
 }
