@@ -78,11 +78,11 @@ func (r *Remote) closeFor(reason CloseReason) {
 // remoteOwner is a remote in the role of [outbox.Owner].
 type remoteOwner Remote
 
-func (r *remoteOwner) Overflow()                               { (*Remote)(r).closeFor(SlowPending) }
-func (r *remoteOwner) WriteFailed(error)                       { (*Remote)(r).closeFor(WriteError) }
-func (r *remoteOwner) Recovered(outbox.Backlog, time.Duration) {}
+func (r *remoteOwner) Overflow()                                  { (*Remote)(r).closeFor(SlowPending) }
+func (r *remoteOwner) WriteFailed(error)                          { (*Remote)(r).closeFor(WriteError) }
+func (r *remoteOwner) Recovered(outbox.QueueStats, time.Duration) {}
 
-func (r *remoteOwner) Overdue(outbox.Backlog) (keep bool) {
+func (r *remoteOwner) Overdue(outbox.QueueStats) (keep bool) {
 	if keep = r.broker.options.WriteTimeout == RetryWrites; !keep {
 		(*Remote)(r).closeFor(SlowDeadline)
 	}

@@ -254,7 +254,7 @@ func (r *serviceReceiver) Trace(key []byte, m *delivery.Message) *msgtrace.Strea
 
 // An inbox refuses instead of overflowing, has no deadline, and cannot fail.
 
-func (*serviceReceiver) Overflow()                               {}
-func (*serviceReceiver) Overdue(outbox.Backlog) bool             { return true }
-func (*serviceReceiver) Recovered(outbox.Backlog, time.Duration) {}
-func (*serviceReceiver) WriteFailed(error)                       {}
+func (*serviceReceiver) Overflow()                                  {}
+func (*serviceReceiver) Overdue(outbox.QueueStats) bool             { return true }
+func (*serviceReceiver) Recovered(outbox.QueueStats, time.Duration) {}
+func (*serviceReceiver) WriteFailed(error)                          {}

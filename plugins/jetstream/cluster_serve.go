@@ -111,7 +111,7 @@ func (l *localCopy) stopLeadingLocked() {
 func (s *stream) resign() consumer.Pulls {
 	s.unsubscribeSubjects()
 	pulls := s.consumers.Resign()
-	s.declineBacklog()
+	s.declineInbox()
 	s.publisher.window.Wait()
 	s.close()
 	return pulls

@@ -27,7 +27,7 @@ import (
 //  4. Once the successor listens, the servers release what they hold, and the waiting pull requests are forwarded.
 
 const (
-	// maxDrain bounds the waits of step 2 except that for the backlog, and maxDrainStall each that makes no progress.
+	// maxDrain bounds the waits of step 2 except that for the inbox, and maxDrainStall each that makes no progress.
 	maxDrain, maxDrainStall = 10 * time.Second, 2 * time.Second
 	// drainPoll is the polling interval of those waits.
 	drainPoll = 2 * time.Millisecond
@@ -249,7 +249,7 @@ func (s *stream) drain(ctx context.Context) (restoreInterest func()) {
 	d.FlushPeers(ctx) // a server must have the hold before it loses the interest
 	subjects := slices.Concat(s.Config().Subjects, s.consumers.PullSubjects())
 	restoreInterest = account.Withdraw((*delivery.Target)(target), subjects)
-	inbox := newBacklog(s, maxDrainStall)
+	inbox := newInboxDrain(s, maxDrainStall)
 	for range maxDrainRounds {
 		before, _ := target.Sent()
 		wait.SleepOn(ctx, s.Clock, delivery.HoldSettleTime)

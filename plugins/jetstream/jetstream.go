@@ -201,7 +201,7 @@ func (js *JetStream) close(ctx context.Context) {
 	if js.cluster != nil {
 		js.cluster.close(ctx)
 	} else {
-		js.declineBacklogs()
+		js.declineInboxes()
 	}
 	js.mu.Lock()
 	for _, a := range js.accounts {

@@ -16,8 +16,8 @@ import (
 // held meanwhile: a hold would also stop republished messages, and the services that transforms ask.
 type shutdown struct {
 	js         *JetStream
-	inboxes    map[*stream]*backlog // of the streams that have withdrawn their interest
-	needs      atomic.Int32         // from other servers: needsNothing, needsReplicas or needsServices
+	inboxes    map[*stream]*inboxDrain // of the streams that have withdrawn their interest
+	needs      atomic.Int32            // from other servers: needsNothing, needsReplicas or needsServices
 	handedOver atomic.Bool
 
 	handoverCtx     context.Context // ends when handovers must no longer wait for inboxes
@@ -25,7 +25,7 @@ type shutdown struct {
 }
 
 func newShutdown(js *JetStream) *shutdown {
-	sh := &shutdown{js: js, inboxes: make(map[*stream]*backlog)}
+	sh := &shutdown{js: js, inboxes: make(map[*stream]*inboxDrain)}
 	sh.handoverCtx, sh.cancelHandovers = context.WithCancel(context.Background())
 	return sh
 }
@@ -86,20 +86,20 @@ func (js *JetStream) servedStreams() (streams []*stream) {
 	return streams
 }
 
-// declineBacklogs ends the writes of a single server. In a cluster, each stream ends its own when it resigns.
-func (js *JetStream) declineBacklogs() {
+// declineInboxes ends the writes of a single server. In a cluster, each stream ends its own when it resigns.
+func (js *JetStream) declineInboxes() {
 	var streams sync.WaitGroup
 	for _, s := range js.servedStreams() {
 		s.unsubscribeSubjects()
 		if s.service.Target().Pending() > 0 {
-			streams.Go(s.declineBacklog)
+			streams.Go(s.declineInbox)
 		}
 	}
 	streams.Wait()
 }
 
-// declineBacklog ends the stream's writes. Each message in the inbox gets a response or a drop count.
-func (s *stream) declineBacklog() {
+// declineInbox ends the stream's writes. Each message in the inbox gets a response or a drop count.
+func (s *stream) declineInbox() {
 	s.upstreams.Close()
 	s.publisher.window.Close()
 	s.awaitEmptyInbox(context.Background())

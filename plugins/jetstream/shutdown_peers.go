@@ -8,7 +8,7 @@ import (
 	"github.com/trellismq/trellis/internal/base/wait"
 )
 
-// What a server that shuts down still needs from the others for its backlogs. Each includes those before it. A server
+// What a server that shuts down still needs from the others for its inboxes. Each includes those before it. A server
 // waits only for a need that it no longer has itself, so two never wait for each other.
 const (
 	needsNothing int32 = iota // also while it is not shutting down
@@ -45,7 +45,7 @@ func (sh *shutdown) awaitOtherServers(ctx context.Context, need int32) {
 	waits.Wait()
 }
 
-// needsOf asks another server. One that does not answer is gone, frozen or of a release that stores no backlogs.
+// needsOf asks another server. One that does not answer is gone, frozen or of a release that stores no inboxes.
 func (c *cluster) needsOf(ctx context.Context, server string) int32 {
 	ctx, cancel := context.WithTimeout(ctx, needsTimeout)
 	defer cancel()

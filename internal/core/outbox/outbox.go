@@ -24,11 +24,11 @@ type Outbox struct {
 
 	mu struct {
 		sync.Mutex
-		writing bool     // a sender or the writer goroutine owns the transport
-		busy    bool     // the first chunk is being written, so nothing may be appended to it
-		closing bool     // new output is dropped
-		discard bool     // queued output is dropped
-		late    *Backlog // the missed deadline of a receiver that the owner kept
+		writing bool        // a sender or the writer goroutine owns the transport
+		busy    bool        // the first chunk is being written, so nothing may be appended to it
+		closing bool        // new output is dropped
+		discard bool        // queued output is dropped
+		late    *QueueStats // the missed deadline of a receiver that the owner kept
 		queue   []chunk
 		first   [1]chunk // backs queue while it is short
 		pending int64    // bytes in queue
@@ -55,15 +55,15 @@ type Owner interface {
 	// nothing more.
 	Overflow()
 	// Overdue reports that the oldest queued byte missed the write deadline, and returns whether to keep writing.
-	Overdue(b Backlog) (keep bool)
+	Overdue(b QueueStats) (keep bool)
 	// Recovered reports that a receiver which was kept has caught up, took after its oldest byte was queued.
-	Recovered(b Backlog, took time.Duration)
+	Recovered(b QueueStats, took time.Duration)
 	// WriteFailed reports that the transport is broken.
 	WriteFailed(err error)
 }
 
-// Backlog describes the queue of a slow receiver.
-type Backlog struct {
+// QueueStats describes the queue of a slow receiver.
+type QueueStats struct {
 	Since  time.Time // when the oldest byte was queued
 	Chunks int
 	Bytes  int64

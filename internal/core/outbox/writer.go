@@ -87,7 +87,7 @@ func (o *Outbox) checkDeadline(now time.Time) {
 		o.mu.Unlock()
 		return
 	}
-	b := Backlog{Since: o.mu.queue[0].queued, Chunks: len(o.mu.queue), Bytes: o.mu.pending}
+	b := QueueStats{Since: o.mu.queue[0].queued, Chunks: len(o.mu.queue), Bytes: o.mu.pending}
 	reported := o.mu.late != nil
 	o.mu.Unlock()
 	remaining := o.limits.Deadline - now.Sub(b.Since)
@@ -100,7 +100,7 @@ func (o *Outbox) checkDeadline(now time.Time) {
 	o.clock.Arm(&o.deadline, remaining, o.checkDeadline)
 }
 
-func (o *Outbox) reportOverdue(b Backlog) (keep bool) {
+func (o *Outbox) reportOverdue(b QueueStats) (keep bool) {
 	if !o.owner.Overdue(b) {
 		return false
 	}

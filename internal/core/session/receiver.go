@@ -72,7 +72,7 @@ func (r *receiver) BacklogFull(cause error) {
 	r.conn().Close(SlowPending)
 }
 
-func (r *receiver) Overdue(b outbox.Backlog) (keep bool) {
+func (r *receiver) Overdue(b outbox.QueueStats) (keep bool) {
 	const format = "Slow Consumer %s: WriteDeadline of %v exceeded with %d chunks of %d total bytes."
 	c, deadline := r.conn(), r.target.Outbox().Limits().Deadline
 	if r.manager.settings.Load().RetryWrites {
@@ -89,7 +89,7 @@ func (r *receiver) Overdue(b outbox.Backlog) (keep bool) {
 	return false
 }
 
-func (r *receiver) Recovered(b outbox.Backlog, took time.Duration) {
+func (r *receiver) Recovered(b outbox.QueueStats, took time.Duration) {
 	r.conn().Noticef("Slow Consumer Recovered: Flush took %.3fs with %d chunks of %d total bytes.",
 		took.Seconds(), b.Chunks, b.Bytes)
 }

@@ -88,7 +88,7 @@ func (o *outboxOwner) Overflow() {
 	c.Close(SlowPending)
 }
 
-func (o *outboxOwner) Overdue(b outbox.Backlog) (keep bool) {
+func (o *outboxOwner) Overdue(b outbox.QueueStats) (keep bool) {
 	c := (*Conn)(o)
 	c.countSlow()
 	state := "State"
@@ -104,7 +104,7 @@ func (o *outboxOwner) Overdue(b outbox.Backlog) (keep bool) {
 	return keep
 }
 
-func (o *outboxOwner) Recovered(b outbox.Backlog, took time.Duration) {
+func (o *outboxOwner) Recovered(b outbox.QueueStats, took time.Duration) {
 	(*Conn)(o).Noticef("Slow Consumer Recovered: Flush took %.3fs with %d chunks of %d total bytes.",
 		took.Seconds(), b.Chunks, b.Bytes)
 }

@@ -55,7 +55,7 @@ func (sh *shutdown) withdraw(ctx context.Context) {
 	for _, s := range sh.js.servedStreams() {
 		account := dispatcher.ActiveAccount(s.Account)
 		if account != nil && sh.inboxes[s] == nil {
-			sh.inboxes[s] = newBacklog(s, maxShutdownStall)
+			sh.inboxes[s] = newInboxDrain(s, maxShutdownStall)
 			account.Withdraw((*delivery.Target)(s.service.Target()), s.Config().Subjects)
 		}
 	}
@@ -78,23 +78,23 @@ func (sh *shutdown) longestChain() int {
 }
 
 func (sh *shutdown) mark() {
-	for _, b := range sh.inboxes {
-		b.mark()
+	for _, d := range sh.inboxes {
+		d.mark()
 	}
 }
 
 // poll reports whether each stream has reached its mark or is stalled.
 func (sh *shutdown) poll() bool {
 	finished := true
-	for _, b := range sh.inboxes {
-		finished = b.poll() != backlogMoving && finished
+	for _, d := range sh.inboxes {
+		finished = d.poll() != drainMoving && finished
 	}
 	return finished
 }
 
 func (sh *shutdown) receivedMore() bool {
-	for s, b := range sh.inboxes {
-		if received, _ := s.service.Target().Sent(); received > b.lastMessage {
+	for s, d := range sh.inboxes {
+		if received, _ := s.service.Target().Sent(); received > d.lastMessage {
 			return true
 		}
 	}
