@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/core/session"
+	"github.com/trellismq/trellis/plugins/module"
 )
 
 // maxNoticeDelay is how long the components may delay the lame duck notice. Most only close a listener or tell the
@@ -27,9 +28,10 @@ func (n *Node) LameDuck() {
 	case <-time.After(maxNoticeDelay):
 	}
 	o := n.Options().LameDuck
+	streams, _ := module.Find[streamShutdown](n.host)
 	n.broker.Sessions().Leave(n.ctx, session.LameDuck{
 		Grace: o.GracePeriod, Duration: o.Duration, Prepared: prepared,
-		Notify: n.broker.ClientProtocol().AnnounceLameDuck,
+		Notify: n.broker.ClientProtocol().AnnounceLameDuck, Keeps: neededBy(streams),
 	})
 }
 

@@ -32,20 +32,24 @@ func (s *shutdown) disconnectClientsAfter(grace time.Duration) (stop func()) {
 // disconnectClients makes the clients buffer their messages or use another server. It keeps the connections that
 // transforms may need for the inboxes, and those within the process, which have no other server.
 func (s *shutdown) disconnectClients() {
-	keepsServices := false
 	if s.streams != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), wiring.ClientGrace)
 		defer cancel()
 		s.streams.EndPulls(ctx) // first, so that the clients still get the status
-		keepsServices = s.streams.AsksServices()
 	}
+	isNeeded := neededBy(s.streams)
 	for _, c := range s.node.broker.Sessions().Conns() {
 		internal := c.Type() == auth.InProcess || c.Type() == auth.Module
-		needed := keepsServices && slices.ContainsFunc(c.Subscriptions(), mayServeRequests)
-		if !internal && !needed {
+		if !internal && !isNeeded(c) {
 			c.Close(session.ServerShutdown)
 		}
 	}
+}
+
+// neededBy returns a function that reports whether a transform may need a client's response. streams may be nil.
+func neededBy(streams streamShutdown) func(*session.Conn) bool {
+	asks := streams != nil && streams.AsksServices()
+	return func(c *session.Conn) bool { return asks && slices.ContainsFunc(c.Subscriptions(), mayServeRequests) }
 }
 
 func mayServeRequests(sub *delivery.Subscription) bool {

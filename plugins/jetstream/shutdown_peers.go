@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -56,4 +57,12 @@ func (c *cluster) needsOf(ctx context.Context, server string) int32 {
 	return needs
 }
 
-func (c *cluster) reportNeeds(context.Context, *struct{}) int32 { return c.js.shutdown.needs.Load() }
+// reportNeeds also covers lame duck mode, during which a server without clients may already be shutting down.
+func (c *cluster) reportNeeds(context.Context, *struct{}) int32 {
+	sh := c.js.shutdown
+	hasInbox := func(s *stream) bool { return s.service.Target().Pending() > 0 }
+	if c.leaving.Load() && !sh.handedOver.Load() && slices.ContainsFunc(c.js.servedStreams(), hasInbox) {
+		return needsServices
+	}
+	return sh.needs.Load()
+}

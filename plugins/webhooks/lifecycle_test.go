@@ -75,7 +75,10 @@ func TestHungRequestDelaysNeitherTheLameDuckNoticeNorItsEnd(t *testing.T) {
 		lameDuck.Go(s.last().Node().LameDuck)
 		vnet.ExpectDuration(t, 0, time.Second, func() { <-notified })
 		vnet.ExpectDuration(t, 0, 2*time.Minute+time.Second, lameDuck.Wait)
-		s.last().StopShortened(time.Second)
+		s.last().Stop()
+		s.last().Start()
+		s.connect()
+		s.expectDeliveries("billing", 1)
 	})
 }
 

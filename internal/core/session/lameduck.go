@@ -20,6 +20,8 @@ type LameDuck struct {
 	Notify func()
 	// Prepared, if set, is closed when the server's own work no longer needs any connection.
 	Prepared <-chan struct{}
+	// Keeps, if set, selects the clients that are left to the shutdown.
+	Keeps func(*Conn) bool
 }
 
 // Leave closes the listeners, notifies the clients, and closes those that stay. It returns when that is done, the
@@ -33,35 +35,41 @@ func (m *Manager) Leave(ctx context.Context, l LameDuck) {
 	m.StopAccepting()
 	m.config.Log.Noticef("Entering lame duck mode, stop accepting new clients")
 	l.Notify()
-	m.awaitPrepared(ctx, l)
+	if !m.awaitPrepared(ctx, l) { // the shutdown knows which connections the unfinished work needs
+		return
+	}
 	if m.Len() == 0 && len(m.AcceptedLeafs()) == 0 {
 		return
 	}
 	if m.clock.Sleep(ctx, l.Grace-elapsed()) {
 		m.config.Log.Noticef("Closing existing clients")
-		m.CloseGradually(ctx, max(l.Duration-elapsed(), 0))
+		m.closeGradually(ctx, max(l.Duration-elapsed(), 0), l.Keeps)
 	}
 }
 
-func (m *Manager) awaitPrepared(ctx context.Context, l LameDuck) {
+func (m *Manager) awaitPrepared(ctx context.Context, l LameDuck) (prepared bool) {
 	if l.Prepared == nil {
-		return
+		return true
 	}
 	over, stop := m.clock.After(l.Duration)
 	defer stop()
 	select {
 	case <-l.Prepared:
+		return true
 	case <-over:
 	case <-ctx.Done():
 	}
+	return false
 }
 
-// CloseGradually closes all clients and accepted leaf nodes in random order within the given time, so that they do not
+// closeGradually closes the clients and accepted leaf nodes in random order within the given time, so that they do not
 // all reconnect elsewhere at once. It returns early when ctx ends.
-func (m *Manager) CloseGradually(ctx context.Context, within time.Duration) {
+func (m *Manager) closeGradually(ctx context.Context, within time.Duration, keeps func(*Conn) bool) {
 	var closers []func(Reason)
 	for _, c := range m.Conns() {
-		closers = append(closers, c.Close)
+		if keeps == nil || !keeps(c) {
+			closers = append(closers, c.Close)
+		}
 	}
 	for _, l := range m.AcceptedLeafs() {
 		closers = append(closers, l.Disconnect)

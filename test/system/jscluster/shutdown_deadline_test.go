@@ -2,6 +2,7 @@ package jscluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -360,5 +361,51 @@ func TestALongHandoverDelaysNeitherTheLameDuckNoticeNorItsEnd(t *testing.T) {
 		check(t, nc.Flush())    // the client stays, since a transform could ask it
 		promptly(t, time.Minute+time.Second, "the rest of lame duck mode", lameDuck.Wait)
 		promptly(t, wiring.ShutdownTimeout, "the shutdown", s.stopping.Stop)
+	})
+}
+
+// leave stops a server through lame duck mode.
+func leave(s *testcluster.Server) {
+	s.Node().LameDuck()
+	s.Stop()
+}
+
+func TestLameDuckModeKeepsTheServiceThatATransformAsks(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " servers"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				const messages, delay = 80, 500 * time.Millisecond // together longer than lame duck mode
+				s := startStoppingSite(t, size, askOnSlow+`, lame_duck_duration: "30s"`)
+				if size == 1 {
+					s.createHere("S", "")
+				} else {
+					s.app.createLedHere("S")
+				}
+				service := connect(t, s.stopping, "app").nc
+				_, err := service.Subscribe("lookup", func(m *nats.Msg) {
+					time.Sleep(delay)
+					_ = m.Respond(nil) // a failure shows as a missing message
+				})
+				check(t, errors.Join(err, service.Flush()))
+				publishNumbered(s.app, "S.slow", 1, messages)
+				leave(s.stopping)
+				s.expectStored("S", messages)
+			})
+		})
+	}
+}
+
+func TestServersThatEnterLameDuckModeTogetherKeepTheMajorityForAnInbox(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startStoppingSite(t, 3, brakeOnSlow)
+		s.app.createLedHere("S")
+		publishNumbered(s.app, "S.slow", 1, longBacklog)
+		var stops sync.WaitGroup
+		for _, server := range s.Servers {
+			stops.Go(func() { leave(server) })
+		}
+		stops.Wait()
+		s.start()
+		s.expectStored("S", longBacklog)
 	})
 }
