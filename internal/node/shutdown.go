@@ -157,7 +157,7 @@ func (s *shutdown) closeStreams(context.Context) {
 }
 
 func (s *shutdown) sendQueued(ctx context.Context) {
-	s.node.broker.Sessions().Dispatcher().DrainPeers(ctx)
+	s.node.broker.Sessions().Dispatcher().DrainPeers(ctx, false)
 }
 
 // closeStores stops the rest: the connections, the transforms and the stores.

@@ -19,7 +19,7 @@ func (sh *shutdown) StoreInboxes(ctx context.Context) {
 	sh.withdraw(ctx)
 	dispatcher.DrainLeaderQueues(ctx)
 	for range sh.longestChain() {
-		dispatcher.DrainPeers(ctx)
+		dispatcher.DrainPeers(ctx, len(sh.inboxes) > 0)
 		sh.mark()
 		for !sh.poll() && wait.SleepOn(ctx, sh.js.env.Clock, drainPoll) {
 		}
@@ -60,7 +60,7 @@ func (sh *shutdown) withdraw(ctx context.Context) {
 		}
 	}
 	if len(sh.inboxes) > known && sh.js.cluster != nil {
-		dispatcher.DrainPeers(ctx)
+		dispatcher.DrainPeers(ctx, true)
 		wait.SleepOn(ctx, sh.js.env.Clock, delivery.HoldSettleTime)
 	}
 }

@@ -8,7 +8,7 @@ import (
 // Drainer is a route, gateway or leaf node connection.
 type Drainer interface {
 	// Drain is like [Flusher.Flush], but also waits for a silent server that is still reading a backlog.
-	Drain() (await func(context.Context))
+	Drain(hasStreams bool) (await func(context.Context))
 }
 
 // AddDrainer includes a connection in DrainPeers.
@@ -18,10 +18,11 @@ func (d *Dispatcher) AddDrainer(c Drainer) { d.drainers.Store(c, nil) }
 func (d *Dispatcher) RemoveDrainer(c Drainer) { d.drainers.Delete(c) }
 
 // DrainPeers is FlushPeers for a shutdown. It includes leaf nodes, and waits for as long as there is progress.
-func (d *Dispatcher) DrainPeers(ctx context.Context) {
+// hasStreams says that this server leads streams, for which the others may have messages.
+func (d *Dispatcher) DrainPeers(ctx context.Context, hasStreams bool) {
 	var waits sync.WaitGroup
 	for c := range d.drainers.Range {
-		await := c.(Drainer).Drain()
+		await := c.(Drainer).Drain(hasStreams)
 		waits.Go(func() { await(ctx) })
 	}
 	waits.Wait()

@@ -20,14 +20,22 @@ type drainProgress struct {
 	pending  int64         // bytes in the output queue at the last sample
 	shrankAt time.Time     // when that was found to be smaller
 	waited   time.Duration // in vain, by earlier drains
+	// expectsInput is set if the other side may have sent messages for this server's streams.
+	expectsInput bool
+	// carriedPublishes is set once a PING has followed plain publishes, in either direction.
+	carriedPublishes atomic.Bool
 	// partialInput is set by the goroutine that reads, while it has the start of an operation.
 	partialInput atomic.Bool
 }
 
 // Drain implements delivery.Drainer.
-func (c *Conn) Drain() (await func(context.Context)) {
+func (c *Conn) Drain(hasStreams bool) (await func(context.Context)) {
 	answered := make(chan struct{})
 	oldest := c.pingThen(func() { close(answered) })
+	// Silence does not show whether the other side has sent something. A long-distance link often pauses, but a silent
+	// route more likely has a frozen server, and is worth the wait only if it is known to carry plain publishes.
+	mayPause := c.config.Kind != delivery.KindRouter
+	c.drain.expectsInput = hasStreams && (mayPause || c.drain.carriedPublishes.Load())
 	began := c.clock.Now()
 	_, c.drain.pending = c.target.Outbox().Stats()
 	deadline := began.Add(c.drainLimit() - c.drain.waited)
@@ -76,7 +84,7 @@ func (c *Conn) mayHoldStreamMessages() bool {
 	published := unconfirmed&delivery.PlainPublishes != 0
 	awaitsResponse := unconfirmed&delivery.Requests != 0 && c.target.LastDelivery() > c.lastIn.Load()
 	transferring := c.drain.pending > minBacklog || c.drain.partialInput.Load()
-	return c.mayLeadToStreams() && (published || awaitsResponse || transferring)
+	return c.mayLeadToStreams() && (published || awaitsResponse || transferring || c.drain.expectsInput)
 }
 
 // mayLeadToStreams reports whether the output is worth more of a shutdown's time than that for a slow subscriber.

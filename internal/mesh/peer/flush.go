@@ -60,6 +60,9 @@ func (c *Conn) pingThen(answered func()) (oldest int64) {
 	if c.remote.Load() != nil { // the handshake is over
 		ping.follows = c.target.Peer().TakeNoted()
 	}
+	if ping.follows&delivery.PlainPublishes != 0 {
+		c.drain.carriedPublishes.Store(true)
+	}
 	oldest = c.pinger.unanswered.push(ping)
 	c.Send([]byte(peerproto.PingLine))
 	return oldest

@@ -311,6 +311,37 @@ func TestALeafNodeThatStopsWaitsForAPausedHubWithARequest(t *testing.T) {
 	})
 }
 
+func TestAStoppingStreamWaitsForAPausedRouteThatHasCarriedPublishes(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		s := startStoppingSite(t, 3, "")
+		s.createHere("S", "")
+		publish := flushing(connect(t, s.Servers[1], "app").nc, "S.x")
+		check(t, publish("1"))
+		time.Sleep(3 * time.Minute) // of virtual time, in which PINGs confirm it
+		link := s.Link(s.stopping, s.Servers[1])
+		link.Stall()
+		time.AfterFunc(1500*time.Millisecond, link.Heal)
+		check(t, publish("2"))
+		s.stopping.Stop()
+		s.expectStored("S", 2)
+	})
+}
+
+func TestAStoppingStreamWaitsForAPausedLeafNode(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		addr := freeport.Addr(t)
+		s := startStoppingSite(t, 1, leafListener(addr))
+		s.createHere("S", "")
+		leaf := addLeaf(s.Cluster, "app:app@"+addr, "jetstream { domain: leaf }", "S.>")
+		link := s.Link(s.stopping, leaf)
+		link.Stall()
+		time.AfterFunc(4*time.Second, link.Heal)
+		check(t, flushing(leaf.Connect(), "S.x")("1"))
+		s.stopping.Stop()
+		s.expectStored("S", 1)
+	})
+}
+
 func TestAStoppingServerDoesNotBecomeMetaLeader(t *testing.T) {
 	for _, change := range []string{"freeze", "shutdown"} {
 		for i := range 2 {
