@@ -195,7 +195,8 @@ func (c *Controller) assignLocked(a *meta.Assignment, fresh bool) *Copy {
 		local = newCopy(c, a, c.strays[a.ID])
 		isNewStream := fresh && c.strays[a.ID] == nil && a.Change == nil && !a.Restarting
 		if isNewStream {
-			local.graceEnd.Store(new(time.Now().Add(startGrace)))
+			age := max(time.Since(a.Created), 0) // a server that learns of it late may have messages to catch up on
+			local.graceEnd.Store(new(time.Now().Add(startGrace - age)))
 		}
 		c.addLocked(a, local)
 		delete(c.strays, a.ID)

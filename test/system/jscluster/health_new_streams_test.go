@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/trellismq/trellis/internal/wiring"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
 
@@ -68,5 +69,34 @@ func TestNewStreamThatNeverElectsALeaderFailsTheHealthCheck(t *testing.T) {
 		config := streamConfig("S", 2, `,"placement":{"tags":["!at:`+leader.Name+`"]}`)
 		connect(t, leader, "app").call("STREAM.CREATE.S", config, nil)
 		c.awaitHealthText(others[0], "it has no leader")
+	})
+}
+
+func TestServerThatLearnsLateOfAStreamIsHealthyOnlyWithItsMessages(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const messages = 200
+		c := startCluster(t, 3)
+		leader := c.named(c.Servers[0].Replication().Meta.Leader())
+		late := c.except(leader.Name)[0]
+		app, sys := connect(t, leader, "app"), connect(t, late, "sys")
+		c.setDistance(400*time.Millisecond, late)
+		c.stallLinksOf(late)
+		app.create("S", 3, "")
+		for range messages {
+			_, err := app.nc.Request("S.x", make([]byte, 50<<10), time.Minute)
+			check(t, err)
+		}
+		time.Sleep(11 * time.Second)
+		for _, s := range c.except(late.Name) {
+			c.Link(s, late).Heal()
+		}
+		count := wiring.Get[wiring.MessageCounter](late.Node().Host())
+		for ok := false; !ok; time.Sleep(20 * time.Millisecond) {
+			knowsStream := late.Replication().Meta.Lookup("APP", "S") != nil
+			ok = knowsStream && sys.healthz(late).Status == "ok"
+		}
+		if got := count("S")["APP"]; got != messages {
+			t.Errorf("it is healthy with %d of %d messages", got, messages)
+		}
 	})
 }
