@@ -110,6 +110,9 @@ func (n *Node) apply(next *config.Options) error {
 		return err
 	}
 	n.setOptions(next)
+	if leafs := n.Leafs(); leafs != nil {
+		leafs.ReviewJetStream() // only now, because it reads the active options
+	}
 	n.awaitRechecks()
 	return cmp.Or(startErr, n.Failure())
 }

@@ -82,15 +82,16 @@ type ending struct {
 // binding is the result of a handshake. It is immutable.
 type binding struct {
 	delivery.LeafLink
-	remote      peer.Remote
-	version     string
-	domain      string
-	trellis     bool // the other side is a Trellis server
-	extended    bool // the connection extends the JetStream domain
-	compression peerproto.Mode
-	loopSubject string
-	gate        *gate
-	login       *login // nil for a solicited connection
+	remote       peer.Remote
+	version      string
+	domain       string
+	trellis      bool // the other side is a Trellis server
+	extended     bool // the connection extends the JetStream domain
+	compression  peerproto.Mode
+	loopSubject  string
+	gate         *gate
+	login        *login // nil for a solicited connection
+	hasJetStream bool   // the account had it on this server at the handshake
 }
 
 // startLink registers a new connection. It returns nil if the manager is closed.
@@ -133,6 +134,7 @@ func (l *link) secured(conn *tls.Conn, err error, first bool) bool {
 // establish ends the handshake. If the account has room for the connection, accepted is called before any interest is
 // sent, with the manager locked.
 func (l *link) establish(b *binding, accepted func()) {
+	b.hasJetStream = l.manager.config.HasJetStream(b.Account.Name())
 	m, name := l.manager, b.Account.Name()
 	o := m.options.Load()
 	b.Gate = b.gate
@@ -167,7 +169,7 @@ func (l *link) establish(b *binding, accepted func()) {
 	if o.Gateways {
 		subjects = append(subjects, gatewayReplies)
 	}
-	if (o.JetStream.shares(name) || b.gate.offersAPI) && m.config.HasJetStream(name) {
+	if (o.JetStream.shares(name) || b.gate.offersAPI) && b.hasJetStream {
 		subjects = append(subjects, jetStreamAPI)
 	}
 	l.conn.EstablishLeaf(b.remote, &b.LeafLink, subjects)

@@ -195,6 +195,24 @@ func (m *Manager) Prepare(o Options) (commit func(), err error) {
 	}, nil
 }
 
+// ReviewJetStream closes the connections of the accounts that share the API and have gained or lost JetStream here.
+// The handshake has decided which side answers their requests, so both would otherwise execute them.
+func (m *Manager) ReviewJetStream() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for l := range m.links {
+		b := l.state.Load()
+		if b == nil {
+			continue
+		}
+		name := b.Account.Name()
+		if m.options.Load().JetStream.shares(name) && m.config.HasJetStream(name) != b.hasJetStream {
+			l.conn.Noticef("Closing the leafnode connection, whose account has gained or lost JetStream")
+			l.conn.Close(peer.PeerClosed)
+		}
+	}
+}
+
 // LameDuck closes the listener. Connections stay.
 func (m *Manager) LameDuck() {
 	m.mu.Lock()

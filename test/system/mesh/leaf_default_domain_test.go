@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/poll"
 	"github.com/trellismq/trellis/test/kit/testcluster"
 	"github.com/trellismq/trellis/test/kit/vnet"
@@ -83,4 +85,33 @@ func testAccountThatSharesTheAPIGainsAndLosesJetStream(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+func TestSpokeThatGainsJetStreamNoLongerReachesTheAPIOfItsHub(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const accounts = `accounts { A { users: [{user: a, password: p}], jetstream: %s } }`
+		c, addr := network(t, nil), freeport.Addr(t)
+		hub := c.Add(settings{Standalone: true, Config: fmt.Sprintf(
+			"jetstream { domain: hub }, leafnodes { listen: %q }, "+accounts, addr, "enabled")})
+		config := func(jetStream string) string {
+			return fmt.Sprintf(`jetstream { domain: spoke }, default_js_domain { A: "" }
+				leafnodes { remotes: [{url: "nats://a:p@%s", account: A}] }, `+accounts, addr, jetStream)
+		}
+		spoke := c.Add(settings{Standalone: true, Config: config("disabled")})
+		near, far := spoke.Connect(nats.UserInfo("a", "p")), hub.Connect(nats.UserInfo("a", "p"))
+		call(t, far, "$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+		poll.Until(t, func() error {
+			_, err := near.Request("$JS.API.STREAM.INFO.S", nil, testcluster.Patience)
+			return err
+		})
+		spoke.Settings.Config = config("enabled")
+		spoke.Reload()
+		for range 5 { // while it is disconnected, and afterwards
+			call(t, near, "$JS.API.STREAM.DELETE.S", "")
+			time.Sleep(time.Second)
+		}
+		if info := call(t, far, "$JS.API.STREAM.INFO.S", ""); info["error"] != nil {
+			t.Errorf("the hub's stream is gone: %v", info)
+		}
+	})
 }
