@@ -20,7 +20,7 @@ type drainProgress struct {
 	pending  int64         // bytes in the output queue at the last sample
 	shrankAt time.Time     // when that was found to be smaller
 	waited   time.Duration // in vain, by earlier drains
-	// expectsInput is set if the other side may have sent messages for this server's streams.
+	// expectsInput is set if the other side may have sent messages for streams, here or behind this server.
 	expectsInput bool
 	// carriedPublishes is set once a PING has followed plain publishes, in either direction.
 	carriedPublishes atomic.Bool
@@ -35,7 +35,7 @@ func (c *Conn) Drain(hasStreams bool) (await func(context.Context)) {
 	// Silence does not show whether the other side has sent something. A long-distance link often pauses, but a silent
 	// route more likely has a frozen server, and is worth the wait only if it is known to carry plain publishes.
 	mayPause := c.config.Kind != delivery.KindRouter
-	c.drain.expectsInput = hasStreams && (mayPause || c.drain.carriedPublishes.Load())
+	c.drain.expectsInput = mayPause || hasStreams && c.drain.carriedPublishes.Load()
 	began := c.clock.Now()
 	_, c.drain.pending = c.target.Outbox().Stats()
 	deadline := began.Add(c.drainLimit() - c.drain.waited)

@@ -18,6 +18,7 @@ import (
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/internal/standard"
 	"github.com/trellismq/trellis/internal/wiring"
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 	"github.com/trellismq/trellis/plugins/module"
 	"github.com/trellismq/trellis/sdk/host"
 	"github.com/trellismq/trellis/sdk/option"
@@ -339,6 +340,25 @@ func TestAStoppingStreamWaitsForAPausedLeafNode(t *testing.T) {
 		check(t, flushing(leaf.Connect(), "S.x")("1"))
 		s.stopping.Stop()
 		s.expectStored("S", 1)
+	})
+}
+
+func TestAServerWithoutStreamsWaitsForAPausedLeafNodeWhoseMessagesItPassesOn(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		addr := freeport.Addr(t)
+		c := reserveCluster(t, 3)
+		entry, holder := c.Servers[0], c.Servers[1]
+		entry.Settings.Config += "\n" + leafListener(addr)
+		c.start()
+		app := connect(t, holder, "app")
+		app.create("S", 1, on(holder.Name))
+		leaf := addLeaf(c.Cluster, "app:app@"+addr, "jetstream { domain: leaf }", "S.>")
+		link := c.Link(entry, leaf)
+		link.Stall()
+		time.AfterFunc(3*time.Second, link.Heal)
+		check(t, flushing(leaf.Connect(), "S.x")("1"))
+		entry.Stop()
+		app.awaitInfo("S", "the message", func(info *api.StreamInfo) bool { return info.State.Messages == 1 })
 	})
 }
 
