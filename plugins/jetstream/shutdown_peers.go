@@ -61,7 +61,7 @@ func (c *cluster) needsOf(ctx context.Context, server string) int32 {
 func (c *cluster) reportNeeds(context.Context, *struct{}) int32 {
 	sh := c.js.shutdown
 	hasInbox := func(s *stream) bool { return s.service.Target().Pending() > 0 }
-	if c.leaving.Load() && !sh.handedOver.Load() && slices.ContainsFunc(c.js.servedStreams(), hasInbox) {
+	if c.Node.Leaving() && !sh.handedOver.Load() && slices.ContainsFunc(c.js.servedStreams(), hasInbox) {
 		return needsServices
 	}
 	return sh.needs.Load()

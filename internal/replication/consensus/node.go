@@ -165,6 +165,9 @@ func (n *Node) Up(server string) bool {
 // Leave says that the server is about to stop. Its replicas then campaign only after all other voters.
 func (n *Node) Leave() { n.leaving.Store(true) }
 
+// Leaving reports whether Leave was called.
+func (n *Node) Leaving() bool { return n.leaving.Load() }
+
 // lastHeard returns when the last frame of a server arrived, or the zero time.
 func (n *Node) lastHeard(server string) time.Time {
 	n.mu.Lock()

@@ -81,7 +81,7 @@ func TestServerThatLearnsLateOfAStreamIsHealthyOnlyWithItsMessages(t *testing.T)
 		app, sys := connect(t, leader, "app"), connect(t, late, "sys")
 		c.setDistance(400*time.Millisecond, late)
 		c.stallLinksOf(late)
-		app.create("S", 3, "")
+		app.must("STREAM.CREATE.S", streamConfig("S", 3, ""), nil)
 		for range messages {
 			_, err := app.nc.Request("S.x", make([]byte, 50<<10), time.Minute)
 			check(t, err)

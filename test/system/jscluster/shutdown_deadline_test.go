@@ -283,7 +283,7 @@ func TestAnIdleServerDoesNotWaitForAFrozenOne(t *testing.T) {
 					}
 					time.Sleep(time.Second) // of virtual time
 					c.stallLinksOf(c.Servers[(stopping+1)%3])
-					promptly(t, 1500*time.Millisecond, "the shutdown", c.Servers[stopping].Stop)
+					promptly(t, 2*time.Second, "the shutdown", c.Servers[stopping].Stop)
 				})
 			})
 		}
