@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/test/kit/server"
 )
 
@@ -39,7 +40,8 @@ func TestMigrationFromTrellisAccountsForTransforms(t *testing.T) {
 	moved.send("a.a", "{}")
 }
 
-// asFirstRelease returns the address of a proxy that hides the request for transforms from a server.
+// asFirstRelease returns the address of a proxy that hides the request for transforms from a server, and gives it the
+// NATS version of that release.
 func asFirstRelease(t *testing.T, s *server.Server) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -53,7 +55,12 @@ func asFirstRelease(t *testing.T, s *server.Server) string {
 			return
 		}
 		defer upstream.Close()
-		go func() { _, _ = io.Copy(client, upstream) }()
+		go func() {
+			responses := bufio.NewReader(upstream)
+			info, _ := responses.ReadString('\n')
+			_, _ = io.WriteString(client, strings.Replace(info, broker.NATSVersion, "2.15.2", 1))
+			_, _ = io.Copy(client, responses)
+		}()
 		for lines := bufio.NewReader(client); err == nil; {
 			var line string
 			line, err = lines.ReadString('\n')
