@@ -40,6 +40,18 @@ func TestMigrationFromTrellisAccountsForTransforms(t *testing.T) {
 	moved.send("a.a", "{}")
 }
 
+// copyReplacing copies lines until the input ends, and replaces a text in them.
+func copyReplacing(to io.Writer, from io.Reader, old, replacement string) {
+	lines := bufio.NewReader(from)
+	for {
+		line, err := lines.ReadString('\n')
+		_, _ = io.WriteString(to, strings.Replace(line, old, replacement, 1))
+		if err != nil {
+			return
+		}
+	}
+}
+
 // asFirstRelease returns the address of a proxy that hides the request for transforms from a server, and gives it the
 // NATS version of that release.
 func asFirstRelease(t *testing.T, s *server.Server) string {
@@ -55,17 +67,8 @@ func asFirstRelease(t *testing.T, s *server.Server) string {
 			return
 		}
 		defer upstream.Close()
-		go func() {
-			responses := bufio.NewReader(upstream)
-			info, _ := responses.ReadString('\n')
-			_, _ = io.WriteString(client, strings.Replace(info, broker.NATSVersion, "2.15.2", 1))
-			_, _ = io.Copy(client, responses)
-		}()
-		for lines := bufio.NewReader(client); err == nil; {
-			var line string
-			line, err = lines.ReadString('\n')
-			_, _ = io.WriteString(upstream, strings.Replace(line, "Trellis-Migrate-", "Unknown-Migrate-", 1))
-		}
+		go copyReplacing(client, upstream, `"version":"`+broker.NATSVersion, `"version":"2.15.2`)
+		copyReplacing(upstream, client, "Trellis-Migrate-", "Unknown-Migrate-")
 	}
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
