@@ -120,6 +120,9 @@
 //   - that is connected and has no replica, for 4 seconds, or 2 in a new group;
 //   - that is a voter, without a limit if this replica has no entry although the group has run.
 //
+// It also follows no leader of a term before that of an entry which one of them has applied. It waits for their answers
+// for half a second at most before it follows any leader.
+//
 // # The lease
 //
 // For 2 ms after a majority has confirmed the leader, publishes that store nothing are answered at once. That assumes

@@ -161,7 +161,7 @@ func (in *instance) answerProbe(r request, probe *frame) {
 }
 
 func (in *instance) handleAppend(from Member, r request, header raft.RPCHeader, f *frame) {
-	if !in.checkHistory(f) {
+	if !in.checkHistory(f) || !in.follows(f.term) {
 		in.group.node.refuse(in.group.id, r)
 		return
 	}

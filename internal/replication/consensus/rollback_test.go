@@ -274,3 +274,27 @@ func TestRescuePlanDoesNotCountAVoterThatHasBecomeANewMember(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredReplicaDoesNotFollowALeaderThatItHadSeenDeposed(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		leader, followers := c.idleLeader()
+		deposed, victim, successor := c.group(leader.name), followers[0], followers[1]
+		term, restore := deposed.currentPosition().term, c.snapshot(victim)
+		if err := deposed.Transfer(t.Context(), successor); err != nil {
+			t.Fatal(err)
+		}
+		c.write(1, 0)
+		c.converge()
+		restore()
+		c.net.Cut(successor, victim)
+		c.start(victim)
+		time.Sleep(time.Second) // in which the deposed leader answers as a witness
+		to, heartbeat := c.group(victim).Status().Self, &frame{kind: kindAppend, term: term}
+		answer := deposed.ask(t.Context(), deposed.disk.Load(), to, heartbeat, callTicks)
+		if answer == nil || answer.outcome == delivered {
+			t.Errorf("the answer is %+v, want a refusal", answer)
+		}
+		c.net.HealAll()
+		c.converge()
+	})
+}
