@@ -200,7 +200,7 @@ func (e *endpoint) sendLocked(source *delivery.Source, batch []Outgoing, size in
 			o.Reached = false
 			continue
 		}
-		*m = delivery.BuildMessage(mem, accountName, to, o.Reply, o.Header, o.Body)
+		m.Build(mem, accountName, to, o.Reply, o.Header, o.Body)
 		mem = mem[o.size():o.size()]
 		if len(o.To) > 0 {
 			m.StoredSubject = delivery.SanitizeStored(o.Subject)

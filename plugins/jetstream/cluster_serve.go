@@ -163,6 +163,9 @@ func (l *localCopy) syncDirectGetsLocked(a *meta.Assignment, allowed bool) (err 
 	case l.directGets == nil:
 		l.directGets, err = l.startDirectGets(r, l.env.Name)
 	}
+	if l.directGets != nil {
+		l.directGets.SetLeading(l.Leads())
+	}
 	return errors.Join(err, l.syncUpstreamGetsLocked(r, config))
 }
 

@@ -59,7 +59,8 @@ type refusal struct {
 }
 
 func newPublisher(s *stream) *publisher {
-	p := &publisher{stream: s, window: intake.NewWindow(&s.Memory().Writes), acks: wire.NewPubAcks(s.Name, s.Domain)}
+	p := &publisher{stream: s, acks: wire.NewPubAcks(s.Name, s.Domain)}
+	p.window = intake.NewWindow(&s.Memory().Writes, func() { s.inbox().ExpectProgress() })
 	options := batch.Options{Env: s.Stream, Acks: p.acks, Usage: &s.js.batchUsage, Limits: s.js.batchLimits}
 	p.fast = batch.NewFastSet(options)
 	p.atomic = batch.NewAtomicSet(options, func(m *engine.Message, h *wire.PublishHeaders) {
@@ -276,6 +277,9 @@ func (p *publisher) committed(batches []*engine.Batch) {
 	p.out, p.arena = p.out[:0], p.arena[:0]
 	if cap(p.arena) > maxAckArena {
 		p.arena = nil
+	}
+	if p.window.Full() || !s.Broker.Ingests() { // otherwise the inbox may be waiting for a transform
+		s.inbox().NoteProgress()
 	}
 	p.window.Release(len(batches))
 	for _, b := range batches {

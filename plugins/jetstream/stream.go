@@ -9,6 +9,7 @@ import (
 	"github.com/trellismq/trellis/core/broker"
 	"github.com/trellismq/trellis/internal/base/header"
 	"github.com/trellismq/trellis/internal/core/delivery"
+	"github.com/trellismq/trellis/internal/core/outbox"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/engine"
 	"github.com/trellismq/trellis/plugins/jetstream/api"
@@ -134,6 +135,9 @@ func (js *JetStream) allServersForward() bool {
 
 // Config returns the current configuration. The caller must not modify it.
 func (s *stream) Config() *api.StreamConfig { return s.config.Load().StreamConfig }
+
+// inbox returns the queue of the stream's service.
+func (s *stream) inbox() *outbox.Outbox { return (*delivery.Target)(s.service.Target()).Outbox() }
 
 // Engine returns the engine's stream.
 func (s *stream) Engine() *engine.Stream { return s.engine }

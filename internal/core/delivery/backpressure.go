@@ -14,8 +14,8 @@ import (
 const maxInboxWait = 30 * time.Second
 
 // sendToService passes bufs to the inbox of a service.
-func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
-	s := o.source
+func (o *output) sendToService(st *staged, bufs [][]byte, n outbox.Traffic) {
+	s, t := o.source, st.target
 	refusable := func() bool { return t.service.AllRequests(bufs) }
 	var result outbox.Result
 	switch {
@@ -23,9 +23,9 @@ func (o *output) sendToService(t *Target, bufs [][]byte, n outbox.Traffic) {
 		if s.leaf != nil && s.leaf.Pauser != nil { // with compression, its socket may hold any amount
 			t.out.AwaitMargin(o)
 		}
-		result = t.out.SendFromPeer(bufs, n, refusable)
+		result = t.out.SendFromPeer(bufs, n, &st.load, refusable)
 	case s.canWait():
-		result = t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), refusable)
+		result = t.out.SendWaiting(bufs, n, &st.load, o, (*inboxWaiter)(o), refusable)
 	default:
 		result = t.out.Send(bufs, n, nil)
 	}
@@ -49,8 +49,9 @@ const minRouteWait = maxStagedPerTarget / 2
 
 // sendToRoute waits only for the server's memory budget. At its own limit, a route is a slow consumer like any other.
 // A hub is often slower than a flood, so that is also waited for at the limit of its connection.
-func (o *output) sendToRoute(t *Target, bufs [][]byte, n outbox.Traffic) outbox.Result {
-	return t.out.SendWaiting(bufs, n, o, (*inboxWaiter)(o), func() bool { return t.kind == KindRouter })
+func (o *output) sendToRoute(st *staged, bufs [][]byte, n outbox.Traffic) outbox.Result {
+	t := st.target
+	return t.out.SendWaiting(bufs, n, &st.load, o, (*inboxWaiter)(o), func() bool { return t.kind == KindRouter })
 }
 
 // inboxWaiter is the output of a client as an [outbox.Waiter].

@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"slices"
+
 	"github.com/trellismq/trellis/core/protocol"
 	"github.com/trellismq/trellis/core/subject"
 	"github.com/trellismq/trellis/core/sublist"
@@ -318,10 +320,21 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 		e.addGatewayMembers(s, &g, subs)
 	}
 	if len(g.members) > 0 {
+		g.promotePreferred()
 		if e.hasPeers {
 			g.weigh()
 		}
 		e.queues = append(e.queues, g)
+	}
+}
+
+// promotePreferred leaves the other members only what the one with [Target.SetPreferred] does not accept.
+func (g *queueGroup) promotePreferred() {
+	preferred := g.members[:g.preferred]
+	i := slices.IndexFunc(preferred, func(d destination) bool { return d.sub.target.preferred.Load() })
+	if i >= 0 {
+		preferred[0], preferred[i] = preferred[i], preferred[0]
+		g.preferred = 1
 	}
 }
 

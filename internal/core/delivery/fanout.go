@@ -105,7 +105,7 @@ func (o *output) stageFrames(d *destination, frames []byte, n outbox.Traffic) {
 	if st.size == 0 && len(frames) >= minDirectRun {
 		o.run.bufs[0] = frames
 		o.recordSent(st.target, n)
-		o.send(st.target, o.run.bufs[:], n)
+		o.send(st, o.run.bufs[:], n)
 		return
 	}
 	o.reserve(st, len(frames))

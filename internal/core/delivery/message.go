@@ -50,7 +50,13 @@ func MessageSize(subject, reply, header, body []byte) int {
 }
 
 // BuildMessage copies the parts of a message into mem, an empty slice. It allocates if mem is too small.
-func BuildMessage(mem []byte, account string, subject, reply, header, body []byte) Message {
+func BuildMessage(mem []byte, account string, subject, reply, header, body []byte) (m Message) {
+	m.Build(mem, account, subject, reply, header, body)
+	return m
+}
+
+// Build is [BuildMessage] in place, which saves a sender of many messages a copy of each.
+func (m *Message) Build(mem []byte, account string, subject, reply, header, body []byte) {
 	if size := MessageSize(subject, reply, header, body); cap(mem) < size {
 		mem = make([]byte, 0, size)
 	}
@@ -59,10 +65,9 @@ func BuildMessage(mem []byte, account string, subject, reply, header, body []byt
 	mem = append(append(mem, header...), body...)
 	end := len(mem)
 	mem = append(mem, protocol.CRLF...)
-	return Message{
-		Account: account, Subject: mem[:len(subject)], Reply: mem[len(subject):start],
-		HeaderSize: len(header), Payload: mem[start:end],
-	}
+	*m = Message{}
+	m.Account, m.HeaderSize = account, len(header)
+	m.Subject, m.Reply, m.Payload = mem[:len(subject)], mem[len(subject):start], mem[start:end]
 }
 
 // withHeader returns a copy of m, in its own memory, with one header field set.

@@ -146,7 +146,7 @@ func (o *output) write(st *staged) {
 // writeRecorded sends output that is already in the statistics.
 func (o *output) writeRecorded(st *staged) {
 	if st.size > 0 {
-		o.send(st.target, st.gather(), st.traffic)
+		o.send(st, st.gather(), st.traffic)
 		st.reset()
 	}
 }
@@ -164,9 +164,9 @@ func (o *output) deferWrite(st *staged) {
 	}
 }
 
-// send passes bufs to a target. The caller has recorded them.
-func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
-	s := o.source
+// send passes bufs to the target of st. The caller has recorded them.
+func (o *output) send(st *staged, bufs [][]byte, n outbox.Traffic) {
+	s, t := o.source, st.target
 	if t.service != nil && s.kind == KindClient && n.Messages == 1 && o.callService(t, bufs[0]) {
 		t.out.Count(n)
 		clear(bufs)
@@ -175,9 +175,9 @@ func (o *output) send(t *Target, bufs [][]byte, n outbox.Traffic) {
 	result := outbox.Sent
 	switch {
 	case t.service != nil:
-		o.sendToService(t, bufs, n)
+		o.sendToService(st, bufs, n)
 	case t.out.TakesWaiters() && s.canWait() && outbox.Size(bufs) >= minRouteWait:
-		result = o.sendToRoute(t, bufs, n)
+		result = o.sendToRoute(st, bufs, n)
 	case o.canStall() && t != s.own && !s.dispatcher.limits.Load().NoStall:
 		result = t.out.Send(bufs, n, o)
 	default:

@@ -71,7 +71,8 @@ func (s *Source) noteDelivery(to *destination) {
 	t := to.sub.target
 	switch {
 	case s.peer != nil && t.bundles != nil:
-		if t.out.Saturated() && to.sub.takesBundles() {
+		outruns := to.staged.load.Heavy() && t.out.Overpaced()
+		if (outruns || t.out.Saturated()) && to.sub.takesBundles() {
 			s.dispatcher.askToPause(s, to)
 		}
 	case t.peer != nil && to.sub.account.paused.Load() != nil:
@@ -87,6 +88,9 @@ func (s *Source) noteDelivery(to *destination) {
 			s.dispatcher.relayPause(s.leaf, path, p)
 		} else if s.canWait() {
 			s.output.paused = new(path)
+			if t.out.TakesWaiters() { // what it holds arrives in spite of the next pause, so it is kept short too
+				t.out.NoteProgress()
+			}
 		}
 	}
 }

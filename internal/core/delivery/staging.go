@@ -29,6 +29,7 @@ type staged struct {
 	size    int // bytes in buf
 	traffic outbox.Traffic
 	bufs    [1][]byte // scratch of gather
+	load    outbox.SenderLoad
 }
 
 // gather returns the output in the form that an outbox takes.
@@ -121,9 +122,9 @@ func (o *output) appendFrame(dst []byte, d *destination, m *Message) []byte {
 		if o.view == nil {
 			o.view = new(Message)
 		}
-		if e, ok := t.framer.(Encoder); ok {
+		if t.encoder != nil {
 			path := Path{Source: o.source.id(), Own: t == o.source.own, Imported: d.shadow != nil}
-			return e.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
+			return t.encoder.AppendDelivery(dst, d.sub.key, d.view(m, o.view), path)
 		}
 		return t.framer.AppendFrame(dst, d.sub.key, d.view(m, o.view))
 	}

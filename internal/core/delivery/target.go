@@ -17,6 +17,7 @@ type Target struct {
 	kind       Kind
 	framer     Framer      // nil for the NATS client protocol
 	subscriber Subscriber  // nil unless the target is a client
+	encoder    Encoder     // framer, if that is one
 	service    Service     // nil unless the target is a service
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
@@ -34,6 +35,7 @@ type Target struct {
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
+	preferred    atomic.Bool                    // see SetPreferred
 	backlogged   atomic.Int32                   // its messages in a backlog
 	shifts       atomic.Pointer[sequenceShifts] // nil until a hook drops or splits a consumer's delivery
 }
@@ -114,12 +116,13 @@ type TargetConfig struct {
 func (t *Target) Init(d *Dispatcher, c TargetConfig) {
 	t.id, t.kind = d.lastID.Add(1), c.Kind
 	t.framer, t.subscriber, t.service = c.Framer, c.Subscriber, c.Service
+	t.encoder, _ = c.Framer.(Encoder)
 	t.sweeper = &d.sweeper
 	t.out.Init(c.Transport, c.Owner, c.Limits, d.config.Clock)
 }
 
 // SetEncoder replaces the framer of a client that has no subscription yet.
-func (t *Target) SetEncoder(e Encoder) { t.framer = e }
+func (t *Target) SetEncoder(e Encoder) { t.framer, t.encoder = e, e }
 
 // ID returns the connection ID, which is unique in the dispatcher and increases.
 func (t *Target) ID() uint64 { return t.id }
@@ -156,6 +159,18 @@ func (t *Target) Closed() bool { return t.closed.Load() }
 
 // IsStream reports whether the target is the service of a stream.
 func (t *Target) IsStream() bool { return t.bundles != nil }
+
+// SetPreferred sets whether a service gets all messages of its queue groups that enter at this server, instead of its
+// share. The patterns must cover its subscriptions in the account.
+func (t *Target) SetPreferred(on bool, a *Account, patterns ...string) {
+	was := t.preferred.Swap(on)
+	if was == on {
+		return
+	}
+	for _, pattern := range patterns {
+		a.interest.InvalidateSubject(pattern)
+	}
+}
 
 // IgnoreDrops declares that a service recovers whatever its inbox refuses, so that nothing counts as dropped. It must
 // precede the target's subscriptions.

@@ -11,8 +11,9 @@
 //
 //   - A client waits when the inbox has three quarters of its own limit. It also waits when all inboxes together have
 //     3/16, and this one has more than an equal share.
-//   - Input of more than 16 MiB a second is a flood. While all inboxes together hold over 96 MiB, a flood waits as soon
-//     as its inbox has 4 MiB, unless that inbox is stalled.
+//   - While a stream waits for a store that makes progress, its inbox is paced. A client that has over 256 KiB in it
+//     then waits as soon as the inbox has 4 MiB. Pacing lasts for 2 seconds after the last progress, or for a quarter
+//     of a second before the first.
 //   - Once a wait has failed, the inbox may grow to its share of 1/4. It drops further messages.
 //   - Other servers may exceed the inbox's own limit by 32 MiB, which gives them time to pause their clients.
 //   - A leaf node that has been asked to pause is read until the inboxes have 3/8, and then only as fast as the inbox

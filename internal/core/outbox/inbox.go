@@ -3,7 +3,6 @@ package outbox
 import (
 	"sync/atomic"
 
-	"github.com/trellismq/trellis/core/clock"
 	"github.com/trellismq/trellis/internal/base/budget"
 )
 
@@ -26,13 +25,11 @@ type inboxState struct {
 	share   budget.Share
 	turn    chan struct{} // held by the first of the waiting senders; the others queue for it
 	waiters atomic.Int32
-
-	stallTimer clock.Timer // see wakeAtStallLocked
+	pace    pace
 
 	// Outbox.mu guards these.
 	progress chan struct{} // non-nil while a sender waits; closed when bytes are written
 	stuck    bool          // nothing was written in a whole wait, so senders do not wait until something is
-	meter    floodMeter    // is reset when the inbox is empty or stalled
 }
 
 // TakesWaiters reports whether the outbox is an inbox, or counts in a pool like one.
@@ -48,7 +45,7 @@ func (o *Outbox) Saturated() bool {
 		return false
 	case in.waiters.Load() > 0:
 		return true
-	case in.share.Bytes() <= floodMark && !in.share.Exceeds(inboxLevel, 0):
+	case !in.share.Exceeds(inboxLevel, 0):
 		return false
 	}
 	o.mu.Lock()
@@ -57,13 +54,19 @@ func (o *Outbox) Saturated() bool {
 }
 
 // SendWaiting is Send for an inbox. It waits in turn for room, for as long as the receiver makes progress. If refusable
-// returns true, the output is refused at MaxPending instead, and only waits for the pool.
-func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, refusable func() bool) Result {
+// returns true and the inbox is not paced, the output is refused at MaxPending instead, and only waits for the pool.
+func (o *Outbox) SendWaiting(
+	bufs [][]byte, n Traffic, load *SenderLoad, p Producer, w Waiter, refusable func() bool,
+) Result {
 	o.mu.Lock()
 	if o.mu.pending > pauseMark && !o.mu.closing {
 		o.throttleLocked(p)
 	}
 	size := int64(Size(bufs))
+	o.addLoadLocked(load, size)
+	if load.Heavy() {
+		o.awaitPaceLocked(w)
+	}
 	kind := writeKind{small: size <= smallWrite}
 	level, mark := o.waitLimitsLocked(kind)
 	queued := o.inbox.waiters.Load() > 0 && !kind.small
@@ -71,33 +74,31 @@ func (o *Outbox) SendWaiting(bufs [][]byte, n Traffic, p Producer, w Waiter, ref
 		return o.sendAndUnlock(bufs, n, 0)
 	}
 	kind.refusable = refusable()
-	allowance := size
-	if kind.refusable {
-		allowance = 0
-	}
 	admitted := !queued && o.hasRoomLocked(kind)
 	if !admitted {
 		admitted = o.awaitRoomLocked(kind, w)
 	}
-	if !admitted {
-		if o.overflowsLocked() {
-			o.mu.Unlock()
-			return Refused
-		}
-		allowance = 0
+	switch {
+	case !admitted && o.overflowsLocked():
+		o.mu.Unlock()
+		return Refused
+	case !admitted || o.refusesLocked(kind):
+		return o.sendAndUnlock(bufs, n, 0)
 	}
-	return o.sendAndUnlock(bufs, n, allowance)
+	return o.sendAndUnlock(bufs, n, size)
 }
 
-// SendFromPeer is Send for an inbox, from a server that must not be held up. Unless refusable returns true, the output
+// SendFromPeer is Send for an inbox, from a server that must not be held up. Output that would wait in SendWaiting
 // may exceed MaxPending. Some of its publishers cannot be paused, so the pool binds it only once the inbox is stuck.
-func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, refusable func() bool) Result {
+func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, refusable func() bool) Result {
 	o.mu.Lock()
 	if o.inbox.stuck && o.overflowsLocked() {
 		o.mu.Unlock()
 		return Refused
 	}
-	if o.mu.pending+int64(Size(bufs)) > o.limits.MaxPending && !refusable() {
+	size := int64(Size(bufs))
+	o.addLoadLocked(load, size)
+	if o.mu.pending+size > o.limits.MaxPending && !o.refusesLocked(writeKind{refusable: refusable()}) {
 		return o.sendAndUnlock(bufs, n, overdraft)
 	}
 	return o.sendAndUnlock(bufs, n, 0)
@@ -117,10 +118,11 @@ func (o *Outbox) makesProgress() bool {
 	return !o.mu.closing && o.clock.Now().Sub(o.mu.lastWrite) < 2*maxSilence
 }
 
-// AwaitRoom waits like a sender of a large write to an inbox, and reports whether there is room.
+// AwaitRoom waits like a heavy sender of a large write to an inbox, and reports whether there is room.
 func (o *Outbox) AwaitRoom(w Waiter) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.awaitPaceLocked(w)
 	return o.awaitRoomLocked(writeKind{}, w)
 }
 
@@ -148,7 +150,7 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 	}
 	o.mu.Lock()
 	for {
-		resized, now := in.share.Pool.Resized(), o.clock.Now() // before the check, so that no change is missed
+		resized := in.share.Pool.Resized() // before the check, so that no change is missed
 		if o.hasRoomLocked(kind) {
 			return true
 		}
@@ -157,7 +159,6 @@ func (o *Outbox) awaitRoomLocked(kind writeKind, w Waiter) bool {
 		}
 		progress := make(chan struct{})
 		in.progress = progress
-		o.wakeAtStallLocked(now)
 		o.mu.Unlock()
 		inTime := w.Wait(progress, resized)
 		o.mu.Lock()
@@ -190,6 +191,7 @@ func (o *Outbox) shrunkLocked() {
 		return
 	}
 	in.stuck = false
+	o.releasePacedLocked()
 	in.wakeLocked()
 }
 

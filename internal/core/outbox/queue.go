@@ -45,9 +45,6 @@ func (o *Outbox) prependLocked(bufs [][]byte, messages int64) {
 
 func (o *Outbox) appendLocked(bufs [][]byte, messages int64) {
 	now := o.clock.Now()
-	if o.limits.Refuse {
-		o.meterLocked(bufs, now)
-	}
 	for _, b := range bufs {
 		o.mu.pending += int64(len(b))
 		for len(b) > 0 {

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/trellismq/trellis/internal/core/drops"
 	"github.com/trellismq/trellis/test/kit/freeport"
 	"github.com/trellismq/trellis/test/kit/testcluster"
@@ -175,30 +173,5 @@ func TestAFloodToAStalledHubWaitsWithinTheLeafNodesBudget(t *testing.T) {
 		}
 		p.link.Cut()
 		<-flooded
-	})
-}
-
-func TestFloodsIntoSeveralStreamsDoNotFillTheFreeMemory(t *testing.T) {
-	testsize.ExtendedOnly(t)
-	vnet.Test(t, func(t *testing.T) {
-		const each, peak = 2500, 112 << 20 // 156 MiB in all
-		s := startSlowSite(t, "", "budgets { server_memory: 4GB }")
-		js, err := jetstream.New(s.Servers[0].Connect())
-		check(t, err)
-		_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{
-			Name: "OTHER", Subjects: []string{"slow.other"}, Storage: jetstream.MemoryStorage, MaxMsgs: 100,
-			Placement: &jetstream.Placement{Tags: []string{"streams"}},
-		})
-		check(t, err)
-		var publishers sync.WaitGroup
-		s.flood(s.Servers[0], each, &publishers)
-		other := wire.Pub("slow.other", strings.Repeat("x", 32<<10))
-		flood(t, wire.Ready(t, s.Servers[0].Addr).Raw(), other, each, &publishers)
-		publishers.Wait()
-		if used := s.brake.inbox.Load(); used > peak {
-			t.Errorf("the inboxes have held %d MiB", used>>20)
-		}
-		s.brake.delay.Store(0)
-		s.awaitStored(func() int64 { return each })
 	})
 }

@@ -43,8 +43,8 @@ func (s freezingStore) Submit(b *storage.Batch, done func(error)) error {
 }
 
 // startWithFreezingStores starts three servers, and returns the lock of each one's stores by its name.
-func startWithFreezingStores(t *testing.T) (*cluster, map[string]*wait.RWMutex) {
-	c := reserveCluster(t, 3)
+func startWithFreezingStores(t *testing.T, extra ...string) (*cluster, map[string]*wait.RWMutex) {
+	c := reserveCluster(t, 3, extra...)
 	locks := make(map[string]*wait.RWMutex)
 	for _, s := range c.Servers {
 		drivers := testcluster.Drivers()

@@ -16,10 +16,13 @@ import (
 // replySeparator stands between the two. No subject contains it.
 const replySeparator = " "
 
+// importedPrefix begins the reply subjects that an import makes.
+const importedPrefix = "_R_."
+
 // JoinImportedReply returns reply, followed by the publisher's own reply subject if the header block has one of a fast
 // batch. The result must pass [ResponseSubject] before a response is sent.
 func JoinImportedReply(reply, block []byte) []byte {
-	if !header.HasPrefix(reply, "_R_.") || IsFast(reply) {
+	if !header.HasPrefix(reply, importedPrefix) || IsFast(reply) {
 		return reply
 	}
 	value := header.Get(block, wire.HeaderRequestInfo)
@@ -36,6 +39,9 @@ func JoinImportedReply(reply, block []byte) []byte {
 
 // ResponseSubject undoes [JoinImportedReply].
 func ResponseSubject(reply []byte) []byte {
+	if !header.HasPrefix(reply, importedPrefix) {
+		return reply
+	}
 	first, _, _ := bytes.Cut(reply, []byte(replySeparator))
 	return first
 }

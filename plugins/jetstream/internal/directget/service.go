@@ -93,6 +93,15 @@ func start(s *Service, name string) (*Service, error) {
 	return s, nil
 }
 
+// SetLeading says whether the replica leads its stream. A leader is never behind, so it then answers all gets that
+// enter at its server. Those that enter at a follower stay spread, or a follower that lags would answer all of them.
+func (s *Service) SetLeading(leads bool) {
+	name := wire.DirectGetPrefix + s.env.Name
+	if account := s.env.Broker.Sessions().Dispatcher().ActiveAccount(s.env.Account); account != nil {
+		(*delivery.Target)(s.service.Target()).SetPreferred(leads, account, name, name+".>")
+	}
+}
+
 // Close stops serving and interrupts reads in progress.
 func (s *Service) Close() {
 	s.cancel()

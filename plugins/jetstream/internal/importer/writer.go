@@ -34,7 +34,7 @@ type writer struct {
 }
 
 func newWriter(source *Stream, progress func(int64)) *writer {
-	return &writer{source: source, progress: progress, window: intake.NewWindow(nil)}
+	return &writer{source: source, progress: progress, window: intake.NewWindow(nil, nil)}
 }
 
 // Admit implements the engine's frontend. Account and server limits do not apply to data that exists already.

@@ -2,6 +2,7 @@ package intake
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/trellismq/trellis/internal/base/budget"
 	"github.com/trellismq/trellis/plugins/engine"
@@ -27,11 +28,14 @@ type Window struct {
 	committed uint64    // batches so far
 	closed    bool
 	share     budget.Share // follows bytes
+	waiters   atomic.Int32 // calls of Acquire that wait for room
+	onWait    func()
 }
 
-// NewWindow returns an empty window. pool may be nil.
-func NewWindow(pool *budget.Pool) *Window {
-	w := &Window{share: budget.Share{Pool: pool}}
+// NewWindow returns an empty window. onWait is called, with the window locked, when a writer begins to wait. Both
+// arguments may be nil.
+func NewWindow(pool *budget.Pool, onWait func()) *Window {
+	w := &Window{share: budget.Share{Pool: pool}, onWait: onWait}
 	w.released.L = &w.mu
 	return w
 }
@@ -52,8 +56,8 @@ func (w *Window) Acquire(b *engine.Batch) bool {
 	size := Size(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for !w.closed && !w.fitsLocked(size) {
-		w.released.Wait()
+	if !w.fitsLocked(size) {
+		w.awaitRoomLocked(size)
 	}
 	if w.closed {
 		return false
@@ -63,6 +67,20 @@ func (w *Window) Acquire(b *engine.Batch) bool {
 	w.sizes = append(w.sizes, size)
 	return true
 }
+
+func (w *Window) awaitRoomLocked(size int) {
+	if w.onWait != nil {
+		w.onWait()
+	}
+	w.waiters.Add(1)
+	defer w.waiters.Add(-1)
+	for !w.closed && !w.fitsLocked(size) {
+		w.released.Wait()
+	}
+}
+
+// Full reports whether a writer is waiting for room.
+func (w *Window) Full() bool { return w.waiters.Load() > 0 }
 
 // Close makes Acquire fail. The batches in flight are still released.
 func (w *Window) Close() {

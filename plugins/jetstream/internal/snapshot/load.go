@@ -43,7 +43,9 @@ type Loaded struct {
 // Load reads an archive into a new stream and passes that to finish, which puts it into service. If anything fails, the
 // stream is deleted.
 func Load(ctx context.Context, t Target, from io.Reader, progress Progress, finish func(*Loaded) error) error {
-	l := &loader{ctx: ctx, target: t, progress: progress, window: intake.NewWindow(nil), rejected: make(chan error, 1)}
+	l := &loader{
+		ctx: ctx, target: t, progress: progress, window: intake.NewWindow(nil, nil), rejected: make(chan error, 1),
+	}
 	err := l.load(from)
 	if err == nil {
 		err = finish(&l.Loaded)
