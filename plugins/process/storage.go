@@ -42,6 +42,7 @@ func (d *storageDriver) Open(
 	s.opening.existing.Store(d.description.Capabilities&storage.Persistent != 0)
 	features := featuresOf(s.opened)
 	opening.BatchBytes = features.BatchBytes
+	opening.ReadAhead = true
 	if features.Gauge {
 		opening.Gauge = (&gauge{store: opened}).crowded
 	}
@@ -67,7 +68,6 @@ func unchanged(closed *pluginpb.Closed, opened *pluginpb.Opened) error {
 // then readable at once, and writable after Reopen has reported that epoch.
 type store struct {
 	*supervisor
-	readAhead readAhead
 	submitted atomic.Int64 // bytes of all batches so far
 
 	mu     sync.Mutex // guards all below
@@ -94,11 +94,7 @@ func (s *store) write(current *session, opening *storage.Opening) error {
 	if err != nil {
 		return err
 	}
-	fresh := newWriter(stream, opening, s.opening.space.Limit, func(batch *storage.Batch) {
-		current.served.Store(true)
-		s.readAhead.changed(batch)
-	})
-	s.readAhead.forget(func(pageKey) bool { return true })
+	fresh := newWriter(stream, opening, s.opening.space.Limit, func() { current.served.Store(true) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.writer != nil {
@@ -167,8 +163,8 @@ func (s *store) Reopen(ctx context.Context) (storage.Opening, error) {
 	return reply.Opening, s.write(current, &reply.Opening)
 }
 
-// read reads a page in the plugin.
-func (s *store) read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
+// Read implements storage.Store.
+func (s *store) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
 	reply := frame.Reply{Page: *f}
 	err := s.ask(ctx, &frame.Question{Call: frame.Read, Query: q, Context: frame.ReadContext(ctx)}, &reply)
 	*f = reply.Page
@@ -203,7 +199,6 @@ func (s *store) Close(ctx context.Context) (storage.State, error) {
 	w, _ := s.current()
 	w.pause(true)
 	settled := w.settle(ctx)
-	s.readAhead.fetching.Wait()
 	closed, err := s.close(ctx)
 	w.retire()
 	if len(closed.GetState()) == 0 {

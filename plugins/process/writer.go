@@ -20,7 +20,7 @@ type writer struct {
 	budget int
 	limit  func() int64 // see storage.Space
 	// applied is called for each completed batch, before its callback.
-	applied func(*storage.Batch)
+	applied func()
 
 	notifying sync.Mutex // held while callbacks are called; taken before mu
 
@@ -56,7 +56,7 @@ const (
 // newWriter starts the writer of an epoch. stopped, if not nil, is why it cannot write.
 func newWriter(
 	stream grpc.BidiStreamingClient[pluginpb.Frame, pluginpb.Frame], opening *storage.Opening,
-	limit func() int64, applied func(*storage.Batch),
+	limit func() int64, applied func(),
 ) *writer {
 	w := &writer{
 		stream: stream, epoch: opening.Epoch, budget: budget, applied: applied, stopped: stoppedBy(opening.Unwritable),
@@ -171,7 +171,7 @@ func (w *writer) finish(number uint64) {
 	}
 	w.mu.Unlock()
 	for i := range done {
-		w.applied(done[i].batch)
+		w.applied()
 		done[i].done(nil)
 	}
 	w.markNotified(n)

@@ -240,6 +240,7 @@ func (s *Store) submitToDriver(pb *pendingBatch) error {
 
 // onDriverDone is the driver's completion callback for a batch.
 func (s *Store) onDriverDone(pb *pendingBatch, err error) {
+	s.ahead.exclude(pb.batch.Ops) // even a batch that has failed may be applied
 	s.mu.Lock()
 	s.inFlight--
 	s.stall.answered = true

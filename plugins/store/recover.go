@@ -149,6 +149,7 @@ func (s *Store) reopen(ctx context.Context) bool {
 		return fenced
 	}
 	opening, err := s.inner.Reopen(ctx)
+	s.ahead.excludeAll()
 	switch {
 	case err != nil:
 	case opening.Previous.Epoch > epoch:

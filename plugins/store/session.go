@@ -230,7 +230,11 @@ func (sess *Session) Reopen(ctx context.Context) (storage.Opening, error) {
 
 // Read implements storage.Store.
 func (sess *Session) Read(ctx context.Context, q *storage.Query, f *storage.Frame) error {
-	return sess.store.read(ctx, sess.store.inner, q, f)
+	s := sess.store
+	if s.ahead != nil {
+		return s.read(ctx, s.ahead, q, f)
+	}
+	return s.read(ctx, s.inner, q, f)
 }
 
 // Logs implements storage.Store.

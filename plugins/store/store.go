@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/core/clock"
+	"github.com/trellismq/trellis/internal/base/pagecache"
 	"github.com/trellismq/trellis/internal/base/turns"
 	"github.com/trellismq/trellis/plugins/store/seal"
 	"github.com/trellismq/trellis/sdk/host"
@@ -56,6 +57,7 @@ type Store struct {
 	clock       clock.Clock
 	log         *slog.Logger
 	inner       storage.Store  // the driver's store
+	ahead       *readAhead     // nil unless the driver asks for it
 	catalogue   *Catalogue     // updated when logs are created and dropped; may be nil
 	remote      storage.Remote // nil unless the driver uses an object store
 	heldBytes   *atomic.Int64  // of the batches that wait for their turn; the driver reads it
@@ -169,6 +171,9 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		_, closeErr := inner.Close(ctx)
 		return nil, fmt.Errorf("store %q: %w", o.Name, errors.Join(err, closeErr))
 	}
+	if opening.ReadAhead && s.remote == nil && readsAhead { // a store with an object store has its own
+		s.ahead = &readAhead{Reader: s.inner, ctx: running, clock: s.clock, memory: pagecache.From(ctx).Server}
+	}
 	s.since = s.clock.Now()
 	s.logOpening(opening)
 	if opening.Unwritable != nil {
@@ -272,6 +277,7 @@ func (s *Store) Close(ctx context.Context) (storage.State, error) {
 	s.cancel()
 	<-s.recoveryDone
 	s.drainers.Wait()
+	s.ahead.close()
 	state, err := s.inner.Close(ctx)
 	var left []batchFailure
 	s.mu.Lock()

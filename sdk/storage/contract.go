@@ -154,6 +154,10 @@ type Opening struct {
 	// BatchBytes, if not 0, asks the host to keep batches below this size where it can. The store still accepts larger
 	// ones. As with Gauge, the host takes it from Open.
 	BatchBytes int `json:"-"`
+	// ReadAhead asks the host to fetch larger pages, and to fetch them early, for readers that go through a log. That
+	// pays if each Read is a query or a round trip. As with Gauge, the host takes it from Open, but only from a
+	// compiled-in driver: it always reads ahead in a process.
+	ReadAhead bool `json:"-"`
 	// Remote is nil unless the store moves old records to an object store. As with Gauge, the host takes it from Open,
 	// but only from a compiled-in driver.
 	Remote Remote `json:"-"`

@@ -32,7 +32,7 @@
 //	entries for a follower     1/64 for each other server, sized at the start
 //	each kind of cache         1/32: subjects, index pages, new messages, values, Raft entries, and an account's
 //	                           retained MQTT messages
-//	lookahead of transforms    1/32, at most 64 MiB
+//	reading ahead              1/32, at most 64 MiB, for transforms and stores together
 //	samples for a rollback     1/32, and 1/16 for new versions; the last quarter is for lists of up to 64 KiB
 //	accounts                   what is free below 3/4; at least 1/3; at most 2/5 in leases
 //

@@ -48,7 +48,7 @@ type Server struct {
 	working     atomic.Int64 // bytes in working sets, which bound the idle ones
 	leased      atomic.Int64 // bytes in leases
 	scratch     atomic.Int64 // bytes of running compilations
-	lookahead   atomic.Int64 // bytes that connections hold ahead of transforms
+	lookahead   atomic.Int64 // bytes that connections hold ahead of transforms, and stores ahead of readers
 	idle        idleList
 
 	// Table.Of makes these channels with the first account.

@@ -27,6 +27,7 @@
 //	literal-last-lookup      the same                                  a compiled filter
 //	value-cache              the value was read recently               a read from the store
 //	tail-cache               a consumer is caught up                   a read from the store
+//	read-ahead               a range follows one; SQL or a process     a read from the driver
 //	leader-lease             a refusal within 2 ms of a round          a round to a majority
 //	write-once               256 KiB of large records at once          journal, then segment
 //	journal-write-through    32 one-page commits, ext4 or XFS          a buffered write

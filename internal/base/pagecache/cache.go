@@ -48,6 +48,13 @@ func (c *Cache) SetLimit(limit int64) {
 	c.makeRoomLocked(0)
 }
 
+// Server returns the budget that SetServer has set, or nil.
+func (c *Cache) Server() *budget.Server {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.server
+}
+
 // SetServer lets a server's memory budget lower the default limit.
 func (c *Cache) SetServer(s *budget.Server) {
 	c.mu.Lock()

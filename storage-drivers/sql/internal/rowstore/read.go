@@ -245,7 +245,7 @@ func (p *page) probe(
 			return err
 		}
 		row := pageRow{size: r.Size()}
-		if inline < math.MaxInt && scanned.size > int64(inline) {
+		if inline < math.MaxInt && scanned.size > integer(inline) {
 			row = pageRow{size: int(scanned.size), absent: true}
 		}
 		if !visit(r, row) {
@@ -324,7 +324,8 @@ func (p *page) fetch(ctx context.Context, text string, arguments ...[]any) error
 type recordScan struct {
 	record                   storage.Record
 	subject, header, payload sql.RawBytes
-	size                     int64 // only a probe has it
+	seq, time, sum           integer
+	size                     integer // only a probe has it
 	into                     []any
 }
 
@@ -332,14 +333,32 @@ type recordScan struct {
 func (s *recordScan) next(rows *sql.Rows, probe bool) (*storage.Record, error) {
 	r := &s.record
 	if s.into == nil {
-		s.into = []any{&r.Seq, &r.Time, &s.subject, &s.header, &s.payload, &r.Sum}
+		s.into = []any{&s.seq, &s.time, &s.subject, &s.header, &s.payload, &s.sum}
 		if probe {
 			s.into = append(s.into, &s.size)
 		}
 	}
 	err := rows.Scan(s.into...)
+	r.Seq, r.Time, r.Sum = uint64(s.seq), int64(s.time), uint32(s.sum)
 	r.Subject = s.subject
 	r.Header = s.header
 	r.Payload = s.payload
 	return r, err
+}
+
+// integer scans a column without the reflection and the detour through text that database/sql uses for unsigned types.
+type integer int64
+
+// Scan implements sql.Scanner.
+func (n *integer) Scan(column any) error {
+	if value, ok := column.(int64); ok {
+		*n = integer(value)
+		return nil
+	}
+	var other sql.NullInt64
+	if err := other.Scan(column); err != nil || !other.Valid {
+		return fmt.Errorf("a %T is no integer of a record", column)
+	}
+	*n = integer(other.Int64)
+	return nil
 }

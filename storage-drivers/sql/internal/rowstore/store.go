@@ -207,7 +207,7 @@ func (s *Store) load(ctx context.Context, w *writer) (storage.Opening, error) {
 		return storage.Opening{}, err
 	}
 	state, err := s.state(ctx, w.conn)
-	return storage.Opening{Epoch: s.epoch, Previous: state}, err
+	return storage.Opening{Epoch: s.epoch, Previous: state, ReadAhead: true}, err
 }
 
 // state counts what the store holds, hidden rows included.
