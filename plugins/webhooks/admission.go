@@ -2,8 +2,8 @@ package webhooks
 
 import "time"
 
-// maxWaiting is how many messages beyond its concurrency a server holds in search of one that the receiver takes.
-// It leaves most of the default max_ack_pending to other servers, whose path to the receiver may work.
+// maxWaiting is how many messages beyond its concurrency a server holds: fetched ahead, or in search of one that the
+// receiver takes. It leaves most of the default max_ack_pending to other servers, whose path to the receiver may work.
 const maxWaiting = 256
 
 // admission is a snapshot of a breaker. It decides which delivery starts next, and how many messages are pulled.
@@ -50,9 +50,10 @@ func (a admission) next(queue []*delivery, isProbing bool) (index int, wait time
 	return index, wait
 }
 
-// demand returns how many messages to pull. Those that wait for a repeat take no slot.
-func (a admission) demand(queue []*delivery, busySlots, concurrency int) int {
-	held, wanted := len(queue)+busySlots, concurrency-busySlots
+// demand returns how many messages to pull, for the free slots and ahead of them. Those that wait for a repeat count
+// for neither.
+func (a admission) demand(queue []*delivery, busySlots, concurrency, ahead int) int {
+	held, wanted := len(queue)+busySlots, concurrency-busySlots+ahead
 	if a.isUnreachable && held > 0 {
 		return 0 // another message would fare no better
 	}
@@ -63,6 +64,9 @@ func (a admission) demand(queue []*delivery, busySlots, concurrency int) int {
 		if d.trial.isUntried() {
 			wanted--
 		}
+	}
+	if wanted < ahead/2 && !a.isOpen {
+		return 0 // a later pull gets more at once
 	}
 	return min(wanted, concurrency+maxWaiting-held)
 }

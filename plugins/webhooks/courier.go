@@ -11,13 +11,6 @@ import (
 )
 
 const (
-	// maxUnconfirmed bounds the acknowledgements that wait for their confirmation without a slot.
-	maxUnconfirmed = 1024
-	// An acknowledgement is repeated for about as long as the election of a leader takes.
-	ackAttempts = 10
-	ackTimeout  = 2 * time.Second
-	// drainAckTime limits the repeats of a draining endpoint, since the other servers may be stopping too.
-	drainAckTime = 5 * time.Second
 	// pauseYears stands for "until an operator resumes it", since a pause needs an end.
 	pauseYears = 100
 	// failureLogInterval is the least time between two log lines about failed deliveries.
@@ -37,34 +30,34 @@ type delivery struct {
 	stored *nats.MsgMetadata
 	parts  []*nats.Msg
 	reply  string // of the last part, which stands for all
+	size   int    // of all parts, in bytes
 
 	// These belong to the worker while the delivery has a slot, and otherwise to the puller.
-	next   int    // the first part that is not accepted yet
-	trial  trial  // of that part
-	answer string // the body of the acknowledgement; empty while it is undecided
+	next   int           // the first part that is not accepted yet
+	trial  trial         // of that part
+	answer string        // the body of the acknowledgement; empty while it is undecided
+	took   time.Duration // in its latest slot
 }
 
-// courier posts the deliveries of one connection, and acknowledges them. It is safe for concurrent use.
+// courier posts the deliveries of one connection, and decides their acknowledgements. It is safe for concurrent use.
 type courier struct {
 	*endpoint
 	js jetstream.JetStream
 	// ctx ends when the endpoint drains or the connection closes. That ends waits, but not open requests.
-	ctx        context.Context
-	confirming chan struct{} // a semaphore
-	loggedAt   atomic.Int64  // the Unix time of the latest log line about a failed delivery
+	ctx      context.Context
+	acker    *acker
+	loggedAt atomic.Int64 // the Unix time of the latest log line about a failed delivery
 }
 
-// deliver sends d to finished before the acknowledgement, so that no progress report follows that.
+// deliver posts d, and sends it to finished. If it then has an answer, the acker has room for that.
 func (c *courier) deliver(d *delivery, finished chan<- *delivery) {
+	start := time.Now()
 	d.answer = c.postParts(d)
-	if d.answer == "" {
-		finished <- d
-		return
+	d.took = time.Since(start)
+	if d.answer != "" {
+		c.acker.reserve()
 	}
-	c.confirming <- struct{}{}
 	finished <- d
-	c.acknowledge(d.reply, d.answer)
-	<-c.confirming
 }
 
 // postParts returns the body of the acknowledgement, or "" if the delivery has to wait for another turn.
@@ -153,17 +146,5 @@ func (c *courier) logFailure(stored *nats.MsgMetadata, r result) {
 	isFirst := c.loggedAt.CompareAndSwap(previous, time.Now().Unix())
 	if isFirst {
 		c.log.Warn("A delivery of a webhook has failed", "sequence", stored.Sequence.Stream, "error", r.reason)
-	}
-}
-
-// acknowledge waits for the confirmation. Without one, the message is delivered again after ack_wait.
-func (c *courier) acknowledge(reply, body string) {
-	start := time.Now()
-	for range ackAttempts {
-		_, err := c.js.Conn().Request(reply, []byte(body), ackTimeout)
-		isOutOfTime := c.ctx.Err() != nil && time.Since(start) >= drainAckTime
-		if err == nil || isOutOfTime || c.js.Conn().IsClosed() || !sleep(c.requests, retryInterval) {
-			return
-		}
 	}
 }

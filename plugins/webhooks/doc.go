@@ -5,8 +5,9 @@
 //
 //   - The consumer holds all durable state, and its delivery count is the only retry counter. So every server pulls,
 //     without an election.
-//   - A server pulls only as many messages as it has free slots. A slot is free when its request has ended: the
+//   - A server pulls for its free slots, and 20 ms of work ahead. A slot is free when its request has ended: the
 //     confirmation of the acknowledgement waits for a disk, and is awaited beside the next request.
+//   - While there is a queue of work, acknowledgements go out in bursts, since each burst costs a sync.
 //   - A message whose failure may be the path's gives up its slot, and is kept in progress. It is repeated when another
 //     one has succeeded, or as a probe. Only an endpoint that drains gives it back, with an uncounted nak: nats-server
 //     and earlier releases count that too.

@@ -91,6 +91,10 @@ func (e *endpoint) serve() error {
 	ctx, cancel := context.WithCancel(e.requests)
 	defer cancel()
 	tasks.Go(func() { e.watcher.run(ctx, js) })
-	c := &courier{endpoint: e, js: js, ctx: ctx, confirming: make(chan struct{}, maxUnconfirmed)}
+	acker, err := newAcker(ctx, nc, &tasks)
+	if err != nil {
+		return err
+	}
+	c := &courier{endpoint: e, js: js, ctx: ctx, acker: acker}
 	return newPuller(c, cancel, &tasks).run()
 }

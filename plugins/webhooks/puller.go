@@ -1,8 +1,10 @@
 package webhooks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +20,8 @@ const (
 	pullGrace  = time.Second
 	// progressReports is how many are sent within the consumer's ack_wait.
 	progressReports = 3
+	// orderByKey is the metadata of a consumer that delivers a key's next message only after the acknowledgement.
+	orderByKey = "trellis.order_by"
 )
 
 // pullState says what a puller's next pull request waits for.
@@ -30,9 +34,9 @@ const (
 	pullEnded             // there will be none
 )
 
-// puller fetches messages for the free slots, and keeps those that it holds in progress. It has at most one pull
-// request open. The consumers of nats.go cannot do this: they fetch ahead, and know nothing of split messages.
-// Its fields belong to the goroutine of run.
+// puller fetches messages for the slots, and keeps those that it holds in progress. It has at most one pull request
+// open. The consumers of nats.go cannot do this: they fetch ahead of a slow receiver too, and know nothing of split
+// messages. Its fields belong to the goroutine of run.
 type puller struct {
 	*courier
 	cancel context.CancelFunc // ends the courier's context
@@ -43,13 +47,16 @@ type puller struct {
 	state    pullState
 	pulls    int         // numbers the reply subjects
 	expected int         // messages that the open request may still get
+	room     int         // bytes likewise
 	timer    *time.Timer // ends pullOpen and pullResting
+	prefetch prefetch
 
 	partial  *delivery          // a split message whose last part has not arrived
 	queue    []*delivery        // those that wait for a slot or for the breaker
 	due      *time.Timer        // ends the wait for the breaker
 	probe    *delivery          // in a slot, or nil
 	held     map[*delivery]bool // those in the queue and in the slots
+	heldSize int                // their bytes
 	finished chan *delivery
 	idle     chan *delivery // to the workers that wait for their next delivery
 
@@ -71,6 +78,7 @@ func (p *puller) run() error {
 	defer p.timer.Stop()
 	defer p.due.Stop()
 	defer p.progress.Stop()
+	defer p.acker.flush()
 	sub, messages, err := p.subscribe()
 	if err != nil {
 		return err
@@ -144,9 +152,20 @@ func (p *puller) pull() {
 		p.ackWait = consumer.config.AckWait
 		p.progress.Reset(p.ackWait / progressReports)
 	}
-	batch, expiry := p.breaker.admission().demand(p.queue, p.busySlots(), p.target.Load().concurrency), pullExpiry
-	if p.state != pullReady || batch <= 0 || consumer.paused {
+	if p.state != pullReady || consumer.paused {
 		return
+	}
+	concurrency, ahead := p.target.Load().concurrency, 0
+	if p.heldSize < prefetchBytes {
+		ahead = p.prefetch.messages(concurrency, consumer.config)
+	}
+	batch, expiry := p.breaker.admission().demand(p.queue, p.busySlots(), concurrency, ahead), pullExpiry
+	if batch <= 0 {
+		return
+	}
+	maxBytes := 0
+	if batch > concurrency {
+		maxBytes = min(prefetchBytes, cmp.Or(consumer.config.MaxRequestMaxBytes, prefetchBytes))
 	}
 	if limit := consumer.config.MaxRequestBatch; limit > 0 {
 		batch = min(batch, limit)
@@ -156,8 +175,9 @@ func (p *puller) pull() {
 	}
 	p.pulls++
 	p.expected = batch
+	p.room = cmp.Or(maxBytes, math.MaxInt)
 	p.enter(pullOpen, expiry+pullGrace)
-	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, batch, expiry)
+	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"max_bytes":%d}`, batch, expiry, maxBytes)
 	// This fails only on a closed connection, which ends the subscription.
 	_ = p.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+p.stream+"."+p.consumer, p.replySubject(), request)
 }
@@ -179,6 +199,7 @@ func (p *puller) receive(m *nats.Msg) {
 		d = &delivery{stored: stored}
 	}
 	d.parts = append(d.parts, m)
+	d.size += m.Size()
 	if isContinued(m.Reply) {
 		p.partial = d
 		return
@@ -186,10 +207,12 @@ func (p *puller) receive(m *nats.Msg) {
 	p.partial = nil
 	d.reply = m.Reply
 	p.held[d] = true
+	p.heldSize += d.size
 	p.queue = append(p.queue, d)
 	p.counts.noteDelivery(stored.Timestamp)
 	p.expected--
-	if p.expected == 0 {
+	p.room -= d.size
+	if p.expected == 0 || p.room == 0 { // no status may follow
 		p.enter(pullReady, 0)
 	}
 }
@@ -198,14 +221,18 @@ func (p *puller) receiveStatus(m *nats.Msg) {
 	if m.Subject != p.replySubject() {
 		return
 	}
-	status := m.Header.Get("Status")
-	if status == "408" { // it has expired
+	status, reason := m.Header.Get("Status"), m.Header.Get("Description")
+	switch {
+	case status == "408", reason == "Batch Completed": // it has expired, or has left some of max_bytes
 		p.enter(pullReady, 0)
-		return
+	case reason == "Message Size Exceeds MaxBytes":
+		p.prefetch = prefetch{} // so that the next request has no such limit
+		p.enter(pullReady, 0)
+	default:
+		p.log.Debug("The pull request of a webhook has failed", "status", status, "reason", reason)
+		p.watcher.stale.raise()
+		p.enter(pullResting, retryInterval)
 	}
-	p.log.Debug("The pull request of a webhook has failed", "status", status, "reason", m.Header.Get("Description"))
-	p.watcher.stale.raise()
-	p.enter(pullResting, retryInterval)
 }
 
 func (p *puller) busySlots() int { return len(p.held) - len(p.queue) }
@@ -215,10 +242,33 @@ func (p *puller) freeSlot(d *delivery) {
 		p.probe = nil
 	}
 	if d.answer == "" {
-		p.queue = append(p.queue, d)
+		p.prefetch = prefetch{}
+		p.requeue(d)
 		return
 	}
-	delete(p.held, d)
+	delete(p.held, d) // so that no progress report follows the acknowledgement
+	p.heldSize -= d.size
+	p.prefetch.noteDelivery(d.took)
+	p.acker.add(d.reply, d.answer)
+	if d.answer != ack || p.mayAwaitAcks() {
+		p.acker.flush()
+	}
+}
+
+// requeue puts d before the untried deliveries. The breaker needs their successes between its repeats.
+func (p *puller) requeue(d *delivery) {
+	at := slices.IndexFunc(p.queue, func(queued *delivery) bool { return queued.trial.isUntried() })
+	if at < 0 {
+		at = len(p.queue)
+	}
+	p.queue = slices.Insert(p.queue, at, d)
+}
+
+// mayAwaitAcks reports whether a message could be held up by acknowledgements that wait for their burst.
+func (p *puller) mayAwaitAcks() bool {
+	consumer := p.watcher.current().config
+	runsDry := len(p.queue) < p.target.Load().concurrency // as at max_ack_pending
+	return runsDry || consumer == nil || consumer.Metadata[orderByKey] != "" || consumer.AckWait < time.Second
 }
 
 // choose returns the index of the queued delivery that starts now, or -1.
