@@ -18,7 +18,7 @@
 //
 // [github.com/trellismq/trellis/sdk/option] describes the options, so that the broker validates them before Open. A
 // driver without settings leaves Options nil. [github.com/trellismq/trellis/sdk/host] gives an open driver the broker's
-// log, clock and services.
+// log, clock and services. [github.com/trellismq/trellis/sdk/jsonindex] reads JSON payloads without decoding them.
 //
 // # Runtimes
 //

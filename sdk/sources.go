@@ -4,7 +4,7 @@ import "embed"
 
 // Sources holds the source files, including tests, by their path below sdk.
 //
-//go:embed artefact auth host internal option plugin proto storage textfile transform
+//go:embed artefact auth host internal jsonindex option plugin proto storage textfile transform
 //go:embed conformance/*.go conformance/authtest conformance/storagetest conformance/transformtest
 //go:embed python/*.py python/trellis_plugin/*.py
 //go:embed guest/go guest/c guest/rust/Cargo.toml guest/rust/src

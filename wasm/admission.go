@@ -35,13 +35,18 @@ func compileLimit(size int, payer budget.Payer) (bytes int64, option string) {
 
 // admit returns the cost of a module, or refuses one that is too costly for its payer. It compiles nothing.
 func admit(module []byte, payer budget.Payer) (fuel.Cost, error) {
+	return admitBy(fuel.Estimate, module, payer)
+}
+
+// admitBy is admit with another source of the estimate.
+func admitBy(estimate func([]byte, int64) (fuel.Cost, error), module []byte, payer budget.Payer) (fuel.Cost, error) {
 	allowed, option := compileLimit(len(module), payer)
 	limited := allowed > 0 && !payer.Committed
 	limit := max(ceiling(len(module)), 2*allowed)
 	if limited {
 		limit = 2 * allowed // for the compiled code, and as much again while it is compiled
 	}
-	cost, err := fuel.Estimate(module, limit)
+	cost, err := estimate(module, limit)
 	switch {
 	case limited && errors.Is(err, fuel.ErrCost):
 		return cost, fmt.Errorf("the module exceeds the %d bytes that %s allows: %w", allowed, option, err)

@@ -86,7 +86,7 @@ func measureCompilation(ctx context.Context, t *testing.T, module []byte) (used,
 	var p *program
 	var err error
 	peak := peakOf(func() {
-		g, err = newGuest(ctx, &artefact.Artefact{Name: "test"}, module)
+		g, err = newGuest(ctx, &artefact.Artefact{Name: "test"}, module, artefact.Sum{})
 		if err == nil {
 			p, err = g.compile(ctx)
 		}

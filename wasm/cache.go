@@ -23,15 +23,23 @@ var cacheUsers = struct {
 	byDir map[string]int
 }{byDir: make(map[string]int)}
 
-// holdCache returns the folder for the guest's compiled code, or "" for none, and a function that ends its use.
-func (g *guest) holdCache() (dir string, release func()) {
+// cacheDir returns the folder for the guest's compiled code, or "" for none.
+func (g *guest) cacheDir() string {
 	switch {
 	case g.cache == "":
-		return "", func() {}
+		return ""
 	case g.digest == "":
-		return filepath.Join(g.cache, "wasm"), func() {}
+		return filepath.Join(g.cache, "wasm")
 	}
-	dir = filepath.Join(g.cache, "wasm", deployedCache, g.digest)
+	return filepath.Join(g.cache, "wasm", deployedCache, g.digest)
+}
+
+// holdCache returns cacheDir, and a function that ends its use.
+func (g *guest) holdCache() (dir string, release func()) {
+	dir = g.cacheDir()
+	if dir == "" || g.digest == "" {
+		return dir, func() {}
+	}
 	cacheUsers.Lock()
 	defer cacheUsers.Unlock()
 	cacheUsers.byDir[dir]++

@@ -38,9 +38,10 @@ type guest struct {
 	limits  limits
 	grants  grants
 	cost    fuel.Cost
-	cache   string // a folder, or empty
-	digest  string // of a deployed module; otherwise empty
-	short   bool   // its fuel is not in slices
+	sum     artefact.Sum // of the original
+	cache   string       // a folder, or empty
+	digest  string       // of a deployed module; otherwise empty
+	short   bool         // its fuel is not in slices
 	// scalesFuel is set if the fuel limit is the default, which grows with the size of a message.
 	scalesFuel bool
 	figures    *figures
@@ -48,18 +49,29 @@ type guest struct {
 	script     *script // nil unless the module is an interpreter
 
 	cacheWarning, interpreterWarning sync.Once
+	caching                          sync.Once // of the sliced module; see keepMetered
 }
 
 // newGuest checks a module and adds the fuel counter. The estimate of its cost comes first: it refuses what would
 // exhaust the runtime.
-func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest, error) {
+func newGuest(ctx context.Context, a *artefact.Artefact, module []byte, sum artefact.Sum) (*guest, error) {
 	g := &guest{
-		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), cache: a.Cache, figures: new(figures),
+		name: a.Name, limits: limitsOf(a.Settings), grants: grantsOf(a.Settings), sum: sum, cache: a.Cache,
+		figures: new(figures),
 	}
 	g.log = cmp.Or(a.Log, slog.New(slog.DiscardHandler))
+	if a.Content != "" {
+		g.digest = sum.String()
+	}
+	estimate := fuel.Estimate
+	if kept := g.readMetered(); kept != nil {
+		g.sliced = kept.sliced
+		g.caching.Do(func() {})
+		estimate = kept.estimate
+	}
 	payer := budget.From[budget.Payer](ctx)
 	var err error
-	g.cost, err = admit(module, payer)
+	g.cost, err = admitBy(estimate, module, payer)
 	if err != nil {
 		return nil, err
 	}
@@ -72,14 +84,25 @@ func newGuest(ctx context.Context, a *artefact.Artefact, module []byte) (*guest,
 	return g, payer.Compile(ctx, g.cost.Scratch, func() error { return g.meter(ctx, module) })
 }
 
-// meter validates the module and adds the fuel counter.
-func (g *guest) meter(ctx context.Context, module []byte) error {
-	metered, err := fuel.Slice(module, startFuel, slice)
+// slice adds the fuel counter in slices, and validates the module's code.
+func (g *guest) slice(ctx context.Context, module []byte) (err error) {
+	g.sliced, err = fuel.Slice(module, startFuel, slice)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrGuest, err)
 	}
-	g.sliced, g.scalesFuel = metered, g.limits.fuel == 0
-	imported, err := g.validate(ctx, module)
+	return g.validateCode(ctx, module)
+}
+
+// meter validates the module and adds the fuel counter, as far as the cache has not supplied that.
+func (g *guest) meter(ctx context.Context, module []byte) error {
+	if g.sliced == nil {
+		if err := g.slice(ctx, module); err != nil {
+			return err
+		}
+	}
+	metered := g.sliced
+	g.scalesFuel = g.limits.fuel == 0
+	imported, err := g.validateInterface(ctx, module)
 	if err != nil {
 		return err
 	}

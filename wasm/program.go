@@ -98,6 +98,7 @@ func (g *guest) compileCached(ctx context.Context, dir string, module []byte, sh
 		p, cacheErr = g.compileWith(ctx, config.WithCompilationCache(cache), module, short)
 		if cacheErr == nil {
 			p.cache = cache
+			g.caching.Do(g.keepMetered)
 			return p, nil
 		}
 		_ = cache.Close(ctx) // it cannot fail

@@ -106,12 +106,9 @@ func readPlugin(ctx context.Context, a *artefact.Artefact) (*plugin, artefact.Su
 	if err != nil {
 		return nil, sum, err
 	}
-	g, err := newGuest(ctx, a, module)
+	g, err := newGuest(ctx, a, module, sum)
 	if err != nil {
 		return nil, sum, fmt.Errorf("%s: %w", a.Location, err)
-	}
-	if a.Content != "" {
-		g.digest = sum.String()
 	}
 	p := &plugin{guest: g, opened: make(map[*opened]struct{}), since: time.Now()}
 	p.manifest, err = inspect(a, module)

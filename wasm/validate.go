@@ -10,15 +10,18 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// validate checks that the original module is valid WebAssembly, which metering relies on, and a valid guest. It
-// returns the guest's imports. It does not compile the code.
-func (g *guest) validate(ctx context.Context, module []byte) (imported []api.FunctionDefinition, err error) {
+// validateCode checks that the original module is valid WebAssembly, which metering relies on. It does not compile it.
+func (g *guest) validateCode(ctx context.Context, module []byte) error {
 	runtime := wazero.NewRuntimeWithConfig(ctx, g.configured(wazero.NewRuntimeConfigInterpreter()))
 	defer runtime.Close(ctx)
-	_, err = decode(experimental.WithFunctionListenerFactory(ctx, stopAfterValidation{}), runtime, module)
-	if err != nil {
-		return nil, err
-	}
+	_, err := decode(experimental.WithFunctionListenerFactory(ctx, stopAfterValidation{}), runtime, module)
+	return err
+}
+
+// validateInterface checks that a valid module is a guest within its limits and grants, and returns its imports.
+func (g *guest) validateInterface(ctx context.Context, module []byte) ([]api.FunctionDefinition, error) {
+	runtime := wazero.NewRuntimeWithConfig(ctx, g.configured(wazero.NewRuntimeConfigInterpreter()))
+	defer runtime.Close(ctx)
 	read, err := decode(ctx, runtime, withoutCode(module))
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 var errNotUTF8 = errors.New("a string is not valid UTF-8")

@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"github.com/trellismq/trellis/internal/base/header"
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // object is a CEL map with string keys that keeps their order. A look-up in a JSON object or a header block reads it in

@@ -13,9 +13,9 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/printable"
 	"github.com/trellismq/trellis/internal/base/redact"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 	"github.com/trellismq/trellis/sdk/transform"
 )
 

@@ -19,7 +19,7 @@ var driverFolders = []string{
 // driverLibraries are internal packages that an outside driver could copy: the server passes nothing through them.
 var driverLibraries = []string{
 	"internal/base/armor", "internal/base/fastpath", "internal/base/fsync", "internal/base/header",
-	"internal/base/jsonindex", "internal/base/mistake", "internal/base/pattern", "internal/base/redact",
+	"internal/base/mistake", "internal/base/pattern", "internal/base/redact",
 	"internal/base/varint", "internal/expression", "internal/script/bundle", "internal/script/bundler",
 	"internal/base/accounthash",
 	"internal/base/accountname",

@@ -28,11 +28,11 @@ const (
 // The packages of sdk that a guest needs, and a process.
 var (
 	guestPackages = []string{
-		"artefact", "auth", "guest/go", "host", "internal/pluginstore", "option", "option/suggest", "proto/frame",
-		"storage", "storage/readonly", "textfile", "transform",
+		"artefact", "auth", "guest/go", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest",
+		"proto/frame", "storage", "storage/readonly", "textfile", "transform",
 	}
 	processPackages = []string{
-		"artefact", "auth", "host", "internal/pluginstore", "option", "option/suggest", "plugin", "proto",
+		"artefact", "auth", "host", "internal/pluginstore", "jsonindex", "option", "option/suggest", "plugin", "proto",
 		"proto/frame", "proto/pluginpb", "storage", "storage/readonly", "textfile", "transform",
 	}
 	// testPackages are for the project's own Go tests. "go mod tidy" fetches testModules once they are imported.

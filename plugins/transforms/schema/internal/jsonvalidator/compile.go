@@ -11,9 +11,9 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/trellismq/trellis/internal/base/budget"
-	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/pattern"
 	"github.com/trellismq/trellis/plugins/transforms/schema/internal/jspattern"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // Limits on all documents of a schema. The library's compiler takes time quadratic in the number of subschemas.

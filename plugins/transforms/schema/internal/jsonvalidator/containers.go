@@ -1,7 +1,7 @@
 package jsonvalidator
 
 import (
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 func (w *walker) object(n *node, v jsonindex.Value) verdict {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/plugins/transforms/schema/internal/jspattern"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // node is a compiled subschema, prepared for the walk. Keywords that need no preparation are read from the schema.

@@ -6,9 +6,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/internal/base/pattern"
 	"github.com/trellismq/trellis/plugins/transforms/schema/internal/jspattern"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // Costs, in the units of walker.charge.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
 	"github.com/trellismq/trellis/plugins/transforms/schema/internal/jspattern"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 const (

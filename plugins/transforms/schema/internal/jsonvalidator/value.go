@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // Numbers are compared exactly, at a cost that grows with their digits and their exponent.

@@ -3,7 +3,7 @@ package jsonvalidator
 import (
 	"time"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 )
 
 // verdict is the result of the walk for a subschema. The verdict of a conjunction is the least of its parts.

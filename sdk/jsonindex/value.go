@@ -40,6 +40,12 @@ func (v Value) Raw() []byte {
 	return v.doc.text[n.start:n.end]
 }
 
+// Span returns where Raw is in the text, for a caller that replaces the value.
+func (v Value) Span() (start, end int) {
+	n := v.node()
+	return int(n.start), int(n.end)
+}
+
 // Len returns the number of an array's elements, or of an object's members, including repeated ones.
 func (v Value) Len() int { return int(v.node().length) }
 
@@ -63,9 +69,13 @@ func (v Value) Elements() iter.Seq[Value] {
 	}
 }
 
-// Members yields the names and values of an object's members in order, including repeated ones.
+// Members yields the names and values of an object's members in order, including repeated ones. It yields nothing for
+// another kind.
 func (v Value) Members() iter.Seq2[Value, Value] {
 	return func(yield func(name, value Value) bool) {
+		if v.Kind() != Object {
+			return
+		}
 		nodes := v.doc.nodes
 		for i := v.index + 1; i < nodes[v.index].next; i = nodes[i+1].next {
 			if !yield(Value{v.doc, i}, Value{v.doc, i + 1}) {
@@ -92,9 +102,13 @@ func (v Value) Float() float64 {
 	return f
 }
 
-// Text returns the content of a string. It allocates only if the string has escapes or characters beyond ASCII.
+// Text returns the content of a string, and nil for another kind. It allocates only if the string has escapes or
+// characters beyond ASCII.
 func (v Value) Text() []byte {
 	n := v.node()
+	if n.kind != String {
+		return nil
+	}
 	content := v.doc.text[n.start+1 : n.end-1]
 	if n.plain {
 		return content
@@ -106,6 +120,9 @@ func (v Value) Text() []byte {
 // encodes an unpaired surrogate as if it were a character, which is invalid too.
 func (v Value) ExactText() []byte {
 	n := v.node()
+	if n.kind != String {
+		return nil
+	}
 	content := v.doc.text[n.start+1 : n.end-1]
 	if n.plain {
 		return content

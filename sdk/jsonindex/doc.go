@@ -3,4 +3,7 @@
 //
 // It accepts the texts that encoding/json accepts, within [MaxDepth] and [MaxValues], and decodes strings in the same
 // way. Of several members with the same name, the last one counts.
+//
+// In a WASM module, it is many times faster than encoding/json. To change a value, copy the text around its
+// [Value.Span]; examples/transform-orders/orders/mask.go does that.
 package jsonindex

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/trellismq/trellis/internal/base/jsonindex"
+	"github.com/trellismq/trellis/sdk/jsonindex"
 	"github.com/trellismq/trellis/test/kit/proptest"
 )
 
@@ -95,4 +95,20 @@ func TestLimits(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(sample))
 	f.Fuzz(func(t *testing.T, text []byte) { compare(t, text) })
+}
+
+func TestAValueOfAnotherKindHasNoMembersAndNoText(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{" 1", " [1]", " null"} {
+		root, err := new(jsonindex.Document).Parse([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range root.Members() {
+			t.Errorf("%s has a member", text)
+		}
+		if start, end := root.Span(); root.Text() != nil || root.ExactText() != nil || start != 1 || end != len(text) {
+			t.Errorf("%s has the text %q, from %d to %d", text, root.Text(), start, end)
+		}
+	}
 }
