@@ -44,6 +44,7 @@ type options struct {
 	footprint bool
 	console   bool
 	migrate   bool
+	stock     bool
 	size      float64       // of the scale or cluster suite, as a fraction of the full size
 	transform bool          // run the transform suite
 	compiled  string        // binary of compiled/main.go
@@ -108,8 +109,9 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	flags.BoolVar(&o.tenants, "tenants", false, "run the tenant suite: first logins and memory with a template")
 	flags.BoolVar(&o.footprint, "footprint", false, "run the footprint suite: size and idle memory of small builds")
 	flags.BoolVar(&o.migrate, "migrate", false, "run the migration suite: the rate and the pause of trellis migrate")
+	flags.BoolVar(&o.stock, "stock", false, "run the stock suite: nats bench at equal durability, and a large upload")
 	flags.BoolVar(&o.console, "console", false, "run the console suite: the time of a page at two sizes")
-	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of the scale, cluster or deployment suite by this")
+	flags.Float64Var(&o.size, "size", 1, "multiply the sizes of a suite by this")
 	flags.BoolVar(&o.index, "index", false, "run the index suite: memory and restart time with 10 and 100 M messages")
 	flags.StringVar(&o.keep, "keep", "", "keep the stores of -index in this directory, and use them again")
 	flags.BoolVar(&o.tiered, "tiered", false, "run the tiered suite: rates, disk use and requests with an object store")
@@ -126,7 +128,7 @@ func parseOptions(args []string, errs io.Writer) (options, error) {
 	if o.cluster && !isSet(flags, "rounds") {
 		o.rounds = 1
 	}
-	if o.consumers {
+	if o.consumers || o.stock && o.postgres != "" {
 		o.server = "trellis"
 	}
 	if o.index || o.tiered || o.soak > 0 {
@@ -188,6 +190,8 @@ func (o options) check() error {
 		return errors.New("-footprint cannot be used with another suite, -futex, -server, -open, -store or -disable")
 	case o.postgres != "" && (o.storage != "" || !o.hasBaseline() && o.server != "trellis"):
 		return errors.New("-postgres needs -baseline, -disable or -server trellis, and cannot be used with -store")
+	case o.stock && (o.scale || o.futex || o.streaming || o.cluster || o.transform || o.migrate || o.mosquitto != ""):
+		return errors.New("-stock cannot be used with another suite, -futex or -mosquitto")
 	case o.soak < 0:
 		return errors.New("-soak must not be negative")
 	case o.timing.warmup < 0:
@@ -298,6 +302,9 @@ func (o options) names() (names []string) {
 		}
 		return names
 	}
+	if o.stock {
+		return o.stockRowNames()
+	}
 	if o.console {
 		return o.consoleRowNames()
 	}
@@ -382,6 +389,9 @@ func bench(ctx context.Context, o options, out, log io.Writer) (err error) {
 	}
 	if o.migrate {
 		return benchMigration(ctx, o, programs, dir, out, log)
+	}
+	if o.stock {
+		return benchStock(ctx, o, programs, dir, out, log)
 	}
 	if o.console {
 		return benchConsole(ctx, o, programs[0], dir, out, log)

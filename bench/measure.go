@@ -80,7 +80,7 @@ func measure(ctx context.Context, sc scenario, g generator, p program, dir strin
 	if sc.postgres != "" {
 		db := &database{programs: sc.postgres}
 		defer func() { err = errors.Join(err, db.stop()) }()
-		p.more, err = db.start(ctx)
+		p.more, err = db.start(ctx, databaseRoundTrip)
 		if err != nil {
 			return noSample(), err
 		}

@@ -34,7 +34,7 @@ func postgresScenarios(programs string) []scenario {
 	}
 }
 
-// A database is a new PostgreSQL behind a proxy that delays.
+// A database is a new PostgreSQL, which may be behind a proxy that delays.
 type database struct {
 	programs string
 	dir      string
@@ -43,7 +43,7 @@ type database struct {
 }
 
 // start returns the configuration of a store in the database. Call stop also after an error.
-func (d *database) start(ctx context.Context) (configuration []byte, err error) {
+func (d *database) start(ctx context.Context, roundTrip time.Duration) (configuration []byte, err error) {
 	ctx, d.cancel = context.WithCancel(ctx)
 	if err := d.create(); err != nil {
 		return nil, err
@@ -65,10 +65,12 @@ func (d *database) start(ctx context.Context) (configuration []byte, err error) 
 			return nil, fmt.Errorf("waiting for PostgreSQL: %w", err)
 		}
 	}
-	delay := new(atomic.Int64)
-	delay.Store(int64(databaseRoundTrip / 2))
-	proxy, err := startProxy(ctx, addr, delay)
-	dsn := fmt.Sprintf("postgres://bench@%v/postgres?sslmode=disable", proxy)
+	if roundTrip > 0 {
+		delay := new(atomic.Int64)
+		delay.Store(int64(roundTrip / 2))
+		addr, err = startProxy(ctx, addr, delay)
+	}
+	dsn := fmt.Sprintf("postgres://bench@%v/postgres?sslmode=disable", addr)
 	return fmt.Appendf(nil, "storage { streams { driver: postgres, dsn: %q } }\n", dsn), err
 }
 

@@ -34,10 +34,12 @@ const orderSchema = `{
 type transformRow struct {
 	name      string
 	transform place
-	// reference is a driver of compiled/main.go, or empty for no transform.
+	// reference is a driver of compiled/drivers.go, or empty for no transform.
 	reference  string
 	header     string // of each message; may be empty
 	floor, aim float64
+	// referenceGuest, unless it is nil, replaces that driver. It runs on the baseline, if there is one.
+	referenceGuest place
 	// inProcess makes the transform the reference itself, in a plugin process.
 	inProcess bool
 	// start replaces the flood of orders on both sides, unless it is nil.
@@ -45,7 +47,7 @@ type transformRow struct {
 }
 
 func transformRows() []transformRow {
-	return []transformRow{
+	return append([]transformRow{
 		scriptRow(),
 		{
 			name: "schema", reference: "go_validate", floor: 1.5, aim: 0.7,
@@ -62,7 +64,7 @@ func transformRows() []transformRow {
 		identityRow(),
 		rateLimitRow(),
 		processRow(),
-	}
+	}, guestRows()...)
 }
 
 // byDriver is a compiled-in driver.

@@ -3,18 +3,18 @@ package main
 import (
 	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 )
 
-//go:embed compiled/main.go
-var compiledSource []byte
+// compiledSources returns the files of a program with the reference transforms, as seen from the module of trellis.
+func compiledSources(main string) []string {
+	return []string{"bench/compiled/drivers.go", "bench/compiled/" + main}
+}
 
 // transformRows returns the rows that were asked for.
 func (o options) transformRows() []transformRow {
@@ -30,6 +30,9 @@ func (o options) transformRowNames() (names []string) {
 	if o.measuresStart() {
 		names = append(names, startRow)
 	}
+	if o.measuresCachedStart() {
+		names = append(names, cachedStartRow)
+	}
 	return names
 }
 
@@ -39,10 +42,7 @@ func (o options) compiledProgram(ctx context.Context, dir string) (program, erro
 		return existing(trellisName, o.compiled)
 	}
 	p := program{name: trellisName, path: filepath.Join(dir, "compiled")}
-	if err := os.WriteFile(p.path+".go", compiledSource, 0o600); err != nil {
-		return p, err
-	}
-	_, err := goTool(ctx, "..", "build", "-o", p.path, p.path+".go")
+	_, err := goTool(ctx, "..", append([]string{"build", "-o", p.path}, compiledSources("main.go")...)...)
 	return p, err
 }
 
@@ -81,17 +81,26 @@ func benchTransforms(ctx context.Context, o options, dir string, out, log io.Wri
 	if o.measuresStart() {
 		failed = errors.Join(failed, reportStart(ctx, &r, o, measured))
 	}
+	if o.measuresCachedStart() {
+		failed = errors.Join(failed, reportCachedStart(ctx, &r, o, measured, dir, log))
+	}
 	return errors.Join(failed, r.err)
 }
 
-func formatLimit(limit float64) string { return strconv.FormatFloat(limit, 'g', -1, 64) }
+// formatLimit writes a floor or an aim. A limit of 0 is none.
+func formatLimit(limit float64) string {
+	if limit == 0 {
+		return absent
+	}
+	return strconv.FormatFloat(limit, 'g', -1, 64)
+}
 
 // missedLimit names the highest limit that a figure exceeds.
 func missedLimit(figure, floor, aim float64) string {
 	switch {
-	case figure > floor:
+	case floor > 0 && figure > floor:
 		return "floor"
-	case figure > aim:
+	case aim > 0 && figure > aim:
 		return "aim"
 	}
 	return ""
@@ -105,6 +114,10 @@ func (r transformRow) compare(
 	if r.reference != "" {
 		places[0] = byDriver(r.reference, "")
 	}
+	if r.referenceGuest != nil {
+		places[0] = r.referenceGuest
+		programs[0].path = cmp.Or(o.baseline, programs[0].path)
+	}
 	if r.inProcess {
 		places[1] = byReferenceProcess(programs[0], r.reference)
 	}
@@ -115,6 +128,7 @@ func (r transformRow) compare(
 	for range o.rounds {
 		for i, p := range programs {
 			sc := scenario{name: r.name, counts: delivered, tenants: true, changed: places[i], start: start}
+			p.startTimeout = scaleTimeout // a module in Go is compiled first
 			sc.plugins = r.inProcess && i == 1
 			got, err := measure(ctx, sc, rawSockets{}, p, dir, o.timing)
 			if err != nil {

@@ -14,6 +14,7 @@ import (
 type trial struct {
 	size      int           // at full size, in the trial's own unit; 0 if it has no size
 	synced    bool          // Trellis syncs before it acknowledges
+	regime    *regime       // takes the place of synced, unless it is nil
 	roundTrip time.Duration // between the servers; 0 for direct routes
 	config    string        // is added to that of each server
 	rows      []target

@@ -39,6 +39,9 @@ func openClusterSite(ctx context.Context, t trial, p program, dir string) (*clus
 	if t.synced {
 		p.streams = durable.of(p.name)
 	}
+	if t.regime != nil {
+		p.streams = t.regime.of(p.name)
+	}
 	var tagged topology
 	for _, routes := range cluster(replicas) {
 		tagged = append(tagged, func(i int, all []linkAddresses) string {
