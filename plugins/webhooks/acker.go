@@ -70,6 +70,16 @@ func newAcker(active context.Context, nc *nats.Conn, tasks *sync.WaitGroup) (*ac
 // reserve waits until there is room for one call of add.
 func (a *acker) reserve() { a.reserved <- struct{}{} }
 
+// tryReserve is reserve without the wait, and reports whether there was room.
+func (a *acker) tryReserve() bool {
+	select {
+	case a.reserved <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 // add queues an acknowledgement until burstTime has passed, or flush is called.
 func (a *acker) add(reply, body string) {
 	a.mu.Lock()

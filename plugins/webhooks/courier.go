@@ -32,6 +32,9 @@ type delivery struct {
 	reply  string // of the last part, which stands for all
 	size   int    // of all parts, in bytes
 
+	receivedAt   time.Time
+	fetchedAhead bool
+
 	// These belong to the worker while the delivery has a slot, and otherwise to the puller.
 	next   int           // the first part that is not accepted yet
 	trial  trial         // of that part

@@ -1,15 +1,17 @@
 package webhooks
 
 import (
+	"slices"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 )
 
 const (
 	// prefetchTime is how much work a server fetches ahead of its slots. A slower receiver gains nothing by that, and
 	// its messages stay available to the other servers.
 	prefetchTime = 20 * time.Millisecond
+	// surplusTime is how long an untried message may wait for a slot. After that the estimate was wrong, and it is given
+	// back: another server may be faster, and the consumer may be paused, purged or deleted.
+	surplusTime = 5 * prefetchTime
 	// prefetchBytes limits a pull request that fetches ahead. There is none while the server holds as much.
 	prefetchBytes = 4 << 20
 	// prefetchShare is the part of max_ack_pending, as a divisor, up to which one server fetches ahead.
@@ -30,8 +32,11 @@ func (p *prefetch) noteDelivery(took time.Duration) {
 }
 
 // messages returns how many messages to hold besides those in the slots.
-func (p *prefetch) messages(concurrency int, consumer *jetstream.ConsumerConfig) int {
-	if p.took == 0 || consumer.MaxDeliver == 1 { // a crash would use up the only delivery of untried messages
+func (p *prefetch) messages(concurrency int, state consumerState) int {
+	consumer := state.config
+	// A crash uses up a delivery of each, and with some leaders so does giving them back.
+	hasDeliveriesToSpare := consumer.MaxDeliver <= 0 || consumer.MaxDeliver > 1 && state.takesBack
+	if p.took == 0 || !hasDeliveriesToSpare {
 		return 0
 	}
 	ahead := min(int(prefetchTime/p.took), maxWaiting) * concurrency
@@ -39,4 +44,38 @@ func (p *prefetch) messages(concurrency int, consumer *jetstream.ConsumerConfig)
 		ahead = min(ahead, consumer.MaxAckPending/prefetchShare-concurrency)
 	}
 	return max(min(ahead, maxWaiting), 0)
+}
+
+// watchSurplus makes sure that giveBackSurplus follows a message that has to wait for a slot.
+func (p *puller) watchSurplus() {
+	if !p.watchesSurplus && len(p.held) > p.target.Load().concurrency {
+		p.watchesSurplus = true
+		p.surplus.Reset(surplusTime)
+	}
+}
+
+// giveBackSurplus keeps as many untried messages as there are free slots, and those that have just arrived.
+func (p *puller) giveBackSurplus() {
+	p.watchesSurplus = false
+	free, remain := p.target.Load().concurrency-p.busySlots(), false
+	p.queue = slices.DeleteFunc(p.queue, func(d *delivery) bool {
+		if !d.fetchedAhead || !d.trial.isUntried() || d.next > 0 {
+			return false
+		}
+		free--
+		if free >= 0 {
+			return false
+		}
+		if time.Since(d.receivedAt) < surplusTime || !p.acker.tryReserve() {
+			remain = true
+			return false
+		}
+		p.prefetch = prefetch{}
+		p.release(d, giveBack)
+		return true
+	})
+	p.acker.flush()
+	if remain {
+		p.watchSurplus()
+	}
 }

@@ -27,15 +27,27 @@ func startWithBacklog(t *testing.T, r *receiver, config jetstream.ConsumerConfig
 
 func repeated(size, count int) []int { return slices.Repeat([]int{size}, count) }
 
-// takes is a receiver that needs some time for each request, and never answers those after a number.
-func takes(d time.Duration, answered int32) func(http.ResponseWriter, request) {
+// takes is a receiver that needs some time for each request, and never answers those after a number. stuck is closed
+// at the second of those.
+func takes(d time.Duration, answered int32) (_ func(http.ResponseWriter, request), stuck chan struct{}) {
 	var requests atomic.Int32
+	stuck = make(chan struct{})
 	return func(_ http.ResponseWriter, got request) {
-		if requests.Add(1) > answered {
+		n := requests.Add(1)
+		if n == answered+2 {
+			close(stuck)
+		}
+		if n > answered {
 			<-got.Context().Done()
 		}
 		time.Sleep(d)
-	}
+	}, stuck
+}
+
+func (s *site) info(name string) *jetstream.ConsumerInfo {
+	consumer, err := s.js.Consumer(s.t.Context(), "ORDERS", name)
+	check(s.t, err)
+	return consumer.CachedInfo()
 }
 
 func TestOnlyAFastReceiverHasMessagesFetchedAhead(t *testing.T) {
@@ -47,6 +59,7 @@ func TestOnlyAFastReceiverHasMessagesFetchedAhead(t *testing.T) {
 		least, most int // messages that the server holds
 	}{
 		"fast":            {takes: time.Millisecond, least: 12, most: 42},
+		"ten deliveries":  {config: jetstream.ConsumerConfig{MaxDeliver: 10}, least: 12, most: 50},
 		"slow":            {takes: 50 * time.Millisecond, least: 2, most: 2},
 		"one delivery":    {config: jetstream.ConsumerConfig{MaxDeliver: 1}, least: 2, most: 2},
 		"max_ack_pending": {config: jetstream.ConsumerConfig{MaxAckPending: 40}, least: 5, most: 10},
@@ -54,13 +67,12 @@ func TestOnlyAFastReceiverHasMessagesFetchedAhead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
-				r := newReceiver(t).start(takes(c.takes, answered))
+				handle, stuck := takes(c.takes, answered)
+				r := newReceiver(t).start(handle)
 				s := startWithBacklog(t, r, c.config, append(repeated(1, answered), repeated(c.size, 50)...)...)
-				r.await(answered + 2)
-				time.Sleep(time.Second)
-				consumer, err := s.js.Consumer(t.Context(), "ORDERS", "billing")
-				check(t, err)
-				if held := consumer.CachedInfo().NumAckPending; held < c.least || held > c.most {
+				<-stuck
+				time.Sleep(10 * time.Millisecond)
+				if held := s.info("billing").NumAckPending; held < c.least || held > c.most {
 					t.Errorf("the server holds %d messages, want %d to %d", held, c.least, c.most)
 				}
 			})
@@ -81,7 +93,8 @@ func TestNoMessageWaitsForABurstOfAcknowledgementsOrAnEndedPull(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			vnet.Test(t, func(t *testing.T) {
-				r := newReceiver(t).start(takes(each, messages))
+				handle, _ := takes(each, messages)
+				r := newReceiver(t).start(handle)
 				s := startWithBacklog(t, r, config, repeated(500, messages)...)
 				requests := r.await(messages)
 				for i := 1; i < messages; i++ {
@@ -90,6 +103,42 @@ func TestNoMessageWaitsForABurstOfAcknowledgementsOrAnEndedPull(t *testing.T) {
 					}
 				}
 				s.expectDeliveries("billing", messages)
+			})
+		})
+	}
+}
+
+func TestMessagesFetchedAheadOfAReceiverThatSlowsDownAreGivenBack(t *testing.T) {
+	const fast, messages = 20, 200
+	for name, slow := range map[string]func(http.ResponseWriter){
+		"slow": func(http.ResponseWriter) { time.Sleep(500 * time.Millisecond) },
+		"down": func(w http.ResponseWriter) { w.WriteHeader(http.StatusServiceUnavailable) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				var requests atomic.Int32
+				var recovered atomic.Bool
+				r := newReceiver(t).start(func(w http.ResponseWriter, _ request) {
+					if requests.Add(1) > fast && !recovered.Load() {
+						slow(w)
+					}
+				})
+				s := startWithBacklog(t, r, jetstream.ConsumerConfig{MaxDeliver: 2}, repeated(1, messages)...)
+				r.await(fast + 1)
+				time.Sleep(time.Second)
+				stream, err := s.js.Stream(t.Context(), "ORDERS")
+				check(t, err)
+				check(t, stream.Purge(t.Context(), jetstream.WithPurgeKeep(10)))
+				before := requests.Load()
+				recovered.Store(true)
+				s.awaitDone("billing")
+				time.Sleep(time.Minute)
+				if after := requests.Load() - before; after < 10 || after > 10+4 {
+					t.Errorf("%d requests have followed a purge that kept 10 messages", after)
+				}
+				if n := s.info("billing").NumRedelivered; n > 0 {
+					t.Errorf("%d messages count as redelivered", n)
+				}
 			})
 		})
 	}

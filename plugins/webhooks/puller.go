@@ -49,7 +49,11 @@ type puller struct {
 	expected int         // messages that the open request may still get
 	room     int         // bytes likewise
 	timer    *time.Timer // ends pullOpen and pullResting
-	prefetch prefetch
+
+	prefetch       prefetch
+	pullsAhead     bool        // the latest request has asked for more than the free slots
+	surplus        *time.Timer // runs while watchesSurplus is set
+	watchesSurplus bool
 
 	partial  *delivery          // a split message whose last part has not arrived
 	queue    []*delivery        // those that wait for a slot or for the breaker
@@ -69,6 +73,7 @@ func newPuller(c *courier, cancel context.CancelFunc, tasks *sync.WaitGroup) *pu
 		courier: c, cancel: cancel, tasks: tasks, nc: c.js.Conn(), inbox: nats.NewInbox() + ".",
 		held: make(map[*delivery]bool), finished: make(chan *delivery), idle: make(chan *delivery),
 		timer: time.NewTimer(pullExpiry), due: time.NewTimer(maxProbeDelay), progress: time.NewTicker(time.Hour),
+		surplus: time.NewTimer(surplusTime),
 	}
 }
 
@@ -77,6 +82,7 @@ func (p *puller) run() error {
 	defer close(p.idle)
 	defer p.timer.Stop()
 	defer p.due.Stop()
+	defer p.surplus.Stop()
 	defer p.progress.Stop()
 	defer p.acker.flush()
 	sub, messages, err := p.subscribe()
@@ -99,6 +105,8 @@ func (p *puller) run() error {
 			p.cancel()
 		case d := <-p.finished:
 			p.freeSlot(d)
+		case <-p.surplus.C:
+			p.giveBackSurplus()
 		case <-p.due.C:
 		case <-p.breaker.changed:
 		case <-p.timer.C:
@@ -157,7 +165,7 @@ func (p *puller) pull() {
 	}
 	concurrency, ahead := p.target.Load().concurrency, 0
 	if p.heldSize < prefetchBytes {
-		ahead = p.prefetch.messages(concurrency, consumer.config)
+		ahead = p.prefetch.messages(concurrency, consumer)
 	}
 	batch, expiry := p.breaker.admission().demand(p.queue, p.busySlots(), concurrency, ahead), pullExpiry
 	if batch <= 0 {
@@ -175,6 +183,7 @@ func (p *puller) pull() {
 	}
 	p.pulls++
 	p.expected = batch
+	p.pullsAhead = ahead > 0
 	p.room = cmp.Or(maxBytes, math.MaxInt)
 	p.enter(pullOpen, expiry+pullGrace)
 	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d,"max_bytes":%d}`, batch, expiry, maxBytes)
@@ -196,7 +205,7 @@ func (p *puller) receive(m *nats.Msg) {
 	}
 	d := p.partial
 	if d == nil || d.stored.Sequence != stored.Sequence { // an incomplete one is delivered again
-		d = &delivery{stored: stored}
+		d = &delivery{stored: stored, receivedAt: time.Now(), fetchedAhead: p.pullsAhead}
 	}
 	d.parts = append(d.parts, m)
 	d.size += m.Size()
@@ -209,6 +218,7 @@ func (p *puller) receive(m *nats.Msg) {
 	p.held[d] = true
 	p.heldSize += d.size
 	p.queue = append(p.queue, d)
+	p.watchSurplus()
 	p.counts.noteDelivery(stored.Timestamp)
 	p.expected--
 	p.room -= d.size
@@ -246,13 +256,18 @@ func (p *puller) freeSlot(d *delivery) {
 		p.requeue(d)
 		return
 	}
-	delete(p.held, d) // so that no progress report follows the acknowledgement
-	p.heldSize -= d.size
 	p.prefetch.noteDelivery(d.took)
-	p.acker.add(d.reply, d.answer)
+	p.release(d, d.answer)
 	if d.answer != ack || p.mayAwaitAcks() {
 		p.acker.flush()
 	}
+}
+
+// release hands d to the acker, which has room for it. No progress report follows.
+func (p *puller) release(d *delivery, answer string) {
+	delete(p.held, d)
+	p.heldSize -= d.size
+	p.acker.add(d.reply, answer)
 }
 
 // requeue puts d before the untried deliveries. The breaker needs their successes between its repeats.

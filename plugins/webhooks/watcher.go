@@ -34,6 +34,8 @@ type consumerInfo struct {
 	jetstream.ConsumerInfo
 	Error  *jetstream.APIError `json:"error"`
 	missed uint64
+	// countsMissed is set by the leaders that know missedHeader. Those also leave giveBack uncounted.
+	countsMissed bool
 }
 
 // errUnsuitable starts the reasons for which a consumer is refused.
@@ -47,6 +49,7 @@ type consumerState struct {
 	problem      error
 	problemSince time.Time
 	paused       bool
+	takesBack    bool // the leader is known not to count a delivery that is given back
 	// backlog counts the messages that are not acknowledged yet. It was last seen to be 0 at emptyAt.
 	backlog uint64
 	emptyAt time.Time
@@ -128,6 +131,7 @@ func (w *watcher) requestInfo(ctx context.Context, nc *nats.Conn) (*consumerInfo
 		return nil, jetstream.ErrNotPullConsumer
 	}
 	info.missed, _ = strconv.ParseUint(response.Header.Get(missedHeader), 10, 64) // nats-server sends none
+	info.countsMissed = response.Header.Get(missedHeader) != ""
 	return &info, nil
 }
 
@@ -190,7 +194,7 @@ func (w *watcher) update(info *consumerInfo) {
 	w.state = consumerState{
 		config: &info.Config, paused: info.Paused, backlog: info.NumPending + uint64(info.NumAckPending),
 		floor: info.AckFloor.Stream, floorSince: old.floorSince, emptyAt: old.emptyAt,
-		readAt: time.Now(), movedAt: old.movedAt, missed: info.missed,
+		readAt: time.Now(), movedAt: old.movedAt, missed: info.missed, takesBack: info.countsMissed,
 	}
 	if last := info.AckFloor.Last; last != nil {
 		w.state.lastAck = *last
