@@ -12,8 +12,8 @@
 //   - A client waits when the inbox has three quarters of its own limit. It also waits when all inboxes together have
 //     3/16, and this one has more than an equal share.
 //   - While a stream waits for a store that makes progress, its inbox is paced. A client that has over 256 KiB in it
-//     then waits as soon as the inbox has 4 MiB. Pacing lasts for 2 seconds after the last progress, or for a quarter
-//     of a second before the first.
+//     then waits as soon as the inbox has 4 MiB. Without further progress, pacing ends after twice the time that it
+//     has lasted, but after at least 250 ms and at most 2 seconds.
 //   - Once a wait has failed, the inbox may grow to its share of 1/4. It drops further messages.
 //   - Other servers may exceed the inbox's own limit by 32 MiB, which gives them time to pause their clients.
 //   - A leaf node that has been asked to pause is read until the inboxes have 3/8, and then only as fast as the inbox

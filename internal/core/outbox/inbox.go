@@ -88,8 +88,9 @@ func (o *Outbox) SendWaiting(
 	return o.sendAndUnlock(bufs, n, size)
 }
 
-// SendFromPeer is Send for an inbox, from a server that must not be held up. Output that would wait in SendWaiting
-// may exceed MaxPending. Some of its publishers cannot be paused, so the pool binds it only once the inbox is stuck.
+// SendFromPeer is Send for an inbox, from a server that must not be held up. The output may exceed MaxPending, unless
+// refusable returns true and the inbox has not been paced lately. Some of the server's publishers cannot be paused, so
+// the pool binds it only once the inbox is stuck.
 func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, refusable func() bool) Result {
 	o.mu.Lock()
 	if o.inbox.stuck && o.overflowsLocked() {
@@ -98,7 +99,7 @@ func (o *Outbox) SendFromPeer(bufs [][]byte, n Traffic, load *SenderLoad, refusa
 	}
 	size := int64(Size(bufs))
 	o.addLoadLocked(load, size)
-	if o.mu.pending+size > o.limits.MaxPending && !o.refusesLocked(writeKind{refusable: refusable()}) {
+	if o.mu.pending+size > o.limits.MaxPending && (o.wasPacedLocked() || !refusable()) {
 		return o.sendAndUnlock(bufs, n, overdraft)
 	}
 	return o.sendAndUnlock(bufs, n, 0)

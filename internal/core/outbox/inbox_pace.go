@@ -15,15 +15,15 @@ import (
 const (
 	// paceMark is the queue size in bytes above which the heavy senders to a paced inbox wait.
 	paceMark = 4 << 20
-	// progressTime is how long an inbox stays paced after its store has made progress.
-	progressTime = 2 * time.Second
-	// firstProgressTime is how long it is paced in the hope of that. A paused disk holds a sender for so long.
-	firstProgressTime = progressTime / 8
+	// An inbox stays paced for some time after its store has made progress, so a disk that pauses holds the senders for
+	// so long. It is twice as long as they have been slowed down, which is short for a burst and long for an upload.
+	minPaceTime, maxPaceTime = 250 * time.Millisecond, 2 * time.Second
 )
 
 // pace is the state of an inbox's pacing. Outbox.mu guards it, but on may be read without.
 type pace struct {
 	on      atomic.Bool
+	since   time.Time // when it began with a short queue
 	until   time.Time
 	timer   clock.Timer
 	waiters []paceWaiter // ordered by position
@@ -55,21 +55,26 @@ func (o *Outbox) addLoadLocked(l *SenderLoad, size int64) {
 // NoteProgress tells an inbox that the store behind it has taken messages. If more are waiting, the inbox is paced.
 func (o *Outbox) NoteProgress() {
 	if o.inbox.share.Bytes() > pauseMark {
-		o.paceFor(progressTime)
+		o.extendPace(maxPaceTime)
 	}
 }
 
 // ExpectProgress tells an inbox that its receiver begins to wait for the store.
-func (o *Outbox) ExpectProgress() { o.paceFor(firstProgressTime) }
+func (o *Outbox) ExpectProgress() { o.extendPace(minPaceTime) }
 
-func (o *Outbox) paceFor(d time.Duration) {
+// extendPace paces the inbox from now on, for at most limit.
+func (o *Outbox) extendPace(limit time.Duration) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	p, until := &o.inbox.pace, o.clock.Now().Add(d)
-	if o.mu.closing || until.Before(p.until) {
+	p, now := &o.inbox.pace, o.clock.Now()
+	if p.since.IsZero() || !p.on.Load() && o.mu.pending <= paceMark {
+		p.since = now
+	}
+	d := min(max(2*now.Sub(p.since), minPaceTime), limit)
+	if o.mu.closing || now.Add(d).Before(p.until) {
 		return
 	}
-	p.until = until
+	p.until = now.Add(d)
 	if !p.on.Load() {
 		p.on.Store(true)
 		o.clock.Arm(&p.timer, d, o.endPace)
@@ -89,6 +94,9 @@ func (o *Outbox) endPace(now time.Time) {
 	o.releasePacedLocked()
 	o.inbox.wakeLocked()
 }
+
+// wasPacedLocked reports whether the inbox is paced, or lately was. It may drain while its senders are paused.
+func (o *Outbox) wasPacedLocked() bool { return o.clock.Now().Sub(o.inbox.pace.until) < maxPaceTime }
 
 // Overpaced reports whether heavy senders have to wait for a paced inbox. It takes no lock.
 func (o *Outbox) Overpaced() bool {

@@ -144,19 +144,33 @@ func TestABurstIntoAPausedStoreHoldsItsConnectionOnlyBriefly(t *testing.T) {
 	}
 }
 
-func TestASenderThatWasSlowedDownGoesOnWhenTheStorePauses(t *testing.T) {
-	vnet.Test(t, func(t *testing.T) {
-		const messages = 1000
-		s := startPausingSite(t, "256MB")
-		var publishers sync.WaitGroup
-		resume := s.pause()
-		flood(t, wire.Ready(t, s.server.Addr).Raw(), strings.Replace(floodMessage, "slow", "PAUSED", 1), messages,
-			&publishers)
-		time.Sleep(150 * time.Millisecond)
-		resume()
-		resume = s.pause()
-		promptly(t, 3*time.Second, "the rest of the flood", publishers.Wait)
-		resume()
-		s.awaitMessages("PAUSED", messages)
-	})
+func TestAPauseHoldsASenderForLongerTheLongerItWasSlowedDown(t *testing.T) {
+	for commits, held := range map[int]time.Duration{1: 400 * time.Millisecond, 6: 2 * time.Second} {
+		t.Run(fmt.Sprint("after ", commits, " commits"), func(t *testing.T) {
+			vnet.Test(t, func(t *testing.T) {
+				messages := 400 + 300*commits
+				s := startPausingSite(t, "32MB") // whose window has 2 MB
+				resume := s.pause()
+				var publishers sync.WaitGroup
+				message := strings.Replace(floodMessage, "slow", "PAUSED", 1)
+				flood(t, wire.Ready(t, s.server.Addr).Raw(), message, messages, &publishers)
+				for range commits {
+					time.Sleep(210 * time.Millisecond)
+					resume()
+					time.Sleep(time.Microsecond)
+					resume = s.pause()
+				}
+				inboxes := &memoryOf(s.server).Inboxes
+				time.Sleep(held - 50*time.Millisecond)
+				before := inboxes.Used()
+				time.Sleep(200 * time.Millisecond)
+				if after := inboxes.Used(); before > 5<<20 || after < 5<<20 {
+					t.Errorf("the inbox has %d bytes shortly before %v, and %d after that", before, held, after)
+				}
+				resume()
+				publishers.Wait()
+				s.awaitMessages("PAUSED", uint64(messages))
+			})
+		})
+	}
 }

@@ -50,3 +50,40 @@ func TestOnlyTheLeaderAnswersAllDirectGetsOfItsOwnServer(t *testing.T) {
 		}
 	})
 }
+
+func TestOtherReplicasAnswerDirectGetsWhileTheLeadersReadsAreStalled(t *testing.T) {
+	vnet.Test(t, func(t *testing.T) {
+		const gets = 40
+		c, drivers := reserveCluster(t, 3), make(map[string]*pausingDriver)
+		for _, s := range c.Servers {
+			drivers[s.Name] = new(pausingDriver)
+			s.Drivers.Storage = append(s.Drivers.Storage, drivers[s.Name])
+			s.Settings.Config += fmt.Sprintf("\nstorage { main { driver: pausing, dir: %q } }", t.TempDir())
+		}
+		c.start()
+		leader := c.named(connect(t, c.Servers[0], "app").create("KV", 3, `,"allow_direct":true`).Cluster.Leader)
+		app := connect(t, leader, "app")
+		app.publish("KV", 1, gets)
+		time.Sleep(time.Second)
+		drivers[leader.Name].paused.Lock()
+		answered := 0
+		for seq := range gets {
+			request := fmt.Appendf(nil, `{"seq":%d}`, seq+1)
+			if _, err := app.nc.Request("$JS.API.DIRECT.GET.KV", request, 100*time.Millisecond); err == nil {
+				answered++
+			}
+		}
+		drivers[leader.Name].paused.Unlock()
+		if answered < gets/4 {
+			t.Errorf("%d of %d gets were answered", answered, gets)
+		}
+		time.Sleep(time.Second)
+		for _, s := range c.except(leader.Name) {
+			c.Link(leader, s).SetLatency(getDistance)
+		}
+		app.lead("KV", leader.Name)
+		if local := localGets(t, leader, gets); local != gets {
+			t.Errorf("afterwards, the leader answers %d of %d", local, gets)
+		}
+	})
+}

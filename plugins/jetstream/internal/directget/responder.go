@@ -28,6 +28,7 @@ type responder struct {
 
 // handle serves one request on the service goroutine. Single responses wait in out until finish.
 func (r *responder) handle(m *broker.Message) {
+	r.noteWorking()
 	number := r.handled.Add(1)
 	if len(m.Reply) == 0 {
 		return

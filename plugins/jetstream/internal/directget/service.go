@@ -42,6 +42,8 @@ type Service struct {
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
 
+	preference preference
+
 	handled atomic.Int64 // requests so far, including inline gets
 	awaited int64        // requests that had arrived when a follower last waited; owned by the service goroutine
 }
@@ -71,7 +73,7 @@ func start(s *Service, name string) (*Service, error) {
 	e := s.env
 	s.responder.Service = s
 	options := broker.ServiceOptions{
-		Name: "direct gets of " + e.Name, Handle: s.responder.handle, Drained: s.responder.finish,
+		Name: "direct gets of " + e.Name, Handle: s.responder.handle, Drained: s.drained,
 	}
 	if inlineDirectGet {
 		options.Try = s.tryInline
@@ -93,13 +95,9 @@ func start(s *Service, name string) (*Service, error) {
 	return s, nil
 }
 
-// SetLeading says whether the replica leads its stream. A leader is never behind, so it then answers all gets that
-// enter at its server. Those that enter at a follower stay spread, or a follower that lags would answer all of them.
-func (s *Service) SetLeading(leads bool) {
-	name := wire.DirectGetPrefix + s.env.Name
-	if account := s.env.Broker.Sessions().Dispatcher().ActiveAccount(s.env.Account); account != nil {
-		(*delivery.Target)(s.service.Target()).SetPreferred(leads, account, name, name+".>")
-	}
+func (s *Service) drained() {
+	s.responder.finish()
+	s.noteIdle()
 }
 
 // Close stops serving and interrupts reads in progress.
