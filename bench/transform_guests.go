@@ -14,9 +14,10 @@ import (
 // guestRows mask a member in WASM modules.
 func guestRows() []transformRow {
 	const settings = `members: [card], mask: "****"`
+	scanning := byModule("examples/guests/redact/redact.wasm", settings)
 	indexing := byGoGuest("mask.wasm", settings, "./examples/guests/mask")
 	return []transformRow{
-		{name: "module in C", reference: "go_mask", transform: byModule("examples/guests/redact/redact.wasm", settings)},
+		{name: "module in C", reference: "go_mask", transform: scanning},
 		{name: "module in Go", reference: "go_mask", transform: indexing},
 		{
 			name: "module in Go, against one that decodes", reference: "encoding/json as WASM", aim: 0.25,

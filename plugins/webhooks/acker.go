@@ -127,7 +127,8 @@ func (a *acker) confirm(number string) {
 	for attempts := 1; ; attempts++ {
 		left := a.awaitResponses(number)
 		isOutOfTime := a.active.Err() != nil && time.Since(start) >= drainAckTime
-		if len(left) == 0 || attempts == ackAttempts || isOutOfTime || a.nc.IsClosed() || !sleep(a.open, retryInterval) {
+		givesUp := attempts == ackAttempts || isOutOfTime || a.nc.IsClosed()
+		if len(left) == 0 || givesUp || !sleep(a.open, retryInterval) {
 			return
 		}
 		a.mu.Lock()

@@ -9,8 +9,8 @@ const (
 	// prefetchTime is how much work a server fetches ahead of its slots. A slower receiver gains nothing by that, and
 	// its messages stay available to the other servers.
 	prefetchTime = 20 * time.Millisecond
-	// surplusTime is how long an untried message may wait for a slot. After that the estimate was wrong, and it is given
-	// back: another server may be faster, and the consumer may be paused, purged or deleted.
+	// surplusTime is how long an untried message may wait for a slot. After that the estimate was wrong, and it is
+	// given back: another server may be faster, and the consumer may be paused, purged or deleted.
 	surplusTime = 5 * prefetchTime
 	// prefetchBytes limits a pull request that fetches ahead. There is none while the server holds as much.
 	prefetchBytes = 4 << 20

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/trellismq/trellis/plugins/jetstream/api"
 )
 
 const (
@@ -20,8 +22,6 @@ const (
 	pullGrace  = time.Second
 	// progressReports is how many are sent within the consumer's ack_wait.
 	progressReports = 3
-	// orderByKey is the metadata of a consumer that delivers a key's next message only after the acknowledgement.
-	orderByKey = "trellis.order_by"
 )
 
 // pullState says what a puller's next pull request waits for.
@@ -283,7 +283,7 @@ func (p *puller) requeue(d *delivery) {
 func (p *puller) mayAwaitAcks() bool {
 	consumer := p.watcher.current().config
 	runsDry := len(p.queue) < p.target.Load().concurrency // as at max_ack_pending
-	return runsDry || consumer == nil || consumer.Metadata[orderByKey] != "" || consumer.AckWait < time.Second
+	return runsDry || consumer == nil || consumer.Metadata[api.OrderByKey] != "" || consumer.AckWait < time.Second
 }
 
 // choose returns the index of the queued delivery that starts now, or -1.

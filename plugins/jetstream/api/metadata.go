@@ -14,6 +14,8 @@ const (
 	StoreKey = metakey.Store
 	// FilterKey has the condition that the messages of a consumer must meet.
 	FilterKey = metakey.Filter
+	// OrderByKey holds what a consumer keeps in order: it delivers a key's next message after the acknowledgement.
+	OrderByKey = metakey.OrderBy
 	// DeclaredKey has the digest of the declaration that the module declare has applied last.
 	DeclaredKey = metakey.Declared
 	// AppliedKey describes the fields of that declaration, and names the cluster that has applied it.

@@ -339,7 +339,9 @@ func (s *recordScan) next(rows *sql.Rows, probe bool) (*storage.Record, error) {
 		}
 	}
 	err := rows.Scan(s.into...)
-	r.Seq, r.Time, r.Sum = uint64(s.seq), int64(s.time), uint32(s.sum)
+	r.Seq = uint64(s.seq)
+	r.Time = int64(s.time)
+	r.Sum = uint32(s.sum)
 	r.Subject = s.subject
 	r.Header = s.header
 	r.Payload = s.payload
