@@ -40,6 +40,7 @@ var safeguards = map[string]safeguard{
 	"Space.MaxWaste":     crosses("MaxWaste"),
 	"Batch.Lend":         {}, // it only saves a wake-up
 	"Query.TimesOnly":    {}, // it only saves reading checksums
+	"Opening.ReadAhead":  {}, // it only saves time, and a process always gets it
 
 	// Values in contexts.
 	"sdk/storage/readonly.contextKey": crosses("readonly.Request"),
