@@ -66,9 +66,11 @@ func stockRows() []stockRow {
 
 // publishRows publish with and without waiting for each acknowledgement.
 func publishRows(servers int, suffix string, r *regime, sync, async int) []stockRow {
-	row := stockRow{servers: servers, regime: r, stream: stockStream}
-	waiting, flooding := row, row
-	waiting.name, waiting.messages, waiting.measure = "js pub sync"+suffix+r.name, sync, "js pub sync bench"
-	flooding.name, flooding.messages, flooding.measure = "js pub async"+suffix+r.name, async, "js pub async bench"
-	return []stockRow{waiting, flooding}
+	row := func(command string, messages int) stockRow {
+		return stockRow{
+			name: command + suffix + r.name, servers: servers, regime: r, messages: messages,
+			measure: command + " bench", stream: stockStream,
+		}
+	}
+	return []stockRow{row("js pub sync", sync), row("js pub async", async)}
 }

@@ -92,7 +92,8 @@ func (r stockRow) run(ctx context.Context, o options, p program, dir string) (ra
 		defer c.close()
 		return r.runInCluster(c, messages)
 	}
-	p.open, p.monitor, p.streams = true, true, r.regime.of(p.name)
+	p.open, p.monitor = true, true
+	p.streams = r.regime.of(p.name)
 	if o.comparesStores() {
 		p.streams = durable.of(p.name) // as the other stores are
 	}

@@ -34,7 +34,9 @@ type streams struct {
 // run runs the command that args name and returns the exit code.
 func run(ctx context.Context, modules node.Modules, args []string, s streams) int {
 	root := tree(modules)
-	root.Reader, root.Writer, root.ErrWriter = s.in, s.out, s.err
+	root.Reader = s.in
+	root.Writer = s.out
+	root.ErrWriter = s.err
 	err := root.Run(standard.WithModules(ctx, modules), append([]string{root.Name}, normalize(root, args)...))
 	var wrong *misuse
 	var coded cli.ExitCoder

@@ -146,7 +146,8 @@ func TestRepliesComeBack(t *testing.T) {
 		for _, member := range append(belongs.reply, "Failure") {
 			new(filler).fill(t, reflect.ValueOf(want).Elem().FieldByName(member))
 		}
-		want.Opening.BatchBytes = 0 // only compiled-in drivers set it
+		want.Opening.BatchBytes = 0 // only compiled-in drivers set these
+		want.Opening.ReadAhead = false
 		b := frame.AppendReply(nil, call, want)
 		if err := frame.ReadReply(b, call, got); err != nil {
 			t.Fatal(err)

@@ -132,6 +132,7 @@ func talkToShelf(t *testing.T, p *artefact.Plugin) (answers []any) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	opening.ReadAhead = false // the host sets it for every process, so it is no part of the conversation
 	note(opening, err)
 	submit := func(b *storage.Batch) {
 		done := make(chan error, 1)
