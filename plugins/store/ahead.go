@@ -20,7 +20,7 @@ var readsAhead = fastpath.Enabled("read-ahead")
 const (
 	// maxAheadPages is how many pages a store keeps. A reader needs two.
 	maxAheadPages = 16
-	// A page that nobody has read is dropped after one to two times aheadExpiry.
+	// aheadExpiry is the interval of the check that drops each page without a read since the previous check.
 	aheadExpiry = time.Second
 	// readEnds is the size of the table of the places where reads have ended.
 	readEnds = 256
