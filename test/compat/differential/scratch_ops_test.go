@@ -234,8 +234,10 @@ func (g *generator) compareCopy(operation string, last uint64) {
 			field(linkInfo(response), "error") != missing
 	})
 	err := g.differences(info, func(target int) any {
+		// nats-server reads a stream's state before that of its sources, so the count in infos may be the older one.
+		later := g.exchange(g.targets[target], g.account, info)[0]
 		return object{
-			"messages": field(infos[target], "body", "state", "messages"),
+			"messages": field(later, "body", "state", "messages"),
 			"error":    field(linkInfo(infos[target]), "error"),
 		}
 	})
