@@ -20,6 +20,8 @@
 //   - Read buffers have 128 KiB and are pooled, so an idle connection holds none. With 4 KiB, small messages cost 1.6
 //     times as much. They grow to 1 MiB while reads are full of large messages, or of a flood that works ahead of a
 //     transform: a batch must be complete before the next read, so its start and its end overlap with nothing.
+//   - The kernel's receive buffer stops growing once it covers the round trip, if a client sends large messages. An
+//     upload would otherwise have up to 32 MB waiting there, which counts against its timeout.
 //   - After a short read the reader waits instead of reading again, so trickling input arrives in larger pieces. If a
 //     peer's last bytes and its close arrive together, no further event follows; one ppoll detects that case.
 //   - A read after a full read is announced to the scheduler. Without the monitor thread, two flooding goroutines

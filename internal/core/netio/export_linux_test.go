@@ -2,8 +2,11 @@
 
 package netio
 
+import "golang.org/x/sys/unix"
+
 // Thresholds that tests have to cross.
 const (
+	BaseWindow      = baseWindow
 	ReadsAfterHeavy = readsAfterHeavy
 	SoleBatches     = soleBatches
 )
@@ -20,4 +23,17 @@ func MakeBusy(h Handler) bool {
 		s.servePolled(&PollBatch{size: busyEvents}, false)
 	}
 	return !s.isRegistered()
+}
+
+// ReceiveBuffer returns the size of the kernel's buffer, and whether that is final.
+func ReceiveBuffer(h Handler) (size int, locked bool, err error) {
+	s := socketOf(h)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	locks, err := unix.GetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK)
+	if err != nil {
+		return 0, false, err
+	}
+	size, err = unix.GetsockoptInt(s.fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
+	return size, locks&lockReceiveBuffer != 0, err
 }

@@ -28,6 +28,7 @@ type rawSocket struct {
 	link    *Link
 	ended   bool
 	eof     bool            // the peer has closed its side
+	limited bool            // see limitWindow
 	err     error           // why the connection ended
 	end     func(err error) // called once
 
@@ -85,6 +86,9 @@ func (s *rawSocket) finish() {
 func (s *rawSocket) readAvailable() bool {
 	read := rawRead
 	for {
+		if s.link.LargePayloads && !s.limited {
+			s.limited = limitWindow(s.fd)
+		}
 		n, result := s.readOnce(read)
 		switch {
 		case result == readEnd:
