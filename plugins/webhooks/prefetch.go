@@ -16,6 +16,8 @@ const (
 	prefetchBytes = 4 << 20
 	// prefetchShare is the part of max_ack_pending, as a divisor, up to which one server fetches ahead.
 	prefetchShare = 4
+	// prefetchDeliveries is the smallest max_deliver that has one to spare. A crash uses one of each held message.
+	prefetchDeliveries = 10
 )
 
 // prefetch estimates how many messages to fetch ahead. The zero value fetches none.
@@ -34,9 +36,10 @@ func (p *prefetch) noteDelivery(took time.Duration) {
 // messages returns how many messages to hold besides those in the slots.
 func (p *prefetch) messages(concurrency int, state consumerState) int {
 	consumer := state.config
-	// A crash uses up a delivery of each, and with some leaders so does giving them back.
-	hasDeliveriesToSpare := consumer.MaxDeliver <= 0 || consumer.MaxDeliver > 1 && state.takesBack
-	if p.took == 0 || !hasDeliveriesToSpare {
+	// With some leaders, giving a message back uses a delivery too.
+	hasDeliveriesToSpare := consumer.MaxDeliver <= 0 || consumer.MaxDeliver >= prefetchDeliveries && state.takesBack
+	isSequential := concurrency == 1 // giving messages back can reorder them
+	if p.took == 0 || !hasDeliveriesToSpare || isSequential {
 		return 0
 	}
 	ahead := min(int(prefetchTime/p.took), maxWaiting) * concurrency
@@ -54,28 +57,32 @@ func (p *puller) watchSurplus() {
 	}
 }
 
-// giveBackSurplus keeps as many untried messages as there are free slots, and those that have just arrived.
+// giveBackSurplus keeps only as many untried messages as there are free slots, once one of the others is overdue.
 func (p *puller) giveBackSurplus() {
 	p.watchesSurplus = false
-	free, remain := p.target.Load().concurrency-p.busySlots(), false
-	p.queue = slices.DeleteFunc(p.queue, func(d *delivery) bool {
-		if !d.fetchedAhead || !d.trial.isUntried() || d.next > 0 {
-			return false
-		}
-		free--
-		if free >= 0 {
-			return false
-		}
-		if time.Since(d.receivedAt) < surplusTime || !p.acker.tryReserve() {
-			remain = true
-			return false
-		}
-		p.prefetch = prefetch{}
-		p.release(d, giveBack)
-		return true
+	surplus := slices.DeleteFunc(slices.Clone(p.queue), func(d *delivery) bool {
+		return !d.fetchedAhead || !d.trial.isUntried() || d.next > 0
 	})
-	p.acker.flush()
-	if remain {
-		p.watchSurplus()
+	free := max(p.target.Load().concurrency-p.busySlots(), 0)
+	surplus = surplus[min(free, len(surplus)):]
+	if len(surplus) == 0 {
+		return
 	}
+	if time.Since(surplus[0].receivedAt) >= surplusTime {
+		p.prefetch = prefetch{}
+		p.giveBack(surplus)
+	}
+	p.watchSurplus()
+}
+
+// giveBack returns queued messages to the consumer. It begins with the last, because the consumer puts each in front.
+func (p *puller) giveBack(queued []*delivery) {
+	for _, d := range slices.Backward(queued) {
+		if !p.acker.tryReserve() {
+			break
+		}
+		p.release(d, giveBack)
+	}
+	p.queue = slices.DeleteFunc(p.queue, func(d *delivery) bool { return !p.held[d] })
+	p.acker.flush()
 }

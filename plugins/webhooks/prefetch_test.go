@@ -1,8 +1,10 @@
 package webhooks_test
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -62,6 +64,7 @@ func TestOnlyAFastReceiverHasMessagesFetchedAhead(t *testing.T) {
 		"ten deliveries":  {config: jetstream.ConsumerConfig{MaxDeliver: 10}, least: 12, most: 50},
 		"slow":            {takes: 50 * time.Millisecond, least: 2, most: 2},
 		"one delivery":    {config: jetstream.ConsumerConfig{MaxDeliver: 1}, least: 2, most: 2},
+		"nine deliveries": {config: jetstream.ConsumerConfig{MaxDeliver: 9}, least: 2, most: 2},
 		"max_ack_pending": {config: jetstream.ConsumerConfig{MaxAckPending: 40}, least: 5, most: 10},
 		"large messages":  {size: 512 << 10, least: 2, most: 18},
 	} {
@@ -123,7 +126,7 @@ func TestMessagesFetchedAheadOfAReceiverThatSlowsDownAreGivenBack(t *testing.T) 
 						slow(w)
 					}
 				})
-				s := startWithBacklog(t, r, jetstream.ConsumerConfig{MaxDeliver: 2}, repeated(1, messages)...)
+				s := startWithBacklog(t, r, jetstream.ConsumerConfig{MaxDeliver: 10}, repeated(1, messages)...)
 				r.await(fast + 1)
 				time.Sleep(time.Second)
 				stream, err := s.js.Stream(t.Context(), "ORDERS")
@@ -141,5 +144,39 @@ func TestMessagesFetchedAheadOfAReceiverThatSlowsDownAreGivenBack(t *testing.T) 
 				}
 			})
 		})
+	}
+}
+
+func TestMessagesThatWaitedForASlowResponseKeepTheirOrder(t *testing.T) {
+	const messages = 300
+	for _, concurrency := range []int{1, 2, 8} {
+		for _, stall := range []time.Duration{80 * time.Millisecond, 150 * time.Millisecond, 350 * time.Millisecond} {
+			t.Run(fmt.Sprint(concurrency, " slots for ", stall), func(t *testing.T) {
+				vnet.Test(t, func(t *testing.T) {
+					var requests atomic.Int32
+					r := newReceiver(t).start(func(http.ResponseWriter, request) {
+						if int(requests.Add(1))%100 >= 100-concurrency {
+							time.Sleep(stall)
+						}
+						time.Sleep(time.Millisecond)
+					})
+					s := startSite(t, 1, endpoints(r.endpoint("billing", fmt.Sprint("concurrency: ", concurrency))))
+					for i := range messages {
+						_, err := s.js.Publish(t.Context(), "orders.key", fmt.Append(nil, i))
+						check(t, err)
+					}
+					s.create(jetstream.ConsumerConfig{Durable: "billing"})
+					highest := 0
+					for _, got := range r.await(messages) {
+						n, err := strconv.Atoi(got.body)
+						check(t, err)
+						if highest-n >= 2*concurrency-1 {
+							t.Fatalf("message %d came after %d", n, highest)
+						}
+						highest = max(highest, n)
+					}
+				})
+			})
+		}
 	}
 }
