@@ -163,16 +163,13 @@ func (l *localCopy) syncDirectGetsLocked(a *meta.Assignment, allowed bool) (err 
 	case l.directGets == nil:
 		l.directGets, err = l.startDirectGets(r, l.env.Name)
 	}
-	if l.directGets != nil {
-		l.directGets.SetLeading(l.Leads())
-	}
 	return errors.Join(err, l.syncUpstreamGetsLocked(r, config))
 }
 
 // startDirectGets serves the direct gets that are addressed to a stream name from a replica.
 func (l *localCopy) startDirectGets(r *replica.Replica, name string) (*directget.Service, error) {
 	return directget.StartOnReplica(l.env, r.Stream(), name, directget.Replica{
-		Leads: l.Leads,
+		Leads: l.Leads, MayBeDeposed: r.Group().MayBeDeposed,
 		WaitReadable: func(ctx context.Context) {
 			_ = r.WaitReadable(ctx) // without a leader it answers from what it has
 		},

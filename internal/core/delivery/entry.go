@@ -121,8 +121,9 @@ type frameGroup []*destination
 // queueGroup is the members of a queue group, ordered by rank. A broker.Remote of weight w appears w times.
 type queueGroup struct {
 	members   []destination
-	preferred int      // number of members with the lowest rank
-	weights   []uint64 // cumulative, of the preferred members; empty unless a peer is among them
+	preferred int         // number of members with the lowest rank
+	weights   []uint64    // cumulative, of the preferred members; empty unless a peer is among them
+	takesAll  func() bool // of the first member, or nil
 }
 
 // build computes the entry for a subject in the source's own account. It reuses the entry's memory.
@@ -320,7 +321,7 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 		e.addGatewayMembers(s, &g, subs)
 	}
 	if len(g.members) > 0 {
-		g.promotePreferred()
+		g.promoteTaker()
 		if e.hasPeers {
 			g.weigh()
 		}
@@ -328,13 +329,12 @@ func (e *matchEntry) addQueueGroup(s *Source, subs []*Subscription) {
 	}
 }
 
-// promotePreferred leaves the other members only what the one with [Target.SetPreferred] does not accept.
-func (g *queueGroup) promotePreferred() {
-	preferred := g.members[:g.preferred]
-	i := slices.IndexFunc(preferred, func(d destination) bool { return d.sub.target.preferred.Load() })
+// promoteTaker moves a preferred member with [Target.TakeAllWhile] to the front.
+func (g *queueGroup) promoteTaker() {
+	i := slices.IndexFunc(g.members[:g.preferred], func(d destination) bool { return d.sub.target.takesAll != nil })
 	if i >= 0 {
-		preferred[0], preferred[i] = preferred[i], preferred[0]
-		g.preferred = 1
+		g.members[0], g.members[i] = g.members[i], g.members[0]
+		g.takesAll = g.members[0].sub.target.takesAll
 	}
 }
 

@@ -195,8 +195,11 @@ func (g *queueGroup) weigh() {
 	}
 }
 
-// pickMember returns the index of a random preferred member.
+// pickMember returns the index of a random preferred member, unless one takes all.
 func (s *Source) pickMember(g *queueGroup) int {
+	if g.takesAll != nil && g.takesAll() {
+		return 0
+	}
 	if len(g.weights) <= 1 {
 		return s.randomBelow(g.preferred)
 	}

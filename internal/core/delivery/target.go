@@ -22,6 +22,7 @@ type Target struct {
 	peer       *Peer       // nil unless the target is another server
 	bundles    *bundleKeys // nil unless the target is a stream
 	hold       *hold       // nil unless the target only stands for a hold
+	takesAll   func() bool // see TakeAllWhile
 	out        outbox.Outbox
 	sweeper    *sweeper
 
@@ -35,7 +36,6 @@ type Target struct {
 	logged       atomic.Bool
 	lastDelivery atomic.Int64 // Unix nanoseconds
 	closed       atomic.Bool
-	preferred    atomic.Bool                    // see SetPreferred
 	backlogged   atomic.Int32                   // its messages in a backlog
 	shifts       atomic.Pointer[sequenceShifts] // nil until a hook drops or splits a consumer's delivery
 }
@@ -160,17 +160,9 @@ func (t *Target) Closed() bool { return t.closed.Load() }
 // IsStream reports whether the target is the service of a stream.
 func (t *Target) IsStream() bool { return t.bundles != nil }
 
-// SetPreferred sets whether a service gets all messages of its queue groups that enter at this server, instead of its
-// share. The patterns must cover its subscriptions in the account.
-func (t *Target) SetPreferred(on bool, a *Account, patterns ...string) {
-	was := t.preferred.Swap(on)
-	if was == on {
-		return
-	}
-	for _, pattern := range patterns {
-		a.interest.InvalidateSubject(pattern)
-	}
-}
+// TakeAllWhile gives a service all messages of its queue groups that enter at this server, instead of its share, while
+// a condition holds. That is asked for each message, and must not block. The call must precede the subscriptions.
+func (t *Target) TakeAllWhile(condition func() bool) { t.takesAll = condition }
 
 // IgnoreDrops declares that a service recovers whatever its inbox refuses, so that nothing counts as dropped. It must
 // precede the target's subscriptions.

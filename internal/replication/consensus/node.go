@@ -49,6 +49,7 @@ type Node struct {
 	dropProposal func() bool
 
 	leaving atomic.Bool // see Leave
+	pauses  pauseWatch
 
 	ticked  signal
 	stop    context.CancelFunc
@@ -107,6 +108,7 @@ func NewNode(o Options) *Node {
 		n.cache = &o.Memory.Replication
 		n.peerWindow = int(o.Memory.BufferLimit(2*peerWindow) / 2) // a follower holds as much for each leader
 	}
+	n.pauses.tickedAt.Store(time.Now().UnixNano())
 	n.network.Listen(n.receive, n.down)
 	go n.run(ctx)
 	return n
@@ -356,6 +358,7 @@ func (n *Node) run(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
+			n.pauses.tick(time.Now())
 			n.tick()
 		case <-ctx.Done():
 			return

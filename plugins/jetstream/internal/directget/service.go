@@ -42,7 +42,7 @@ type Service struct {
 	responder responder      // of the service goroutine
 	deadline  sharedDeadline // of inline gets
 
-	preference preference
+	workingSince atomic.Int64 // Unix nanoseconds; 0 while the service goroutine is idle
 
 	handled atomic.Int64 // requests so far, including inline gets
 	awaited int64        // requests that had arrived when a follower last waited; owned by the service goroutine
@@ -57,6 +57,8 @@ func Start(e *env.Stream, stream *engine.Stream, name string) (*Service, error) 
 // Replica tells a service about the replica that it reads.
 type Replica struct {
 	Leads func() bool
+	// MayBeDeposed reports that a leader has reason to doubt its role.
+	MayBeDeposed func() bool
 	// WaitReadable waits briefly until a follower has applied the messages that it has received.
 	WaitReadable func(context.Context)
 }
@@ -82,7 +84,11 @@ func start(s *Service, name string) (*Service, error) {
 	if s.service, err = e.Broker.NewService(options); err != nil {
 		return nil, err
 	}
-	(*delivery.Target)(s.service.Target()).SendForOthers()
+	target := (*delivery.Target)(s.service.Target())
+	target.SendForOthers()
+	if s.replica.Leads != nil && name == e.Name { // a mirror lags behind its upstream
+		target.TakeAllWhile(s.takesAll)
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.impatient = impatient(s.ctx)
 	err = errors.Join(
@@ -97,7 +103,7 @@ func start(s *Service, name string) (*Service, error) {
 
 func (s *Service) drained() {
 	s.responder.finish()
-	s.noteIdle()
+	s.workingSince.Store(0)
 }
 
 // Close stops serving and interrupts reads in progress.
