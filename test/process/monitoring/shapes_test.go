@@ -1,3 +1,5 @@
+//go:build integration
+
 package monitoring
 
 import "github.com/trellismq/trellis/test/kit/web"

@@ -1,3 +1,5 @@
+//go:build integration
+
 package mqtt
 
 // These tests check the server behaviour that client_test.py and client_test5.py of Eclipse Paho's interoperability
