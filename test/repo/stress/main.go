@@ -1,14 +1,15 @@
 package main
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
 	"os"
 	"os/signal"
 	"path"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,7 +20,6 @@ import (
 type options struct {
 	base     string
 	all      bool
-	list     bool
 	busy     int
 	runs     int
 	duration time.Duration
@@ -31,10 +31,9 @@ func main() {
 	var o options
 	flag.StringVar(&o.base, "base", "HEAD", "the `commit` that the change starts from")
 	flag.BoolVar(&o.all, "all", false, "also repeat every package that runs in real time")
-	flag.BoolVar(&o.list, "list", false, "only print the folder and name of each new or edited test")
 	flag.IntVar(&o.busy, "busy", runtime.NumCPU(), "number of busy loops")
-	flag.IntVar(&o.runs, "runs", 20, "runs of each changed test")
-	flag.DurationVar(&o.duration, "time", 20*time.Second, "how long to repeat a whole package")
+	flag.IntVar(&o.runs, "runs", 20, "most runs of each changed test")
+	flag.DurationVar(&o.duration, "for", 10*time.Minute, "how long to run tests, after compiling them")
 	flag.StringVar(&o.logs, "logs", os.TempDir(), "`folder` for the output of failed runs")
 	flag.Parse()
 	o.folders = flag.Args()
@@ -45,6 +44,9 @@ func main() {
 }
 
 func stress(o options) error {
+	if o.duration <= 0 {
+		return errors.New("-for needs a positive duration, such as 10m")
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	selected, err := changedTests(".", o.base)
@@ -56,31 +58,49 @@ func stress(o options) error {
 			return err
 		}
 	}
-	folders := slices.DeleteFunc(slices.Sorted(maps.Keys(selected)), o.excludes)
-	if o.list {
-		for _, folder := range folders {
-			for _, test := range selected[folder].tests {
-				fmt.Println(folder, test)
-			}
-		}
-		return nil
+	maps.DeleteFunc(selected, func(folder string, _ target) bool { return o.excludes(folder) })
+	fmt.Printf("%d packages to repeat; changes are those since %s\n", len(selected), o.base)
+	jobs, err := stressPackages(ctx, o, selected)
+	if err != nil {
+		return err
 	}
-	fmt.Printf("%d packages to repeat; changes are those since %s\n", len(folders), o.base)
-	var failed []string
-	for _, folder := range folders {
-		err := stressPackage(ctx, o, folder, selected[folder])
-		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted in %s; failed before: %s", folder, cmp.Or(strings.Join(failed, " "), "none"))
-		}
-		if err != nil {
-			fmt.Printf("FAIL  %s: %v\n", folder, err)
-			failed = append(failed, folder)
-		}
-	}
-	if len(failed) > 0 {
-		return fmt.Errorf("failed in %s", strings.Join(failed, " "))
+	failures := report(os.Stdout, jobs)
+	if failures > 0 {
+		return fmt.Errorf("%d of %d failed", failures, len(jobs))
 	}
 	return nil
+}
+
+func stressPackages(ctx context.Context, o options, selected selection) (jobs []*job, err error) {
+	scratch, err := os.MkdirTemp("", "stress")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(scratch)
+	for i, folder := range slices.Sorted(maps.Keys(selected)) {
+		r := runner{options: o, folder: folder, binary: filepath.Join(scratch, fmt.Sprint(i, ".test"))}
+		compiled, err := r.compile(ctx, selected[folder])
+		if err != nil {
+			return nil, err
+		}
+		jobs = append(jobs, compiled...)
+	}
+
+	fmt.Println("compiled; running for", o.duration)
+	deadline := time.Now().Add(o.duration)
+	runChangedOnce(jobs, deadline)
+	busy, stop := context.WithCancel(ctx)
+	defer stop()
+	for range o.busy {
+		go spin(busy)
+	}
+	repeatInTurn(jobs, deadline)
+	return jobs, nil
+}
+
+func spin(ctx context.Context) {
+	for ctx.Err() == nil {
+	}
 }
 
 func (o options) excludes(folder string) bool {

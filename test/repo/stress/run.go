@@ -16,8 +16,6 @@ import (
 )
 
 const (
-	// runTimeout ends a run that hangs, with its stacks.
-	runTimeout = 10 * time.Minute
 	// maxWholeRuns ends the repetition of a quick package before its time is up.
 	maxWholeRuns = 200
 	// maxCauses is the number of lines that is printed of a failed run.
@@ -39,108 +37,90 @@ type runner struct {
 	binary string
 }
 
-func stressPackage(ctx context.Context, o options, folder string, t target) error {
-	scratch, err := os.MkdirTemp("", "stress")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(scratch)
-	r := runner{options: o, folder: folder, binary: filepath.Join(scratch, "stress.test")}
-	build := r.command(ctx, "go", "test", "-c", "-race", "-vet=off", "-ldflags=-w", "-o", r.binary, ".")
+// compile links the tests of a package into a file, and returns their jobs.
+func (r runner) compile(ctx context.Context, t target) ([]*job, error) {
+	build := r.command(ctx, "go", "test", "-c", "-race", "-tags=integration", "-vet=off", "-ldflags=-w", "-o", r.binary)
 	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("compiling: %w\n%s", err, out)
+		return nil, fmt.Errorf("compiling %s: %w\n%s", r.folder, err, out)
 	}
 	if _, err := os.Stat(r.binary); errors.Is(err, fs.ErrNotExist) {
-		fmt.Printf("*** NOT TESTED: the tests of %s need a build tag or another platform\n", folder)
-		return nil
+		return []*job{{name: r.folder, err: errSkipped}}, nil
 	}
-
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	for range o.busy {
-		go spin(ctx)
-	}
-	skipped := t.tests
-	for _, size := range []size{defaultSize, extendedSize} {
-		skipped, err = r.repeatTests(ctx, skipped, size)
-		if err != nil {
-			return err
-		}
-	}
-	for _, test := range skipped {
-		fmt.Printf("*** NOT TESTED: %s %s is skipped, or needs a build tag\n", folder, test)
+	var jobs []*job
+	if len(t.tests) > 0 {
+		jobs = append(jobs, r.changedJob(ctx, t.tests))
 	}
 	if t.whole {
-		return r.repeatAll(ctx)
+		jobs = append(jobs, r.wholeJob(ctx))
 	}
-	return nil
+	return jobs, nil
 }
 
-func spin(ctx context.Context) {
-	for ctx.Err() == nil {
-	}
-}
-
-// repeatTests repeats the named tests, and returns those that do not run at this size.
-func (r runner) repeatTests(ctx context.Context, tests []string, s size) (skipped []string, err error) {
-	if len(tests) == 0 {
-		return nil, nil
-	}
-	began := time.Now()
-	for run := 1; run <= r.runs; run++ {
-		out, err := r.run(ctx, "^("+strings.Join(tests, "|")+")$", s)
-		if err != nil {
-			return nil, fmt.Errorf("run %d of the changed tests: %w", run, err)
+// changedJob runs the named tests, each at the smallest size at which it is not skipped.
+func (r runner) changedJob(ctx context.Context, tests []string) *job {
+	j := &job{name: r.folder + ", changed tests", changed: true, maxRuns: r.runs}
+	j.run = func(timeout time.Duration) error {
+		deadline := time.Now().Add(timeout)
+		skipped := slices.Clone(tests)
+		for _, s := range []size{defaultSize, extendedSize} {
+			out, err := r.run(ctx, "^("+strings.Join(skipped, "|")+")$", s, max(time.Until(deadline), time.Second))
+			skipped = slices.DeleteFunc(skipped, func(test string) bool {
+				return bytes.Contains(out, []byte("--- PASS: "+test+" "))
+			})
+			if err != nil || len(skipped) == 0 {
+				return err
+			}
 		}
-		skipped = slices.DeleteFunc(slices.Clone(tests), func(test string) bool {
-			return bytes.Contains(out, []byte("--- PASS: "+test+" "))
-		})
 		if len(skipped) == len(tests) {
-			return skipped, nil
+			return errSkipped
 		}
+		fmt.Printf("*** NOT TESTED: %s %s: %v\n", r.folder, strings.Join(skipped, " "), errSkipped)
+		tests = slices.DeleteFunc(tests, func(test string) bool { return slices.Contains(skipped, test) })
+		return nil
 	}
-	r.report(fmt.Sprint(len(tests)-len(skipped), " changed tests"), r.runs, began)
-	return skipped, nil
+	return j
 }
 
-func (r runner) repeatAll(ctx context.Context) error {
-	began := time.Now()
-	for run := 1; ; run++ {
-		out, err := r.run(ctx, ".", defaultSize)
-		if err != nil {
-			return fmt.Errorf("run %d of all tests: %w", run, err)
+func (r runner) wholeJob(ctx context.Context) *job {
+	run := func(timeout time.Duration) error {
+		out, err := r.run(ctx, ".", defaultSize, timeout)
+		if err == nil && !bytes.Contains(out, []byte("--- PASS: ")) {
+			return errSkipped
 		}
-		if !bytes.Contains(out, []byte("--- PASS: ")) {
-			fmt.Printf("*** NOT TESTED: the tests of %s are skipped at the default size\n", r.folder)
-			return nil
-		}
-		if run == maxWholeRuns || time.Since(began) >= r.duration {
-			r.report("all tests", run, began)
-			return nil
-		}
+		return err
 	}
-}
-
-func (r runner) report(what string, runs int, began time.Time) {
-	fmt.Printf("ok    %s: %s, %d runs in %.0f s\n", r.folder, what, runs, time.Since(began).Seconds())
+	return &job{name: r.folder + ", all tests", maxRuns: maxWholeRuns, run: run}
 }
 
 var cause = regexp.MustCompile(`(?m)^\s*(--- FAIL: |panic: |fatal error: |WARNING: DATA RACE).*`)
 
 // run runs the tests that match a pattern once, and returns their output. After a failure, that is in a file.
-func (r runner) run(ctx context.Context, pattern string, s size) ([]byte, error) {
-	command := r.command(ctx, r.binary, "-test.v", "-test.run="+pattern, "-test.timeout="+runTimeout.String())
+func (r runner) run(ctx context.Context, pattern string, s size, timeout time.Duration) ([]byte, error) {
+	command := r.command(ctx, r.binary, "-test.v", "-test.run="+pattern, "-test.timeout="+timeout.String())
 	command.Env = append(command.Env, string(s))
 	out, failure := command.CombinedOutput()
 	if failure == nil {
 		return out, nil
 	}
-	log := filepath.Join(r.logs, "stress-"+strings.ReplaceAll(r.folder, "/", "-")+".log")
-	if err := os.WriteFile(log, out, 0o644); err != nil {
-		return nil, fmt.Errorf("%w\n%s", errors.Join(failure, err), out)
+	causes := cause.FindAll(out, maxCauses)
+	if len(causes) == 1 && bytes.Contains(causes[0], []byte("panic: test timed out")) {
+		failure = errTimedOut
 	}
-	causes := bytes.Join(cause.FindAll(out, maxCauses), []byte("\n"))
-	return nil, fmt.Errorf("%w; the output is in %s\n%s", failure, log, causes)
+	log, err := r.keep(out)
+	if err != nil {
+		return nil, fmt.Errorf("failed: %w\n%s", errors.Join(failure, err), out)
+	}
+	return nil, fmt.Errorf("failed: %w; the output is in %s\n%s", failure, log, bytes.Join(causes, []byte("\n")))
+}
+
+// keep writes the output of a run into a new file, and returns its path.
+func (r runner) keep(out []byte) (string, error) {
+	file, err := os.CreateTemp(r.logs, "stress-"+filepath.Base(r.folder)+"-*.log")
+	if err != nil {
+		return "", err
+	}
+	_, err = file.Write(out)
+	return file.Name(), errors.Join(err, file.Close())
 }
 
 func (r runner) command(ctx context.Context, program string, args ...string) *exec.Cmd {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/trellismq/trellis/test/kit/testsize"
 )
@@ -92,8 +93,14 @@ func TestExtendedTestThatFailsOnceFailsTheRun(t *testing.T) {
 	t.Parallel()
 	folder := t.TempDir()
 	write(t, folder, map[string]string{"go.mod": "module p\ngo 1.26\n", "p_test.go": failsOnce})
-	err := stressPackage(t.Context(), options{runs: 5, logs: folder}, folder, target{tests: []string{"TestFlaky"}})
-	if err == nil || !strings.Contains(err.Error(), "run 3 ") || !strings.Contains(err.Error(), "FAIL: TestFlaky") {
-		t.Errorf("got %v", err)
+	o := options{runs: 5, duration: time.Hour, logs: folder}
+	jobs, err := stressPackages(t.Context(), o, selection{folder: {tests: []string{"TestFlaky"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	failures := report(&out, jobs)
+	if failures != 1 || !strings.Contains(out.String(), "run 3 ") || !strings.Contains(out.String(), "FAIL: TestFlaky") {
+		t.Errorf("got %d failures:\n%s", failures, &out)
 	}
 }
