@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Imitates a machine that has only Go. Sourced by .ci/run, which sets out.
+# Imitates a machine that has only Go. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
 # These are in every installation of Debian, however small.
@@ -10,7 +10,7 @@ readonly bare_programs=(awk basename bash cat chmod cmp cp cut date dd diff dirn
 # on_bare_machine COMMAND... runs a command with those programs and Go, and with no variables but those that name
 # folders. The modules are downloaded first, since that may need the settings of a proxy.
 on_bare_machine() {
-  local folder=$out/bare program path
+  local folder=$scratch/bare program path
   rm -rf "$folder" && mkdir "$folder" && go mod download || return 1
   for program in "${bare_programs[@]}"; do
     path=$(type -P "$program") || continue

@@ -1,50 +1,53 @@
 # shellcheck shell=bash
-# Installs what the checks need. Sourced by .ci/run, which sets tools and out, and defines full.
+# Installs the groups of tools that .ci/units names. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
 readonly staticcheck_version=v0.8.2 natscli_version=v0.5.0 nsc_version=v2.15.0 nats_top_version=v0.6.4
 
 readonly node_minimum=20.19 node_major=22 npm_major=10
 
-# system_packages lists Debian packages. Each line starts with a program or a path pattern that shows they are
+# system_packages GROUP lists Debian packages. Each line starts with a program or a path pattern that shows they are
 # installed, and the lowest version of that program that the checks accept. Files have "-"; Debian ties them to a
 # program above.
 system_packages() {
-  cat <<'LIST'
-cc 12 gcc libc6-dev
-chromium 120 chromium
-curl 7.88 curl
-docker-registry 2.8 docker-registry
-git 2.30 git
-ip 5 iproute2
-logrotate 3.21 logrotate
-mariadbd 10.11 mariadb-server
-mosquitto 2.0 mosquitto
-mosquitto_pub 2.0 mosquitto-clients
-make 4.3 make
-nginx 1.22 nginx
-openssl 3.0 openssl
-patch 2.7 patch
-pgbouncer 1.18 pgbouncer
-ps 3.3 procps
-python3 3.11 python3
-rpm 4.18 rpm
-slapd 2.5 slapd
-systemd-analyze 252 systemd
-clang 14 clang
-wasm-ld 14 lld
-cargo 1.63 cargo
-rustc 1.63 rustc
-/usr/lib/postgresql/*/bin/initdb 15 postgresql
-/usr/include/nats/nats.h - libnats-dev
-/usr/lib/llvm-14/lib/clang/*/lib/wasi - libclang-rt-14-dev-wasm32
-/usr/lib/wasm32-wasi - wasi-libc
-/usr/lib/rustlib/wasm32-unknown-unknown - cargo rustc libstd-rust-dev-wasm32
+  sed -n "s/^$1  *//p" <<'LIST'
+cc        cc 12 gcc libc6-dev
+python    python3 3.11 python3
+rust      cargo 1.63 cargo
+rust      rustc 1.63 rustc
+cli       curl 7.88 curl
+cli       git 2.30 git
+cli       ip 5 iproute2
+cli       logrotate 3.21 logrotate
+cli       make 4.3 make
+cli       openssl 3.0 openssl
+cli       patch 2.7 patch
+cli       ps 3.3 procps
+db        mariadbd 10.11 mariadb-server
+db        pgbouncer 1.18 pgbouncer
+db        /usr/lib/postgresql/*/bin/initdb 15 postgresql
+mqtt      mosquitto 2.0 mosquitto
+mqtt      mosquitto_pub 2.0 mosquitto-clients
+interop   chromium 120 chromium
+interop   nginx 1.22 nginx
+interop   slapd 2.5 slapd
+interop   /usr/include/nats/nats.h - libnats-dev
+deploy    docker-registry 2.8 docker-registry
+deploy    rpm 4.18 rpm
+deploy    systemd-analyze 252 systemd
+wasm      clang 14 clang
+wasm      wasm-ld 14 lld
+wasm      /usr/lib/llvm-14/lib/clang/*/lib/wasi - libclang-rt-14-dev-wasm32
+wasm      /usr/lib/wasm32-wasi - wasi-libc
+wasm      /usr/lib/rustlib/wasm32-unknown-unknown - cargo rustc libstd-rust-dev-wasm32
+java      javac 17 default-jdk-headless
+java      mvn 3.8 maven
 LIST
-  python3 -m ensurepip --version >/dev/null 2>&1 || echo 'ensurepip - python3-venv'
-  cargo clippy --version >/dev/null 2>&1 || echo 'clippy - rust-clippy'
-  present micromamba || echo 'npm 9 nodejs npm'
-  if full; then printf '%s\n' 'javac 17 default-jdk-headless' 'mvn 3.8 maven'; fi
+  case $1 in
+    python) python3 -m ensurepip --version >/dev/null 2>&1 || echo 'ensurepip - python3-venv' ;;
+    rust) cargo clippy --version >/dev/null 2>&1 || echo 'clippy - rust-clippy' ;;
+    node) present micromamba || echo 'npm 9 nodejs npm' ;;
+  esac
 }
 
 present() {
@@ -84,7 +87,7 @@ require_versions() {
   local program minimum failed=0
   while read -r program minimum _; do
     [ "$minimum" = - ] || require_version "$program" "$minimum" </dev/null || failed=1
-  done < <(system_packages && printf '%s\n' "node $node_minimum" 'npm 9')
+  done < <(system_packages "$1")
   return $failed
 }
 
@@ -92,7 +95,7 @@ install_system_packages() {
   local line missing=() as_root=()
   while read -r -a line; do
     present "${line[0]}" || missing+=("${line[@]:2}")
-  done < <(system_packages)
+  done < <(system_packages "$1")
   [ ${#missing[@]} -gt 0 ] || return 0
   present apt-get || { echo "there is no apt-get; tests that need these are skipped: ${missing[*]}"; return 0; }
   [ "$(id -u)" = 0 ] || as_root=(sudo -n)
@@ -100,7 +103,7 @@ install_system_packages() {
   {
     "${as_root[@]}" apt-get update -qq &&
       "${as_root[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}"
-  } >"$out/apt.log" 2>&1 || { tail -n 5 "$out/apt.log"; return 1; }
+  } >"$logs/apt.log" 2>&1 || { tail -n 5 "$logs/apt.log"; return 1; }
 }
 
 # Debian 12 has Node 18, under which playwright-core exits and oxlint does not start. A later one comes from conda-forge,
@@ -133,13 +136,11 @@ install_deployment_tools() {
 }
 
 install_linters() {
-  [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" || return 1
   "$tools/python/bin/pip" install -q -r .ci/lint/requirements.txt &&
     mkdir -p "$tools/node" && cp .ci/lint/package.json "$tools/node/" && npm_install "$tools/node"
 }
 
-# install_webhook_verifiers installs the packages with which the interop tests verify signatures. It follows
-# install_linters, which makes the Python environment.
+# install_webhook_verifiers installs the packages with which the interop tests verify signatures.
 install_webhook_verifiers() {
   local folder=test/compat/interop/webhooks
   "$tools/python/bin/pip" install -q -r $folder/requirements.txt && npm_install $folder
@@ -148,28 +149,48 @@ install_webhook_verifiers() {
 npm_install() { (cd "$1" && npm install --silent --no-audit --no-fund --no-package-lock); }
 
 # install_go_tool PACKAGE@VERSION builds a program unless that version is installed. It does not write debug
-# information, and shares the compiled standard library with the other parts.
+# information, and shares the compiled standard library with the units.
 install_go_tool() {
   local stamp=$tools/installed/${1//\//_}
   [ -e "$stamp" ] || { GOBIN=$tools/bin go install -ldflags=-w "$1" && mkdir -p "${stamp%/*}" && touch "$stamp"; }
 }
 
-install_go_tools() {
-  install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" || return 1
+install_nats_tools() {
   install_go_tool "github.com/nats-io/natscli/nats@$natscli_version" || return 1
-  go tool -modfile=deploy/release/nfpm.mod -n nfpm >/dev/null || return 1
-  full || return 0
+  [ "$tier" = search ] || return 0
   install_go_tool "github.com/nats-io/nsc/v2@$nsc_version" &&
     install_go_tool "github.com/nats-io/nats-top@$nats_top_version"
 }
 
-# install_all downloads packages while Go compiles. The plugin projects in AssemblyScript use the compiler that is
-# installed in examples/guests/schema, and the tests of scripts import zod.
-install_all() {
-  local downloads failed=0
-  { install_system_packages && install_node && require_versions && install_linters && install_deployment_tools &&
-    install_webhook_verifiers && npm_install examples/guests/schema && npm_install test/process/scripts/testdata; } &
-  downloads=$!
-  go mod download && GOGC=$compiler_gc install_go_tools || failed=1
-  wait "$downloads" && return $failed
+# install_group GROUP installs its Debian packages, and then the rest. The plugin projects in AssemblyScript use the
+# compiler that is installed in examples/guests/schema, and the tests of scripts import zod.
+install_group() {
+  install_system_packages "$1" && require_versions "$1" || return 1
+  case $1 in
+    - | cc | rust | mqtt | java) ;;
+    python) [ -x "$tools/python/bin/pip" ] || python3 -m venv "$tools/python" ;;
+    node) install_node && require_version node $node_minimum && require_version npm 9 ;;
+    staticcheck) install_go_tool "honnef.co/go/tools/cmd/staticcheck@$staticcheck_version" ;;
+    linters) install_tools cc,python,node,rust && install_linters ;;
+    cli) install_tools python,node && install_nats_tools ;;
+    db) install_deployment_tools ;;
+    wasm) install_tools cc,rust,cli && in_each 'examples/guests/schema test/process/scripts/testdata' npm_install . ;;
+    interop) install_tools cc,rust,cli,mqtt && install_webhook_verifiers ;;
+    deploy)
+      install_tools cli,linters && install_deployment_tools &&
+        go tool -modfile=deploy/release/nfpm.mod -n nfpm >/dev/null
+      ;;
+    qemu) install_emulation_packages ;;
+    wine) install_emulation_packages && install_wine && install_windows_go ;;
+    kubernetes) install_deployment_tools && install_control_plane ;;
+    *) echo "there is no group of tools $1" && return 1 ;;
+  esac
+}
+
+# install_tools GROUPS installs groups, which commas separate.
+install_tools() {
+  local group
+  for group in ${1//,/ }; do
+    GOGC=$compiler_gc install_group "$group" || return 1
+  done
 }

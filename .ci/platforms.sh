@@ -1,7 +1,6 @@
 # shellcheck shell=bash
-# The part "platforms": runs test/process/platforms on windows/amd64 under Wine and on linux/arm64 under qemu-user, and
-# installs the Helm chart on a Kubernetes control plane. It needs root on Debian for amd64, and micromamba. Sourced by
-# .ci/run.
+# Runs test/process/platforms on windows/amd64 under Wine and on linux/arm64 under qemu-user, and installs the Helm
+# chart on a Kubernetes control plane. That needs root on Debian for amd64, and micromamba. Sourced by .ci/unit.
 # shellcheck disable=SC2154
 
 readonly wine_root=$tools/wine windows_go=$tools/go-windows control_plane=$tools/kubernetes
@@ -60,9 +59,10 @@ install_control_plane() {
 
 # This also fetches the package lists in which download_from_debian_13 finds the mirror.
 install_emulation_packages() {
+  [ "$(id -u)" = 0 ] || { echo "this unit needs root, for apt-get, mounts and chroot"; return 1; }
   if present qemu-aarch64 && present ip && [ -e "$wine_root/installed" ]; then return 0; fi
-  { apt-get update -qq && apt-get install -y -qq --no-install-recommends qemu-user iproute2; } >"$out/apt.log" 2>&1 ||
-    { tail -n 5 "$out/apt.log"; return 1; }
+  { apt-get update -qq && apt-get install -y -qq --no-install-recommends qemu-user iproute2; } >"$logs/apt.log" 2>&1 ||
+    { tail -n 5 "$logs/apt.log"; return 1; }
 }
 
 # build_for PLATFORM ARGUMENT... is go build for another platform.
@@ -72,19 +72,20 @@ build_for() {
   GOGC=$compiler_gc GOOS=${platform%/*} GOARCH=${platform#*/} go build -pgo=off -ldflags=-w "$@"
 }
 
-# in_wine PACKAGE ARGUMENT... runs the tests of a package that have been compiled into $out/windows.
+# in_wine PACKAGE ARGUMENT... runs the tests of a package that have been compiled into $scratch/windows.
 in_wine() {
   local package=$1
   shift
   timeout 30m unshare --mount --net --pid --fork --kill-child \
-    bash .ci/wine.sh "$wine_root" "$out/windows" "$windows_go" "$(go env GOCACHE)" "$package" "$@"
+    bash .ci/wine.sh "$wine_root" "$scratch/windows" "$windows_go" "$(go env GOCACHE)" "$package" "$@"
 }
 
 test_windows() {
   local failed=0
-  install_wine && install_windows_go && build_for windows/amd64 -o "$out/windows/" ./cmd/trellis &&
-    GOGC=$compiler_gc GOOS=windows GOARCH=amd64 go test -c -vet=off -ldflags=-w -o "$out/windows/" \
-      ./internal/namedsignal ./cmd/program ./test/process/platforms || return 1
+  build_for windows/amd64 -o "$scratch/windows/" ./cmd/trellis &&
+    GOGC=$compiler_gc GOOS=windows GOARCH=amd64 go test -c -tags integration -vet=off -ldflags=-w \
+      -o "$scratch/windows/" ./core/certs ./internal/namedsignal ./cmd/program ./test/process/platforms || return 1
+  in_wine core/certs -test.run Store || failed=1
   in_wine internal/namedsignal || failed=1
   in_wine cmd/program -test.run '^TestService' || failed=1
   in_wine test/process/platforms || failed=1
@@ -93,28 +94,18 @@ test_windows() {
 
 # Only the program under test is for arm64. The tests, and the plugin that they build, are for this machine.
 test_arm64() {
-  local folder=$out/arm64
+  local folder=$scratch/arm64
   build_for linux/arm64 -o "$folder/" ./cmd/trellis || return 1
   printf '#!/usr/bin/env bash\nexec qemu-aarch64 %q "$@"\n' "$folder/trellis" >"$folder/emulated" &&
     chmod +x "$folder/emulated" &&
-    TRELLIS_TOOLCHAINS=1 TRELLIS_TEST_BINARY=$folder/emulated go_test arm64 ./test/process/platforms -skip Chart
+    TRELLIS_TEST_BINARY=$folder/emulated go_test ./test/process/platforms -skip Chart
 }
 
 # The chart of the last release is installed, and upgraded to this one.
 test_chart() {
-  local released=$out/released-chart
-  install_deployment_tools && install_control_plane && rm -rf "$released" && mkdir "$released" &&
-    git archive "$release:deploy/helm/trellis" | tar -x -C "$released" &&
+  local released=$scratch/released-chart
+  mkdir "$released" &&
+    git archive "$(last_release):deploy/helm/trellis" | tar -x -C "$released" &&
     PATH=$control_plane/bin:$PATH TRELLIS_TEST_RELEASED_CHART=$released \
-      go_test chart ./test/process/platforms -run Chart
-}
-
-part_platforms() {
-  local target failed=0
-  [ "$(id -u)" = 0 ] || { echo "this part needs root, for apt-get, mounts and chroot"; return 1; }
-  install_emulation_packages || return 1
-  for target in windows arm64 chart; do
-    if "test_$target"; then echo "passed: $target"; else echo "FAILED: $target"; failed=1; fi
-  done
-  return $failed
+      go_test ./test/process/platforms -run Chart
 }

@@ -4,10 +4,12 @@ on:
   push:
     branches: ["**"]
   pull_request:
-  workflow_call: # the release workflow checks a tag
+  workflow_call: # for the nightly job and a release
     inputs:
-      size:
+      arguments:
+        description: The arguments of .ci/run
         type: string
+        required: true
 
 permissions:
   contents: read
@@ -15,11 +17,9 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.size == 'full' && 360 || 120 }}
-    strategy:
-      fail-fast: false
-      matrix:
-        group: [analyses, behaviour, races, searches] # see .ci/run
+    timeout-minutes: ${{ inputs.arguments && 360 || 90 }}
+    env:
+      TIER: ${{ inputs.arguments && 'full' || 'gate' }}
     container:
       # .ci/install.sh names the packages of Debian 12.
       image: golang:1.26-bookworm
@@ -45,16 +45,29 @@ jobs:
             ~/.cache/go-build
             ~/.cache/staticcheck
             ~/.cache/trellis-ci
-          key: ${{ matrix.group }}-${{ hashFiles('**/go.sum', '.ci/install.sh') }}-${{ steps.date.outputs.week }}
-          restore-keys: ${{ matrix.group }}-
-      - run: bash .ci/run ${{ inputs.size }} tools ${{ matrix.group }}
+          key: ${{ env.TIER }}-${{ hashFiles('**/go.sum', '.ci/install.sh') }}-${{ steps.date.outputs.week }}
+          restore-keys: ${{ env.TIER }}-
+      - name: Resume from the record of finished units
+        if: inputs.arguments
+        uses: actions/cache/restore@v4
+        with:
+          path: .ci/out
+          key: record-${{ github.run_id }}
+          restore-keys: record-
+      - run: bash .ci/run ${{ inputs.arguments }}
+      - name: Keep the record
+        if: always() && inputs.arguments
+        uses: actions/cache/save@v4
+        with:
+          path: .ci/out
+          key: record-${{ hashFiles('.ci/out/record.json') }}
       - name: Keep the logs
         if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs-${{ matrix.group }}
+          name: logs ${{ inputs.arguments || 'gate' }}
           include-hidden-files: true
           path: |
-            .ci/out/*.json
-            .ci/out/*.err
-            .ci/out/*.log
+            .ci/out/record.json
+            .ci/out/*/*.json
+            .ci/out/*/*.log

@@ -11,7 +11,7 @@ jobs:
   checks:
     uses: ./.github/workflows/checks.yml
     with:
-      size: full
+      arguments: full
 
   publish:
     needs: checks

@@ -18,7 +18,11 @@ import (
 func goGuest(t testing.TB) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "guest.wasm")
-	program := gotool.Program{Package: "./wasm/fuel/testdata/guest", Env: []string{"GOOS=wasip1", "GOARCH=wasm"}}
+	program := gotool.Program{
+		Package: "./wasm/fuel/testdata/guest",
+		Flags:   []string{"-trimpath"},
+		Env:     []string{"GOOS=wasip1", "GOARCH=wasm"},
+	}
 	if err := program.Build(path); err != nil {
 		t.Fatal(err)
 	}

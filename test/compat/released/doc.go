@@ -1,9 +1,9 @@
 // Package released tests that the program still honours what earlier releases promised: their options, flags,
 // sub-commands, HTTP routes and metrics exist, and the stores that they wrote open with everything in them.
 //
-// testdata/names lists the names of release 0.7. For a new release, add new HTTP routes to routes.txt and run
+// testdata/names lists the names of release 0.8. For a new release, add new HTTP routes to routes.txt and run
 //
-//	go test ./test/compat/released -run TestReleasedNames -add-names
+//	go test -tags integration ./test/compat/released -run TestReleasedNames -add-names
 //
 // which adds the names of the program under test to the other lists. It never removes one.
 //

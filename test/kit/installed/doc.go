@@ -1,4 +1,4 @@
 // Package installed finds the programs that tests need besides Go.
 //
-// A test that lacks one says NOT TESTED. By those words .ci/run knows which tests to run again with its tools.
+// A test that lacks one says NOT TESTED. The units of the full run print those lines.
 package installed

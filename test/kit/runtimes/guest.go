@@ -28,8 +28,8 @@ var _ = guest.Serve(guest.Drivers{%s: %s})
 func main() {}
 `
 
-// LargeGuest leaves a test out that loads a module of many megabytes, when the race detector is on: compiling it would take minutes. The
-// part test of .ci/run is without.
+// LargeGuest skips a test that loads a module of many megabytes when the race detector is on: compiling it would take
+// minutes.
 func LargeGuest(t testing.TB) {
 	t.Helper()
 	if raceDetector || testing.Short() {

@@ -37,7 +37,7 @@ func PickExtended[T any](tb testing.TB, small, extended T) T {
 	if Extended() {
 		return extended
 	}
-	tb.Log("larger as an extended test (TRELLIS_TEST_EXTENDED=1)") // .ci/run finds the test by this variable
+	tb.Log("larger as an extended test (TRELLIS_TEST_EXTENDED=1)")
 	return small
 }
 
@@ -50,7 +50,7 @@ func ExtendedOnly(tb testing.TB) {
 	}
 }
 
-// BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the part projects of .ci/run. It is for tests
+// BuildsProject skips the test unless TRELLIS_TOOLCHAINS is set, as in the units of the full run. It is for tests
 // that run a compiler on a project outside this module, which is slow and may need a package registry.
 func BuildsProject(tb testing.TB) {
 	tb.Helper()

@@ -100,7 +100,7 @@ func (c controlPlane) await(want string, args ...string) {
 func TestChartIsInstalledAndUpgraded(t *testing.T) {
 	released := os.Getenv("TRELLIS_TEST_RELEASED_CHART")
 	if released == "" {
-		t.Skip("runs in the part platforms of .ci/run")
+		t.Skip("runs in the unit chart of .ci/run")
 	}
 	t.Parallel()
 	chart, err := filepath.Abs("../../../deploy/helm/trellis")

@@ -9,7 +9,6 @@
 //	checklist -failures FILE,...                  prints the output of the failed tests
 //	checklist -causes FILE,...                    prints only their messages, one line each
 //	checklist -slowest FILE,...                   prints the ten slowest packages
-//	checklist -remaining FILE,...                 prints -run patterns for tests that lacked a tool or a variable
 //	checklist -skipped FILE,...                   prints the tests that were only ever skipped
 //
 // It is called by .ci/run.

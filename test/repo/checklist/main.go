@@ -23,7 +23,6 @@ func run(args []string, stdout, stderr io.Writer) int {
 	failures := flags.String("failures", "", "print what the failed tests in these files wrote, and nothing else")
 	causes := flags.String("causes", "", "print the messages of the failed tests in these files, and nothing else")
 	slowest := flags.String("slowest", "", "print the slowest packages in these files, and nothing else")
-	remaining := flags.String("remaining", "", "print patterns for the tests in these files that can do more now")
 	neverRun := flags.String("skipped", "", "print the tests that all of these files have skipped, and nothing else")
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -36,9 +35,6 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	if *slowest != "" {
 		return showSummary(printSlowest, *slowest, stdout, stderr)
-	}
-	if *remaining != "" {
-		return showSummary(printRemaining, *remaining, stdout, stderr)
 	}
 	if *neverRun != "" {
 		return showSummary(printSkipped, *neverRun, stdout, stderr)

@@ -13,8 +13,6 @@ var update = flag.Bool("update", false, "rewrite the expected reports in testdat
 
 // The expected reports are files, because a name of a line inside this file would count as its test.
 func TestReports(t *testing.T) {
-	t.Setenv("TRELLIS_TEST_EXTENDED", "1")
-	t.Setenv("TRELLIS_INTEROP", "")
 	for _, test := range []struct {
 		name string
 		args []string
@@ -27,7 +25,6 @@ func TestReports(t *testing.T) {
 		{"race", []string{"-causes", "testdata/raced.json"}, 0},
 		{"timeout", []string{"-causes", "testdata/hung.json"}, 0},
 		{"slowest", []string{"-slowest", "testdata/timed.json"}, 0},
-		{"remaining", []string{"-remaining", "testdata/bare.json"}, 0},
 		{"skipped", []string{"-skipped", "testdata/bare.json,testdata/extended.json"}, 0},
 		{"no-failures", []string{"-failures", "testdata/second.json"}, 0},
 	} {

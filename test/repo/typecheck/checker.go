@@ -28,7 +28,8 @@ type listedPackage struct {
 
 // list returns the packages below dir, their tests and their dependencies, each after those it imports.
 func list(dir, goos, goarch string) ([]listedPackage, error) {
-	cmd := exec.Command("go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
+	cmd := exec.Command("go", "list", "-deps", "-test", "-tags=integration",
+		"-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
 	var stderr bytes.Buffer
 	cmd.Dir, cmd.Stderr = dir, &stderr
 	cmd.Env = append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0")

@@ -4,5 +4,5 @@
 //
 // It finds what breaks most cross builds (missing system calls, wrong build tags, constants that overflow int) in
 // seconds, because it generates no code and skips the function bodies of dependencies. It does not assemble or link;
-// ".ci/run full cross" does.
+// ".ci/run long-cross" does.
 package main

@@ -32,7 +32,8 @@ func testEverythingHappensOnce(t *testing.T) {
 			w := newOnceWorld(t, randomSystems(r))
 			t.Cleanup(func() {
 				if t.Failed() {
-					t.Logf("%v\nto repeat: go test ./test/system/mesh -run 'TestEverythingHappensOnce//^seed_%d$'",
+					t.Logf("%v\nto repeat: go test -tags integration ./test/system/mesh "+
+						"-run 'TestEverythingHappensOnce//^seed_%d$'",
 						w.systems, seed)
 				}
 			})

@@ -1,0 +1,28 @@
+# shellcheck shell=bash
+# Finds and builds earlier releases. Sourced by .ci/run and .ci/unit.
+# shellcheck disable=SC2154
+
+# releases prints the version and the commit of each release, the oldest first.
+releases() { awk '$1 == "|" && $2 ~ /^[0-9]+\.[0-9.]+$/ { print $2, $4 }' docs/reference/stored-formats.md; }
+
+last_release() { releases | awk 'END { print $2 }'; }
+
+# build_release COMMIT builds the program of a release from the git history, unless that has been done.
+build_release() {
+  local program=$tools/bin/trellis-$1
+  [ ! -x "$program" ] || return 0
+  rm -rf "$scratch/release" && mkdir "$scratch/release" && git archive "$1" | tar -x -C "$scratch/release" &&
+    go build -C "$scratch/release" -trimpath -ldflags=-w -o "$program" ./cmd/trellis && rm -rf "$scratch/release"
+}
+
+# upgrade_from VERSION VARIABLES FLAG... upgrades clusters one server at a time. The tests get the program of that
+# release in each of some variables, which commas separate.
+upgrade_from() {
+  local commit variable
+  commit=$(releases | awk -v version="$1" '$1 == version "" { print $2 }')
+  [ -n "$commit" ] || { echo "the table of releases lacks $1"; return 1; }
+  git cat-file -e "$commit" || { echo "this clone lacks release $1; run: git fetch --unshallow"; return 1; }
+  build_release "$commit" || return 1
+  for variable in ${2//,/ }; do local -x "TRELLIS_TEST_$variable=$tools/bin/trellis-$commit"; done
+  go_test ./test/system/jscluster ./test/process/{console,deployments} -run ^TestRollingUpgrade "${@:3}"
+}
