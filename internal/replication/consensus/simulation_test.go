@@ -276,6 +276,9 @@ func simulateWith(
 		s.close()
 		violations, journal = s.findings()
 	})
+	if simkit.Replaying() && len(violations) == 0 {
+		fmt.Println(journal)
+	}
 	return violations, journal
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // TestSimulation runs clients against a replicated stream while servers, disks and links fail. A seed chooses the
-// configuration, the faults, latencies and incarnations. Scheduling is not repeatable, so a failure prints its history.
+// configuration, the faults, latencies and incarnations. A failure prints its history.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
 	for _, seed := range simkit.Seeds(testsize.Pick(testsize.PickExtended(t, 2, 6), 5000)) {

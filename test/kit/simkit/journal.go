@@ -11,8 +11,8 @@ import (
 
 const timeFormat = "04:05.0000"
 
-// Journal is the history of one run, and the violations that its checks have found. Scheduling is not repeatable, so a
-// failed run prints it. It is safe for concurrent use.
+// Journal is the history of one run, and the violations that its checks have found. A failed run prints it, and so does
+// every replay. It is safe for concurrent use.
 type Journal struct {
 	mu         sync.Mutex
 	lines      []string
@@ -27,6 +27,9 @@ func (j *Journal) Write(line []byte) (int, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.lines = append(j.lines, string(line))
+	if Replaying() {
+		fmt.Printf("%s", line)
+	}
 	if len(j.lines) > maxLines {
 		panic("the run is caught in a loop; its journal begins:\n" + strings.Join(j.lines[:maxLines/10], ""))
 	}

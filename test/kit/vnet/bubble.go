@@ -47,10 +47,20 @@ func Test(t *testing.T, f func(*testing.T)) {
 	var beats atomic.Int64
 	defer watch(t.Name(), &beats)()
 	defer ignoreBlockedGoroutines()
-	now := time.Now()
+	inBubble(t, time.Now(), &beats, f)
+}
+
+// Replay is [Test] without all that depends on real time: the date, the watchdog and the garbage collector. It must be
+// the only test of its process.
+func Replay(t *testing.T, f func(*testing.T)) {
+	defer ignoreBlockedGoroutines()
+	inBubble(t, time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC), new(atomic.Int64), f)
+}
+
+func inBubble(t *testing.T, start time.Time, beats *atomic.Int64, f func(*testing.T)) {
 	synctest.Test(t, func(bubble *testing.T) {
-		time.Sleep(time.Until(now))
-		go beat(t.Name(), &beats, bubble.Context().Done())
+		time.Sleep(time.Until(start))
+		go beat(t.Name(), beats, bubble.Context().Done())
 		current.Store(New())
 		t.Run("virtual", f) // the bubble's own T allows no subtests
 	})

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/trellismq/trellis/internal/base/mistake"
+	"github.com/trellismq/trellis/test/kit/simkit"
 	"github.com/trellismq/trellis/test/kit/testrun"
 	"github.com/trellismq/trellis/test/kit/vnet"
 )
@@ -58,8 +59,13 @@ func (s scenario) runIfChild(t *testing.T) {
 		mistake.Plant(mistake.Mistake(strings.TrimSpace(m)))
 	}
 	var advanced atomic.Bool
-	go watchClock(&advanced)
-	vnet.Test(t, func(t *testing.T) {
+	run := vnet.Test
+	if simkit.Replaying() {
+		run = vnet.Replay
+	} else {
+		go watchClock(&advanced)
+	}
+	run(t, func(t *testing.T) {
 		go func() {
 			for range time.Tick(poll / 10) {
 				advanced.Store(true)
