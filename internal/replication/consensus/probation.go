@@ -17,8 +17,6 @@ const (
 	// founderWait replaces refusalWait in a new group. A founder that misses the first election votes only once it has
 	// followed a leader, so the others give it time to create its replica.
 	founderWait = 2 * time.Second
-	// followWait applies before the replica follows a leader, whose group may need it for a majority.
-	followWait = 500 * time.Millisecond
 )
 
 // probation restricts the votes of a replica that may have been started on an old copy of its store. That is any
@@ -175,7 +173,8 @@ func (in *instance) supports(candidate string, last entryID) bool {
 }
 
 // follows reports whether the replica may accept the appends of a term's leader. If it was rolled back, it may have
-// forgotten a later election, and would give a deposed leader its majority back.
+// forgotten a later election, and would give a deposed leader its majority back. So it awaits its witnesses as it
+// does before a vote.
 func (in *instance) follows(term uint64) bool {
 	g := in.group
 	g.mu.Lock()
@@ -185,7 +184,7 @@ func (in *instance) follows(term uint64) bool {
 		return true
 	}
 	states := in.witnessStates()
-	mayWait := !p.founding && time.Since(in.started) < followWait // a new group must not start late
+	mayWait := !p.founding // a new group must not start late
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for server, state := range states {

@@ -298,3 +298,20 @@ func TestRestoredReplicaDoesNotFollowALeaderThatItHadSeenDeposed(t *testing.T) {
 		c.converge()
 	})
 }
+
+func TestRestoredReplicaFollowsNoLeaderWhileItAwaitsAServer(t *testing.T) {
+	inCluster(t, "abc", func(t *testing.T, c *testCluster) {
+		leader, followers := c.idleLeader()
+		restored, hidden := followers[0], followers[1]
+		c.snapshot(restored)()
+		c.net.Cut(hidden, restored)
+		c.start(restored)
+		follows := func() bool { return c.group(restored).Status().Leader == leader.name }
+		if eventually(3500*time.Millisecond, follows) {
+			t.Error("the replica follows a leader that the hidden server may have deposed")
+		}
+		c.within(5*time.Second, "the end of the wait", follows)
+		c.net.HealAll()
+		c.converge()
+	})
+}
