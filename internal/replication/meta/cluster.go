@@ -96,6 +96,7 @@ type Cluster struct {
 	watchers     map[*watcher]struct{} // the running ones
 	changed      chan struct{}         // closed and replaced when the state changes
 
+	ownSeries     series         // with the last stream ID that this process has proposed
 	consumerQueue []queuedChange // changes of consumers that wait for sendConsumers, oldest first
 }
 

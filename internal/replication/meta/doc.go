@@ -26,7 +26,7 @@
 //	meta/consumer/<id>/<h> the definition of one consumer, by the hash of its name
 //	meta-identity          not replicated: the cluster ID of this server, or its promise during a bootstrap
 //
-// Stream IDs are numbered, so an ID without an assignment shows a deletion, however old. A tombstone for each stream
+// Stream IDs are numbered, so an ID without an assignment shows a deletion; see series. A tombstone for each stream
 // would grow without a limit; only adopted streams, whose IDs are random, leave one.
 //
 // Lock order: Cluster.moving, then Cluster.deciding or bootstrap.mu, then Cluster.mu. Callbacks run without any of

@@ -12,8 +12,8 @@ import (
 // An issued ID has three parts of this size: the key of its series, its number, and random bytes.
 const idPartBytes = 5
 
-// series is the IDs that one generation of the meta group has issued. A rescue may lose the latest of them, so the next
-// generation begins another series.
+// series is the IDs that one server has issued since its start. A rescue or a restore may lose the latest of them. So
+// only that server continues the series, and only while the metadata has all of it: no number is issued twice.
 type series struct {
 	Key        uint64 `json:"key"`
 	Generation uint64 `json:"generation,omitempty"`
@@ -22,14 +22,31 @@ type series struct {
 
 const idPartMask = 1<<(8*idPartBytes) - 1
 
+// maxSeries bounds the cluster's record, which every step writes. Beyond it, the series that has gone longest without a
+// creation or a deletion is forgotten. Old copies of its deleted streams then count as unknown, and are kept.
+const maxSeries = 128
+
+// renewSeries stores a series as the most recently used one.
+func (s *step) renewSeries(used series) {
+	others := slices.DeleteFunc(slices.Clone(s.series), func(other series) bool { return other.Key == used.Key })
+	s.series = append(others[max(len(others)+1-maxSeries, 0):], used)
+}
+
+// renewSeriesOf is renewSeries for the series of an ID.
+func (s *step) renewSeriesOf(id ID) {
+	if i := slices.IndexFunc(s.series, func(other series) bool { return other.Key == idPart(id, 0) }); i >= 0 {
+		s.renewSeries(s.series[i])
+	}
+}
+
 // issueID returns the ID for a new stream. The step records it.
 func (s *step) issueID() (id ID) {
-	s.series = slices.Clone(s.series)
-	if n := len(s.series); n == 0 || s.series[n-1].Generation != s.generation {
-		s.series = append(s.series, series{Key: s.random() & idPartMask, Generation: s.generation})
+	current := &s.ownSeries
+	if current.Generation != s.generation || !slices.Contains(s.series, *current) {
+		*current = series{Key: s.random() & idPartMask, Generation: s.generation}
 	}
-	current := &s.series[len(s.series)-1]
 	current.Issued++
+	s.renewSeries(*current)
 	for i, part := range [...]uint64{current.Key, current.Issued, s.random()} {
 		copy(id[i*idPartBytes:], binary.BigEndian.AppendUint64(nil, part)[8-idPartBytes:])
 	}

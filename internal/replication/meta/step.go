@@ -34,6 +34,7 @@ type step struct {
 	awaited  []string // see clusterRecord
 
 	generation uint64 // of the meta group
+	ownSeries  series // see Cluster
 	random     func() uint64
 
 	ops   []storage.Op
@@ -65,6 +66,7 @@ func (s *step) putAssignment(a *Assignment) {
 	case !a.Deleted || len(a.Obsolete) > 0:
 		s.put(key, a)
 	case s.cluster.issued(a.ID):
+		s.renewSeriesOf(a.ID)
 		s.ops = append(s.ops, storage.Op{Kind: storage.Delete, Document: storage.Document{Key: []byte(key)}})
 	default:
 		spec := Spec{Account: a.Account, Name: a.Name}
@@ -156,7 +158,7 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 	s := &step{
 		state: c.state, self: &c.peers[c.name].Info, peers: c.peers, now: time.Now(),
 		revision: c.state.cluster.Revision + 1, level: max(c.state.cluster.Level, 1), series: c.state.cluster.Series,
-		awaited: c.awaitedLocked(), generation: generation, random: c.random,
+		awaited: c.awaitedLocked(), generation: generation, ownSeries: c.ownSeries, random: c.random,
 	}
 	err := decide(s)
 	if err != nil {
@@ -172,6 +174,7 @@ func (c *Cluster) decide(decide func(*step) error) (*step, error) {
 		if s.cluster.Revision == 0 {
 			record.Founded = s.now.UTC()
 		}
+		c.ownSeries = s.ownSeries
 		s.put(clusterKey, record)
 		s.ops = append(s.ops, ops...)
 	}
