@@ -61,20 +61,29 @@ func backupCommand(drivers daemon.Drivers) *cli.Command {
 func restoreCommand(drivers daemon.Drivers) *cli.Command {
 	return &cli.Command{
 		Name:  "restore",
-		Usage: "restore a backup into a store",
+		Usage: "restore a backup into a store, or announce a restored snapshot",
 		Description: `The whole backup is verified before anything is written. The restored data is then read back ` +
 			`and compared. --keep-set-aside is for a damaged store whose repaired files are back in place: it ` +
 			`restores the store that had replaced them, except for the replicas that waited for them and the ` +
-			`streams that have later messages in them.
+			`streams that have later messages in them. Use --snapshot after you have put back a snapshot or a ` +
+			`copy of the directories of a server in a cluster: its replicas then vote only once they have caught up.
 
-   trellis store restore -c server.conf --store main --from main.backup`,
+   trellis store restore -c server.conf --store main --from main.backup
+   trellis store restore -c server.conf --snapshot`,
 		Flags: []cli.Flag{
 			configFlag(), storeFlag(),
-			&cli.StringFlag{Name: "from", Required: true, TakesFile: true, Usage: "backup `FILE`"},
+			&cli.StringFlag{Name: "from", TakesFile: true, Usage: "backup `FILE`"},
+			&cli.BoolFlag{Name: "snapshot", Usage: "mark all stores as restored from a snapshot, in place of --from"},
 			&cli.BoolFlag{Name: "replace", Usage: "replace existing logs and documents"},
 			&cli.BoolFlag{Name: "keep-set-aside", Usage: "like --replace, but keep the replicas that were set aside"},
 		},
 		Action: action(drivers, func(ctx context.Context, cmd *cli.Command, s *storeSet) error {
+			if cmd.Bool("snapshot") {
+				return s.announceSnapshot(ctx, cmd)
+			}
+			if cmd.String("from") == "" {
+				return usage.Errorf("give either --from or --snapshot")
+			}
 			return s.load(ctx, cmd, cmd.String("from"), func(file io.ReadSeeker, to target, progress *bar) error {
 				if cmd.Bool("keep-set-aside") {
 					return s.restoreNewer(ctx, cmd, file, to, progress)

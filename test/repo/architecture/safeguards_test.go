@@ -61,13 +61,13 @@ var safeguards = map[string]safeguard{
 
 	// Checks of a driver's name. The manifest carries it, so they hold for that driver in any runtime. The entry says
 	// what other drivers get.
-	"plugins/store/missing.go":                 told("lacksSetAside"),
-	"plugins/store/rebuild.go":                 told("lacksSetAside"),
-	"plugins/store/safeguards.go":              told("lacksReserve"),
-	"cmd/commands/internal/stopped/files.go":   told("lacksSetAside"),
-	"plugins/migration/changeover.go":          told("lacksReserve"), // only the gauge stops an import that is too large
-	"plugins/store/implicit.go":                {},                   // the implicit store is always a file store
-	"cmd/commands/internal/doctor/metadata.go": {},                   // as is the store of the cluster's metadata
+	"plugins/store/missing.go":                  told("lacksSetAside"),
+	"plugins/store/rebuild.go":                  told("lacksSetAside"),
+	"plugins/store/safeguards.go":               told("lacksReserve"),
+	"cmd/commands/internal/stopped/files.go":    told("lacksSetAside"),
+	"plugins/migration/changeover.go":           told("lacksReserve"), // only the gauge stops an import that is too large
+	"plugins/store/implicit.go":                 {},                   // the implicit store is always a file store
+	"cmd/commands/internal/stopped/metadata.go": {},                   // as is the store of the cluster's metadata
 }
 
 var (

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
-	"slices"
 
 	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
 	"github.com/trellismq/trellis/internal/base/diagnosis"
@@ -15,7 +13,6 @@ import (
 	"github.com/trellismq/trellis/internal/doctor"
 	"github.com/trellismq/trellis/internal/replication/meta"
 	"github.com/trellismq/trellis/plugins/store"
-	"github.com/trellismq/trellis/sdk/option"
 	"github.com/trellismq/trellis/sdk/storage"
 )
 
@@ -25,7 +22,7 @@ const membership = "membership"
 const membershipLoss = "this server's copy of the cluster's metadata, so that it starts as a new server"
 
 func (s *stoppedServer) metadata() stopped.Files {
-	return stopped.FileStore(filepath.Join(store.Directory(s.options), storedir.Meta))
+	return stopped.FileStore(stopped.MetadataDir(s.options))
 }
 
 func (s *stoppedServer) giveUpMembership(apply bool) (none doctor.Outcome, err error) {
@@ -52,18 +49,10 @@ func (s *stoppedServer) examineMetadata(ctx context.Context) (diagnosis.Conditio
 
 // openMetadata opens the store directly, because store.Stores would set a damaged one aside.
 func (s *stoppedServer) openMetadata(ctx context.Context) error {
-	isFile := func(d storage.Driver) bool { return d.Describe().Name == "file" }
-	i := slices.IndexFunc(s.drivers.Storage, isFile)
-	if i < 0 {
-		return errors.New("was not checked: this program has no file driver")
+	p, err := stopped.PlanMetadata(s.options, s.drivers)
+	if err != nil {
+		return fmt.Errorf("was not checked: %w", err)
 	}
-	block := &option.Value{Kind: option.Map}
-	for key, text := range storedir.MetaSettings(s.metadata().Dir) {
-		value := &option.Value{Kind: option.String, Text: text}
-		block.Fields = append(block.Fields, option.Field{Key: key, Value: value})
-	}
-	p := store.Planned{Name: storedir.Meta, Driver: s.drivers.Storage[i], Budget: store.DefaultBudget}
-	p.Settings = p.Driver.Describe().Options.Read(option.NewNode(p.Name, option.Position{}, block, new(option.Report)))
 	opened, err := p.Open(storage.RequireExisting(ctx), slog.New(slog.DiscardHandler))
 	if errors.Is(err, store.ErrSealed) { // the driver has opened it
 		return nil

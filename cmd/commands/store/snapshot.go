@@ -1,0 +1,71 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/urfave/cli/v3"
+
+	"github.com/trellismq/trellis/cmd/commands/internal/stopped"
+	"github.com/trellismq/trellis/cmd/commands/usage"
+	"github.com/trellismq/trellis/internal/base/storedir"
+	"github.com/trellismq/trellis/internal/configured"
+	"github.com/trellismq/trellis/plugins/store"
+	"github.com/trellismq/trellis/plugins/store/seal"
+	"github.com/trellismq/trellis/sdk/storage"
+)
+
+// announceSnapshot ends the incarnations of all stores that belong to this server alone.
+func (s *storeSet) announceSnapshot(ctx context.Context, cmd *cli.Command) error {
+	if slices.ContainsFunc([]string{"from", "store", "replace", "keep-set-aside"}, cmd.IsSet) {
+		return usage.Errorf("--snapshot applies to all stores as they are, and takes no other flag than -c")
+	}
+	ctx = storage.RequireExisting(ctx)
+	for _, p := range s.plan.Stores {
+		capabilities := p.Driver.Describe().Capabilities
+		shared := capabilities&storage.Local == 0 && configured.Replicated(s.options)
+		if shared || capabilities&storage.Persistent == 0 {
+			continue
+		}
+		if _, _, err := s.openStore(ctx, p.Name, false); err != nil {
+			return err
+		}
+	}
+	if err := s.openMetadata(ctx); err != nil {
+		return fmt.Errorf("opening the cluster's metadata: %w", err)
+	}
+	if len(s.open) == 0 {
+		return errors.New("the server has no store of its own: put the snapshot in place first")
+	}
+	for _, opened := range s.open {
+		if err := opened.EndIncarnation(ctx); err != nil {
+			return fmt.Errorf("store %q: %w", opened.Name(), err)
+		}
+		fmt.Fprintf(cmd.Root().Writer, "marked store %s as restored\n", opened.Name())
+	}
+	return nil
+}
+
+// openMetadata opens the store of the cluster's metadata, if that has its own. It has no key, or that of another store.
+func (s *storeSet) openMetadata(ctx context.Context) error {
+	if storedir.LacksFileStore(stopped.MetadataDir(s.options)) {
+		return nil
+	}
+	p, err := stopped.PlanMetadata(s.options, s.drivers)
+	if err != nil {
+		return err
+	}
+	opened, err := p.Open(ctx, s.log)
+	for _, other := range s.plan.Stores {
+		if errors.Is(err, store.ErrSealed) || errors.Is(err, seal.ErrKey) {
+			p.Master = other.Master
+			opened, err = p.Open(ctx, s.log)
+		}
+	}
+	if err == nil {
+		s.open = append(s.open, opened)
+	}
+	return err
+}
